@@ -1,5 +1,5 @@
 /** The World (injected environment) of a node: the runtime's World, plus what the cluster adds. */
-import type { Air } from '../bus/udp.ts';
+import type { DatagramTransport } from '../bus/udp.ts';
 import type { DeriveKeys } from '../protocol/identity/featureKeys.ts';
 import type { Parameters } from '../protocol/parameters.ts';
 import type { Role } from '../protocol/roles.ts';
@@ -81,7 +81,7 @@ export interface NodeWorld extends World {
   readonly openTables?: OpenTables | undefined;
   readonly backups?: Backups | undefined;
   /** The UDP transport, which reaches every node in range. It is undefined on a node that uses only the bus. */
-  readonly air?: Air | undefined;
+  readonly air?: DatagramTransport | undefined;
   /** A key engine that replaces `deriveFeatureKeys` for deriving device keys. */
   readonly deriveKeys?: DeriveKeys | undefined;
 }

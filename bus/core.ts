@@ -201,7 +201,7 @@ export class BusCore implements Bus {
   }
 
   watch(node: string, actor: string, handler: (actor: string, envelope: unknown) => void): Unsubscribe {
-    const root = this.#subjects.liveOf(node);
+    const root = this.#subjects.inspectionPrefixOf(node);
     const subject = root + (actor === '*' ? '>' : actorTokens(actor));
     return this.#subscribe(subject, undefined, (frame) => {
       const message = this.#decode(frame, 'live', node);

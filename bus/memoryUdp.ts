@@ -3,7 +3,7 @@
 import type { Clock } from '../timing/clock.ts';
 import type { Unsubscribe } from './bus.ts';
 import type { Link } from './memory.ts';
-import type { Air } from './udp.ts';
+import type { DatagramTransport } from './udp.ts';
 
 /** The largest IPv4 datagram: 65 535 bytes minus the IP and UDP headers. */
 const datagramBytesMax = 65_507;
@@ -14,7 +14,7 @@ interface MemoryUdpOptions {
 }
 
 /** An in-memory UDP broadcast network. `link` decides which datagrams each node receives. */
-export class MemoryAir {
+export class MemoryUdpNetwork {
   readonly #clock: Clock;
   readonly #link: Link;
   readonly #sockets = new Map<string, MemorySocket>();
@@ -25,7 +25,7 @@ export class MemoryAir {
   }
 
   /** Connects a node, and closes its previous socket if it has one. */
-  connect(node: string): Air {
+  connect(node: string): DatagramTransport {
     this.kill(node);
     const socket = new MemorySocket((datagram) => this.#broadcast(node, datagram));
     this.#sockets.set(node, socket);
@@ -49,7 +49,7 @@ export class MemoryAir {
   }
 }
 
-class MemorySocket implements Air {
+class MemorySocket implements DatagramTransport {
   readonly #send: (datagram: Uint8Array) => void;
   readonly #handlers = new Set<(datagram: Uint8Array) => void>();
   #isClosed = false;

@@ -96,7 +96,7 @@ export const subjectsOf = (cluster: string, node: string, inboxPrefix?: string) 
       (to, topic) => `${prefix}tell.${checkNode('to', to)}.${node}.${checkDottedName('topic', topic)}`,
     ),
     ask: memoizeSubjects((to, verb) => `${prefix}ask.${checkName('to', to)}.${node}.${checkDottedName('verb', verb)}`),
-    liveOf: (watchedNode: string) => `${prefix}live.${checkNode('node', watchedNode)}.`,
+    inspectionPrefixOf: (watchedNode: string) => `${prefix}live.${checkNode('node', watchedNode)}.`,
     broadcastPattern: (topic: string) => `${prefix}say.*.${checkDottedName('topic', topic)}`,
     unicastPattern: (topic: string) => `${prefix}tell.${node}.*.${checkDottedName('topic', topic)}`,
   };

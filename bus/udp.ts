@@ -1,6 +1,6 @@
 /**
- * The UDP transport (`Air`): unacknowledged datagrams to every node in range. A node without a NATS server receives its
- * beacons this way. `MemoryAir` is the in-memory equivalent.
+ * The UDP transport (`DatagramTransport`): unacknowledged datagrams to every node in range. A node without a NATS server receives its
+ * beacons this way. `MemoryUdpNetwork` is the in-memory equivalent.
  */
 import { createSocket, type Socket } from 'node:dgram';
 import { isIPv4 } from 'node:net';
@@ -11,7 +11,7 @@ import { Timeout } from '../timing/timeout.ts';
 import type { Unsubscribe } from './bus.ts';
 
 /** A connectionless broadcast transport, implemented over UDP. */
-export interface Air {
+export interface DatagramTransport {
   /** Sends one datagram. It may be lost, and the sender may receive it too. */
   broadcast(datagram: Uint8Array): void;
   /** Subscribes to incoming datagrams. */
@@ -100,7 +100,7 @@ const errorCodeOf = (error: unknown): unknown => (error as { readonly code?: unk
  * Opens the UDP transport. Network interfaces may appear or change later.
  * @throws AirUnavailableError if another process is using the port
  */
-export const openUdp = async (options: UdpOptions): Promise<Air> => {
+export const openUdp = async (options: UdpOptions): Promise<DatagramTransport> => {
   const transport = new UdpTransport(options);
   try {
     await transport.open();
@@ -120,7 +120,7 @@ const bindSocket = (socket: Socket, port: number, address: string | undefined): 
     });
   });
 
-class UdpTransport implements Air {
+class UdpTransport implements DatagramTransport {
   readonly #options: UdpOptions;
   readonly #handlers = new Set<(datagram: Uint8Array) => void>();
   /** The sending sockets by local address. The key '' lets the system choose the address. */

@@ -6,7 +6,7 @@ import type { TreeNode } from '../protocol/supervisor/verbs.ts';
 import type { Verb, VerbReply, VerbRequest } from '../protocol/verbs.ts';
 import type { ServiceAction } from './commandText.ts';
 import type { OperatorConnection } from './connect.ts';
-import { AboveInactiveError, ClusterUnavailableError, ElsewhereError, UnknownIdError } from './errors.ts';
+import { AncestorInactiveError, ClusterUnavailableError, UnmanagedNodeError, UnknownIdError } from './errors.ts';
 
 export interface ActorAddress {
   readonly id: string;
@@ -67,7 +67,7 @@ export const hostRequiredError = (nodes: Connection['nodes'], ids: readonly stri
   const names = nodes.map(({ name }) => name);
   const unknownId = ids.find((id) => !names.includes(id));
   return unknownId === undefined
-    ? new ElsewhereError(ids, serviceActions[verb] ?? 'status')
+    ? new UnmanagedNodeError(ids, serviceActions[verb] ?? 'status')
     : new UnknownIdError(unknownId, names);
 };
 
@@ -85,7 +85,7 @@ const explainError = async (
   const names = nodes.map(({ name }) => name);
   if (!names.includes(to)) return new UnknownIdError(id, names);
   const node = findInTree(await fetchTree(bus, 'host'), to);
-  return node === undefined || node.status === 'running' ? error : new AboveInactiveError(id, to, node.status);
+  return node === undefined || node.status === 'running' ? error : new AncestorInactiveError(id, to, node.status);
 };
 
 /** The tree is fetched only to explain an error, so the timeout is short. */
@@ -100,7 +100,7 @@ const explainNotFound = (tree: TreeNode | undefined, id: string): IsochronError 
   if (tree === undefined) return undefined;
   if (findInTree(tree, id) === undefined) return unknownIdError(tree, id);
   const ancestor = flattenTree(tree).find((child) => child.status !== 'running' && findInTree(child, id) !== undefined);
-  return ancestor && new AboveInactiveError(id, ancestor.id, ancestor.status);
+  return ancestor && new AncestorInactiveError(id, ancestor.id, ancestor.status);
 };
 
 /** Builds the error for an ID that is not in the tree. It lists the known IDs. */

@@ -32,7 +32,7 @@ export class ClusterUnavailableError extends IsochronError {
 }
 
 /** The command needs `up`, but these nodes run without it and must be controlled on their own machines. Exit code 6. */
-export class ElsewhereError extends ClusterUnavailableError {
+export class UnmanagedNodeError extends ClusterUnavailableError {
   constructor(names: readonly string[], action: ServiceAction) {
     const commands = names.map((name) => serviceCommand(action, name));
     const location = names.length === 1 ? 'its machine' : 'their machines, one at a time';
@@ -93,7 +93,7 @@ const closestKnownId = (id: string, knownIds: readonly string[]): string | undef
 };
 
 /** An actor is not running because its node or supervisor is down. Exit code 3. */
-export class AboveInactiveError extends IsochronError {
+export class AncestorInactiveError extends IsochronError {
   constructor(id: string, ancestor: string, status: string) {
     const hint =
       status === 'stopped' || status === 'failed' ? `; start it with: ${commandText(['start', ancestor])}` : '';

@@ -11,14 +11,14 @@ export interface NamedExport {
   readonly names: readonly string[];
 }
 
-export interface MachinesFound<T extends NamedExport> {
+export interface ExportedMachines<T extends NamedExport> {
   readonly machines: readonly T[];
   /** Whether the module has XState 4 machines, which are not supported. */
   readonly hasOldMachines: boolean;
 }
 
 /** Finds the machines among a module's exports, including those of exported actors and `defineActor` definitions. */
-export const findExportedMachines = (exports: object): MachinesFound<NamedExport & { readonly machine: Machine }> => {
+export const findExportedMachines = (exports: object): ExportedMachines<NamedExport & { readonly machine: Machine }> => {
   const namesByMachine = new Map<Machine, string[]>();
   for (const [name, value] of Object.entries(exports)) {
     const machine = extractMachine(value);
@@ -50,7 +50,7 @@ const extractMachine = (value: unknown): Machine | undefined => {
  */
 export const selectMachine = <T extends NamedExport>(
   file: string,
-  { machines, hasOldMachines }: MachinesFound<T>,
+  { machines, hasOldMachines }: ExportedMachines<T>,
   name: string | undefined,
 ): T => {
   const noMachineMessage = 'exports no XState machine; write `export const machine = createMachine(…)`';

@@ -15,7 +15,7 @@ import type { BusCore, BusOptions } from '../bus/core.ts';
 import { splitServerUrls } from '../bus/nats/servers.ts';
 import { connectNats, type NatsBus } from '../bus/nats/transport.ts';
 import { tracedBus } from '../bus/traced.ts';
-import { type Air, openUdp, parseUdpAddress, udpAddressExpected } from '../bus/udp.ts';
+import { type DatagramTransport, openUdp, parseUdpAddress, udpAddressExpected } from '../bus/udp.ts';
 import { toHex } from '../protocol/bytes.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import { validatorNamesOf } from '../protocol/membership/types.ts';
@@ -201,7 +201,7 @@ interface UdpContext {
 const openUdpTransport = async (
   addressText: string | undefined,
   { files, clock, log, rejectionLog }: UdpContext,
-): Promise<Air | undefined> => {
+): Promise<DatagramTransport | undefined> => {
   if (addressText === undefined) return undefined;
   const address = parseUdpAddress(addressText);
   if (address === undefined) throw new UsageError(`--udp: ${udpAddressExpected}, got '${addressText}'`);

@@ -15,8 +15,8 @@ import { verifyToken } from '../actors/tokens/verify.ts';
 import { createNodeIdentity, type NodeWorld } from '../actors/world.ts';
 import type { Bus } from '../bus/bus.ts';
 import { type MemoryBus, MemoryHub } from '../bus/memory.ts';
-import { MemoryAir } from '../bus/memoryUdp.ts';
-import type { Air } from '../bus/udp.ts';
+import { MemoryUdpNetwork } from '../bus/memoryUdp.ts';
+import type { DatagramTransport } from '../bus/udp.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import { type ClusterMaterial, generateClusterMaterial, type NodeMaterial } from '../protocol/material.ts';
 import { decodeNkeyPublic } from '../protocol/nkeys.ts';
@@ -111,7 +111,7 @@ export class SimulatedCluster {
   /** The generated keys and signed membership of all nodes. */
   readonly material: ClusterMaterial;
   readonly #hub: MemoryHub;
-  readonly #udpNetwork: MemoryAir;
+  readonly #udpNetwork: MemoryUdpNetwork;
   readonly #random: SeededRandom;
   readonly #options: SimulationOptions;
   readonly #runningNodes = new Map<string, RunningNode>();
@@ -143,7 +143,7 @@ export class SimulatedCluster {
     this.clock = clock;
     this.parameters = parseParameters(options.preset, options.parameters);
     this.network = new VirtualNetwork(random, options.network ?? perfectNetwork);
-    this.#udpNetwork = new MemoryAir({ clock, link: this.network.link });
+    this.#udpNetwork = new MemoryUdpNetwork({ clock, link: this.network.link });
     this.#hub = new MemoryHub({
       clock,
       link: this.network.link,
@@ -450,7 +450,7 @@ export class SimulatedCluster {
   }
 
   /** Opens a UDP transport that reaches all nodes. The sender need not be a member. */
-  radio(name: string): Air {
+  radio(name: string): DatagramTransport {
     return this.#udpNetwork.connect(name);
   }
 

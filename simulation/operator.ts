@@ -80,7 +80,7 @@ export class SimulatedOperator {
     const cluster = this.#cluster;
     for (const device of this.devices.filter((node) => cluster.isRunning(node))) {
       const epoch = cluster.epochNow(device);
-      const keys = keyring.of(cluster.world(device)).receivedFor(epoch, toHex(cluster.member(device).mac));
+      const keys = keyring.of(cluster.world(device)).findReceivedKeys(epoch, toHex(cluster.member(device).mac));
       if (keys === undefined) continue;
       const proof = toHex(matProof(keys.featureKey, epoch, keys.pseudonym));
       const claim = { devicePseudonym: toHex(keys.pseudonym), epoch, proof };

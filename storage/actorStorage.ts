@@ -104,7 +104,7 @@ export interface Partition extends Ownership {
   /** How many of a definition's hash slots a shard holds. */
   readonly hashSlotCount?: number;
   /** Whether the previous owner is silent but still connected, so that its tasks may still be running. */
-  readonly mayRunElsewhere: boolean;
+  readonly mayPreviousOwnerBeRunning: boolean;
   /**
    * Whether a commit may write pages: data beside a record that changes less often, and that `get` reads by its
    * `pageToken`. Releases up to 0.5 would overlook pages, so they must be unable to open storage that has any.
@@ -113,7 +113,7 @@ export interface Partition extends Ownership {
   /**
    * Whether `dueTimes` has omitted times far in the future, so that it must be called again after `dueScanIntervalMs`.
    */
-  readonly hasLaterDueTimes?: boolean;
+  readonly hasUnreadDueTimes?: boolean;
   /**
    * Confirms the ownership before state is served from memory. Returns undefined if a recent write has confirmed it,
    * and otherwise a promise that rejects if another process owns the records.
@@ -164,7 +164,7 @@ export interface PlacementListener {
   /**
    * Encodes the error response to requests for lost records. Without this method, senders retry until they time out.
    */
-  refusal?(reason: string): Uint8Array;
+  encodeRefusal?(reason: string): Uint8Array;
 }
 
 export interface PartitionOwner extends Pick<Liveness, 'processId'> {
@@ -265,7 +265,7 @@ export interface ActorStorage {
   readonly deadLetters: DeadLetterLog;
   readonly history: HistoryLog;
   /** Runs one attempt to delete a record. If the store is too full even for that, it makes room for the next attempt. */
-  withRoomToDelete?<T>(token: string, deletion: () => Promise<T>): Promise<T>;
+  deleteFreeingSpace?<T>(token: string, deletion: () => Promise<T>): Promise<T>;
   join(options: JoinOptions): Promise<Placement>;
 }
 

@@ -29,4 +29,4 @@ export class SlabAllocator {
 export const longLivedSlabs = new SlabAllocator(4_096);
 
 /** The allocator for bytes that are needed only until they have been written. */
-export const shortLived = new SlabAllocator(32_768);
+export const shortLivedSlabs = new SlabAllocator(32_768);

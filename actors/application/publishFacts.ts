@@ -37,7 +37,7 @@ export const publishNodeFacts = (node: PublishingNode): (() => void) => {
 
 const findOwnPseudonym = (node: PublishingNode, epoch: number, home: string | null): string | undefined => {
   const validator = node.facts.get(membersFact)?.byName(home ?? '');
-  const keys = keyring.of(node).receivedFor(epoch, toHex(node.identity.mac), validator?.mac);
+  const keys = keyring.of(node).findReceivedKeys(epoch, toHex(node.identity.mac), validator?.mac);
   return keys && toHex(keys.pseudonym);
 };
 

@@ -9,7 +9,7 @@
 import { fromBase64, fromUtf8, toBase64, utf8 } from '../../protocol/bytes.ts';
 import { equalBytes, sha256 } from '../../protocol/crypto.ts';
 import type { ClientKey } from '../../protocol/delivery/dealerVerbs.ts';
-import { type Dealt, deliveriesOf, type SealedShare } from '../../protocol/delivery/dealing.ts';
+import { type DealtSecret, pairManifestWithShares, type SealedShare } from '../../protocol/delivery/dealing.ts';
 import { DeliveryError, ShareError } from '../../protocol/delivery/limits.ts';
 import { type Manifest, type VerifiedDocument, verifyDocument } from '../../protocol/delivery/signed.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
@@ -60,7 +60,7 @@ interface DealingOrigin {
 /** Stores a secret whose shares are sealed for its holders. Call it inside `tables.write`. */
 export const storeDealing = (
   server: ServerContext,
-  dealing: Omit<Dealt, 'shares'>,
+  dealing: Omit<DealtSecret, 'shares'>,
   { by: operator, manifest }: DealingOrigin,
 ): void => {
   const { now, records, tables } = server;
@@ -209,7 +209,7 @@ const completeDeposit = (
   uploadedParts: ReadonlyMap<number, Uint8Array>,
 ): Manifest => {
   const { backup_id: backupId, points, sealed, shares, threshold } = manifest;
-  const deliveries = deliveriesOf(
+  const deliveries = pairManifestWithShares(
     manifest,
     shares.map((_, index) => uploadedParts.get(index) ?? emptyBytes),
   );

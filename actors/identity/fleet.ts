@@ -138,7 +138,7 @@ export const estimateFleetCapacity = (world: CapacityWorld): VerbReply<'keys.fle
 const formatSeconds = (ms: number): string => `${Math.ceil(ms / 1_000)} s`;
 
 /** Describes the problem if epochs are too short for the fleet, or returns undefined. */
-export const capacityProblem = (fleet: VerbReply<'keys.fleet'>): string | undefined =>
+export const describeCapacityProblem = (fleet: VerbReply<'keys.fleet'>): string | undefined =>
   fleet.devices <= fleet.devicesMax
     ? undefined
     : `${formatSeconds(fleet.epochDurationMs)} epochs allow key derivation for only ${fleet.devicesMax} devices; ${fleet.devices} devices need epochs of ${formatSeconds(fleet.epochDurationMsMin)} (init --epoch-duration)`;
@@ -171,7 +171,7 @@ export const recordRotationTime = (
     elapsedTimes.set(world, [...elapsedTimes.of(world), tookMs / derivedCount].slice(-recentEpochsMax));
   }
   const fleet = estimateFleetCapacity(world);
-  const problem = capacityProblem(fleet) ?? describeOverload(fleet, elapsedTimes.of(world));
+  const problem = describeCapacityProblem(fleet) ?? describeOverload(fleet, elapsedTimes.of(world));
   if (problem !== undefined && lateReason.of(world) === undefined) world.log.warn('fleet_too_large', { ...fleet });
   lateReason.set(world, problem);
 };

@@ -69,7 +69,7 @@ const checkNonce = (
   if (nonce === undefined) return;
   const nodeKeyring = keyring.of(world);
   const isStoredNonce = nodeKeyring.epochs().some((epoch) => {
-    const existingKeys = nodeKeyring.derivedFor(epoch, deviceMac);
+    const existingKeys = nodeKeyring.findDerivedKeys(epoch, deviceMac);
     return existingKeys !== undefined && toHex(existingKeys.nonce) === nonce;
   });
   const rejection = checkNonceReplay(world, { topic: 'keys', from: deviceMac, nonce: fromHex(nonce) });
@@ -102,7 +102,7 @@ const ensureStored = (world: NodeActorWorld, { deviceMac, epoch, validatorMac }:
 
 /** Returns the current keys that this validator has derived for a device. */
 const requireOwnKeys = (world: NodeActorWorld, { deviceMac, epoch }: KeyRequest): KeyMaterial => {
-  const keys = keyring.of(world).derivedFor(epoch, deviceMac);
+  const keys = keyring.of(world).findDerivedKeys(epoch, deviceMac);
   if (keys === undefined) {
     const message = `${deviceMac} has no keys for epoch ${epoch}; create them with keys.derive`;
     throw new IsochronError('KEYS_NOT_FOUND', 404, message, { details: { epoch, deviceMac } });

@@ -36,7 +36,7 @@ export const assertChannelAllowed = (
 
 const isInUse = (world: NodeActorWorld, { deviceMac, epoch }: KeyRequest): boolean => {
   const nodeKeyring = keyring.of(world);
-  const keys = nodeKeyring.derivedFor(epoch, deviceMac);
+  const keys = nodeKeyring.findDerivedKeys(epoch, deviceMac);
   return (
     keys !== undefined && isChannelAllowed(world, keys.channel) && nodeKeyring.keysForEpoch(epoch).isInUse(deviceMac)
   );
@@ -48,7 +48,7 @@ export const replacesKeysInUse = ({ channel, features }: DeriveRequest, keys: Ke
 
 /** Checks whether a `keys.derive` request creates or replaces keys. */
 export const needsNewKeys = (world: NodeActorWorld, request: DeriveRequest): boolean => {
-  const existingKeys = keyring.of(world).derivedFor(request.epoch, request.deviceMac);
+  const existingKeys = keyring.of(world).findDerivedKeys(request.epoch, request.deviceMac);
   if (existingKeys === undefined || replacesKeysInUse(request, existingKeys)) return true;
   return hasMeasurement(request) && existingKeys.channel !== 'request' && !isInUse(world, request);
 };

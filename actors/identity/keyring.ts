@@ -79,7 +79,7 @@ export class Keyring {
    * Returns the newest received keys that a device shares with a validator, by default the one whose keys arrived last.
    * @param mac in hex
    */
-  receivedFor(epoch: number, mac: string, validatorMac?: Uint8Array): KeyMaterial | undefined {
+  findReceivedKeys(epoch: number, mac: string, validatorMac?: Uint8Array): KeyMaterial | undefined {
     const deviceKeys = this.#receivedByDevice.get(epoch)?.get(mac) ?? [];
     const validator = validatorMac ?? deviceKeys.at(-1)?.validatorMac;
     // Sort by derivation counter rather than arrival, because a lookup by pseudonym can fetch old keys after newer
@@ -112,7 +112,7 @@ export class Keyring {
    * Returns the keys that this validator has derived for a device, if any.
    * @param mac in hex
    */
-  derivedFor(epoch: number, mac: string): KeyMaterial | undefined {
+  findDerivedKeys(epoch: number, mac: string): KeyMaterial | undefined {
     return this.#derivedKeys.get(epoch)?.findByDevice(mac);
   }
 

@@ -70,7 +70,7 @@ const askLeader = async (
     const leader = facts.get(clockFact)?.head ?? identity.name;
     if (leader === identity.name) return undefined;
     const leaderMac = facts.get(membersFact)?.byName(leader)?.mac;
-    cachedKeys = keyring.of(world).receivedFor(request.epoch, request.deviceMac, leaderMac);
+    cachedKeys = keyring.of(world).findReceivedKeys(request.epoch, request.deviceMac, leaderMac);
     const isCacheEnough = cachedKeys !== undefined && !hasMeasurement(request);
     try {
       const options = { timeoutMs: isCacheEnough ? optionalRequestTimeoutMs : timeoutMs };

@@ -79,7 +79,7 @@ const computeChangedEntries = (
     if (envelopeBytes.length <= envelopeBytesMax) changes.set('membership.envelope', envelopeBytes);
   }
   const epoch = currentEpoch(world) ?? 0;
-  for (const [matId, tokenEpoch] of revocations.of(world).known.entries(epoch).slice(0, revocationsMax)) {
+  for (const [matId, tokenEpoch] of revocations.of(world).inMemory.entries(epoch).slice(0, revocationsMax)) {
     if (state.get(revokedPrefix + matId) === undefined) changes.set(revokedPrefix + matId, encode(tokenEpoch));
   }
   return changes;
@@ -87,7 +87,7 @@ const computeChangedEntries = (
 
 /** Returns the keys of revocations that no validator needs any more. */
 const expiredRevocationKeys = (world: NodeActorWorld, state: KeyValueMachine): readonly string[] => {
-  const { known: revocationList } = revocations.of(world);
+  const { inMemory: revocationList } = revocations.of(world);
   return state.keys(revokedPrefix).filter((key) => !revocationList.has(key.slice(revokedPrefix.length)));
 };
 
@@ -168,7 +168,7 @@ export const validateBlock = (
  */
 const findContentFault = (world: NodeActorWorld, state: KeyValueMachine, delta: StateDelta): string | undefined => {
   const changes = computeChangedEntries(world, state, currentMembership(world));
-  const { known: revocationList } = revocations.of(world);
+  const { inMemory: revocationList } = revocations.of(world);
   for (const [key, value] of delta) {
     const expectedValue = changes.get(key);
     const isRevocation = key.startsWith(revokedPrefix);

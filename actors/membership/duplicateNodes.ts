@@ -109,7 +109,7 @@ export class DuplicateDetector {
   }
 
   /** Returns every name that is used by several machines. */
-  all(): readonly { readonly name: string; readonly machines: readonly DuplicateMachine[] }[] {
+  listDuplicates(): readonly { readonly name: string; readonly machines: readonly DuplicateMachine[] }[] {
     return [...this.#pingedMembers.keys()]
       .map((name) => ({ name, machines: this.findDuplicates(name) }))
       .filter(({ machines }) => machines.length > 0);
@@ -161,7 +161,7 @@ const reportedMachines = (world: DuplicateWorld): readonly DuplicateMachine[] =>
   const members = currentSnapshot(world)?.snapshot.members ?? [];
   const validators = members.filter(({ name, role }) => role === 'validator' && connected.has(name));
   const voters = validators.length > 0 ? validators.map(({ name }) => name) : [...connected];
-  const isStopped = whyStopped(world) !== undefined;
+  const isStopped = duplicateStopReason(world) !== undefined;
   const machines = new Map(
     [...reports.values()].flatMap((report) => report.machines.map((machine) => [machine.start, machine])),
   );
@@ -207,14 +207,14 @@ const lastReportedStopReason = memo('presence.told', (): string | undefined => u
  * Reports a change since the last call: the reason if this machine has stopped, null if it has resumed, or undefined.
  */
 export const takeStopChange = (world: Pick<NodeActorWorld, 'memory'>): string | null | undefined => {
-  const reason = whyStopped(world);
+  const reason = duplicateStopReason(world);
   if (reason === lastReportedStopReason.of(world)) return undefined;
   lastReportedStopReason.set(world, reason);
   return reason ?? null;
 };
 
 /** Returns the reason why this node is inactive despite being a member, or undefined if it is active. */
-export const whyStopped = (world: Pick<NodeActorWorld, 'memory'>): string | undefined => stopState.of(world)?.reason;
+export const duplicateStopReason = (world: Pick<NodeActorWorld, 'memory'>): string | undefined => stopState.of(world)?.reason;
 
 /**
  * When this machine last connected, on the monotonic clock. Using the connection time makes a laptop that resumes from
@@ -236,7 +236,7 @@ export const ownMachine = (world: DuplicateWorld): DuplicateMachine | undefined 
     place: location,
     upMs,
     isMeant: matchesMembership(world),
-    isStopped: whyStopped(world) !== undefined,
+    isStopped: duplicateStopReason(world) !== undefined,
   };
 };
 

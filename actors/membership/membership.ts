@@ -97,9 +97,9 @@ const snapshotSources = memo('membership.holders', () => new Map<string, string[
 const createSnapshotReceiver = (world: NodeActorWorld): SnapshotReceiver => ({
   bus: world.bus,
   log: world.log,
-  holders: snapshotSources.of(world),
-  present: () => currentSnapshot(world)?.snapshot,
-  take: (envelope, from) => adoptAndAnnounce(world, envelope, from),
+  sourcesByHash: snapshotSources.of(world),
+  getCurrentSnapshot: () => currentSnapshot(world)?.snapshot,
+  adoptSnapshot: (envelope, from) => adoptAndAnnounce(world, envelope, from),
 });
 
 /**

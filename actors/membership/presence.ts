@@ -94,7 +94,7 @@ const presenceEffects = (world: NodeActorWorld): EffectsOf<typeof presenceMachin
 const reportDuplicates = (world: NodeActorWorld): void => {
   const series = duplicateDetector
     .of(world)
-    .all()
+    .listDuplicates()
     .flatMap(({ name, machines }) =>
       machines.map(({ isStopped, place }) => ({ labels: { member: name, machine: place }, value: isStopped ? 0 : 1 })),
     );

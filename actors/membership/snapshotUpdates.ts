@@ -16,17 +16,17 @@ export interface SnapshotReceiver {
   readonly bus: Asker;
   readonly log: Log;
   /** Returns the current snapshot. */
-  readonly present: () => Snapshot | undefined;
+  readonly getCurrentSnapshot: () => Snapshot | undefined;
   /**
    * Verifies, persists and applies a snapshot. Returns false if it is already the current one.
    * @throws IsochronError if it must not replace the current snapshot, or could not be stored
    */
-  readonly take: (envelope: unknown, from: 'admin' | 'member') => boolean;
+  readonly adoptSnapshot: (envelope: unknown, from: 'admin' | 'member') => boolean;
   /**
    * The nodes that have offered each snapshot being fetched, keyed by snapshot hash. Several nodes may offer the same
    * snapshot at once.
    */
-  readonly holders: Map<string, string[]>;
+  readonly sourcesByHash: Map<string, string[]>;
 }
 
 /**
@@ -34,7 +34,7 @@ export interface SnapshotReceiver {
  * @throws the errors of the receiver that adopts the snapshot
  */
 export const handlePush = (
-  { log, present: getCurrentSnapshot, take: adoptSnapshot }: SnapshotReceiver,
+  { log, getCurrentSnapshot, adoptSnapshot }: SnapshotReceiver,
   request: BusRequest<VerbRequest<'membership.push'>>,
 ): VerbReply<'membership.push'> => {
   const { from, payload } = request;
@@ -56,7 +56,7 @@ export const handleOffer = (
   receiver: SnapshotReceiver,
   { from, payload }: BusRequest<SnapshotSummary>,
 ): VerbReply<'membership.offer'> => {
-  const isNewer = mayBeNewer(payload, receiver.present());
+  const isNewer = mayBeNewer(payload, receiver.getCurrentSnapshot());
   if (isNewer) void fetchOfferedSnapshot(receiver, from, payload);
   return { wanted: isNewer };
 };
@@ -70,7 +70,7 @@ export const fetchOfferedSnapshot = async (
   name: string,
   { hash }: SnapshotSummary,
 ): Promise<void> => {
-  const { holders: sourcesByHash } = receiver;
+  const { sourcesByHash } = receiver;
   const pendingSources = sourcesByHash.get(hash);
   if (pendingSources !== undefined) return void pendingSources.push(name);
   const names = [name, name];
@@ -88,7 +88,7 @@ const fetchTimeoutMs = 5_000;
 
 /** Fetches and adopts a node's snapshot. Problems are logged, because bad input must not crash the actor. */
 const tryFetch = async (
-  { bus, log, present: getCurrentSnapshot, take: adoptSnapshot }: SnapshotReceiver,
+  { bus, log, getCurrentSnapshot, adoptSnapshot }: SnapshotReceiver,
   name: string,
 ): Promise<boolean> => {
   try {

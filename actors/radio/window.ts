@@ -1,5 +1,5 @@
 /** Pure functions for one measurement window: its schedule, the frames received in it, and the channel estimate. */
-import { type Amplitudes, amplitudesOf, frameShapeOf } from '../../hardware/csi/amplitudes.ts';
+import { type Amplitudes, amplitudesOf, frameShapeKey } from '../../hardware/csi/amplitudes.ts';
 import type { CsiFrame } from '../../hardware/ports.ts';
 import type { EstimateFault, MeasurementWindow } from '../../machines/sampler.ts';
 import type { FeatureConfig } from '../../protocol/messages.ts';
@@ -63,7 +63,7 @@ export class FrameCollection {
 
   add(sender: string, frame: CsiFrame): void {
     this.receivedCount++;
-    const key = `${sender} ${frameShapeOf(frame)}`;
+    const key = `${sender} ${frameShapeKey(frame)}`;
     const group = this.#groups.get(key) ?? { sender, frames: [] };
     if (group.frames.length === this.#framesMax) return;
     if (group.frames.length === 0 && this.#groups.size === groupsMax) return;

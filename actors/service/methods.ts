@@ -103,7 +103,7 @@ const findCachedKeys = (node: ServedNode, { deviceMac, epoch, pseudonym }: KeyRe
     return nodeKeyring.findInEpochs(epoch === undefined ? nodeKeyring.epochs() : [epoch], pseudonym);
   if (epoch === undefined) return undefined;
   const leader = facts.get(membersFact)?.byName(facts.get(clockFact)?.head ?? '');
-  return nodeKeyring.receivedFor(epoch, mac, leader?.mac) ?? nodeKeyring.receivedFor(epoch, mac);
+  return nodeKeyring.findReceivedKeys(epoch, mac, leader?.mac) ?? nodeKeyring.findReceivedKeys(epoch, mac);
 };
 
 /**

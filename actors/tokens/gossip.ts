@@ -49,7 +49,7 @@ const createDigestSigner = (world: NodeActorWorld): (() => Uint8Array | undefine
   return () => {
     const epoch = currentEpoch(world);
     if (epoch === undefined) return undefined;
-    const { known: knownRevocations } = revocations.of(world);
+    const { inMemory: knownRevocations } = revocations.of(world);
     const { version } = knownRevocations;
     if (cachedDigest?.version === version && cachedDigest.epoch === epoch) return cachedDigest.bytes;
     const digest = {
@@ -91,7 +91,7 @@ const createRoundFilter = (world: NodeActorWorld): ((tick: number) => boolean) =
   let version = -1;
   let spreadUntilTick = 0;
   return (tick) => {
-    const { known: knownRevocations } = revocations.of(world);
+    const { inMemory: knownRevocations } = revocations.of(world);
     if (knownRevocations.version !== version) spreadUntilTick = tick + updateRounds;
     version = knownRevocations.version;
     return tick < spreadUntilTick || tick % keepAliveRounds === 0 || world.facts.get(revocationsStaleFact) !== false;
@@ -136,7 +136,7 @@ const gossipEffects = (world: NodeActorWorld): EffectsOf<typeof gossipMachine> =
       if (mayListTokens) void fetchTokens(world, [to]).then((isAllowed) => (mayListTokens &&= isAllowed));
     },
     sendRevocations: ({ to, epoch }) => {
-      const entries = revocationList.known
+      const entries = revocationList.inMemory
         .entries(epoch)
         .map(([matId, tokenEpoch]) => ({ matId: fromHex(matId), epoch: tokenEpoch }));
       for (const bytes of encodeRevocationMessages(world, entries, currentEpoch(world) ?? epoch))
@@ -208,7 +208,7 @@ const gossipReceivers = (world: NodeActorWorld) => {
       if ('refused' in verification) return verification;
       warnOfEpochGap(world, epochGapLog, verification);
       const { epoch, setHash } = verification.message;
-      const isMatch = equalBytes(revocations.of(world).known.hash(epoch), setHash);
+      const isMatch = equalBytes(revocations.of(world).inMemory.hash(epoch), setHash);
       return { type, from: verification.member.name, epoch, isMatch } satisfies GossipEvent;
     };
   const onEntries = (busMessage: BusMessage<EntriesTopic>) => {

@@ -223,7 +223,7 @@ export const listTokens = async (
   const cursor = afterSequence > tokenIndex.lastSequence ? 0 : afterSequence;
   const newEntries = tokenIndex.listValid(currentTokenTime(world)).filter(({ sequence }) => sequence > cursor);
   const page = newEntries.slice(0, tokensPerReplyMax);
-  const { known: knownRevocations } = revocations.of(world);
+  const { inMemory: knownRevocations } = revocations.of(world);
   const isRevoked = ({ devicePseudonym, issuedAtMs, matId }: IssuedToken): boolean =>
     knownRevocations.covers({ devicePseudonym: fromHex(devicePseudonym), issuedAtMs, matId: fromHex(matId) });
   return {

@@ -32,7 +32,7 @@ const revocationKey = (epoch: number, chunk: number): string => `${storePrefix}$
 
 export class StoredRevocations {
   /** The revocations in memory, including any that are not stored yet. */
-  readonly known: Revocations;
+  readonly inMemory: Revocations;
   readonly #epochTolerance: number;
   readonly #store: Store;
   readonly #revocationsByEpoch = new Map<number, EpochRevocations>();
@@ -43,7 +43,7 @@ export class StoredRevocations {
     for (const key of store.keys(storePrefix)) this.#load(key, store.get(key));
     const entries = [...this.#revocationsByEpoch].sort(([a], [b]) => a - b);
     // If a token was revoked for two epochs, the later one applies.
-    this.known = new Revocations(
+    this.inMemory = new Revocations(
       this.#epochTolerance,
       entries.flatMap(([epoch, { ids }]) => ids.map((id) => [id, epoch] as const)),
     );
@@ -51,7 +51,7 @@ export class StoredRevocations {
 
   /** Adds revocations and returns the new ones. Call `save` before sending them. */
   merge(revocations: readonly Revocation[], epoch: number): readonly Revocation[] {
-    const newRevocations = this.known.merge(revocations, epoch);
+    const newRevocations = this.inMemory.merge(revocations, epoch);
     for (const { matId, epoch: tokenEpoch } of newRevocations) this.#forEpoch(tokenEpoch).ids.push(toHex(matId));
     return newRevocations;
   }
@@ -77,7 +77,7 @@ export class StoredRevocations {
 
   /** Deletes revocations of tokens that have expired. */
   prune(epoch: number): void {
-    this.known.forget(epoch);
+    this.inMemory.forget(epoch);
     const oldestEpoch = oldestRetainedEpoch(epoch, this.#epochTolerance);
     for (const tokenEpoch of this.#revocationsByEpoch.keys()) {
       if (tokenEpoch >= oldestEpoch) continue;

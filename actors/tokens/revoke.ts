@@ -65,7 +65,7 @@ const sharedRevocations = memo(
 );
 
 const countUnrevoked = (world: NodeActorWorld, ids: readonly string[]): number =>
-  ids.filter((id) => !revocations.of(world).known.has(id)).length;
+  ids.filter((id) => !revocations.of(world).inMemory.has(id)).length;
 
 /**
  * Passes a revocation to the statechart, and returns whether any of its tokens was not already revoked.
@@ -75,7 +75,7 @@ const submitRevocation = async (world: NodeActorWorld, revocation: RevocationReq
   const newTokens = countUnrevoked(world, revocation.matIds);
   const newEntries = newTokens + countUnrevoked(world, revocation.cutoffIds);
   // The result is clamped, because revocations received by gossip can take the list beyond its limit.
-  const freeEntries = Math.max(0, revocationsMax - revocations.of(world).known.size);
+  const freeEntries = Math.max(0, revocationsMax - revocations.of(world).inMemory.size);
   const requests = pendingRevocations(world);
   sharedRevocations.set(world, requests);
   const submitTo = (statechart: { send(event: MatEvent): unknown }, timeoutMs: number): Promise<void> =>
@@ -223,7 +223,7 @@ const storeAndBroadcast = (world: NodeActorWorld, { matIds, cutoffIds }: Revocat
 
 /** Returns the fields that every gossip message has in common. */
 export const gossipHeader = (world: NodeActorWorld, epoch: number) =>
-  ({ from: world.identity.mac, version: revocations.of(world).known.version, epoch }) as const;
+  ({ from: world.identity.mac, version: revocations.of(world).inMemory.version, epoch }) as const;
 
 /** Encodes revocations as signed gossip messages. */
 export const encodeRevocationMessages = (

@@ -17,7 +17,7 @@ export const readVerifierState = (world: NodeActorWorld, request: VerifierStateR
   const members = facts.get(membersFact);
   if (epoch === undefined || !members) throw new NotSynchronizedError();
   const { keys, threshold } = acceptedGroupKeys(world);
-  const revocationSet = revocations.of(world).known;
+  const revocationSet = revocations.of(world).inMemory;
   const revocationsHash = toHex(revocationSet.hash(epoch));
   const entries = revocationsHash === request.revocationsHash ? [] : revocationSet.entries(epoch);
   const remainingEntries = entries.filter(([matId]) => matId > (request.after ?? ''));

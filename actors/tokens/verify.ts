@@ -24,7 +24,7 @@ export const verifyToken = (world: VerifyWorld, token: Uint8Array): MatReason =>
     nowMs: clusterNow(world),
     toleratedEpochs: acceptedEpochs(world),
     region: world.config.parameters.matRegion,
-    isRevoked: (mat) => revocations.of(world).known.covers(mat),
+    isRevoked: (mat) => revocations.of(world).inMemory.covers(mat),
     isStale: world.facts.get(revocationsStaleFact) ?? true,
   });
 };
@@ -55,5 +55,5 @@ export const verifyWithPeers = async (
   if (localResult !== 'bad_signature' || !(await isAcceptedByPeers(world, request))) return localResult;
   // Check the local revocations too, because the validator that accepted the token may not have received them yet.
   const mat = decodeMat(token);
-  return mat !== undefined && revocations.of(world).known.covers(mat) ? 'revoked' : 'ok';
+  return mat !== undefined && revocations.of(world).inMemory.covers(mat) ? 'revoked' : 'ok';
 };

@@ -5,7 +5,7 @@
  * A tone is an OFDM subcarrier, and a window is a group of consecutive frames that are averaged into one measurement.
  * Fresh bits are the entropy of a window that cannot be predicted from earlier windows.
  */
-import { amplitudesOf, frameShapeOf } from '../../hardware/csi/amplitudes.ts';
+import { amplitudesOf, frameShapeKey } from '../../hardware/csi/amplitudes.ts';
 import { ElapsedTimeTracker, unixUsOf } from '../../hardware/csi/frameTime.ts';
 import type { CsiFrame, CsiSource } from '../../hardware/ports.ts';
 import { IsochronError } from '../../protocol/errors.ts';
@@ -49,7 +49,7 @@ export const readRecording = async (source: CsiSource, signal: AbortSignal): Pro
   for await (const frame of source.frames(signal)) {
     const seconds = elapsed.at(frame);
     if (seconds === undefined) continue;
-    const key = `${frame.sender} ${frameShapeOf(frame)}`;
+    const key = `${frame.sender} ${frameShapeKey(frame)}`;
     const group = groups.get(key) ?? { first: frame, frames: [] };
     group.frames.push({ frame, seconds });
     groups.set(key, group);

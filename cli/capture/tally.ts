@@ -9,7 +9,7 @@ import {
   averageAmplitudes,
   ChannelHistory,
   type ChannelWindow,
-  frameShapeOf,
+  frameShapeKey,
 } from '../../hardware/csi/amplitudes.ts';
 import type { CsiFrame } from '../../hardware/ports.ts';
 
@@ -104,7 +104,7 @@ export class FrameTally {
 
   /** Returns the frame's shape, creating it if necessary. Shapes beyond `shapesMax` are not stored. */
   #ensureShape({ shapes }: SenderStats, frame: CsiFrame): ShapeGroup {
-    const key = frameShapeOf(frame);
+    const key = frameShapeKey(frame);
     const existingShape = shapes.get(key);
     if (existingShape !== undefined) return existingShape;
     const shape = { frames: 0, pendingFrames: [] };

@@ -28,8 +28,8 @@ export const nodesChecks = async (
   { connection, gatherer }: ClusterObserver,
 ): Promise<readonly CheckResult[]> => {
   const { view, ...report } = await pollUntilSettled(context, async () => {
-    const clusterView = await gatherer.gather({ trees: true, elsewhere: true });
-    return { view: clusterView, ...healthReportOf({ ...clusterView, hostProcess: connection.record?.pid }) };
+    const clusterView = await gatherer.gather({ trees: true, partitions: true });
+    return { view: clusterView, ...healthReportOf({ ...clusterView, hostPid: connection.record?.pid }) };
   });
   return [
     ...componentChecks(report, (words) => commandFor(context, connection.dir, words)),

@@ -4,7 +4,7 @@
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { messageOf, systemCodeOf } from '../../cluster/errors.ts';
-import { findExportedMachines, type MachinesFound, type NamedExport } from '../../cluster/machineFile.ts';
+import { findExportedMachines, type ExportedMachines, type NamedExport } from '../../cluster/machineFile.ts';
 import { toPlainDefinition } from '../../runtime/observability/plain.ts';
 import { readStatechart, type Statechart } from '../../visualizer/chart/statechart.ts';
 
@@ -13,7 +13,7 @@ export interface ExportedMachine extends NamedExport {
   readonly definition: unknown;
 }
 export type ModuleReply =
-  | MachinesFound<ExportedMachine>
+  | ExportedMachines<ExportedMachine>
   | { readonly error: string; readonly code: string; readonly stack: string };
 
 const describeExports = (exports: object): ModuleReply => {

@@ -18,7 +18,7 @@
 import { concatBytes, fromBase64, toBase64 } from '../../protocol/bytes.ts';
 import { ed25519Verify, equalBytes } from '../../protocol/crypto.ts';
 import { type Curve, openCurve } from '../../protocol/delivery/curve.ts';
-import { originTagOf } from '../../protocol/delivery/dealing.ts';
+import { computeSystemKeyTag } from '../../protocol/delivery/dealing.ts';
 import {
   type HolderSet,
   readReshareInvitation,
@@ -225,7 +225,7 @@ export class DeliveryClient {
       ? this.#assembleResharedShare(backupId, bytes)
       : checkShareBackupId(backupId, readShare(bytes));
     const { delivery_id: deliveryId, system_key: systemKey = '', system_key_proof: proof = '' } = reply;
-    if (equalBytes(originTagOf(share.bytes, deliveryId, systemKey), fromBase64(proof))) this.#learnSystemKey(systemKey);
+    if (equalBytes(computeSystemKeyTag(share.bytes, deliveryId, systemKey), fromBase64(proof))) this.#learnSystemKey(systemKey);
     return { deliveryId, share };
   }
 

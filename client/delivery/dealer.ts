@@ -16,7 +16,7 @@ import type { Signer } from '../../protocol/cryptoTypes.ts';
 import type { ClientKey } from '../../protocol/delivery/dealerVerbs.ts';
 import {
   buildManifest,
-  type Dealt,
+  type DealtSecret,
   dealSecret,
   type ShareRecipient,
   sealForHolder,
@@ -163,7 +163,7 @@ export class Dealer {
       rejectUnsigned(unverifiedKeys);
   }
 
-  async #deposit(dealing: Dealt): Promise<void> {
+  async #deposit(dealing: DealtSecret): Promise<void> {
     const { adminProof, ask, by: callerName, cluster, signer } = this.#options;
     const document = { ...buildManifest(dealing, cluster), ...(adminProof && { admin_proof: adminProof }) };
     const manifest = signDocument('manifest', document, signer);

@@ -13,7 +13,7 @@ import { jsonText, secretFile, writeFileAtomic } from '../../cluster/files/write
 import { concatBytes, fromBase64, toBase64, utf8 } from '../../protocol/bytes.ts';
 import { aesGcmOpen, aesGcmSeal, hkdfSha256 } from '../../protocol/crypto.ts';
 import { base64, hex } from '../../protocol/declaration.ts';
-import type { Dealt } from '../../protocol/delivery/dealing.ts';
+import type { DealtSecret } from '../../protocol/delivery/dealing.ts';
 import { DeliveryError } from '../../protocol/delivery/limits.ts';
 import type { Random } from '../../runtime/world/world.ts';
 
@@ -83,7 +83,7 @@ export class Dealings {
     }
   }
 
-  put({ backupId, deliveries, shares, threshold }: Dealt): void {
+  put({ backupId, deliveries, shares, threshold }: DealtSecret): void {
     mkdirSync(this.#dir, { recursive: true, mode: 0o700 });
     const encryptedShares = deliveries.map(({ clientId, deliveryId, publicKey, sealedAt }, index) => {
       const nonce = this.#random.bytes(nonceBytes);

@@ -27,7 +27,7 @@ const isNatsUrl = (text: string): boolean => {
 const noOctalAddress = z.refine<string>((text) => octalAddressProblem(text) === undefined, {
   error: ({ input }) => `expected ${octalAddressProblem(String(input))}`,
 });
-export const natsUrl = z
+export const natsUrlSchema = z
   .string(natsUrlExpected)
   .transform(toAsciiDomains)
   .refine(isNatsUrl, natsUrlExpected)
@@ -35,14 +35,14 @@ export const natsUrl = z
 
 /** Normalises a server URL typed by a user, or returns undefined if it is invalid. */
 export const normalizeServerUrl = (text: string): string | undefined =>
-  natsUrl.safeParse(withoutInvisible(text).trim()).data;
-export const publicKey = stringMatching('expected a public user nkey (U…)', isNkeyPublic);
+  natsUrlSchema.safeParse(withoutInvisible(text).trim()).data;
+export const publicKeySchema = stringMatching('expected a public user nkey (U…)', isNkeyPublic);
 const presetSchema = z.enum(['lab', 'field'], 'expected "lab" or "field"');
 export const bootstrapExpected = 'expected a domain, or a multiaddr such as /dns4/v1.example.com/tcp/4222';
 const bootstrapMax = 16;
 export const dnsServerExpected = 'expected the IP address of a DNS server, with or without a port';
 const isDnsServer = (text: string): boolean => isIP(text) !== 0 || /^(?:[\d.]+|\[[0-9a-fA-F:.]+\]):\d{1,5}$/.test(text);
-export const dnsServer = stringMatching(dnsServerExpected, isDnsServer).check(noOctalAddress);
+export const dnsServerSchema = stringMatching(dnsServerExpected, isDnsServer).check(noOctalAddress);
 
 const commonFields = {
   cluster: nameSchema.describe('The cluster name. It is written by `init` and must not be changed.'),
@@ -51,7 +51,7 @@ const commonFields = {
     .record(z.string(), z.unknown(), 'expected an object of parameters that differ from the preset')
     .default({})
     .describe('Parameters that differ from the preset. They must be the same on all nodes.'),
-  systemKey: publicKey.describe(
+  systemKey: publicKeySchema.describe(
     'The public system key. Administrators authorised by this key may change the membership.',
   ),
   keyEngine: nonEmptyString('expected the path of a module')
@@ -66,7 +66,7 @@ const commonFields = {
     .optional()
     .describe('Domains and multiaddrs for discovering more servers (docs/membership.md).'),
   dnsServers: z
-    .array(dnsServer, 'expected an array of addresses')
+    .array(dnsServerSchema, 'expected an array of addresses')
     .min(1, 'expected at least one address')
     .optional()
     .describe('DNS servers used to resolve the `bootstrap` domains, instead of the system resolver.'),
@@ -133,13 +133,13 @@ const hardwareSchema = z
   .describe('Radio settings (docs/hardware.md).');
 
 const serversSchema = z
-  .array(natsUrl, 'expected an array of URLs')
+  .array(natsUrlSchema, 'expected an array of URLs')
   .min(1, 'expected at least one URL')
   .optional()
   .describe(
     'The NATS servers of all validators. A node lists its own server first. If absent, `url` is the only server.',
   );
-const firstUrlSchema = natsUrl.describe("The node's own server, or the cluster's first server.");
+const firstUrlSchema = natsUrlSchema.describe("The node's own server, or the cluster's first server.");
 
 /** The schema of a cluster's `isochron.json`. */
 export const clusterConfigSchema = z.strictObject({
@@ -148,7 +148,7 @@ export const clusterConfigSchema = z.strictObject({
     url: firstUrlSchema,
     servers: serversSchema,
     nodeUrls: z
-      .record(nameSchema, natsUrl, 'expected an object that maps node names to URLs')
+      .record(nameSchema, natsUrlSchema, 'expected an object that maps node names to URLs')
       .optional()
       .describe('Server URLs by node name. They override `url` for nodes that connect through a tunnel or proxy.'),
     websocketPort: port.optional().describe('The WebSocket port for browsers. Default: the port in `url` plus 1,000.'),

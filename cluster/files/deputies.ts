@@ -20,7 +20,7 @@ import { decodeNkeySeed } from '../../protocol/nkeys.ts';
 import { decryptWithPassphrase, encryptWithPassphrase } from '../../protocol/passphrase.ts';
 import type { Random } from '../../runtime/world/world.ts';
 import { FileError, UsageError } from '../errors.ts';
-import { type ClusterConfigJson, publicKey } from './configSchema.ts';
+import { type ClusterConfigJson, publicKeySchema } from './configSchema.ts';
 import { readValidatedJson, withFileErrors } from './read.ts';
 import { jsonText } from './write.ts';
 
@@ -28,7 +28,7 @@ const custodianSchema = z.object({
   /** An explanation for anyone who finds the file. */
   about: z.string(),
   cluster: z.string(),
-  systemKey: publicKey,
+  systemKey: publicKeySchema,
   madeAt: z.iso.datetime(),
   /** The number of custodians required. */
   needed: z.int(),

@@ -48,7 +48,7 @@ interface FollowOptions {
 export const followMembership = ({ loadedCluster, bus, clock, log, onChange }: FollowOptions): void => {
   const expectations = { systemKey: loadedCluster.config.systemKey, clusterId: loadedCluster.config.cluster };
   let currentSnapshot = loadedCluster.snapshot;
-  const applySnapshot: SnapshotReceiver['take'] = (envelope, from) => {
+  const applySnapshot: SnapshotReceiver['adoptSnapshot'] = (envelope, from) => {
     const timedExpectations = { ...expectations, nowMs: clock.now() };
     // A snapshot offered by a node is accepted even if it seems to come from the future. That node has checked it
     // against the cluster time, whereas this machine's clock may be years behind.
@@ -68,9 +68,9 @@ export const followMembership = ({ loadedCluster, bus, clock, log, onChange }: F
   const receiver: SnapshotReceiver = {
     bus,
     log,
-    present: () => currentSnapshot,
-    take: applySnapshot,
-    holders: new Map(),
+    getCurrentSnapshot: () => currentSnapshot,
+    adoptSnapshot: applySnapshot,
+    sourcesByHash: new Map(),
   };
   bus.answer('membership.push', (request) =>
     handlePush(receiver, request as BusRequest<VerbRequest<'membership.push'>>),

@@ -5,7 +5,7 @@
 import { clockFact, membersFact, presenceFact } from '../../actors/facts.ts';
 import { lateKeysReason } from '../../actors/identity/fleet.ts';
 import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';
-import { duplicateDetector, duplicateNodeText, whyStopped } from '../../actors/membership/duplicateNodes.ts';
+import { duplicateDetector, duplicateNodeText, duplicateStopReason } from '../../actors/membership/duplicateNodes.ts';
 import type { NodeWorld } from '../../actors/world.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { type ComponentHealth, componentStatuses, type Fix, type HealthCheck } from '../../protocol/health.ts';
@@ -143,7 +143,7 @@ const checkResult = (name: string, reason: string | undefined): Check =>
 const checkDuplicateNames = ({ memory }: NodeSystem): readonly Check[] =>
   duplicateDetector
     .of({ memory })
-    .all()
+    .listDuplicates()
     .map(({ machines, name }) => ({
       name: duplicateNameCheckPrefix + name,
       ready: true,
@@ -152,7 +152,7 @@ const checkDuplicateNames = ({ memory }: NodeSystem): readonly Check[] =>
 
 const checkMember = ({ memory }: NodeSystem, members: Members | null | undefined): Check => {
   if (members) return checkResult('member', undefined);
-  const reason = whyStopped({ memory });
+  const reason = duplicateStopReason({ memory });
   if (reason !== undefined) return checkResult('member', reason);
   const seq = currentSnapshot({ memory })?.snapshot.seq;
   if (members === undefined || seq === undefined) return checkResult('member', 'unconfigured: no valid membership yet');

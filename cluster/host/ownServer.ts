@@ -93,7 +93,7 @@ export class OwnServer {
   /**
    * The server's URL while the server is unavailable. Another process may be listening there, so it must be avoided.
    */
-  get foreignUrl(): string | undefined {
+  get unavailableUrl(): string | undefined {
     return this.missing === undefined ? undefined : this.#serverJson.url;
   }
 

@@ -9,7 +9,7 @@ import type { Snapshot } from '../../protocol/membership/types.ts';
 import { sendSignal } from '../../runtime/isolation/childProcess.ts';
 import type { ExitReason } from '../../runtime/supervisor/model.ts';
 import type { ChildHandle, ChildHooks, ChildView, ProgramDefinition } from '../../runtime/supervisor/tree.ts';
-import { hungAfterMsDefault, processHeartbeatMsOf } from '../../runtime/watchdog/activityBoard.ts';
+import { hungAfterMsDefault, processHeartbeatIntervalMs } from '../../runtime/watchdog/activityBoard.ts';
 import { LivenessMonitor, type LivenessOptions } from '../../runtime/watchdog/liveness.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { sleepUnlessAborted } from '../../timing/waiting.ts';
@@ -180,7 +180,7 @@ class SupervisedNatsServer implements ChildHandle {
     liveness.heartbeat();
     while (!signal.aborted) {
       if (await isResponding(bus, server, clock)) liveness.heartbeat();
-      await sleepUnlessAborted(clock, processHeartbeatMsOf(hungAfterMs), signal);
+      await sleepUnlessAborted(clock, processHeartbeatIntervalMs(hungAfterMs), signal);
     }
   }
 }

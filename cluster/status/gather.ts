@@ -64,7 +64,7 @@ export interface GatherSelection {
   readonly trees?: boolean;
   readonly elections?: boolean;
   /** Whether to look for unresponsive nodes through other servers. */
-  readonly elsewhere?: boolean;
+  readonly partitions?: boolean;
 }
 
 /** Gathers cluster views, caching the members between rounds. */
@@ -94,12 +94,12 @@ export class Gatherer {
     const nodes = await Promise.all(this.#listNodes(processes).map((node) => this.#fetchNodeView(node, selection)));
     // Only remote nodes are looked for through other servers, because `host` knows why a local node is not responding.
     const missingNodes = nodes.filter((node) => node.process === undefined && !isResponding(node));
-    const shouldProbeOtherServers = selection.elsewhere === true && missingNodes.length > 0;
+    const shouldProbeOtherServers = selection.partitions === true && missingNodes.length > 0;
     return {
       cluster: this.#options.bus.cluster,
       atMs: this.#options.clock.now(),
       host: host.value,
-      hostTrouble: host.trouble,
+      hostFailure: host.trouble,
       nodes: nodes.sort(byRoleThenName),
       ...(shouldProbeOtherServers ? await this.#options.probeOtherServers?.(missingNodes) : {}),
     };

@@ -190,7 +190,7 @@ const unavailableNodeFix = ({ name, process, tree }: NodeView): Fix => {
 };
 
 const nodesHealth = (view: ClusterView, withCodes: boolean): ComponentResult => {
-  const { nodes, hostProcess: hostPid, hostTrouble: hostFailure } = view;
+  const { nodes, hostPid, hostFailure } = view;
   const status = nodes.some(isResponding) ? 'warning' : 'failed';
   const partitionFix = { advice: 'repair the network; the sides then merge automatically', command: ['servers'] };
   const findings: Finding[] = [

@@ -58,9 +58,9 @@ export interface ClusterView {
   /** The supervision tree of `host`, or undefined if it did not reply. */
   readonly host: TreeNode | undefined;
   /** Why `host` did not reply. */
-  readonly hostTrouble: RequestFailure | undefined;
+  readonly hostFailure: RequestFailure | undefined;
   /** The PID of the `up` that should be running this cluster on this machine, if known. */
-  readonly hostProcess?: number | undefined;
+  readonly hostPid?: number | undefined;
   /** The nodes, sorted by role and then by name. */
   readonly nodes: readonly NodeView[];
   /**

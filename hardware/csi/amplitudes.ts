@@ -166,7 +166,7 @@ export interface ChannelWindow {
  * Returns a key for the shape of a frame. Only frames of the same shape can be averaged. Nexmon sends a separate frame
  * for each combination of core and stream.
  */
-export const frameShapeOf = ({ receivers, transmitters, tones, details }: CsiFrame): string =>
+export const frameShapeKey = ({ receivers, transmitters, tones, details }: CsiFrame): string =>
   [receivers, transmitters, tones.length, tones[0], details.core, details.stream].join(' ');
 
 /** Averages the amplitudes of frames that have the same shape. A tone is usable only if every frame measured it. */

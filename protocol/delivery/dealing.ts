@@ -34,7 +34,7 @@ export interface SealedShare extends ShareRecipient {
  * share, so it cannot substitute another key. The holder later accepts only resharings that an administrator authorised
  * by this key has signed.
  */
-export const originTagOf = (share: Uint8Array, deliveryId: string, systemKey: string): Uint8Array =>
+export const computeSystemKeyTag = (share: Uint8Array, deliveryId: string, systemKey: string): Uint8Array =>
   hmacSha256(sha256(share), utf8('isochron/delivery.system/v1'), utf8(deliveryId), utf8(systemKey));
 
 interface SealOptions {
@@ -68,14 +68,14 @@ export const sealForHolder = (
     sealedAt: nowMs,
     encryptedShare: sealShare(openCurve(), publicKey, share.bytes, context, random),
     digest: sha256(confirmationProof(share.bytes, deliveryId)),
-    origin: originTagOf(share.bytes, deliveryId, systemKey),
+    origin: computeSystemKeyTag(share.bytes, deliveryId, systemKey),
   };
 };
 
 /** Checks a confirmation proof against the digest that the validators stored. */
 export const isValidProof = (digest: Uint8Array, proof: Uint8Array): boolean => equalBytes(sha256(proof), digest);
 
-export interface Dealt {
+export interface DealtSecret {
   readonly backupId: string;
   readonly threshold: number;
   /** The Feldman commitments, against which resharing verifies each share. */
@@ -92,7 +92,7 @@ export const dealSecret = async (
   threshold: number,
   recipients: readonly ShareRecipient[],
   options: SealOptions,
-): Promise<Dealt> => {
+): Promise<DealtSecret> => {
   const { random } = options;
   const { points, sealed, values } = sealSecret(secret, recipients.length, threshold, random);
   const shares = await splitSecret(secret, recipients.length, threshold, random, values);
@@ -106,7 +106,7 @@ export const dealSecret = async (
 
 /** Builds the manifest that the dealer signs. */
 export const buildManifest = (
-  { backupId, deliveries, points, sealed, threshold }: Omit<Dealt, 'shares'>,
+  { backupId, deliveries, points, sealed, threshold }: Omit<DealtSecret, 'shares'>,
   cluster: string,
 ): Manifest => ({
   cluster,
@@ -126,7 +126,7 @@ export const buildManifest = (
 });
 
 /** Pairs the entries of a manifest with the sealed shares, in order. */
-export const deliveriesOf = (
+export const pairManifestWithShares = (
   { sealed_at: sealedAt, shares }: Manifest,
   sealed: readonly Uint8Array[],
 ): readonly SealedShare[] =>

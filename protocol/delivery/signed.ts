@@ -42,7 +42,7 @@ const manifestSchema = z.object({
         delivery_id: hex(16),
         /** SHA-256 of the proof with which the holder confirms this share. */
         digest: base64,
-        /** Authenticates the system key to the holder (`originTagOf`). */
+        /** Authenticates the system key to the holder (`computeSystemKeyTag`). */
         origin: base64,
         /** SHA-256 of the sealed share. */
         seal: base64,

@@ -115,9 +115,9 @@ const buildServerUrl = (
 
 /** The addresses found in a TXT record. */
 export interface TxtAddresses {
-  readonly found: readonly (ServerAddress | DnsaddrReferral)[];
+  readonly addresses: readonly (ServerAddress | DnsaddrReferral)[];
   /** One error for each unusable address in the record. */
-  readonly wrong: readonly AddressError[];
+  readonly errors: readonly AddressError[];
 }
 
 /**
@@ -137,5 +137,5 @@ export const parseTxtRecord = (record: string): TxtAddresses => {
       errors.push(error);
     }
   }
-  return { found: addresses, wrong: errors };
+  return { addresses, errors };
 };

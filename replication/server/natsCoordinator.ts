@@ -278,7 +278,7 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
     const info = await fetchLeaderInfo(connection, manager, stream, options).catch((error: unknown) => {
       throw isBrokerFailure(error, 'unavailable') ? noQuorumError(error) : error;
     });
-    if (this.#quorumWatch?.isInDoubt) throw noQuorumError();
+    if (this.#quorumWatch?.mayReadsBeStale) throw noQuorumError();
     return info;
   }
 

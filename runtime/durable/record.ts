@@ -8,7 +8,7 @@ import { utf8 } from '../../protocol/bytes.ts';
 import { sha256 } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { encodePlain } from '../../storage/cborWriter.ts';
-import { shortLived } from '../../storage/slabs.ts';
+import { shortLivedSlabs } from '../../storage/slabs.ts';
 import { DefinitionError } from '../core/errors.ts';
 import type { World } from '../world/world.ts';
 import type { EncodedOutcomes } from './activation/outcomes.ts';
@@ -203,7 +203,7 @@ export const encodeRecord = (record: KeyedRecord | RecordSnapshot, limit = recor
   const stored: Partial<Record<keyof KeyedRecord, unknown>> = { key, entries, senders };
   if (version !== undefined) stored.version = version;
   if (done !== undefined) stored.done = done;
-  const data = encodePlain(stored, 0, shortLived);
+  const data = encodePlain(stored, 0, shortLivedSlabs);
   if (data.length > limit) throw new RecordTooLargeError(key, data.length, limit);
   return data;
 };

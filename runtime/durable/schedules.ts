@@ -267,7 +267,7 @@ export class ScheduleRunner {
    * Recomputes the times if the state has changed.
    * @throws DefinitionError if the state yields an invalid time
    */
-  follow(): void {
+  onStateChanged(): void {
     if (this.#dependsOnState && !this.#isSending && this.#lastState !== this.#owner.look())
       this.#reschedule(this.#clock.now());
   }
@@ -322,7 +322,7 @@ export class ScheduleRunner {
   }
 
   /** Deletes the stored times, because the actor has finished. */
-  forget(): void {
+  deleteStored(): void {
     this.#hasFinished = true;
     for (const key of [lastSentKey(this.#owner.id), pendingSchedulesKey(this.#owner.id)]) this.#store.delete(key);
   }

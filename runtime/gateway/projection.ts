@@ -6,7 +6,7 @@ import type { WireView } from '../../protocol/keyed/messages.ts';
 import { isPromiseLike } from '../../timing/promises.ts';
 import { type MachineView, publicView } from '../core/machine/view.ts';
 import type { KeyedActors } from '../core/messaging/keyedActors.ts';
-import { withoutExcepted } from '../durable/keyed/remoteViews.ts';
+import { withoutUnstoredFields } from '../durable/keyed/remoteViews.ts';
 import { toWire } from './json.ts';
 
 export type ProjectionSource = Pick<KeyedActors, 'definition' | 'project'>;
@@ -19,7 +19,7 @@ export const projectView = (
 ): WireView => {
   // Remove the fields in `durable.except`. A stored state still has them if it was written before they were listed
   // there.
-  const storedView = withoutExcepted({ ...view, error: undefined }, definition);
+  const storedView = withoutUnstoredFields({ ...view, error: undefined }, definition);
   const projection = project === undefined ? storedView : project(publicView(storedView), audience);
   if (typeof projection !== 'object' || projection === null || isPromiseLike(projection) || !('context' in projection))
     throw new TypeError(`the \`project\` option of '${definition.name}' must return { context }, and not a promise`);

@@ -110,7 +110,7 @@ const exitIfRecursive = (): void => {
   process.exit(1);
 };
 
-export interface CreateUnitOptions
+export interface ActorIncarnationOptions
   extends Pick<IsolatedUnitOptions, 'id' | 'incarnation' | 'hungAfterMs' | 'hooks' | 'input'>,
     Pick<StartOptions, 'restore' | 'keep' | 'inbox' | 'isTransactional'> {
   readonly isolation: Isolation;
@@ -122,7 +122,7 @@ export interface CreateUnitOptions
  * Creates one incarnation of an actor with any isolation.
  * @throws the errors of `createIsolatedUnit`; any error thrown by the definition's code
  */
-export const createUnit = (definition: AnyDefinition, options: CreateUnitOptions): ChildHandle => {
+export const createActorIncarnation = (definition: AnyDefinition, options: ActorIncarnationOptions): ChildHandle => {
   const {
     id,
     isolation,

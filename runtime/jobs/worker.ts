@@ -4,7 +4,7 @@ import { deferred } from '../../timing/promises.ts';
 import { toExitReason } from '../core/errors.ts';
 import { runUnattributed } from '../core/instance/attribution.ts';
 import type { ActorRouter } from '../core/messaging/recipient.ts';
-import { createUnit } from '../isolation/isolatedUnit.ts';
+import { createActorIncarnation } from '../isolation/isolatedUnit.ts';
 import { currentCarrier } from '../observability/traceCarrier.ts';
 import { describeExit, type ExitReason, type Isolation } from '../supervisor/model.ts';
 import type { ChildHandle, ChildHooks, ProgramContext } from '../supervisor/tree.ts';
@@ -98,7 +98,7 @@ export class Worker implements ChildHooks {
   #createUnit(): ChildHandle {
     const { job, site: context, ...limits } = this.#options;
     const { id, incarnation } = this;
-    return createUnit(workerDefinition(job), {
+    return createActorIncarnation(workerDefinition(job), {
       ...limits,
       id,
       incarnation,

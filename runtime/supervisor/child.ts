@@ -21,7 +21,7 @@ import {
   resolveMailboxOptions,
   type Scheduler,
 } from '../core/messaging/mailbox.ts';
-import { createUnit } from '../isolation/isolatedUnit.ts';
+import { createActorIncarnation } from '../isolation/isolatedUnit.ts';
 import {
   FlightRecorder,
   type RecordedStep,
@@ -200,7 +200,7 @@ export class Child implements MailboxHost, DirectoryEntry {
     switch (definition.kind) {
       case 'actor': {
         const { heapMb, hungAfterMs, input } = definition.options;
-        return createUnit(definition.definition, {
+        return createActorIncarnation(definition.definition, {
           id,
           incarnation: number,
           isolation,

@@ -41,7 +41,7 @@ import {
   type ChildView,
   childNameOf,
   fromTemplate,
-  rulesOf,
+  childRulesOf,
   type SupervisorDefinition,
   subtreeNamesOf,
   supervisorRulesOf,
@@ -148,7 +148,7 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
   }
 
   #add(child: ChildDefinition, onSettled?: (outcome: ChildOutcome) => void, ownOptions?: DynamicChildOptions): void {
-    const rules = rulesOf(child);
+    const rules = childRulesOf(child);
     const input = { type: 'command.add', rules } as const;
     this.#checkCommand(input, rules.id);
     this.#checkNames(subtreeNamesOf(child));

@@ -209,7 +209,7 @@ export const leafChildrenOf = (child: ChildDefinition): readonly ChildDefinition
 };
 
 /** Converts a child's options to rules for `decide`. As in OTP, a supervisor has no shutdown timeout by default. */
-export const rulesOf = (child: ChildDefinition): ChildRules => {
+export const childRulesOf = (child: ChildDefinition): ChildRules => {
   const { kind, options } = child;
   return {
     id: childNameOf(child),
@@ -231,7 +231,7 @@ export const supervisorRulesOf = (definition: SupervisorDefinition): SupervisorR
     intensity,
     periodMs,
     autoShutdown,
-    children: children.map(rulesOf),
+    children: children.map(childRulesOf),
     ...(definition[keepsStoppedKey] && { keepsStopped: true }),
     ...(definition[retriesFirstStartKey] && { retriesFirstStart: true }),
   };

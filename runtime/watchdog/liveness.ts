@@ -6,7 +6,7 @@
 import type { Readable } from 'node:stream';
 import type { Clock } from '../../timing/clock.ts';
 import { every } from '../../timing/waiting.ts';
-import { type Activity, HangDetector, hungAfterMsDefault, processHeartbeatMsOf } from './activityBoard.ts';
+import { type Activity, HangDetector, hungAfterMsDefault, processHeartbeatIntervalMs } from './activityBoard.ts';
 
 export interface LivenessOptions {
   readonly clock: Clock;
@@ -42,7 +42,7 @@ export class LivenessMonitor {
 
   #startMonitoring(): void {
     const { clock, hungAfterMs = hungAfterMsDefault } = this.#options;
-    const intervalMs = processHeartbeatMsOf(hungAfterMs);
+    const intervalMs = processHeartbeatIntervalMs(hungAfterMs);
     let lastCheckMs = clock.elapsed();
     const detector = new HangDetector(hungAfterMs, this.#heartbeatCount, lastCheckMs, intervalMs);
     const check = (): void => {

@@ -2,7 +2,7 @@
  * Compatibility shim. In version 0.1, applications received the World of a cluster node, so released code may still
  * read node-only fields such as `identity.mac`. The runtime itself reads none of them.
  */
-import type { Air } from '../../bus/udp.ts';
+import type { DatagramTransport } from '../../bus/udp.ts';
 import type { DeriveKeys } from '../../protocol/identity/featureKeys.ts';
 import { generateMac } from '../../protocol/identity/identity.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
@@ -41,7 +41,7 @@ export interface LegacyFields {
   /** @deprecated Set on cluster nodes only. */
   readonly backups?: Backups | undefined;
   /** @deprecated Set on cluster nodes only. */
-  readonly air?: Air | undefined;
+  readonly air?: DatagramTransport | undefined;
   /** @deprecated Set on cluster nodes only. */
   readonly deriveKeys?: DeriveKeys | undefined;
 }

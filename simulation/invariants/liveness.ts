@@ -83,8 +83,8 @@ const keysRotate: Invariant = {
     let healedInEpoch = 0;
     const lacksKeys = (node: string, epoch: number): boolean => {
       const nodeKeyring = keyring.of(cluster.world(node));
-      if (devices.includes(node)) return nodeKeyring.receivedFor(epoch, toHex(cluster.member(node).mac)) === undefined;
-      return devices.some((device) => nodeKeyring.derivedFor(epoch, toHex(cluster.member(device).mac)) === undefined);
+      if (devices.includes(node)) return nodeKeyring.findReceivedKeys(epoch, toHex(cluster.member(node).mac)) === undefined;
+      return devices.some((device) => nodeKeyring.findDerivedKeys(epoch, toHex(cluster.member(device).mac)) === undefined);
     };
     return {
       healed: () => {
@@ -140,7 +140,7 @@ const revocationsSpread: Invariant = {
   promise: 'after all faults, a revocation reaches every validator',
   watch: ({ cluster, operator }) => {
     const getRevokedIds = createRevoker(cluster, operator);
-    const revocationList = (node: string) => revocations.of(cluster.world(node)).known;
+    const revocationList = (node: string) => revocations.of(cluster.world(node)).inMemory;
     return {
       ...repeatDuringFaults(operationPeriods.revocation, () => operator.revoke()),
       missing: async () => {

@@ -52,7 +52,7 @@ export const createSharedActorStorage = async ({
     return {
       deadLetters: new SharedDeadLetterLog(broker, lettersOf(address), clock),
       history: new SharedHistoryLog(broker, historyOf(address), clock, history),
-      withRoomToDelete: forcedDeletion(options, (token) => ({
+      deleteFreeingSpace: forcedDeletion(options, (token) => ({
         stream: shardStream(address, shardOf(token, address)),
         subject: recordSubject(address, token),
       })),
@@ -63,7 +63,7 @@ export const createSharedActorStorage = async ({
   return {
     deadLetters: new SharedDeadLetterLog(broker, commitLogNames.lettersOf(address), clock),
     history: new PurgingHistoryLog(broker, commitLogNames.historyOf(address), clock, unlimitedRetention),
-    withRoomToDelete: forcedDeletion(options, (token) => {
+    deleteFreeingSpace: forcedDeletion(options, (token) => {
       const { records, record } = commitLogNames.shardNames(address, shardOf(token, address));
       return { stream: records.name, subject: record(token) };
     }),

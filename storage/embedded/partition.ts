@@ -39,7 +39,7 @@ export interface LocalPartitionOptions extends OwnerOptions {
 
 export class LocalPartition implements Partition, Placement {
   readonly isShared = false;
-  readonly mayRunElsewhere = false;
+  readonly mayPreviousOwnerBeRunning = false;
   readonly hasPages: boolean;
   readonly processId: string;
   readonly clock: Clock;
@@ -77,7 +77,7 @@ export class LocalPartition implements Partition, Placement {
     return this.#ownerEntry;
   }
 
-  get hasLaterDueTimes(): boolean {
+  get hasUnreadDueTimes(): boolean {
     return this.#dueEntries.hasUnreadDueTimes;
   }
 

@@ -72,7 +72,7 @@ export class JetStreamLog implements ChangeLog {
   readonly #manager: JetStreamManager;
   readonly #name: string;
   readonly #replicas: number;
-  /** The stream's last sequence number, as far as this writer knows. It is undefined until `look` has run. */
+  /** The stream's last sequence number, as far as this writer knows. It is undefined until `readState` has run. */
   #lastSeq: number | undefined;
   #lastPublish: Promise<unknown> = Promise.resolve();
 
@@ -122,7 +122,7 @@ export class JetStreamLog implements ChangeLog {
   }
 
   /** Reads the state of the log. Afterwards, this node may write until another node does. */
-  async look(): Promise<LogState> {
+  async readState(): Promise<LogState> {
     const { last_seq } = await this.#ensureStreamState();
     const manifest = await this.#fetchLast('copied');
     const last = await this.#fetchLast('log');
@@ -139,7 +139,7 @@ export class JetStreamLog implements ChangeLog {
 
   /**
    * Returns the entry's sequence number.
-   * @throws if another node has written since `look`, or the outcome is unknown
+   * @throws if another node has written since `readState`, or the outcome is unknown
    */
   async append(entry: Uint8Array, position?: string): Promise<number> {
     let last = 0;
@@ -170,7 +170,7 @@ export class JetStreamLog implements ChangeLog {
    * Stores a snapshot and removes what it replaces.
    * @throws as `append` does
    */
-  async putCopy({ at, position, pieces }: LogSnapshot): Promise<void> {
+  async writeSnapshot({ at, position, pieces }: LogSnapshot): Promise<void> {
     const previousManifest = await this.#fetchLast('copied');
     const numbers: number[] = [];
     for await (const piece of pieces()) numbers.push(await this.#publish('copy', piece));
@@ -186,7 +186,7 @@ export class JetStreamLog implements ChangeLog {
   }
 
   /**
-   * Deletes the stream and its files, in which replaced data would stay readable for a long time. The next `look`
+   * Deletes the stream and its files, in which replaced data would stay readable for a long time. The next `readState`
    * recreates it.
    */
   async remove(): Promise<void> {

@@ -63,7 +63,7 @@ export class LeaderlessStreamReaper {
   }
 
   /** Deletes the streams that have been leaderless for too long, and returns their names. Call it every few seconds. */
-  async look(connection: NatsConnection): Promise<readonly string[]> {
+  async deleteLeaderless(connection: NatsConnection): Promise<readonly string[]> {
     const { streams } = await jetstreamManager(connection, { checkAPI: false });
     // A stream that is missing or does not answer is not known to be leaderless, so it is left alone.
     const streamInfos = await Promise.all(this.#names.map((name) => streams.info(name).catch(() => undefined)));

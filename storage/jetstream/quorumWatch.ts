@@ -75,7 +75,7 @@ export class QuorumWatch {
   }
 
   /** Whether a read may have been answered by a deposed leader. */
-  get isInDoubt(): boolean {
+  get mayReadsBeStale(): boolean {
     return this.#tick - this.#lastQuorumTick >= rejectReadsAfterTicks;
   }
 

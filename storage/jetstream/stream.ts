@@ -176,7 +176,7 @@ export class JetStreamStream implements Stream {
     const read = () => (this.#isClustered ? reads.run(this.#name, this.#timeoutMs, attempt, isDirect) : attempt());
     const isListed = async () => (await this.#broker.streamNames()).includes(this.#name);
     const reply = await (this.#broker.mayBeClustered ? readConfirmingAbsence(clock, read, isListed) : read());
-    if (quorum.isInDoubt)
+    if (quorum.mayReadsBeStale)
       throw new BrokerError('unavailable', 'the NATS server cannot reach a quorum, so its data may be outdated');
     return reply;
   }

@@ -21,7 +21,7 @@ export interface Commands {
    */
   readonly commands: Readonly<Record<string, readonly [types: string, sql: string]>>;
   /** The SQL statements that only releases up to 0.3 write. */
-  readonly former: readonly string[];
+  readonly legacySql: readonly string[];
   readonly checks: CommandChecks;
 }
 
@@ -49,7 +49,7 @@ export class CommandRegistry {
   constructor(commands: Commands) {
     this.#commands = commands;
     this.#namesBySql = new Map(Object.entries(commands.commands).map(([name, [, sql]]) => [normalizeSql(sql), name]));
-    this.#legacySql = new Set(commands.former.map(normalizeSql));
+    this.#legacySql = new Set(commands.legacySql.map(normalizeSql));
   }
 
   /**

@@ -14,13 +14,13 @@ type VersionedChanges = readonly [version: number, changes: readonly Change[]];
 
 export interface LogEntriesOptions {
   /** This node's tables, which must include a table `meta (name, value)`. */
-  readonly own: Tables;
+  readonly localTables: Tables;
   /** The schema version. A node does not apply entries written by a newer version. */
   readonly version: number;
   /** The commands allowed in the log. Without this option, any SQL is allowed. */
   readonly commands?: Commands;
   /** Returns whether all other nodes support named commands. */
-  readonly areKnown?: () => boolean;
+  readonly doPeersSupportCommands?: () => boolean;
   /** Called when an invalid entry is skipped. */
   readonly onRefused?: (reason: string) => void;
 }
@@ -44,14 +44,14 @@ export class LogEntries {
 
   /** Runs a command. Its deferred check, if any, is added to `checks`. */
   run(command: SqlCommand, checks: (() => void)[]): number {
-    const { own: localTables } = this.#options;
+    const { localTables } = this.#options;
     const check = this.#registry?.check(command, localTables);
     if (check !== undefined) checks.push(check);
     return localTables.change(command.sql, ...command.cells);
   }
 
   encode(changes: readonly SqlCommand[]): Uint8Array {
-    const { areKnown: doPeersSupportCommands, version } = this.#options;
+    const { doPeersSupportCommands, version } = this.#options;
     const usesCommands =
       this.#registry !== undefined && (this.#hasSwitchedToCommands() || doPeersSupportCommands?.() === true);
     const encodedChanges = changes.map(
@@ -66,7 +66,7 @@ export class LogEntries {
    * @throws StoreError if a newer version wrote the entry, or if the disk fails
    */
   apply(bytes: Uint8Array): IsochronError | undefined {
-    const { onRefused, own: localTables, version } = this.#options;
+    const { onRefused, localTables, version } = this.#options;
     const entry = this.#decode(bytes);
     const [entryVersion] = entry;
     let rejection: IsochronError | undefined;
@@ -115,7 +115,7 @@ export class LogEntries {
   }
 
   #hasSwitchedToCommands(): boolean {
-    return this.#options.own.row(`SELECT 1 FROM meta WHERE name = '${commandsMarker}'`) !== undefined;
+    return this.#options.localTables.row(`SELECT 1 FROM meta WHERE name = '${commandsMarker}'`) !== undefined;
   }
 }
 

@@ -51,7 +51,7 @@ export interface LogState {
 /** The cluster's replicated log. */
 export interface ChangeLog {
   /** Reads the log's state. After that, this node may append entries until another node writes. */
-  look(): Promise<LogState>;
+  readState(): Promise<LogState>;
   /**
    * Appends an entry and returns its sequence number.
    * @throws if another node has written, or on a timeout, in which case the entry may or may not be stored
@@ -63,7 +63,7 @@ export interface ChangeLog {
    * Stores a snapshot and deletes the entries before it.
    * @throws the errors of `append`
    */
-  putCopy(copy: LogSnapshot): Promise<void>;
+  writeSnapshot(copy: LogSnapshot): Promise<void>;
 }
 
 interface PendingWrite {
@@ -93,7 +93,7 @@ export interface ReplicatedTablesOptions extends LogEntriesOptions {
   /** Called before this node appends commands to the log. */
   readonly onAppend?: (commands: readonly SqlCommand[]) => void;
   /** Called when this node has recovered entries that the log had lost. */
-  readonly onBroughtBack?: (entries: number) => void;
+  readonly onEntriesRecovered?: (entries: number) => void;
   /**
    * Called before the local tables are replaced. `entries` is the number of local entries that will be lost, if it is
    * known.
@@ -142,11 +142,11 @@ export class ReplicatedTables implements Tables {
   }
 
   rows(sql: string, ...parameters: readonly SqlValue[]): readonly Row[] {
-    return this.#options.own.rows(sql, ...parameters);
+    return this.#options.localTables.rows(sql, ...parameters);
   }
 
   row(sql: string, ...parameters: readonly SqlValue[]): Row | undefined {
-    return this.#options.own.row(sql, ...parameters);
+    return this.#options.localTables.row(sql, ...parameters);
   }
 
   change(sql: string, ...parameters: readonly SqlValue[]): number {
@@ -163,7 +163,7 @@ export class ReplicatedTables implements Tables {
   }
 
   copy(): AsyncIterable<Uint8Array> {
-    return this.#options.own.copy();
+    return this.#options.localTables.copy();
   }
 
   /** Writes a snapshot to the log, from which all nodes, including this one, restore their tables. */
@@ -176,7 +176,7 @@ export class ReplicatedTables implements Tables {
     assertWriter();
     const position = formatPosition(nextPosition(this.position, random));
     // The fractional sequence number places the snapshot between the last entry and the next one.
-    const snapshotWrite = log.putCopy({ at: this.#appliedSeq() + 0.5, position, pieces: copy });
+    const snapshotWrite = log.writeSnapshot({ at: this.#appliedSeq() + 0.5, position, pieces: copy });
     this.#syncState = 'behind';
     // Queued writes resume whether or not the restore succeeds. The next line throws its error.
     this.#currentFlush = snapshotWrite.catch(() => undefined).then(() => this.#flushWrites());
@@ -186,15 +186,15 @@ export class ReplicatedTables implements Tables {
   }
 
   checkCopy(copy: AsyncIterable<Uint8Array>): Promise<void> {
-    return this.#options.own.checkCopy(copy);
+    return this.#options.localTables.checkCopy(copy);
   }
 
   findDamage(): Promise<string | undefined> {
-    return this.#options.own.findDamage();
+    return this.#options.localTables.findDamage();
   }
 
   close(): void {
-    this.#options.own.close();
+    this.#options.localTables.close();
   }
 
   /**
@@ -213,7 +213,7 @@ export class ReplicatedTables implements Tables {
 
   async #catchUp(target: LogPosition | undefined): Promise<boolean> {
     if (target !== undefined && (await this.#replayTo(target))) return true;
-    const { copy, newest } = await this.#options.log.look();
+    const { copy, newest } = await this.#options.log.readState();
     let lostCount = 0;
     if (newest === undefined || this.#hasApplied(newest)) lostCount = await this.#reconcileWhenAhead(newest);
     else await this.#syncFromLog(newest, copy);
@@ -244,14 +244,14 @@ export class ReplicatedTables implements Tables {
   async #reconcileWhenAhead(newest: LogLocation | undefined): Promise<number> {
     const local = this.position;
     const at = newest?.at ?? 0;
-    if (this.#appliedSeq() > at) await this.#options.own.write(() => this.#setAppliedSeq(at, local));
+    if (this.#appliedSeq() > at) await this.#options.localTables.write(() => this.#setAppliedSeq(at, local));
     return local === undefined
       ? 0
       : countEntriesAhead(local, parsePosition(newest?.position) ?? { entry: 0, terms: [] });
   }
 
   async #syncFromLog(newest: LogLocation, copy: LogSnapshot | undefined): Promise<void> {
-    const { onLost, own: local } = this.#options;
+    const { onLost, localTables: local } = this.#options;
     const localPosition = this.position;
     const logPosition = parsePosition(newest.position);
     const isPrefixOfLog =
@@ -299,13 +299,13 @@ export class ReplicatedTables implements Tables {
   }
 
   /** Writes a snapshot to the log, for nodes that are new or far behind. An empty log starts with a snapshot. */
-  async putCopy(): Promise<void> {
-    const { log, onBroughtBack, own: local, random } = this.#options;
+  async writeSnapshot(): Promise<void> {
+    const { log, onEntriesRecovered: onBroughtBack, localTables: local, random } = this.#options;
     const position = this.position ?? nextPosition(undefined, random);
     if (this.position === undefined)
       await local.write(() => this.#setAppliedSeq(Math.max(0, this.#appliedSeq()), position));
     const copy = this.copy();
-    await log.putCopy({ at: this.#appliedSeq(), position: formatPosition(position), pieces: () => copy });
+    await log.writeSnapshot({ at: this.#appliedSeq(), position: formatPosition(position), pieces: () => copy });
     if (typeof this.#syncState === 'object' && this.#syncState.lost > 0) onBroughtBack?.(this.#syncState.lost);
     // The state `behind` must remain, because the log may have entries after the snapshot that the local tables lack.
     if (this.#syncState !== 'behind') this.#syncState = 'inSync';
@@ -313,14 +313,14 @@ export class ReplicatedTables implements Tables {
   }
 
   /** Compacts the log by taking a snapshot if it has grown too large. */
-  async tidy(): Promise<void> {
-    if (this.#bytesSinceSnapshot > Math.max(logBytesMax, this.bytes)) await this.putCopy();
+  async compactIfLarge(): Promise<void> {
+    if (this.#bytesSinceSnapshot > Math.max(logBytesMax, this.bytes)) await this.writeSnapshot();
   }
 
   /**
    * Replaces the log with one that contains only a snapshot. No write may run in the meantime. If this is interrupted,
    * the next writer finds an empty log and fills it, as after a power cut.
-   * @param removeLog deletes the log, so that the next `look` finds it empty
+   * @param removeLog deletes the log, so that the next `readState` finds it empty
    */
   async restartLog(removeLog: () => Promise<void>): Promise<void> {
     const { assertWriter } = this.#options;
@@ -332,7 +332,7 @@ export class ReplicatedTables implements Tables {
     assertWriter();
     // The entries were removed on purpose, so they are not reported as lost.
     this.#syncState = { lost: 0 };
-    await this.putCopy().catch((error: unknown) => {
+    await this.writeSnapshot().catch((error: unknown) => {
       this.#syncState = 'behind';
       throw error;
     });
@@ -363,7 +363,7 @@ export class ReplicatedTables implements Tables {
       settleCallbacks = writes.map((work) => this.#runInSavepoint(work, changes));
       throw dryRunRollback;
     };
-    await this.#options.own.write(runAllAndRollBack).catch((error: unknown) => {
+    await this.#options.localTables.write(runAllAndRollBack).catch((error: unknown) => {
       if (error !== dryRunRollback) throw error;
     });
     return { settlers: settleCallbacks, changes };
@@ -371,7 +371,7 @@ export class ReplicatedTables implements Tables {
 
   /** Runs one change, and rolls back only that change if it fails. */
   #runInSavepoint({ run, resolve, reject }: PendingWrite, changes: SqlCommand[]): () => void {
-    const { own: local } = this.#options;
+    const { localTables: local } = this.#options;
     this.#changes = [];
     this.#deferredChecks = [];
     local.change('SAVEPOINT part');
@@ -400,7 +400,7 @@ export class ReplicatedTables implements Tables {
     onAppend?.(changes);
     const bytes = this.#entries.encode(changes);
     try {
-      if (typeof this.#syncState === 'object') await this.putCopy();
+      if (typeof this.#syncState === 'object') await this.writeSnapshot();
       const previousPosition = this.position;
       const isOwnTerm = this.#term !== undefined && this.#term === lastTermId(previousPosition);
       const next = nextPosition(previousPosition, isOwnTerm ? undefined : random);
@@ -422,7 +422,7 @@ export class ReplicatedTables implements Tables {
     const last = entries.at(-1);
     if (last === undefined) return undefined;
     let rejection: Error | undefined;
-    await this.#options.own.write(() => {
+    await this.#options.localTables.write(() => {
       for (const { bytes } of entries) {
         this.#bytesSinceSnapshot += bytes.length;
         rejection = this.#entries.apply(bytes) ?? rejection;
@@ -440,7 +440,7 @@ export class ReplicatedTables implements Tables {
   #setAppliedSeq(at: number, position: LogPosition | undefined): void {
     const values = { log_at: at, log_position: position === undefined ? '' : `${at} ${formatPosition(position)}` };
     const sql = 'INSERT INTO meta VALUES (?, ?) ON CONFLICT DO UPDATE SET value = excluded.value';
-    for (const row of Object.entries(values)) this.#options.own.change(sql, ...row);
+    for (const row of Object.entries(values)) this.#options.localTables.change(sql, ...row);
   }
 }
 

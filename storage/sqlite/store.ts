@@ -13,7 +13,7 @@ import {
   valueBytesMax,
 } from '../entries.ts';
 import { StoreError } from '../errors.ts';
-import { shortLived } from '../slabs.ts';
+import { shortLivedSlabs } from '../slabs.ts';
 import type { DueIndex, Store, StoreEntry, StoreValue } from '../store.ts';
 import { BulkFile } from './bulkFile.ts';
 import { followPauseRequests } from './checkpointPause.ts';
@@ -161,7 +161,7 @@ class SqliteStore implements Store {
     const boundStatements = deletedKeys.map((key): BoundStatement => ({ statement: remove, parameters: [key] }));
     let parameters: unknown[] = [];
     for (const key of Object.keys(entries)) {
-      parameters.push(key, encodeEntry(this.#file, key, entries[key] as StoreValue, valueBytesMax, shortLived));
+      parameters.push(key, encodeEntry(this.#file, key, entries[key] as StoreValue, valueBytesMax, shortLivedSlabs));
       if (parameters.length < 2 * rowsPerPut) continue;
       boundStatements.push({ statement: putMany, parameters });
       parameters = [];

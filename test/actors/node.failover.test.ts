@@ -20,7 +20,7 @@ test('the nodes elect a leader, agree on epochs, rotate keys every epoch and rep
   const keysAt = (name: string) => {
     const world = cluster.world(name);
     const [epoch, mac] = [cluster.epochNow(name), toHex(cluster.member(device).mac)];
-    const keys = keyring.of(world).receivedFor(epoch, mac) ?? keyring.of(world).derivedFor(epoch, mac);
+    const keys = keyring.of(world).findReceivedKeys(epoch, mac) ?? keyring.of(world).findDerivedKeys(epoch, mac);
     return keys && toHex(keys.featureKey);
   };
 

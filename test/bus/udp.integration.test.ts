@@ -4,7 +4,7 @@ import { createSocket } from 'node:dgram';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { type Air, openUdp, parseUdpAddress } from '../../bus/udp.ts';
+import { type DatagramTransport, openUdp, parseUdpAddress } from '../../bus/udp.ts';
 import { decodeMessage } from '../../protocol/wire.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { type Cli, createCli, type RunningCommand } from '../support/cli.ts';
@@ -43,7 +43,7 @@ describe('a UDP address', () => {
 
 describe('nodes without a server', () => {
   let cli: Cli;
-  let listener: Air | undefined;
+  let listener: DatagramTransport | undefined;
   beforeEach(async () => {
     cli = createCli();
     expect(await cli.call('init', 'lab', '--validators', '1')).toMatchObject({ code: 0 });

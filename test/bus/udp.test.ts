@@ -1,10 +1,10 @@
 /** Runs the UDP contract tests in memory. udp.integration.test.ts runs them on real sockets. */
 
-import { MemoryAir } from '../../bus/memoryUdp.ts';
+import { MemoryUdpNetwork } from '../../bus/memoryUdp.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { airContract } from '../support/contracts/airContract.ts';
 
-const air = new MemoryAir({ clock: createClock() });
+const air = new MemoryUdpNetwork({ clock: createClock() });
 let radios = 0;
 
 airContract('memory', async () => {

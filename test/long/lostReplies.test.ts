@@ -56,7 +56,7 @@ test('the delivery log stores each acknowledged write exactly once', async () =>
   // Two writers take turns. Each reads the log position before writing, as it would after a failure.
   const acknowledged = await writeDuring(async (number) => {
     const log = logs[number % 2] as JetStreamLog;
-    await log.look();
+    await log.readState();
     await log.append(utf8(String(number)));
   });
   const stored: number[] = [];

@@ -9,7 +9,7 @@ import { Output } from '../../cli/output.ts';
 import { tableLines } from '../../cli/render/table.ts';
 import { inlineScreen } from '../../cli/terminal.ts';
 import { shellQuote } from '../../cluster/commandText.ts';
-import { natsUrl } from '../../cluster/files/configSchema.ts';
+import { natsUrlSchema } from '../../cluster/files/configSchema.ts';
 import { parseMultiaddr } from '../../protocol/membership/multiaddr.ts';
 import { octalAddressProblem } from '../../protocol/text.ts';
 import { renderUnitFile } from '../../replication/process/service.ts';
@@ -183,9 +183,9 @@ describe('an IPv4 address with leading zeros', () => {
   });
 
   it('is rejected in stored settings only if octal and decimal differ', () => {
-    expect(natsUrl.safeParse('nats://127.0.0.010:4222').error?.message).toMatch(/127.0.0.010 is ambiguous/);
+    expect(natsUrlSchema.safeParse('nats://127.0.0.010:4222').error?.message).toMatch(/127.0.0.010 is ambiguous/);
     expect(() => parseMultiaddr('/ip4/10.0.0.010/tcp/4222')).toThrow(/ambiguous/);
-    expect(natsUrl.safeParse('nats://127.0.0.001:4222').success).toBe(true);
+    expect(natsUrlSchema.safeParse('nats://127.0.0.001:4222').success).toBe(true);
   });
 
   it.each(['nats://10.0.0.100:4222', 'tls://010.02.03.04.example.com', 'nats://user:010.02.03.04@host'])(

@@ -89,7 +89,7 @@ export class BrowserBus {
 
   /** Subscribes to the inspection events of a node's actors. Returns a function that unsubscribes. */
   watch(node: string, handler: (actor: string, envelope: unknown) => void): () => void {
-    const subjectPrefix = this.#subjects.liveOf(node);
+    const subjectPrefix = this.#subjects.inspectionPrefixOf(node);
     const subscription = this.#connection.subscribe(`${subjectPrefix}>`, {
       callback: (error, message) => {
         if (error === null) handler(message.subject.slice(subjectPrefix.length).replaceAll('.', '/'), message.json());

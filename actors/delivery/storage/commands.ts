@@ -169,6 +169,6 @@ const createCommandChecks = (cluster: string, systemKey: string): CommandChecks 
 
 export const deliveryCommands = (cluster: string, systemKey: string): Commands => ({
   commands: { ...commands, ...createTableCommands },
-  former: legacyStatements,
+  legacySql: legacyStatements,
   checks: createCommandChecks(cluster, systemKey),
 });

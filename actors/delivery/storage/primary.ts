@@ -184,7 +184,7 @@ class LeasedPrimary implements DeliveryPrimary {
   async #reapLeaderlessStreams(): Promise<void> {
     const { clock, log } = this.#world;
     const checkStreams = async (): Promise<void> => {
-      const names = await this.#streamReaper.look(await this.#jetStream.open());
+      const names = await this.#streamReaper.deleteLeaderless(await this.#jetStream.open());
       if (names.length > 0) log.warn('delivery_streams_renewed', { streams: names.join(' ') });
     };
     for (;;) {
@@ -345,7 +345,7 @@ class LeasedPrimary implements DeliveryPrimary {
   async syncWithLog(): Promise<void> {
     const { tables } = await this.#replicatedTables.get();
     if (this.#role.kind !== 'primary') await tables.catchUp();
-    else await Promise.all([this.#role.server.then((server) => this.#shareDiskKey(server)), tables.tidy()]);
+    else await Promise.all([this.#role.server.then((server) => this.#shareDiskKey(server)), tables.compactIfLarge()]);
   }
 
   assertValidatorsUpgraded(): void {
@@ -367,7 +367,7 @@ class LeasedPrimary implements DeliveryPrimary {
     const { tables } = await this.#replicatedTables.get();
     if (this.#role.kind !== 'primary') await tables.catchUp(parsePosition(targetPosition));
     if (deletesBackups) removeBackups(this.#world);
-    if (uploadsSnapshot) await tables.putCopy();
+    if (uploadsSnapshot) await tables.writeSnapshot();
     return tables.position && formatPosition(tables.position);
   }
 
@@ -397,12 +397,12 @@ class LeasedPrimary implements DeliveryPrimary {
       throwUnavailable,
     );
     const tables = new ReplicatedTables({
-      own: localTables,
+      localTables,
       log: withRetryableErrors(changeLog),
       version: deliverySchema.length,
       random,
       commands: deliveryCommands(identity.cluster, config.systemKey),
-      areKnown: () => this.#replicas.allSupportCommands(),
+      doPeersSupportCommands: () => this.#replicas.allSupportCommands(),
       onRefused: (reason) => log.error('delivery_entry_refused', { reason }),
       assertWriter: () => {
         if (!('lease' in this.#role) || this.#role.lease.fence === undefined)
@@ -412,7 +412,7 @@ class LeasedPrimary implements DeliveryPrimary {
       onAppend: (commands) => {
         if (commands.some(({ name }) => erasesShare(name))) this.#erasure.recordDeletion(clock.elapsed());
       },
-      onBroughtBack: (entries) => log.warn('delivery_log_completed', { entries }),
+      onEntriesRecovered: (entries) => log.warn('delivery_log_completed', { entries }),
       onLost: (entries) => this.#backUpUnreplicated(localTables, entries),
     });
     return { tables, changes: changeLog };
@@ -436,14 +436,14 @@ const throwUnavailable = (cause: unknown): never => {
 const withRetryableErrors = (log: JetStreamLog): ChangeLog => ({
   append: (entry, position) => log.append(entry, position).catch(throwUnavailable),
   read: (after) => withRetryableReadErrors(log.read(after)),
-  look: async () => {
-    const state = await log.look().catch(throwUnavailable);
+  readState: async () => {
+    const state = await log.readState().catch(throwUnavailable);
     const { copy } = state;
     return copy === undefined
       ? state
       : { ...state, copy: { ...copy, pieces: () => withRetryableReadErrors(copy.pieces()) } };
   },
-  putCopy: (copy) => log.putCopy(copy).catch(throwUnavailable),
+  writeSnapshot: (copy) => log.writeSnapshot(copy).catch(throwUnavailable),
 });
 
 async function* withRetryableReadErrors<T>(messages: AsyncIterable<T>): AsyncIterable<T> {

@@ -16,7 +16,7 @@ import {
 } from '../../../cluster/actorRouting.ts';
 import { commandText } from '../../../cluster/commandText.ts';
 import { callerName, connectOperator, type OperatorConnection } from '../../../cluster/connect.ts';
-import { AboveInactiveError, UsageError } from '../../../cluster/errors.ts';
+import { AncestorInactiveError, UsageError } from '../../../cluster/errors.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
 import { isNatsServer } from '../../../cluster/status/view.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
@@ -191,7 +191,7 @@ const applyAction = async (
 };
 
 const isAncestorStopped = (error: unknown): boolean =>
-  error instanceof AboveInactiveError && error.details.status === 'stopped';
+  error instanceof AncestorInactiveError && error.details.status === 'stopped';
 
 const sendControlRequest = async (
   action: ControlAction,

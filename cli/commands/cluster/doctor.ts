@@ -5,7 +5,7 @@ import { isLoopback } from '../../../bus/nats/servers.ts';
 import { connectObserver, tryFindCluster } from '../../../cluster/connect.ts';
 import { ClusterStoppedError, ClusterUnavailableError, messageOf, UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths, readClusterFiles } from '../../../cluster/files/clusterFiles.ts';
-import { bootstrapExpected, dnsServer, dnsServerExpected } from '../../../cluster/files/configSchema.ts';
+import { bootstrapExpected, dnsServerSchema, dnsServerExpected } from '../../../cluster/files/configSchema.ts';
 import { readText } from '../../../cluster/files/read.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
 import { type FoundCluster, findCluster, InMemoryClusterError, NoClusterError } from '../../../cluster/findCluster.ts';
@@ -62,7 +62,7 @@ const findStandaloneServerUrl = (context: Context): string | undefined => {
 const checkBootstrap = async ({ clock, cwd, globals }: Context, args: Arguments<'doctor'>, from: string) => {
   if (!isBootstrapAddress(from)) throw new UsageError(`--bootstrap: ${bootstrapExpected}, got '${from}'`);
   const dnsServers = args.dnsServer;
-  const invalidServer = dnsServers.find((text) => !dnsServer.safeParse(text).success);
+  const invalidServer = dnsServers.find((text) => !dnsServerSchema.safeParse(text).success);
   if (invalidServer !== undefined) throw new UsageError(`--dns-server: ${dnsServerExpected}, got '${invalidServer}'`);
   const caFile = globals.dir === undefined ? undefined : clusterPaths(resolve(cwd, globals.dir)).authority;
   return bootstrapChecks({

@@ -108,7 +108,7 @@ const openNodeRuntime = async (files: NodeFiles, context: Context, args: Argumen
   const nats = async (): Promise<string> => {
     // A node started by `isochron up` does not start its server, because the parent process runs all servers.
     if (explicitUrls === undefined && !hasParent) server = await startServer(files, context);
-    return withoutForeignServer(initialServers.urls, server?.foreignUrl).join(',');
+    return withoutForeignServer(initialServers.urls, server?.unavailableUrl).join(',');
   };
   const nodeRuntime = await openNodeWorld({ files, clock, random, env, signal, udp: args.udp, nats });
   context.onExit(nodeRuntime.close);

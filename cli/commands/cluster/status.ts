@@ -63,8 +63,8 @@ export const run = async (context: Context, args: Arguments<'status'>): Promise<
         failedInspection,
       );
     const report = await fetchHealthReport(context, args, inspectStorage, async () => {
-      const view = await gatherer.gather({ trees: true, elections: true, elsewhere: true });
-      return { ...healthReportOf({ ...view, hostProcess: record?.pid }), healthUrl: record?.health ?? null };
+      const view = await gatherer.gather({ trees: true, elections: true, partitions: true });
+      return { ...healthReportOf({ ...view, hostPid: record?.pid }), healthUrl: record?.health ?? null };
     });
     return showReport(context, args, report, (words) => commandFor(context, dir, words));
   }

@@ -1,6 +1,6 @@
 /** `isochron enrol <file>` enrols a fleet of devices with every validator. */
 
-import { capacityProblem } from '../../../actors/identity/fleet.ts';
+import { describeCapacityProblem } from '../../../actors/identity/fleet.ts';
 import { type Asker, askVerb } from '../../../bus/requester.ts';
 import { callerName, connectOperator, type OperatorConnection, validatorNames } from '../../../cluster/connect.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
@@ -96,7 +96,7 @@ const batchTimeout = { timeoutMs: 10_000 };
  */
 const warnIfEpochTooShort = async ({ output }: Context, { bus }: OperatorConnection, validators: readonly string[]) => {
   for (const [i, fleet] of (await fetchFleetStats(bus, validators)).entries()) {
-    const problem = fleet && capacityProblem(fleet);
+    const problem = fleet && describeCapacityProblem(fleet);
     if (problem !== undefined) output.warn(`${validators[i]}: ${problem}`);
   }
 };

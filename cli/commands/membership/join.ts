@@ -5,7 +5,7 @@ import { commandText } from '../../../cluster/commandText.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import {
   bootstrapExpected,
-  dnsServer,
+  dnsServerSchema,
   dnsServerExpected,
   type NodeConfigJson,
   natsUrlExpected,
@@ -76,7 +76,7 @@ const buildNodeConfig = async (context: Context, args: Arguments<'join'>, dir: s
   const bootstrap = validateAll(args.bootstrap, isBootstrapAddress, `--bootstrap: ${bootstrapExpected}`);
   const dnsServers = validateAll(
     args.dnsServer,
-    (text) => dnsServer.safeParse(text).success,
+    (text) => dnsServerSchema.safeParse(text).success,
     `--dns-server: ${dnsServerExpected}`,
   );
   const servers = await resolveServers(context, bootstrap, dnsServers);

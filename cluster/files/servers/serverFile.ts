@@ -21,7 +21,7 @@ import type { Logins, Snapshot } from '../../../protocol/membership/types.ts';
 import { decodeNkeySeed } from '../../../protocol/nkeys.ts';
 import type { Parameters } from '../../../protocol/parameters.ts';
 import { type ClusterFiles, clusterPaths, resolveTlsFiles } from '../clusterFiles.ts';
-import { type ClusterConfigJson, type NodeConfigJson, natsUrl, port, publicKey } from '../configSchema.ts';
+import { type ClusterConfigJson, type NodeConfigJson, natsUrlSchema, port, publicKeySchema } from '../configSchema.ts';
 import { parseJsonText, readValidatedJson, validateFileJson } from '../read.ts';
 import { type FileDraft, jsonText, secretFile } from '../write.ts';
 import { defaultRoutePort, hostAndPort, resolveListenAddress } from './addresses.ts';
@@ -30,7 +30,7 @@ const secretExpected = 'expected 64 hexadecimal digits';
 const addressExpected = 'expected host:port';
 
 const serverSchema = z.strictObject({
-  url: natsUrl,
+  url: natsUrlSchema,
   websocketPort: port.optional(),
   /** The connections between the servers. `secret` authenticates them, and is the same in every validator's file. */
   routes: z.strictObject({
@@ -39,7 +39,7 @@ const serverSchema = z.strictObject({
     /** The route addresses of the other servers. */
     others: z.array(z.string(addressExpected).regex(/^\S+:\d{1,5}$/, addressExpected)),
   }),
-  logins: z.strictObject({ host: publicKey, operator: publicKey, viewer: publicKey }),
+  logins: z.strictObject({ host: publicKeySchema, operator: publicKeySchema, viewer: publicKeySchema }),
 });
 export type ServerJson = z.infer<typeof serverSchema>;
 

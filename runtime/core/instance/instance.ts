@@ -639,7 +639,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     if (this.#unpause !== undefined) return;
     try {
       // Update the schedule first, so that a crash cannot leave a stored state without the schedule derived from it.
-      this.#scheduleRunner?.follow();
+      this.#scheduleRunner?.onStateChanged();
       saver.dispatched(this.#parts.engine);
     } catch (error) {
       this.crash(error);
@@ -672,7 +672,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     this.#status.end();
     if (reason.type === 'normal') {
       this.#saver?.durable?.forget();
-      this.#scheduleRunner?.forget();
+      this.#scheduleRunner?.deleteStored();
     }
     if (this.#deferredEvents !== undefined) this.#closeDeferred(this.#deferredEvents, reason);
     this.#hooks.exited(reason);

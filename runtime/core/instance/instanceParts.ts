@@ -5,7 +5,7 @@
 import type { AnyEventObject } from 'xstate';
 import { type StateToRestore, withRenewedContext } from '../../durable/state/restoration.ts';
 import { StateSaver } from '../../durable/state/stateSaver.ts';
-import { slotsFor } from '../../durable/state/taskSlots.ts';
+import { findTaskSlots } from '../../durable/state/taskSlots.ts';
 import type { ChildHooks } from '../../supervisor/tree.ts';
 import type { RuntimeWorld } from '../../world/runtimeWorld.ts';
 import type { Log } from '../../world/world.ts';
@@ -112,7 +112,7 @@ export const createParts = (
       const engine = new Engine(machine, input, scope, owner, renewedState);
       if (definition.restore?.concurrency !== undefined)
         engine.limitTasks(
-          (task) => slotsFor(definition, environment.world.random, task),
+          (task) => findTaskSlots(definition, environment.world.random, task),
           (path) => environment.forgetKey?.(path),
         );
       if (owner.wantsEmitted) engine.setEmitForwarding(true);

@@ -57,7 +57,7 @@ export class Scope implements Clock {
   }
 
   /** Calls `release` when the incarnation exits. */
-  hold(release: () => void): void {
+  addCleanup(release: () => void): void {
     if (!this.#isOpen) {
       this.#runCleanup(release);
       return;
@@ -66,8 +66,8 @@ export class Scope implements Clock {
     this.#cleanups.add(release);
   }
 
-  /** Undoes `hold`, without calling `release`. */
-  drop(release: () => void): void {
+  /** Undoes `addCleanup`, without calling `release`. */
+  removeCleanup(release: () => void): void {
     this.#cleanups?.delete(release);
   }
 

@@ -115,7 +115,7 @@ export class Subscriptions {
       'fact' in subscription
         ? world.facts.hear(subscription.fact, deliverSoon)
         : world.notices?.hear(source, deliverSoon);
-    if (release !== undefined) scope.hold(release);
+    if (release !== undefined) scope.addCleanup(release);
   }
 
   #serve(binding: HandlerBinding): void {
@@ -142,8 +142,8 @@ export class Subscriptions {
       );
     };
     // The message may be broadcast (`hear`) or addressed to this node (`receive`).
-    this.#parts.scope.hold(runUnattributed(() => bus.hear(name, handler, { subject })));
-    this.#parts.scope.hold(runUnattributed(() => bus.receive(name, handler)));
+    this.#parts.scope.addCleanup(runUnattributed(() => bus.hear(name, handler, { subject })));
+    this.#parts.scope.addCleanup(runUnattributed(() => bus.receive(name, handler)));
   }
 
   /**
@@ -158,7 +158,7 @@ export class Subscriptions {
       if (this.#parts.scope.open) this.#subscriber.guard(() => this.#receive(topic, receiver, message));
     };
     const listen = () => (spec.mode === 'say' ? bus.hear(topic, handler) : bus.receive(topic, handler));
-    this.#parts.scope.hold(runUnattributed(listen));
+    this.#parts.scope.addCleanup(runUnattributed(listen));
   }
 
   #receive(topic: string, receiver: AnyReceiver, message: BusMessage): void {
@@ -193,7 +193,7 @@ export class Subscriptions {
     if (this.#rejectionLog === undefined) {
       const rejectionLog = createBurstLog(log, clock, rejectionBurstMs);
       this.#rejectionLog = rejectionLog;
-      this.#parts.scope.hold(() => rejectionLog.end());
+      this.#parts.scope.addCleanup(() => rejectionLog.end());
     }
     this.#rejectionLog.warn('message_refused', { topic, from, reason });
   }
@@ -221,7 +221,7 @@ export class Subscriptions {
     };
     const { subject, summary } = verbOptions;
     const subscribe = () => this.#parts.world.bus.answer(verb, handleUntilExit, { subject, summary });
-    this.#parts.scope.hold(runUnattributed(subscribe));
+    this.#parts.scope.addCleanup(runUnattributed(subscribe));
   }
 
   /**
@@ -241,11 +241,11 @@ export class Subscriptions {
           clock.after(graceMs, () => reject(new UnitStateError(id, 'exited before it could reply'))),
         );
       };
-      scope.hold(onExit);
+      scope.addCleanup(onExit);
       void Promise.resolve(reply)
         .then(resolve, reject)
         .then(() => {
-          scope.drop(onExit);
+          scope.removeCleanup(onExit);
           if (timer !== undefined) clock.cancel(timer);
         });
     });

@@ -52,7 +52,7 @@ import {
   createRejectionEvent,
   delayedSendsOf,
   interceptEvents,
-  isHandledIn,
+  isEventHandled,
   logicOf,
   onActorStart,
   parentActorOf,
@@ -297,7 +297,7 @@ export class Engine {
 
   /** Returns whether an active state handles this event type. */
   handles(type: string): boolean {
-    return isHandledIn(this.#actor.getSnapshot(), type);
+    return isEventHandled(this.#actor.getSnapshot(), type);
   }
 
   /** Whether a promise, callback or other task is running at any depth. A child machine alone does not count. */
@@ -426,7 +426,7 @@ const withEventReporting = (machine: AnyStateMachine): AnyStateMachine =>
         const nextSnapshot = host.isObserved
           ? observedTransition(machine, snapshot, event, scope)
           : machine.transition(snapshot as never, event, scope as never);
-        if (nextSnapshot === snapshot && !isHandledIn(snapshot, event.type)) host.unhandled(event);
+        if (nextSnapshot === snapshot && !isEventHandled(snapshot, event.type)) host.unhandled(event);
         return nextSnapshot;
       },
     },

@@ -112,10 +112,10 @@ export const takenTransitionsOf = ({ snapshot, _transitions }: InspectedMicroste
 /**
  * Returns whether an active state lists this event type, regardless of guards. XState's internal events always count.
  */
-export const isHandledIn = (snapshot: unknown, type: string): boolean =>
-  type.startsWith('xstate.') || hasTransitionIn(snapshot, type);
+export const isEventHandled = (snapshot: unknown, type: string): boolean =>
+  type.startsWith('xstate.') || hasActiveTransition(snapshot, type);
 
-export const hasTransitionIn = (snapshot: unknown, type: string): boolean =>
+export const hasActiveTransition = (snapshot: unknown, type: string): boolean =>
   (snapshot as AnyMachineSnapshot)._nodes.some(
     ({ transitions }) => transitions.has(type) || hasWildcard(transitions, type),
   );
@@ -143,26 +143,26 @@ export interface Invocation {
 }
 
 /** Returns the `invoke` with this id from the active states. */
-export const invocationIn = ({ _nodes }: AnyMachineSnapshot, id: string): Invocation | undefined =>
+export const findActiveInvocation = ({ _nodes }: AnyMachineSnapshot, id: string): Invocation | undefined =>
   _nodes.flatMap(({ invoke }) => invoke).find((invocation) => invocation.id === id) as Invocation | undefined;
 
 /** Returns whether an active state invoked this child. Otherwise it was spawned. */
-export const isInvokedIn = (snapshot: AnyMachineSnapshot, id: string): boolean =>
-  invocationIn(snapshot, id) !== undefined;
+export const isInvokedChild = (snapshot: AnyMachineSnapshot, id: string): boolean =>
+  findActiveInvocation(snapshot, id) !== undefined;
 
 /** The event with which XState reports the failure of a child to its parent. */
-export const errorEventOf = (id: string, error: unknown) => ({ type: `xstate.error.actor.${id}`, error, actorId: id });
+export const createErrorEvent = (id: string, error: unknown) => ({ type: `xstate.error.actor.${id}`, error, actorId: id });
 
 /** Returns whether an active state has an unguarded `onError` for this child. */
-export const hasOnErrorIn = ({ _nodes }: AnyMachineSnapshot, id: string): boolean =>
+export const hasUnguardedOnError = ({ _nodes }: AnyMachineSnapshot, id: string): boolean =>
   _nodes.some(({ transitions }) => transitions.get(`xstate.error.actor.${id}`)?.some(({ guard }) => !guard));
 
 /** Returns whether an active state has transitions for this event, and their guards all reject it. */
 export const failsAllGuardsIn = (snapshot: AnyMachineSnapshot, event: AnyEventObject): boolean =>
-  isHandledIn(snapshot, event.type) && snapshot.machine.getTransitionData(snapshot, event).length === 0;
+  isEventHandled(snapshot, event.type) && snapshot.machine.getTransitionData(snapshot, event).length === 0;
 
 /** Returns whether an error handler would handle this event now. A catch-all `*` transition does not count. */
-export const handlesErrorIn = (snapshot: AnyMachineSnapshot, event: AnyEventObject): boolean =>
+export const handlesErrorEvent = (snapshot: AnyMachineSnapshot, event: AnyEventObject): boolean =>
   (snapshot.machine.getTransitionData(snapshot, event) as AnyTransitionDefinition[]).some(
     ({ eventType }) => eventType !== '*',
   );

@@ -8,7 +8,7 @@
 import type { AnyEventObject } from 'xstate';
 import type { Ownership, PageChanges } from '../../../storage/actorStorage.ts';
 import { decodeEntry, encodeValidEntry } from '../../../storage/entries.ts';
-import { shortLived } from '../../../storage/slabs.ts';
+import { shortLivedSlabs } from '../../../storage/slabs.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
@@ -277,7 +277,7 @@ export class ActorRecord {
       if (value === undefined) return;
       const key = recordKeyOf(id) + suffix;
       // The size limit applies to the whole record, and is checked when that is written.
-      entries.set(key, encodeValidEntry(id, key, value, Number.POSITIVE_INFINITY, shortLived));
+      entries.set(key, encodeValidEntry(id, key, value, Number.POSITIVE_INFINITY, shortLivedSlabs));
     };
     addEntry(outboxSuffix, this.outbox.serialize());
     addEntry(originsSuffix, this.#deduplicationTable?.serialize());

@@ -21,7 +21,7 @@ import {
   type ChildOptions,
   type ProgramContext,
   program,
-  rulesOf,
+  childRulesOf,
 } from '../../supervisor/tree.ts';
 import type { SanitizeHistory } from '../activation/history.ts';
 import { taskTimeoutMsOf } from './draining.ts';
@@ -140,7 +140,7 @@ export const keyed = <M extends AnyStateMachine>(
     backoff: withBackoffDefaults(backoff),
   };
   const start = (hooks: ChildHooks, _incarnation: number, context?: ProgramContext): ChildHandle => {
-    const shutdownMs = rulesOf(child).shutdown;
+    const shutdownMs = childRulesOf(child).shutdown;
     const tasksMs = taskTimeoutMsOf(shutdownMs);
     const drainMs = typeof shutdownMs === 'number' ? tasksMs : undefined;
     return new KeyedUnit({ ...settings, drainMs, tasksMs }, context as ProgramContext, hooks);

@@ -251,7 +251,7 @@ export class KeyedActor implements DrainableActor {
     this.#committedDueMs = this.#dueMsOf(machine);
     // The previous owner may still be running a task. Starting now would report that task as interrupted, and the
     // machine might run it twice.
-    if (partition.mayRunElsewhere && machine.stored.hasNonIdempotentTasks)
+    if (partition.mayPreviousOwnerBeRunning && machine.stored.hasNonIdempotentTasks)
       throw new UnitStateError(this.#id, 'waits: its work may still run in a process that is not responding');
     if (partition.followsCrash) machine.planRecovery();
     return machine;

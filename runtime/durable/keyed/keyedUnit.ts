@@ -284,7 +284,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   /** Deletes an actor and its dead letters, and resolves with whether the actor existed. */
   async forget(token: string, key: string): Promise<boolean> {
     const deletion = () => this.#route({ do: 'forget', token, key });
-    const attempt = () => this.#resources.storage.withRoomToDelete?.(token, deletion) ?? deletion();
+    const attempt = () => this.#resources.storage.deleteFreeingSpace?.(token, deletion) ?? deletion();
     const existed = (await this.#retry(attempt)) as boolean;
     await this.#retry(() => this.letters.forget(token));
     return existed;

@@ -96,7 +96,7 @@ export class LocalActors implements PlacementListener {
     void serveBundle(bundledRequests, owner.processId, this.#host.world.clock, serve).then(respond);
   }
 
-  refusal(reason: string): Uint8Array {
+  encodeRefusal(reason: string): Uint8Array {
     return encodeRefusal(reason);
   }
 
@@ -149,7 +149,7 @@ export class LocalActors implements PlacementListener {
     retry(() => partition.dueTimes(), options).then(
       (times) => {
         for (const [token, dueMs] of times) if (!active.has(token)) dueTimes.setIfEarlier(token, dueMs - preloadMs);
-        if (partition.hasLaterDueTimes === true && isWanted())
+        if (partition.hasUnreadDueTimes === true && isWanted())
           nextDueScan.start(dueScanIntervalMs, () => this.#scanDueTimes(partition, partitionActors));
       },
       // The retries give up only when this process has lost the partition. Its next owner repeats the scan.

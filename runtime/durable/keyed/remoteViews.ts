@@ -31,7 +31,7 @@ export const encodeView = (view: MachineView, definition: AnyDefinition, version
   if (except.length === 0) return encodeViewFields(view, version);
   const completeView = isStorable(withoutLiveRefs(view.context)) ? encodeViewFields(view, version) : undefined;
   if (completeView !== undefined && encodeCbor(completeView).length <= recordBytesMax) return completeView;
-  return encodeViewFields(withoutExcepted(view, definition), version);
+  return encodeViewFields(withoutUnstoredFields(view, definition), version);
 };
 
 /** Like `encodeView`, for a running machine whose context has just been serialised, and need not be copied again. */
@@ -44,7 +44,7 @@ export const encodeSavedView = ({ status, value, tags }: MachineView, context: C
 });
 
 /** Removes the fields in `durable.except`. */
-export const withoutExcepted = (view: MachineView, { durable }: AnyDefinition): MachineView => {
+export const withoutUnstoredFields = (view: MachineView, { durable }: AnyDefinition): MachineView => {
   const { except = [] } = durable ?? {};
   if (except.length === 0) return view;
   const fields = Object.entries(view.context ?? {}).filter(([field]) => !except.includes(field));

@@ -16,7 +16,7 @@ import {
   type ChildHooks,
   type ProgramContext,
   program,
-  rulesOf,
+  childRulesOf,
 } from '../../supervisor/tree.ts';
 import { taskTimeoutMsOf } from '../keyed/draining.ts';
 import { hasBroker } from '../openStorage.ts';
@@ -60,7 +60,7 @@ export const singleton = <M extends AnyStateMachine>(
   const start = (hooks: ChildHooks, incarnation: number, context?: ProgramContext): ChildHandle => {
     const programContext = context as ProgramContext;
     const limits = { isolation, heapMb, hungAfterMs, input };
-    const tasksMs = taskTimeoutMsOf(rulesOf(child).shutdown);
+    const tasksMs = taskTimeoutMsOf(childRulesOf(child).shutdown);
     const settings = { definition: actor, limits, incarnation, context: programContext, hooks, tasksMs };
     return hasBroker(programContext.world) ? new SharedSingleton(settings, capacity) : new LocalSingleton(settings);
   };

@@ -19,7 +19,7 @@ import type { AnyDefinition } from '../../core/definition/define.ts';
 import { StartDeclinedError, toExitReason, UnitStateError } from '../../core/errors.ts';
 import { Instance } from '../../core/instance/instance.ts';
 import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
-import { type CreateUnitOptions, createUnit, IsolatedUnit } from '../../isolation/isolatedUnit.ts';
+import { type ActorIncarnationOptions, createActorIncarnation, IsolatedUnit } from '../../isolation/isolatedUnit.ts';
 import { type ExitReason, isAbnormal } from '../../supervisor/model.ts';
 import type { ChildHandle, ChildHooks, ProgramContext } from '../../supervisor/tree.ts';
 import type { DeadLetterReason } from '../../system/deadLetters.ts';
@@ -38,7 +38,7 @@ import { type KeyedRecord, RecordTooLargeError, toKeyedRecord } from '../record.
 
 export interface SingletonSettings {
   readonly definition: AnyDefinition;
-  readonly limits: Pick<CreateUnitOptions, 'isolation' | 'heapMb' | 'hungAfterMs' | 'input'>;
+  readonly limits: Pick<ActorIncarnationOptions, 'isolation' | 'heapMb' | 'hungAfterMs' | 'input'>;
   readonly incarnation: number;
   readonly context: ProgramContext;
   /** The hooks of the supervisor. */
@@ -152,7 +152,7 @@ export class SingletonActor implements Runner, ChildHooks {
     const router = this.record.outbox.createRouter(() => this.#runningEffect);
     const createMachine = (): void => {
       try {
-        this.machine = createUnit(definition, {
+        this.machine = createActorIncarnation(definition, {
           ...limits,
           id: context.id,
           incarnation,

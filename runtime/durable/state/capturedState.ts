@@ -1,7 +1,7 @@
 /** The captured state of a running machine, and the pure functions over it. */
 import { isDeepStrictEqual } from 'node:util';
 import type { AnyActorRef, AnyMachineSnapshot, Snapshot } from 'xstate';
-import { type DelayedSend, isInvokedIn, isObservableSnapshot } from '../../core/machine/xstatePrivate.ts';
+import { type DelayedSend, isInvokedChild, isObservableSnapshot } from '../../core/machine/xstatePrivate.ts';
 import type { ActorPath } from './actorRefs.ts';
 import { sourceOfChild } from './actorSources.ts';
 import type { IdempotentTasks } from './restore.ts';
@@ -43,7 +43,7 @@ export const isIdempotent = (
   if (idempotent === true) return true;
   for (let ancestor: CapturedChild | undefined = child; ancestor !== undefined; ancestor = ancestor.parent) {
     const owner = (ancestor.parent ?? captured).snapshot as AnyMachineSnapshot;
-    const coversChild = ancestor === child || isInvokedIn(owner, ancestor.actor.id);
+    const coversChild = ancestor === child || isInvokedChild(owner, ancestor.actor.id);
     if (coversChild && idempotent.includes(sourceOfChild(owner.machine, ancestor.actor))) return true;
   }
   return false;

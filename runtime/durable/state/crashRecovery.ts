@@ -6,7 +6,7 @@
 import type { AnyActorRef, AnyEventObject } from 'xstate';
 import { isMachine } from '../../core/definition/machineNames.ts';
 import { placeholderKind } from '../../core/definition/placeholder.ts';
-import { errorEventOf, isPromiseResult, logicOf } from '../../core/machine/xstatePrivate.ts';
+import { createErrorEvent, isPromiseResult, logicOf } from '../../core/machine/xstatePrivate.ts';
 import { type CapturedChild, type CapturedState, isActive, isIdempotent } from './capturedState.ts';
 import type { MachineState } from './machineState.ts';
 import { nextRetry, nextTaskRetry, type RestoreOptions } from './restore.ts';
@@ -92,7 +92,7 @@ const deadLetterEventOf = (
   { actor, path }: CapturedChild,
   { error, handling, isUnstorable }: Crash,
 ): AnyEventObject => {
-  const failure = errorEventOf(path[0] ?? actor.id, error);
+  const failure = createErrorEvent(path[0] ?? actor.id, error);
   if (isUnstorable) return failure;
   const { status, output } = actor.getSnapshot();
   // If a nested task succeeded and its child machine then crashed, the root sees only the child's error. Store the

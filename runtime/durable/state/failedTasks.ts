@@ -6,9 +6,9 @@ import type { AnyActorRef, AnyEventObject, AnyMachineSnapshot } from 'xstate';
 import { isMachine } from '../../core/definition/machineNames.ts';
 import {
   afterEventPrefix,
-  handlesErrorIn,
-  hasTransitionIn,
-  isHandledIn,
+  handlesErrorEvent,
+  hasActiveTransition,
+  isEventHandled,
   logicOf,
   stopChildSilently,
 } from '../../core/machine/xstatePrivate.ts';
@@ -51,7 +51,7 @@ export const planRepair = (event: AnyEventObject, options: RepairOptions): Repai
   const tasksForDeadLetter = failedTasks.filter(({ actor }) => state.failures.get(actor)?.letter === event.type);
   // Releases up to 0.5 did not record which dead letter belongs to a task, so their tasks are matched by id.
   const tasksMatchableById = failedTasks.filter(({ actor }) => options.matchesById || !state.failures.has(actor));
-  if (event.type.startsWith(taskEventPrefix) && !isHandledIn(captured.snapshot, event.type))
+  if (event.type.startsWith(taskEventPrefix) && !isEventHandled(captured.snapshot, event.type))
     return planRerun(tasksForDeadLetter, captured, options);
   const [, outcome, storedId = ''] = resultPattern.exec(event.type) ?? [];
   if (outcome === undefined) return planDelivery(event, captured, root);
@@ -66,12 +66,12 @@ export const planRepair = (event: AnyEventObject, options: RepairOptions): Repai
   const target = (isOwnResult && task.parent?.actor) || root;
   const actorId = task?.path.at(isOwnResult ? -1 : 0) ?? storedId;
   const currentEvent = { ...event, type: `xstate.${outcome}.actor.${actorId}`, actorId };
-  if (outcome === 'error' && !handlesErrorIn(captured.snapshot, currentEvent))
+  if (outcome === 'error' && !handlesErrorEvent(captured.snapshot, currentEvent))
     return planRerun(tasks, captured, options, 1);
   // Do not deliver an old result if the child is running again: its state was re-entered, and it will produce its own
   // result.
   const isSuperseded = task === undefined && captured.snapshot.children[actorId]?.getSnapshot().status === 'active';
-  if (isSuperseded || !hasTransitionIn(target.getSnapshot(), currentEvent.type)) return undefined;
+  if (isSuperseded || !hasActiveTransition(target.getSnapshot(), currentEvent.type)) return undefined;
   return { target, event: currentEvent, completedTask: isOwnResult ? task.actor : undefined };
 };
 
@@ -85,7 +85,7 @@ const planDelivery = (event: AnyEventObject, captured: CapturedState, root: AnyA
     captured.delayed.some(({ send }) => send.source === actor && send.event.type === event.type);
   const machines = captured.children.filter((child) => isActive(child) && isMachine(logicOf(child.actor)));
   const [target, secondTarget] = [root, ...machines.map(({ actor }) => actor)].filter(
-    (actor) => hasTransitionIn(actor.getSnapshot(), event.type) && !isPendingIn(actor),
+    (actor) => hasActiveTransition(actor.getSnapshot(), event.type) && !isPendingIn(actor),
   );
   return target === root || (target !== undefined && secondTarget === undefined) ? { target, event } : undefined;
 };

@@ -24,13 +24,13 @@ import type { InvokedWork, PersistedState } from '../../core/machine/persistedSt
 import { isTaskLogic } from '../../core/machine/taskLogic.ts';
 import { createActor, getInitialSnapshot } from '../../core/machine/xstate.ts';
 import {
-  errorEventOf,
-  handlesErrorIn,
+  createErrorEvent,
+  handlesErrorEvent,
   hasStateId,
   type Invocation,
   inertLogic,
-  invocationIn,
-  isInvokedIn,
+  findActiveInvocation,
+  isInvokedChild,
   logicOf,
   reserveIds,
   restoreEntryOrder,
@@ -233,7 +233,7 @@ export class Restoration {
     const { idempotent } = this.#stateToRestore;
     if (idempotent === true) return true;
     for (let candidate: RestoredChild | undefined = child; candidate !== undefined; candidate = candidate.parent) {
-      const coversChild = candidate === child || isInvokedIn(snapshotOf(candidate.owner), candidate.stored.id);
+      const coversChild = candidate === child || isInvokedChild(snapshotOf(candidate.owner), candidate.stored.id);
       if (coversChild && idempotent.includes(candidate.stored.source)) return true;
     }
     return false;
@@ -256,7 +256,7 @@ export class Restoration {
     host.step({ target: work.actor, step: 'interrupt' }, () => {
       for (let child: RestoredChild | undefined = work; child !== undefined; child = child.parent) {
         const event = interruptedEventOf(child.stored);
-        if (!handlesErrorIn(snapshotOf(child.owner), event)) continue;
+        if (!handlesErrorEvent(snapshotOf(child.owner), event)) continue;
         stopChildSilently(child.actor, { status: 'error', error: event.error });
         child.owner.send(event);
         return;
@@ -289,7 +289,7 @@ export class Restoration {
   }
 }
 
-const interruptedEventOf = ({ id, source }: InvokedWork) => errorEventOf(id, new InterruptedError(id, source));
+const interruptedEventOf = ({ id, source }: InvokedWork) => createErrorEvent(id, new InterruptedError(id, source));
 
 /**
  * Returns the logic of a stored child and its initial snapshot, or undefined if it cannot start from what is stored.
@@ -326,7 +326,7 @@ export const reinvoke = (
 ): AnyActorRef | undefined => {
   const { id } = actor;
   const snapshot = snapshotOf(owner);
-  const declaredInvocation = invocationIn(snapshot, id);
+  const declaredInvocation = findActiveInvocation(snapshot, id);
   const invocation = stored === undefined ? declaredInvocation : { ...declaredInvocation, ...stored };
   const logic = invocation && findLogic(snapshot.machine, invocation.src);
   if (invocation === undefined || logic === undefined) return undefined;

@@ -14,8 +14,8 @@ import type {
 } from '../../core/machine/persistedState.ts';
 import {
   entryOrderOf,
-  hasOnErrorIn,
-  isInvokedIn,
+  hasUnguardedOnError,
+  isInvokedChild,
   logicOf,
   parentActorOf,
   syncsSnapshots,
@@ -140,7 +140,7 @@ export class StateWriter {
   }
 
   #isNeeded(child: CapturedChild): boolean {
-    return this.#referencedChildren.has(child) || isInvokedIn(this.#parentSnapshotOf(child), child.actor.id);
+    return this.#referencedChildren.has(child) || isInvokedChild(this.#parentSnapshotOf(child), child.actor.id);
   }
 
   /**
@@ -175,12 +175,12 @@ export class StateWriter {
     // The input of a task that will not run again is not needed, and may be large or secret.
     if (
       !resumesFromSnapshot &&
-      hasOnErrorIn(owner, id) &&
+      hasUnguardedOnError(owner, id) &&
       !isIdempotent(child, this.#captured, this.#options.idempotent)
     )
       return identity;
     const snapshot = this.#snapshotOf(child);
-    const isRequired = isMachine(logic) && !isInvokedIn(owner, id);
+    const isRequired = isMachine(logic) && !isInvokedChild(owner, id);
     if (!isRequired && this.#options.canStore?.(snapshot, path) === false) return identity;
     if (!isMachine(logic)) return { ...identity, snapshot, ...(resumesFromSnapshot && { isPassive: true }) };
     const { running, finished } = this.#serializeChildren(child);

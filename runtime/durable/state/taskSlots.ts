@@ -26,11 +26,11 @@ export class TaskSlots {
     const release = (): void => {
       if (isReleased) return;
       isReleased = true;
-      scope.drop(release);
+      scope.removeCleanup(release);
       if (!this.#waiters.delete(onGranted)) this.#releaseSlot();
     };
     task.subscribe({ complete: release, error: release });
-    scope.hold(release);
+    scope.addCleanup(release);
     return isFree;
   }
 
@@ -60,7 +60,7 @@ const rootOf = (actor: AnyActorRef): AnyActorRef => {
  * Returns the slots that a task needs, or undefined if it is not limited.
  * @param process an object that all actors of one system share
  */
-export const slotsFor = (
+export const findTaskSlots = (
   { name, restore }: AnyDefinition,
   process: object,
   task: AnyActorRef,

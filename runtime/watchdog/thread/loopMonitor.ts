@@ -5,7 +5,7 @@
 
 import type { Clock } from '../../../timing/clock.ts';
 import { every } from '../../../timing/waiting.ts';
-import { ActivityBoard, HangDetector, hangCheckIntervalMs, processHeartbeatMsOf } from '../activityBoard.ts';
+import { ActivityBoard, HangDetector, hangCheckIntervalMs, processHeartbeatIntervalMs } from '../activityBoard.ts';
 import type { LoopWatch } from '../messages.ts';
 import { killProcess, stderr, write } from './process.ts';
 
@@ -35,5 +35,5 @@ export const monitorLoop = (watch: LoopWatch, clock: Clock, signal: AbortSignal)
 
   sendHeartbeat();
   every(clock, hangCheckIntervalMs(watch.hungAfterMs), checkLiveness, signal);
-  if (watch.watchFd !== undefined) every(clock, processHeartbeatMsOf(watch.hungAfterMs), sendHeartbeat, signal);
+  if (watch.watchFd !== undefined) every(clock, processHeartbeatIntervalMs(watch.hungAfterMs), sendHeartbeat, signal);
 };

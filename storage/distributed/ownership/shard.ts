@@ -134,7 +134,7 @@ export class Shard implements Partition {
     return this.clock.elapsed() < this.#crashSeenMs + crashWindowMs;
   }
 
-  get mayRunElsewhere(): boolean {
+  get mayPreviousOwnerBeRunning(): boolean {
     return this.#isPreviousOwnerConnected && this.clock.elapsed() < this.#crashSeenMs + silenceMaxMs;
   }
 

@@ -371,7 +371,7 @@ export class Shards implements Placement {
   #rejectRequests(number: number, { message }: StorageLostError): void {
     const { broker, address, listener } = this.#options;
     if (this.#isClosed || this.#lostShardSubscriptions.has(number)) return;
-    const refuse = (request: IncomingMessage): void => request.respond(listener.refusal?.(message));
+    const refuse = (request: IncomingMessage): void => request.respond(listener.encodeRefusal?.(message));
     this.#lostShardSubscriptions.set(number, broker.subscribe(requestSubject(address, number), refuse));
   }
 

@@ -193,7 +193,7 @@ test('each epoch has its own keys, which a restart does not change', async () =>
   const rotate = async (validator: TestNode): Promise<string[]> => {
     const { effects } = load(validator);
     for (const keyEpoch of [10, 11]) await effects.deriveKeys({ epoch: keyEpoch, home: null }, signal);
-    return [10, 11].map((keyEpoch) => toHex(keyring.of(validator.world).derivedFor(keyEpoch, deviceMac)!.featureKey));
+    return [10, 11].map((keyEpoch) => toHex(keyring.of(validator.world).findDerivedKeys(keyEpoch, deviceMac)!.featureKey));
   };
   const keys = await rotate(node);
   expect(keys[0]).not.toBe(keys[1]);
@@ -212,9 +212,9 @@ test('the keyring never returns keys of another device, validator or pseudonym',
   const ring = new Keyring(createMemoryStore());
   const keys = { ...keysOf(10), deviceMac: macOf('device-1'), validatorMac: macOf('validator-3') };
   ring.put(keys);
-  expect(ring.receivedFor(10, deviceMac, macOf('validator-3'))).toBe(keys);
-  expect(ring.receivedFor(10, deviceMac, macOf('validator-1'))).toBeUndefined();
-  expect(ring.receivedFor(10, toHex(macOf('device-2')))).toBeUndefined();
+  expect(ring.findReceivedKeys(10, deviceMac, macOf('validator-3'))).toBe(keys);
+  expect(ring.findReceivedKeys(10, deviceMac, macOf('validator-1'))).toBeUndefined();
+  expect(ring.findReceivedKeys(10, toHex(macOf('device-2')))).toBeUndefined();
   for (const fill of [1, 2]) ring.keysForEpoch(10).put(deviceMac, keysOf(10, fill));
   expect(ring.find(10, keysOf(10, 1).pseudonym)?.featureKey).toEqual(filled(32, 1));
   expect(ring.find(10, keysOf(10, 3).pseudonym)).toBeUndefined();

@@ -286,7 +286,7 @@ test('validators return the keys that a device shares with the leader, even whil
   const cluster = await started({ validators: 3 });
   const request = { deviceMac: macOf(cluster, 'device-1'), epoch: cluster.epochNow('validator-1') };
   await ask(cluster, 'operator', 'validator-3', 'supervisor.stop', { id: 'validator-3/keyRotation' });
-  const own = keyring.of(cluster.world('device-1')).receivedFor(request.epoch, request.deviceMac);
+  const own = keyring.of(cluster.world('device-1')).findReceivedKeys(request.epoch, request.deviceMac);
   const digests = new Set<string>();
   for (let i = 0; i < 12; i++) {
     const reply = await ask(cluster, 'device-1', 'any', 'keys.derive', request);

@@ -88,7 +88,7 @@ test('only the last eight replaced keys are stored, and the highest counter is c
 test('replaced keys that arrive late do not become the cached current keys', () => {
   const ring = keyring.of(new TestNode().world);
   for (const counter of [1, 0]) ring.put({ ...keysOf(10, counter), counter });
-  expect(ring.receivedFor(10, '00'.repeat(6))?.counter).toBe(1);
+  expect(ring.findReceivedKeys(10, '00'.repeat(6))?.counter).toBe(1);
 });
 
 test('onlyMeasuredKeys refuses unmeasured keys and their tokens, and accepts a vector after a restart', async () => {
@@ -97,7 +97,7 @@ test('onlyMeasuredKeys refuses unmeasured keys and their tokens, and accepts a v
   const { derive, node, request } = load(first.node.restart());
   Object.assign(node.world.config, { parameters: { ...labParameters, onlyMeasuredKeys: true } });
   const issue = () =>
-    node.start(mat).request('device-1', 'mat.issue', claimOf(keyring.of(node.world).derivedFor(10, wanted.deviceMac)!));
+    node.start(mat).request('device-1', 'mat.issue', claimOf(keyring.of(node.world).findDerivedKeys(10, wanted.deviceMac)!));
   const lookUp = () => request('validator-1', 'keys.get', { pseudonym });
   for (const attempt of [derive, () => derive({ epoch: 11 }), lookUp, issue])
     await expect(attempt()).rejects.toMatchObject({ code: 'MEASUREMENT_REQUIRED' });

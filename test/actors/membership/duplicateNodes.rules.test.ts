@@ -7,7 +7,7 @@ import {
   DuplicateDetector,
   resolveDuplicate,
   tryResume,
-  whyStopped,
+  duplicateStopReason,
 } from '../../../actors/membership/duplicateNodes.ts';
 import type { Bus } from '../../../bus/bus.ts';
 import { memberNamed, withUpdatedMember } from '../../../protocol/membership/successor.ts';
@@ -26,7 +26,7 @@ const createDevice = () => {
   node.facts.state(presenceFact, { connected: [...validators, 'device-2'] });
   const stopsAfter = (reporters: readonly string[], machine = rival): boolean => {
     for (const from of reporters) resolveDuplicate(world, from, [machine]);
-    return whyStopped(world) !== undefined;
+    return duplicateStopReason(world) !== undefined;
   };
   return { node, world, stopsAfter };
 };
@@ -110,7 +110,7 @@ test.each([
   const isActiveAfter = (silentMs: number): boolean => {
     node.clock.advanceSync(silentMs);
     for (const from of validators) resolveDuplicate(world, from, []);
-    return whyStopped(world) === undefined;
+    return duplicateStopReason(world) === undefined;
   };
   stopsAfter(validators);
   node.clock.advanceSync(overlapMs);

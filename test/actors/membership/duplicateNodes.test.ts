@@ -1,6 +1,6 @@
 /** Duplicate nodes are detected within seconds and one of them stops. A restart is never mistaken for a duplicate. */
 import { expect, test } from 'vitest';
-import { duplicateDetector, whyStopped } from '../../../actors/membership/duplicateNodes.ts';
+import { duplicateDetector, duplicateStopReason } from '../../../actors/membership/duplicateNodes.ts';
 import type { SimulatedCluster } from '../../../simulation/cluster.ts';
 import { ask, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
@@ -22,21 +22,21 @@ test('every node detects a cloned disk, the clone stops, and the original keeps 
   await cluster.clock.advance(soonMs);
   for (const node of cluster.nodes.filter((name) => name !== 'device-1'))
     expect(machinesSeenBy(cluster, node), node).toEqual([`${copy} stopped`, 'device-1']);
-  expect(whyStopped(cluster.world(copy))).toContain('device-1 is also running as device-1 and it connected first');
+  expect(duplicateStopReason(cluster.world(copy))).toContain('device-1 is also running as device-1 and it connected first');
   const runningActors = (machine: string) =>
     cluster.tree(machine)?.children.flatMap(({ id, status }) => (status === 'running' ? [id] : []));
   expect(runningActors(copy)).toEqual(['device-1/membership', 'device-1/presence']);
-  expect(whyStopped(cluster.world('device-1'))).toBeUndefined();
+  expect(duplicateStopReason(cluster.world('device-1'))).toBeUndefined();
   // Requests to device-1 reach the active machine.
   for (let asked = 0; asked < 5; asked++)
     expect(await ask(cluster, 'device-1', 'membership.status', {})).toMatchObject({ state: 'healthy' });
 
   cluster.system('device-2').supervisor('device-2').command('command.stop', 'presence');
   await cluster.clock.advance(1_000);
-  expect(duplicateDetector.of(cluster.world('device-2')).all(), 'after presence was stopped').toEqual([]);
+  expect(duplicateDetector.of(cluster.world('device-2')).listDuplicates(), 'after presence was stopped').toEqual([]);
   cluster.stopCopy(copy);
   await cluster.clock.advance(60_000);
-  for (const node of cluster.nodes) expect(duplicateDetector.of(cluster.world(node)).all(), node).toEqual([]);
+  for (const node of cluster.nodes) expect(duplicateDetector.of(cluster.world(node)).listDuplicates(), node).toEqual([]);
 });
 
 test('a stopped duplicate waits for an operator even after the other machine has gone, and then resumes', {
@@ -47,8 +47,8 @@ test('a stopped duplicate waits for an operator even after the other machine has
   await cluster.clock.advance(40_000);
   cluster.crash('device-1');
   await cluster.clock.advance(60_000);
-  expect(whyStopped(cluster.world(copy))).toContain('it connected first');
-  expect(whyStopped(cluster.world(copy))).toContain('has disconnected, so restart this machine');
+  expect(duplicateStopReason(cluster.world(copy))).toContain('it connected first');
+  expect(duplicateStopReason(cluster.world(copy))).toContain('has disconnected, so restart this machine');
   const resume = { id: 'device-1/membership', event: { type: 'operator.verify' }, by: 'test' };
   await ask(cluster, 'device-1', 'actor.send', resume);
   await cluster.clock.advance(soonMs);
@@ -60,7 +60,7 @@ test('a machine that starts shortly before the old one stops takes over automati
   const cluster = await startSimulatedCluster({ validators: 2, devices: 1 }, 20_000);
   cluster.startCopy('device-1', copy);
   await cluster.clock.advance(soonMs);
-  expect(whyStopped(cluster.world(copy))).toContain('it connected first');
+  expect(duplicateStopReason(cluster.world(copy))).toContain('it connected first');
   cluster.crash('device-1');
   await cluster.clock.advance(60_000);
   expect(cluster.isSynchronized(copy)).toBe(true);
@@ -74,8 +74,8 @@ test('a laptop that resumes from sleep stops, and its replacement keeps running'
   await cluster.clock.advance(soonMs);
   wake();
   await cluster.clock.advance(soonMs);
-  expect(whyStopped(cluster.world(copy))).toBeUndefined();
-  expect(whyStopped(cluster.world('device-1'))).toContain(`${copy} is also running as device-1`);
+  expect(duplicateStopReason(cluster.world(copy))).toBeUndefined();
+  expect(duplicateStopReason(cluster.world('device-1'))).toContain(`${copy} is also running as device-1`);
 });
 
 test('duplicates from an older version, which have no start ID, cause no extra pings', { tags: 'slow' }, async () => {
@@ -102,7 +102,7 @@ test('a device that reports a fake duplicate cannot stop a node', async () => {
     void liar.ask('validator-1', 'presence.ping', { machines }).catch(() => undefined);
     await cluster.clock.advance(soonMs / 2);
   }
-  expect(whyStopped(cluster.world('validator-1'))).toBeUndefined();
+  expect(duplicateStopReason(cluster.world('validator-1'))).toBeUndefined();
 });
 
 test('restarts, stalls, wrong clocks and late messages are never mistaken for a duplicate', {
@@ -118,6 +118,6 @@ test('restarts, stalls, wrong clocks and late messages are never mistaken for a 
     cluster.crash(name);
     cluster.start(name);
     await cluster.clock.advance(100 + 370 * (round % 7));
-    for (const node of cluster.nodes) expect(duplicateDetector.of(cluster.world(node)).all(), node).toEqual([]);
+    for (const node of cluster.nodes) expect(duplicateDetector.of(cluster.world(node)).listDuplicates(), node).toEqual([]);
   }
 });

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { air } from '../../../actors/time/air.ts';
-import { MemoryAir } from '../../../bus/memoryUdp.ts';
+import { MemoryUdpNetwork } from '../../../bus/memoryUdp.ts';
 import { termOf } from '../../../protocol/messages.ts';
 import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import { beaconOf, TestNode } from '../../support/cluster/testNode.ts';
@@ -14,7 +14,7 @@ test.each([
   ['the beacon of a device', 3_001, beaconOf({}, 'device-2'), 0],
 ])('a device checks %s after %i ms without beacons on the bus', async (_, silentMs, { bytes }, accepted) => {
   const { clock, events, world } = new TestNode('device-1');
-  const network = new MemoryAir({ clock });
+  const network = new MemoryUdpNetwork({ clock });
   const effects = air.effects!({ ...world, air: network.connect('device-1') } as unknown as ActorWorld);
   effects.receiveDatagrams(undefined, new AbortController().signal, (event) => events.push(event));
   await clock.advance(silentMs);

@@ -28,7 +28,7 @@ const gossipOf = (type: 'gossip' | 'gossip_digest', from: string, signer = from)
   };
   return signAs(signer, { type, ...fields });
 };
-const isRevoked = ({ world }: TestNode, matId = revocation.matId): boolean => revocations.of(world).known.has(matId);
+const isRevoked = ({ world }: TestNode, matId = revocation.matId): boolean => revocations.of(world).inMemory.has(matId);
 
 describe.each([
   ['gossip.digest', 'gossip_digest', 'digest.received'],
@@ -111,14 +111,14 @@ test('revocations that span several records survive repeated restarts', () => {
     const entries = Array.from({ length: 200 }, (_, i) => ({ matId: filled(16, batch).with(0, i), epoch: 10 }));
     node.load(gossip).effects.mergeRevocations({ revocations: entries });
     node = node.restart();
-    expect(revocations.of(node.world).known.size).toBe(200 * batch);
+    expect(revocations.of(node.world).inMemory.size).toBe(200 * batch);
   }
 });
 
 test('a token that was revoked twice retains the later epoch after a restart', () => {
   const node = new TestNode();
   node.load(gossip).effects.mergeRevocations({ revocations: [{ ...revocation, epoch: 9 }, revocation] });
-  expect(revocations.of(node.restart().world).known.entries(10)).toEqual([[toHex(revocation.matId), 10]]);
+  expect(revocations.of(node.restart().world).inMemory.entries(10)).toEqual([[toHex(revocation.matId), 10]]);
 });
 
 test.each([

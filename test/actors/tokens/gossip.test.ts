@@ -31,7 +31,7 @@ const revoke = (cluster: SimulatedCluster, node: string, matId: string) =>
   ask<{ readonly revoked: boolean }>(cluster, node, 'mat.revoke', { matId });
 const revocationsOf = (cluster: SimulatedCluster, node: string) => revocations.of(cluster.world(node));
 const knows = (cluster: SimulatedCluster, node: string, matId: string): boolean =>
-  revocationsOf(cluster, node).known.has(matId);
+  revocationsOf(cluster, node).inMemory.has(matId);
 const idOf = (n: number): string => n.toString(16).padStart(32, '0');
 
 describe('a revoked token', () => {
@@ -74,7 +74,7 @@ describe('a revoked token', () => {
       stored.save();
     }
     const stored = read();
-    expect(stored.known.size).toBe(3_001);
+    expect(stored.inMemory.size).toBe(3_001);
     stored.prune(14);
     expect(store.keys('revocations.')).toEqual([]);
   });

@@ -134,7 +134,7 @@ describe('gathering', () => {
         looked.push(...missing.map(({ name }) => name));
         return found;
       };
-      const view = await lab(without(...gone)).gather({ elsewhere: true }, { probeOtherServers });
+      const view = await lab(without(...gone)).gather({ partitions: true }, { probeOtherServers });
       return { looked, unreachableServers: view.unreachableServers };
     };
     expect(await lookingAfter('host')).toEqual({ looked: [], unreachableServers: undefined });
@@ -190,7 +190,7 @@ describe('gathering', () => {
   it('works without host', async () => {
     const view = await lab(without('host')).gather({ trees: true });
     expect(view.host).toBeUndefined();
-    expect(view.hostTrouble?.code).toBe('NO_RESPONDERS');
+    expect(view.hostFailure?.code).toBe('NO_RESPONDERS');
     expect(view.nodes.map(nodeStatusOf)).toEqual(['running', 'running', 'running']);
   });
 

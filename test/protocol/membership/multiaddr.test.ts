@@ -64,7 +64,7 @@ test.each([
 });
 
 test('an invalid address in a record is reported without hiding the valid ones', () => {
-  const { found, wrong } = parseTxtRecord('dnsaddr=dns4/v1.example.com/tcp/4222 dnsaddr=/dns4/v1.example.com/tcp/4222');
+  const { addresses: found, errors: wrong } = parseTxtRecord('dnsaddr=dns4/v1.example.com/tcp/4222 dnsaddr=/dns4/v1.example.com/tcp/4222');
   expect(found).toEqual([one]);
   expect(wrong.map(({ message }) => message)).toEqual([
     expect.stringContaining('dns4/v1.example.com/tcp/4222: expected'),
@@ -81,7 +81,7 @@ test('any text yields only valid URLs and never throws', () => {
           .map((parts) => parts.join('')),
       ),
       (text) => {
-        for (const address of parseTxtRecord(text).found)
+        for (const address of parseTxtRecord(text).addresses)
           if ('url' in address) expect(URL.canParse(address.url)).toBe(true);
       },
     ),

@@ -16,11 +16,11 @@ test('a writer is fenced by the append of another, until it has read the log aga
   const rival = await JetStreamLog.open({ connection, name: 'changes', replicas: 1 });
 
   await expect(writer.append(utf8('unread'))).rejects.toThrow('cannot append');
-  await Promise.all([writer.look(), rival.look()]);
+  await Promise.all([writer.readState(), rival.readState()]);
   await rival.append(utf8('first'));
   await expect(writer.append(utf8('stale'))).rejects.toThrow('wrong last sequence');
   await expect(writer.append(utf8('retried'))).rejects.toThrow('cannot append');
-  await writer.look();
+  await writer.readState();
   await Promise.all([writer.append(utf8('second')), writer.append(utf8('third'))]);
 
   const entries: string[] = [];

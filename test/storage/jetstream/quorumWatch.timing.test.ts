@@ -44,7 +44,7 @@ test.each([
   async (lost, forMs, isInDoubt, switches) => {
     const { clock, watch, reconnect } = watchStream(lost);
     await clock.advance(forMs);
-    expect(watch.isInDoubt).toBe(isInDoubt);
+    expect(watch.mayReadsBeStale).toBe(isInDoubt);
     expect(reconnect).toHaveBeenCalledTimes(switches);
   },
 );
@@ -54,5 +54,5 @@ test('an acknowledged write proves a quorum, and an older report does not undo t
   await clock.advance(3_500);
   watch.committed();
   await clock.advance(3_499);
-  expect(watch.isInDoubt).toBe(false);
+  expect(watch.mayReadsBeStale).toBe(false);
 });

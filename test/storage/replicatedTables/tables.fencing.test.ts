@@ -18,22 +18,22 @@ const countOf = (tables: Tables) => tables.rows('SELECT name FROM item').length;
 /** Opens empty tables on a log without snapshots. The fixed seed gives all of them the same first position. */
 const open = async (entries: LogEntry[], options: Partial<ReplicatedTablesOptions> = {}) => {
   const log: ChangeLog = {
-    look: async () => (entries.length === 0 ? {} : { newest: entries.at(-1)! }),
+    readState: async () => (entries.length === 0 ? {} : { newest: entries.at(-1)! }),
     append: async (bytes, position) => entries.push({ at: entries.length + 1, bytes, position }),
-    putCopy: async () => {},
+    writeSnapshot: async () => {},
     async *read(after) {
       yield* entries.filter(({ at }) => at > after);
     },
   };
   const tables = new ReplicatedTables({
-    own: memoryTables(schema),
+    localTables: memoryTables(schema),
     log,
     version: 1,
     random: createSeededRandom(1),
     assertWriter: () => {},
     ...options,
   });
-  await tables.putCopy();
+  await tables.writeSnapshot();
   return tables;
 };
 

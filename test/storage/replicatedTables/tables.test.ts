@@ -55,7 +55,7 @@ class MemoryLog {
       return number;
     };
     return {
-      look: async () => {
+      readState: async () => {
         last = this.#last;
         const copy = this.copies.at(-1);
         const newest = this.#entries(copy?.at ?? 0).at(-1) ?? copy;
@@ -63,7 +63,7 @@ class MemoryLog {
       },
       append: async (bytes, position) => store({ bytes, position }),
       read: (after) => this.#read(after),
-      putCopy: async ({ at, position, pieces }) => {
+      writeSnapshot: async ({ at, position, pieces }) => {
         const copy: Uint8Array[] = [];
         for await (const piece of pieces()) copy.push(piece);
         const number = store({ position, copy, at });
@@ -95,12 +95,12 @@ const onDisk = (): Tables => openTables(join(temporaryDirectory(), 'tables.sqlit
 const random = createRandom();
 
 const nodeOf = (log: MemoryLog, own = onDisk(), version = 1, options: Partial<ReplicatedTablesOptions> = {}) =>
-  new ReplicatedTables({ own, log: log.open(), version, random, assertWriter: () => undefined, ...options });
+  new ReplicatedTables({ localTables: own, log: log.open(), version, random, assertWriter: () => undefined, ...options });
 
 const begin = async (log: MemoryLog, own = onDisk()): Promise<ReplicatedTables> => {
   const first = nodeOf(log, own);
   expect(await first.catchUp()).toBe(false);
-  await first.putCopy();
+  await first.writeSnapshot();
   await first.takeOver();
   return first;
 };
@@ -168,7 +168,7 @@ test('transactions that pass the checks separately but not together are rejected
         },
     },
   } as const;
-  const tables = nodeOf(log, own, 1, { commands, areKnown: () => true });
+  const tables = nodeOf(log, own, 1, { commands, doPeersSupportCommands: () => true });
   await tables.catchUp();
   const drop = () => tables.write(() => tables.change('DELETE FROM item WHERE name = ?', 'b'));
   const [first, ...both] = await Promise.allSettled([add(tables, 'a'), add(tables, 'b'), drop()]);
@@ -194,7 +194,7 @@ test('a snapshot replaces the earlier entries, and a lagging node starts from it
   const behind = nodeOf(log);
   await behind.catchUp();
   await add(first, 'a');
-  await first.putCopy();
+  await first.writeSnapshot();
   await add(first, 'b');
   expect(log.messages).toHaveLength(3);
   await behind.catchUp();
@@ -275,7 +275,7 @@ test('the next writer recovers entries that the log lost from a node that still 
   const completed: number[] = [];
   const first = await begin(log);
   await add(first, 'old');
-  const [behind, other] = [nodeOf(log), nodeOf(log, onDisk(), 1, { onBroughtBack: (count) => completed.push(count) })];
+  const [behind, other] = [nodeOf(log), nodeOf(log, onDisk(), 1, { onEntriesRecovered: (count) => completed.push(count) })];
   await behind.catchUp();
   await add(first, 'answered');
   await other.catchUp();
@@ -283,7 +283,7 @@ test('the next writer recovers entries that the log lost from a node that still 
   await behind.catchUp();
   expect(findReplicaAhead(behind.position, new Map([['other', other.position]]))).toBe('other');
   await other.catchUp();
-  await other.putCopy();
+  await other.writeSnapshot();
   await behind.catchUp();
   await behind.takeOver();
   await add(behind, 'next');
@@ -364,7 +364,7 @@ test('every node ends up with all writes that a majority had, under random log l
       await node.catchUp().catch(() => false);
       await asked.catchUp().catch(() => false);
       if (findReplicaAhead(node.position, new Map([['asked', asked.position]]))) {
-        await asked.putCopy();
+        await asked.writeSnapshot();
       }
       await node.catchUp();
       await node.takeOver();
@@ -374,7 +374,7 @@ test('every node ends up with all writes that a majority had, under random log l
       const node = nodes[by % 3] as ReplicatedTables;
       const other = nodes[(by + 1 + to) % 3] as ReplicatedTables;
       if (kind === 'lose') log.lose(by);
-      else if (kind === 'copy') await writer?.putCopy().catch(() => undefined);
+      else if (kind === 'copy') await writer?.writeSnapshot().catch(() => undefined);
       else {
         if (writer !== node) await takeOver(node, other);
         const isStored = await add(node, `${at}`).catch(() => undefined);

@@ -77,7 +77,7 @@ export const viewOf = (
   host: childOf('host', {
     children: [childOf('nats-server', { pid: 4_700 }), ...nodes.flatMap(({ process }) => process ?? [])],
   }),
-  hostTrouble: undefined,
+  hostFailure: undefined,
   nodes,
   ...overrides,
 });

@@ -1,21 +1,21 @@
 /**
- * The contract tests for `Air`, the broadcast transport. They run against both the UDP and the in-memory
+ * The contract tests for `DatagramTransport`, the broadcast transport. They run against both the UDP and the in-memory
  * implementation.
  */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { Air } from '../../../bus/udp.ts';
+import type { DatagramTransport } from '../../../bus/udp.ts';
 import { until } from '../until.ts';
 
 /** Opens another node's endpoint on the same broadcast medium. */
-export type OpenAir = () => Promise<Air>;
+export type OpenAir = () => Promise<DatagramTransport>;
 
 const datagramBytesMax = 65_507;
 
 export const airContract = (name: string, open: OpenAir): void => {
   describe(`${name} as a broadcast transport`, () => {
-    let radios: Air[];
+    let radios: DatagramTransport[];
     let received: Uint8Array[][];
-    const listen = async (): Promise<Air> => {
+    const listen = async (): Promise<DatagramTransport> => {
       const air = await open();
       const inbox: Uint8Array[] = [];
       air.hear((datagram) => void inbox.push(datagram));
@@ -24,7 +24,7 @@ export const airContract = (name: string, open: OpenAir): void => {
       return air;
     };
     /** Broadcasts a marker and resolves when every listener has received it, and therefore all earlier datagrams. */
-    const settled = async (sender: Air, inboxes: readonly Uint8Array[][]): Promise<void> => {
+    const settled = async (sender: DatagramTransport, inboxes: readonly Uint8Array[][]): Promise<void> => {
       const marker = Uint8Array.of(0xff, 0xff);
       sender.broadcast(marker);
       await until('the last datagram', () => inboxes.every((inbox) => inbox.at(-1)?.[0] === 0xff) || undefined);
@@ -44,14 +44,14 @@ export const airContract = (name: string, open: OpenAir): void => {
     const bytes = Uint8Array.of(1, 0, 255);
 
     it('delivers a datagram unchanged to every listener, including the sender', async () => {
-      const [sender] = radios as [Air, Air];
+      const [sender] = radios as [DatagramTransport, DatagramTransport];
       sender.broadcast(bytes);
       await settled(sender, received);
       expect(received).toEqual([[bytes], [bytes]]);
     });
 
     it('is not affected by later changes to the sent buffer', async () => {
-      const [sender] = radios as [Air, Air];
+      const [sender] = radios as [DatagramTransport, DatagramTransport];
       const reused = Uint8Array.from(bytes);
       sender.broadcast(reused);
       await settled(sender, received);
@@ -60,14 +60,14 @@ export const airContract = (name: string, open: OpenAir): void => {
     });
 
     it('silently drops a datagram that is too large', async () => {
-      const [sender] = radios as [Air, Air];
+      const [sender] = radios as [DatagramTransport, DatagramTransport];
       sender.broadcast(new Uint8Array(datagramBytesMax + 1));
       await settled(sender, received);
       expect(received).toEqual([[], []]);
     });
 
     it('does not deliver to a listener that unsubscribed', async () => {
-      const [sender, peer] = radios as [Air, Air];
+      const [sender, peer] = radios as [DatagramTransport, DatagramTransport];
       const unsubscribed: Uint8Array[] = [];
       const stop = peer.hear((datagram) => void unsubscribed.push(datagram));
       stop();
@@ -77,7 +77,7 @@ export const airContract = (name: string, open: OpenAir): void => {
     });
 
     it('neither sends nor receives after close, and can be closed twice', async () => {
-      const [sender, peer] = radios as [Air, Air];
+      const [sender, peer] = radios as [DatagramTransport, DatagramTransport];
       await peer.close();
       await peer.close();
       peer.broadcast(bytes);

@@ -81,7 +81,7 @@ export class ClusterWatch {
     const suspendDetector = new SuspendDetector();
     const latestView = await this.#gatherer.gather({ trees: true, elections: true }).catch(() => undefined);
     const wasSuspended = suspendDetector.stop();
-    const failures = [latestView?.hostTrouble, ...(latestView?.nodes ?? []).map(({ trouble: failure }) => failure)];
+    const failures = [latestView?.hostFailure, ...(latestView?.nodes ?? []).map(({ trouble: failure }) => failure)];
     const hasTimeout = failures.some((failure) => failure?.code === 'ASK_TIMEOUT');
     // Timeouts that occurred while the tab was suspended do not mean that nodes are down.
     const isReliable =

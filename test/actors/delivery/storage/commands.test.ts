@@ -28,12 +28,12 @@ const site = () => {
   const refused: string[] = [];
   let areKnown = false;
   const log: ChangeLog = {
-    look: async () => ({ newest: { at: entries.length } }),
+    readState: async () => ({ newest: { at: entries.length } }),
     read: async function* (after) {
       for (const [at, bytes] of entries.entries()) if (at + 1 > after) yield { at: at + 1, bytes };
     },
     append: async (bytes) => entries.push(bytes),
-    putCopy: async () => undefined,
+    writeSnapshot: async () => undefined,
   };
   const validator = () => {
     const own = openTables(join(temporaryDirectory(), 'delivery.sqlite'), {
@@ -43,7 +43,7 @@ const site = () => {
     const commands = deliveryCommands('lab', system.publicKey);
     const options = { assertWriter: () => undefined, areKnown: () => areKnown };
     const onRefused = (reason: string): void => void refused.push(reason);
-    const tables = new ReplicatedTables({ own, log, version: 1, random, commands, onRefused, ...options });
+    const tables = new ReplicatedTables({ localTables: own, log, version: 1, random, commands, onRefused, ...options });
     return { records: new DeliveryRecords(tables), tables };
   };
   const sign = (clientId: string, publicKey: Uint8Array, seed = admin.seed) => {

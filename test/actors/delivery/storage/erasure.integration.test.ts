@@ -88,8 +88,8 @@ test('the log is created while one of three servers is down, and gets its third 
   await replicated();
   await log.remove();
   await servers[2]!.down();
-  await until('a write', () => log.look().then(() => log.append(utf8('entry'))));
+  await until('a write', () => log.readState().then(() => log.append(utf8('entry'))));
   await servers[2]!.up();
   await replicated();
-  expect((await log.look()).newest).toBeDefined();
+  expect((await log.readState()).newest).toBeDefined();
 });

@@ -34,7 +34,7 @@ const start = async () => {
   writeFileSync(join(dir, 'kex.key'), toHex(own.kexSecret));
   const names = () => readdirSync(stream).sort();
   const log: ChangeLog = {
-    look: async () => (names().length === 0 ? {} : { newest: { at: names().length } }),
+    readState: async () => (names().length === 0 ? {} : { newest: { at: names().length } }),
     read: async function* (after) {
       for (const [at, name] of names().entries())
         if (at + 1 > after) yield { at: at + 1, bytes: readFileSync(join(stream, name)) };
@@ -43,11 +43,11 @@ const start = async () => {
       writeFileSync(join(stream, `${String(names().length).padStart(6, '0')}.entry`), bytes);
       return names().length;
     },
-    putCopy: async () => undefined,
+    writeSnapshot: async () => undefined,
   };
   const commands = deliveryCommands('lab', own.system.publicKey);
   const options = { assertWriter: () => undefined, areKnown: () => true };
-  const tables = new ReplicatedTables({ own: own.tables, log, version: 1, random, commands, ...options });
+  const tables = new ReplicatedTables({ localTables: own.tables, log, version: 1, random, commands, ...options });
   const desk = await openServerContext(own.world, tables);
   const forget = async (): Promise<readonly string[]> => {
     for (const name of names()) rmSync(join(stream, name));

@@ -17,14 +17,14 @@ import {
   collectMicrosteps,
   createSandboxScope,
   delayedSendsOf,
-  errorEventOf,
-  handlesErrorIn,
+  createErrorEvent,
+  handlesErrorEvent,
   hasStateId,
   inertLogic,
   interceptEvents,
   isActorRef,
-  isHandledIn,
-  isInvokedIn,
+  isEventHandled,
+  isInvokedChild,
   isObservableSnapshot,
   replaceLogic,
   reserveIds,
@@ -133,15 +133,15 @@ test('a child reports snapshots and can be stopped externally: `_syncSnapshot`, 
 test('a machine reports which transitions an event would take: `getTransitionData`', () => {
   const invoke = { id: 'handled', src: inertLogic, onError: {} };
   const snapshot = createActor(createMachine({ invoke, on: { '*': {} } })).getSnapshot();
-  expect(['handled', 'other'].map((id) => handlesErrorIn(snapshot, errorEventOf(id, 'why')))).toEqual([true, false]);
+  expect(['handled', 'other'].map((id) => handlesErrorEvent(snapshot, createErrorEvent(id, 'why')))).toEqual([true, false]);
 });
 
 test('a snapshot exposes its active states with their transitions and invocations: `_nodes`', () => {
   const { actor, snapshot } = started('left');
-  expect(['back', 'go', 'xstate.stop'].map((type) => isHandledIn(snapshot(), type))).toEqual([true, false, true]);
+  expect(['back', 'go', 'xstate.stop'].map((type) => isEventHandled(snapshot(), type))).toEqual([true, false, true]);
   actor.send({ type: 'back' });
-  expect(['a.b', 'ab', 'back'].map((type) => isHandledIn(snapshot(), type))).toEqual([true, false, true]);
-  expect(['beside', 'spawned'].map((id) => isInvokedIn(snapshot(), id))).toEqual([true, false]);
+  expect(['a.b', 'ab', 'back'].map((type) => isEventHandled(snapshot(), type))).toEqual([true, false, true]);
+  expect(['beside', 'spawned'].map((id) => isInvokedChild(snapshot(), id))).toEqual([true, false]);
 });
 
 test('a machine indexes its states by id: `idMap`', () => {

@@ -59,6 +59,6 @@ test('a replaced owner can neither commit nor renew its token, and its tasks are
     [30_000, false, false],
   ] as const) {
     await clock.advance(takenMs + afterMs - clock.elapsed());
-    expect([taken.mayRunElsewhere, taken.followsCrash]).toEqual([mayRunElsewhere, followsCrash]);
+    expect([taken.mayPreviousOwnerBeRunning, taken.followsCrash]).toEqual([mayRunElsewhere, followsCrash]);
   }
 });

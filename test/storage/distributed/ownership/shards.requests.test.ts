@@ -42,7 +42,7 @@ const hold = async (write: Write, definition: AnyDefinition = counter, more: Par
     isShared: true,
     isHeld: true,
     followsCrash: false,
-    mayRunElsewhere: false,
+    mayPreviousOwnerBeRunning: false,
     hasDied: () => false,
     get: async () => undefined,
     commit: (changes) => changes.map(write),

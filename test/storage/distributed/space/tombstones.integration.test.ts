@@ -103,10 +103,10 @@ test('the change log of erased shares stays deleted', async () => {
   const { open, crash } = await setUp();
   const openLog = async () => JetStreamLog.open({ connection: await open(), name: 'delivery', replicas: 1 });
   const log = await openLog();
-  await log.look();
+  await log.readState();
   await log.append(utf8('share'));
   await log.remove();
-  await log.look();
+  await log.readState();
   await log.append(utf8('receipt'));
   await crash();
   const entries: string[] = [];

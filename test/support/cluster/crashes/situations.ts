@@ -273,7 +273,7 @@ const operatorSituations: readonly Situation[] = [
       expect(await stage.ask(follower, 'ledger.status')).toMatchObject({ state: 'stopped', votes: false });
       expect(cluster.facts(follower).get(deliveringFact), 'delivering').toBe(false);
       expect(cluster.system(follower).child(beacon.id).incarnation, 'starts of the stopped actor').toBe(1);
-      expect(revocations.of(cluster.world(follower)).known.has(matId), 'revoked').toBe(true);
+      expect(revocations.of(cluster.world(follower)).inMemory.has(matId), 'revoked').toBe(true);
       expect(currentSnapshot(cluster.world(follower))?.snapshot.seq).toBe(await seq);
       heal();
       await stage.ask(follower, 'ledger.start');
