@@ -1,4 +1,4 @@
-# Three NATS servers for applications with durable actors (docs/production.md). Add your own services to this project,
+# Three NATS servers for applications with durable actors (docs/nats.md). Add your own services to this project,
 # and connect them to nats://nats:4222. It needs Docker Compose 2.23.1 or later.
 name: nats
 

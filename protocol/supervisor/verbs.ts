@@ -18,7 +18,7 @@ const actorIdSchema = z
   .min(1)
   .max(400)
   .describe('A node (`validator-1`), or an actor on the receiving node (`validator-1/election`).');
-const actorKeySchema = z.string().min(1).max(128).optional().describe('The key of a keyed actor (docs/durable.md).');
+const actorKeySchema = z.string().min(1).max(128).optional().describe('The key of a keyed actor (docs/keyed.md).');
 const eventSchema = z.looseObject({ type: z.string().max(128) });
 const doneReplySchema = z.object({ done: z.literal(true) });
 
