@@ -1,13 +1,18 @@
 /**
  * Builds and parses the NATS subjects `iso.v1.<cluster>.<mode>.…`. The sender's name is always taken from the subject,
  * because the server's permissions enforce that token.
+ *
+ * The mode is `say` (broadcast), `tell` (unicast), `ask` (request) or `live` (inspection).
  */
 import { isName } from '../protocol/roles.ts';
 import { BusNameError } from './errors.ts';
 
 /** The one-based position of `<from>` in a request subject, which is advertised in the metadata `{"from":"6"}`. */
 export const senderTokenPosition = 6;
-/** The required prefix of reply subjects. Any other subject could make the responder publish under its own name. */
+/**
+ * The required prefix of reply subjects. Otherwise, a requester could trick a responder into publishing on any subject
+ * in the responder's name.
+ */
 export const inboxRoot = '_INBOX.';
 /** The prefix of the RPC methods that an application's actors may serve and call on the nodes of a cluster. */
 export const applicationVerbPrefix = 'app.';
@@ -72,7 +77,7 @@ export const subjectsOf = (cluster: string, node: string, inboxPrefix?: string) 
   checkName('cluster', cluster);
   checkNode('node', node);
   const prefix = `iso.v1.${cluster}.`;
-  const broadcasts = memoizeSubjects((_, topic) => `${prefix}say.${node}.${checkDottedName('topic', topic)}`);
+  const broadcastSubject = memoizeSubjects((_, topic) => `${prefix}say.${node}.${checkDottedName('topic', topic)}`);
   return {
     prefix,
     live: `${prefix}live.${node}.`,
@@ -80,10 +85,13 @@ export const subjectsOf = (cluster: string, node: string, inboxPrefix?: string) 
     requestPrefix: `${prefix}ask.${node}.`,
     anyRequestPrefix: `${prefix}ask.any.`,
     inbox: `${ownInboxRoot}${node}.`,
-    /** By convention, users with private inboxes have prefixes such as `_INBOX_shop`. */
+    /**
+     * Whether a reply may be sent to this subject. That includes private inboxes, which by convention look like
+     * `_INBOX_shop`.
+     */
     isInbox: (subject: string) =>
       subject.startsWith(inboxRoot) || subject.startsWith(ownInboxRoot) || subject.startsWith('_INBOX_'),
-    say: (topic: string) => broadcasts('', topic),
+    say: (topic: string) => broadcastSubject('', topic),
     tell: memoizeSubjects(
       (to, topic) => `${prefix}tell.${checkNode('to', to)}.${node}.${checkDottedName('topic', topic)}`,
     ),
@@ -127,7 +135,7 @@ export type SenderReader = (subject: string) => Sender | undefined;
  * Creates a parser for `<from>.<topic>` at offset `start`, which returns undefined if `<from>` is not a node name. It
  * caches the last subject, because consecutive messages often share it.
  */
-export const senderReader = (start: number): SenderReader => {
+export const createSenderReader = (start: number): SenderReader => {
   let lastSubject = '';
   let sender: Sender | undefined;
   return (subject) => {

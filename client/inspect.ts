@@ -4,7 +4,7 @@
  */
 
 import { inspectOptions } from '../protocol/libraryOptions.ts';
-import { warnAboutUnknownOptions } from '../protocol/optionNames.ts';
+import { emitWarningOnce, warnAboutUnknownOptions } from '../protocol/optionNames.ts';
 import type { Program } from '../protocol/programs/reports.ts';
 import type { Sanitize } from '../runtime/observability/inspect/reportWriter.ts';
 import { type InspectionEvent, InspectorConnection } from './inspectLink.ts';
@@ -33,6 +33,12 @@ export const createInspect = (options: InspectOptions = {}): Inspect => {
   const { url, name, sanitize } = options;
   const address = resolveWebUiUrl(url);
   if (address === undefined) return () => {};
+  if (isNode && process.env.NODE_ENV === 'production')
+    emitWarningOnce(
+      'ISOCHRON_INSPECTOR_IN_PRODUCTION',
+      'The inspector',
+      'is enabled in production, so the web UI can send events to your actors. Remove it, or omit `url` and set ISOCHRON_VIZ=off.',
+    );
   let connection: InspectorConnection | undefined;
   return (event) => {
     connection ??= new InspectorConnection(address, describeProcess(name), sanitize);
@@ -69,7 +75,7 @@ const resolveWebUiUrl = (explicitUrl: string | undefined): string | undefined =>
   if (fromEnv === undefined || fromEnv === '') return urlDefault;
   if (fromEnv === 'off') return undefined;
   const url = parseHttpOrigin(fromEnv);
-  // An invalid setting must not crash the application.
+  // Only warn, because an invalid environment variable must not crash the inspected application.
   if (url === undefined) process.emitWarning(`ISOCHRON_VIZ: ${urlExpected}, or off; got '${fromEnv}'`);
   return url;
 };

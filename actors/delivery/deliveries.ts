@@ -18,8 +18,11 @@ import type { DeliveryPrimary } from './storage/primary.ts';
 
 const maintenanceIntervalMs = 60_000;
 /** Store key of the flag that is set once this node has served a delivery. */
-const usedKey = 'delivery.used';
-/** A drain survives a crash of this actor. It is not stored, because it ends with the node restart that it prepares. */
+const deliveryUsedStoreKey = 'delivery.used';
+/**
+ * Whether an operator has drained this node. The flag is kept in the node's memory, so it survives a crash of this
+ * actor but not a restart of the node, which ends the drain.
+ */
 const isDrained = memo('delivery.drained', () => false);
 
 type Machine = typeof deliveriesMachine;
@@ -38,7 +41,7 @@ const loadedServices = new WeakMap<NodeActorWorld, LoadedService>();
 const loadService = async (world: NodeActorWorld): Promise<LoadedService> => {
   const service = await import('./service.ts');
   const onUsed = (): void => {
-    if (world.store.get(usedKey) !== true) world.store.put(usedKey, true);
+    if (world.store.get(deliveryUsedStoreKey) !== true) world.store.put(deliveryUsedStoreKey, true);
     world.self.send({ type: 'delivery.used' });
   };
   const lock = new ReadWriteLock();
@@ -60,13 +63,13 @@ export const deliveries = defineNodeActor({
   input: (world) => ({ maintenanceIntervalMs, wasDrained: isDrained.of(world) }),
   effects: (world) => ({
     checkForStoredShares: () => {
-      if (world.store.get(usedKey) === true) world.self.send({ type: 'delivery.used' });
+      if (world.store.get(deliveryUsedStoreKey) === true) world.self.send({ type: 'delivery.used' });
     },
     maintenance: async () => {
       const { primary, service, lock } = await loadService(world);
       await lock.withReadLock(async () => {
-        await primary.follow();
-        const server = await primary.context().catch(ignoreNotPrimary);
+        await primary.syncWithLog();
+        const server = await primary.requireContext().catch(ignoreNotPrimary);
         if (server !== undefined) return service.runMaintenance(server);
         service.clearGauges(world);
         liveDeliveries.of(world)?.clear();
@@ -74,7 +77,8 @@ export const deliveries = defineNodeActor({
     },
     handOver: async () => {
       isDrained.set(world, true);
-      // Every restart repeats the drain, so a crash here would loop. Without the service there is no lease to release.
+      // A load failure is only logged, because a restarted actor would repeat the drain and crash again. A service that
+      // never loaded holds no lease that would need releasing.
       const loadedService = await loadService(world).catch((error: unknown) => void logFailure(world, error));
       // The operator may have resumed this node while the service was loading.
       if (isDrained.of(world)) await loadedService?.primary.handOver();
@@ -86,8 +90,8 @@ export const deliveries = defineNodeActor({
     rotateKey: async () => {
       const { primary, lock } = await loadService(world);
       await lock.withReadLock(async () => {
-        const server = await primary.context();
-        await server.keys.renew(server.now(), true);
+        const server = await primary.requireContext();
+        await server.keys.rotateSigningKey(server.now());
         await server.keys.rotateDiskKey();
       });
     },
@@ -119,16 +123,18 @@ export const deliveries = defineNodeActor({
     'delivery.upgrade': async (_, request) => {
       audit(world.log, request, { about: '' });
       const { primary, service, lock } = await loadService(world);
-      return lock.withWriteLock(async () => service.upgrade(await primary.context(), () => primary.purgeHistory()));
+      return lock.withWriteLock(async () =>
+        service.upgrade(await primary.requireContext(), () => primary.purgeHistory()),
+      );
     },
     'delivery.ready': async ({ value }) => {
       if (value === 'draining') throw drainingError();
       const { primary } = await loadService(world);
-      (await primary.context()).keys.checkLoss();
+      (await primary.requireContext()).keys.assertNoDataLoss();
       return {};
     },
     'delivery.follow': async (_, { payload }) => {
-      const position = await (await loadService(world)).primary.position(payload);
+      const position = await (await loadService(world)).primary.handleFollowRequest(payload);
       return { ...(position === undefined ? {} : { position }), commands: true };
     },
   }),
@@ -157,14 +163,14 @@ const instrumentedHandler =
       const { primary, service, lock } = loadedServices.get(world) ?? (await loadService(world));
       if (verb === 'delivery.restore')
         return await lock.withWriteLock(async () => {
-          const reply = await service.handlers[verb](await primary.context(), request.payload);
-          if ('restored' in reply) primary.reopen();
+          const reply = await service.handlers[verb](await primary.requireContext(), request.payload);
+          if ('restored' in reply) primary.resetContext();
           return reply;
         });
       return await lock.withReadLock(async () => {
-        const server = await primary.context();
-        server.keys.checkLoss();
-        if (verb === 'delivery.deposit') primary.assertUpdated();
+        const server = await primary.requireContext();
+        server.keys.assertNoDataLoss();
+        if (verb === 'delivery.deposit') primary.assertValidatorsUpgraded();
         const reply = await service.handlers[verb](server, request.payload);
         // Removing a holder marks its deliveries as failed without reporting them, so refresh the live actors.
         if (verb === 'delivery.remove') service.refreshLiveDeliveries(server);

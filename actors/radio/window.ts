@@ -40,9 +40,10 @@ export const nextWindow = (clusterMs: number, plan: Plan, schedule: EpochSchedul
 
 // ── Frames ──
 
-/** Maximum number of groups in one window. A radio in a crowded area receives thousands of senders. */
+/** Maximum number of frame groups in one window. It bounds memory use where a radio receives thousands of senders. */
 const groupsMax = 1_024;
 
+/** Frames that have the same sender and shape, and can therefore be averaged. */
 interface FrameGroup {
   /** The sender's MAC in hex. */
   readonly sender: string;
@@ -53,7 +54,7 @@ export class FrameCollection {
   readonly #framesMax: number;
   readonly #groups = new Map<string, FrameGroup>();
   /** Number of frames received, including those that were discarded. */
-  received = 0;
+  receivedCount = 0;
 
   /** @param framesMax the maximum number of frames retained per group */
   constructor(framesMax: number) {
@@ -61,7 +62,7 @@ export class FrameCollection {
   }
 
   add(sender: string, frame: CsiFrame): void {
-    this.received++;
+    this.receivedCount++;
     const key = `${sender} ${frameShapeOf(frame)}`;
     const group = this.#groups.get(key) ?? { sender, frames: [] };
     if (group.frames.length === this.#framesMax) return;
@@ -82,7 +83,7 @@ export class FrameCollection {
   }
 
   /** Returns the groups that have as many frames as the plan requires. */
-  complete(): readonly FrameGroup[] {
+  completeGroups(): readonly FrameGroup[] {
     return this.largestGroups().filter(({ frames }) => frames.length === this.#framesMax);
   }
 }
@@ -107,13 +108,13 @@ interface ChannelEstimate {
   readonly reason: string | null;
 }
 
-/** @param groups the complete group of frames from each node */
+/** Estimates the channel to each node from its complete group of frames, and detects antenna and SNR faults. */
 export const estimateChannel = (
   groups: readonly FrameGroup[],
   { epoch, window }: Pick<MeasuredWindow, 'epoch' | 'window'>,
   chains: number,
 ): ChannelEstimate => {
-  const antennaProblem = antennaFault(
+  const antennaProblem = findAntennaFault(
     groups.flatMap(({ frames }) => frames),
     chains,
   );
@@ -139,7 +140,7 @@ const mean = (values: readonly number[]): number | undefined =>
 const frameSnr = ({ snrDb, rssiDbm, noiseDbm }: CsiFrame): number | undefined =>
   snrDb ?? (rssiDbm === undefined || noiseDbm === undefined ? undefined : rssiDbm - noiseDbm);
 
-export const snrOfFrames = (frames: readonly CsiFrame[]): number | undefined =>
+export const meanSnrDb = (frames: readonly CsiFrame[]): number | undefined =>
   mean(frames.map(frameSnr).filter((snrDb) => snrDb !== undefined));
 
 const chainPowers = (frames: readonly CsiFrame[]): readonly number[] => {
@@ -159,11 +160,11 @@ const chainPowers = (frames: readonly CsiFrame[]): readonly number[] => {
  * Describes an antenna failure, or returns undefined.
  * @param chains the number of receive chains this device had before
  */
-const antennaFault = (frames: readonly CsiFrame[], chains: number): string | undefined => {
+const findAntennaFault = (frames: readonly CsiFrame[], chains: number): string | undefined => {
   const powers = chainPowers(frames);
   if (powers.length < chains) return `found ${powers.length} receive chains, expected ${chains}`;
-  const strongest = Math.max(...powers);
-  const deadChain = powers.findIndex((power) => power <= strongest / 10 ** (deadChainDb / 10));
+  const strongestPower = Math.max(...powers);
+  const deadChain = powers.findIndex((power) => power <= strongestPower / 10 ** (deadChainDb / 10));
   return deadChain < 0 || powers.length < 2
     ? undefined
     : `receive chain ${deadChain} is ${deadChainDb} dB weaker than the strongest`;
@@ -187,6 +188,6 @@ const measureWindow = (frames: readonly CsiFrame[]): Omit<MeasuredWindow, 'epoch
     transmitters,
     usable: usableToneMask(amplitudes),
     frames: amplitudes.map(({ values }) => values),
-    snrDb: snrOfFrames(frames),
+    snrDb: meanSnrDb(frames),
   };
 };

@@ -1,6 +1,5 @@
-/** Reads samples from a file, with or without SigMF metadata, or from a pipe. */
+/** Reads IQ samples from a file, with or without SigMF metadata. */
 import { type FileHandle, open } from 'node:fs/promises';
-import type { Readable } from 'node:stream';
 import { toHex } from '../../protocol/bytes.ts';
 import { createSha512 } from '../../protocol/crypto.ts';
 import type { Hasher } from '../../protocol/cryptoTypes.ts';
@@ -40,16 +39,16 @@ const blockSamples = 16_384;
 const blocksPerRead = 8;
 const hashChunkBytes = 1024 * 1024;
 
-interface Span {
+interface SegmentByteRange {
   readonly segment: RecordingSegment;
   readonly from: number;
   readonly to: number;
 }
 
-const segmentSpans = (
+const segmentByteRanges = (
   { segments, datatype, channels, trailingBytes }: SampleRecording,
   { path, size }: FilePart,
-): Span[] => {
+): SegmentByteRange[] => {
   const strideBytes = datatype.bytesPerSample * channels;
   const end = size - trailingBytes;
   let totalHeaderBytes = 0;
@@ -59,8 +58,8 @@ const segmentSpans = (
   });
   return segments.map((segment, i) => {
     const from = starts[i] ?? 0;
-    const next = segments[i + 1];
-    const to = Math.min(end, next === undefined ? end : (starts[i + 1] ?? 0) - next.headerBytes);
+    const nextSegment = segments[i + 1];
+    const to = Math.min(end, nextSegment === undefined ? end : (starts[i + 1] ?? 0) - nextSegment.headerBytes);
     if (from > end) {
       const details = { field: `captures.${i}.core:sample_start`, offset: from, size };
       throw new SourceError('SAMPLES_TRUNCATED', `${path} ends before the start of segment ${i}`, details);
@@ -84,19 +83,19 @@ const extractChannel = (iq: Float32Array, channels: number, channel: number): Fl
 /** The part of a file with the samples and their headers: all of it, or one file in an archive. */
 class FilePart {
   readonly #file: FileHandle;
-  readonly #from: number;
+  readonly #startOffset: number;
   readonly path: string;
   readonly size: number;
 
   constructor(path: string, file: FileHandle, from: number, size: number) {
     this.path = path;
     this.#file = file;
-    this.#from = from;
+    this.#startOffset = from;
     this.size = size;
   }
 
   async read(bytes: Uint8Array, offset: number, length: number, position: number): Promise<number> {
-    return (await this.#file.read(bytes, offset, length, this.#from + position)).bytesRead;
+    return (await this.#file.read(bytes, offset, length, this.#startOffset + position)).bytesRead;
   }
 
   close(): Promise<void> {
@@ -107,13 +106,13 @@ class FilePart {
 /** Hashes the whole file while its samples are read, so that no byte is read twice. */
 class FileDigest {
   readonly #file: FilePart;
-  readonly #expected: string;
+  readonly #expectedHash: string;
   readonly #hash: Hasher = createSha512();
   #position = 0;
 
   constructor(file: FilePart, expected: string) {
     this.#file = file;
-    this.#expected = expected;
+    this.#expectedHash = expected;
   }
 
   /** Hashes the bytes at `offset`, after reading and hashing any bytes that were skipped before them. */
@@ -127,7 +126,7 @@ class FileDigest {
   async verify(size: number): Promise<void> {
     await this.#skipTo(size);
     const actualHash = toHex(this.#hash.digest());
-    if (actualHash !== this.#expected) {
+    if (actualHash !== this.#expectedHash) {
       throw new SourceError(
         'SAMPLES_DAMAGED',
         `${this.#file.path}: the samples do not match their metadata: core:sha512 differs`,
@@ -160,21 +159,21 @@ export interface RecordedFile {
   readonly remarks?: readonly string[];
 }
 
-const reasonOf = (error: unknown): string =>
+const errorCodeOrText = (error: unknown): string =>
   error instanceof Error && 'code' in error ? String(error.code) : String(error);
 
 export class RecordedSource implements SampleSource {
-  readonly #describe: () => Promise<RecordedFile>;
+  readonly #loadMetadata: () => Promise<RecordedFile>;
   readonly #channel: number;
   #openFile: { file: FilePart; recording: SampleRecording; rateHz: number } | undefined;
   remarks: readonly string[] = [];
 
   /**
-   * @param describe reads the metadata when the file is opened
+   * @param loadMetadata reads the metadata when the file is opened
    * @param channel index of the channel, from 0
    */
-  constructor(describe: () => Promise<RecordedFile>, channel = 0) {
-    this.#describe = describe;
+  constructor(loadMetadata: () => Promise<RecordedFile>, channel = 0) {
+    this.#loadMetadata = loadMetadata;
     this.#channel = channel;
   }
 
@@ -185,7 +184,7 @@ export class RecordedSource implements SampleSource {
   }
 
   async #openRecording() {
-    const { file: path, recording, part, remarks = [] } = await this.#describe();
+    const { file: path, recording, part, remarks = [] } = await this.#loadMetadata();
     this.remarks = remarks;
     const { rateHz, channels } = recording;
     if (rateHz === undefined) {
@@ -215,26 +214,26 @@ export class RecordedSource implements SampleSource {
   /**
    * Closes the file when the stream ends, because newer Node.js versions terminate a process that leaks a file handle.
    */
-  async *stream(signal: AbortSignal, isTransient = false): AsyncGenerator<SampleBlock, void> {
+  async *stream(signal: AbortSignal, mayReuseBuffer = false): AsyncGenerator<SampleBlock, void> {
     try {
-      yield* this.#blocks(signal, isTransient);
+      yield* this.#blocks(signal, mayReuseBuffer);
     } finally {
       await this.close();
     }
   }
 
-  async *#blocks(signal: AbortSignal, isTransient: boolean): AsyncGenerator<SampleBlock, void> {
+  async *#blocks(signal: AbortSignal, mayReuseBuffer: boolean): AsyncGenerator<SampleBlock, void> {
     await this.open();
     if (this.#openFile === undefined) return;
     const { file, recording, rateHz } = this.#openFile;
     const digest = recording.sha512 === undefined ? undefined : new FileDigest(file, recording.sha512);
     const { datatype, channels } = recording;
     // Reuse one buffer for all blocks, to reduce garbage collection.
-    const partBytes = datatype.bytesPerSample * channels * Math.ceil(blockSamples / channels);
-    const buffer = new Uint8Array(blocksPerRead * partBytes);
-    const samples = isTransient ? new Float32Array((2 * partBytes) / datatype.bytesPerSample) : undefined;
+    const blockBytes = datatype.bytesPerSample * channels * Math.ceil(blockSamples / channels);
+    const buffer = new Uint8Array(blocksPerRead * blockBytes);
+    const samples = mayReuseBuffer ? new Float32Array((2 * blockBytes) / datatype.bytesPerSample) : undefined;
     let nextSample = recording.segments[0]?.streamIndex ?? 0;
-    for (const { segment, from, to } of segmentSpans(recording, file)) {
+    for (const { segment, from, to } of segmentByteRanges(recording, file)) {
       let droppedBefore = Math.max(0, segment.streamIndex - nextSample);
       nextSample += droppedBefore;
       for (let position = from; position < to; position += buffer.length) {
@@ -242,14 +241,14 @@ export class RecordedSource implements SampleSource {
         const bytes = buffer.subarray(0, Math.min(buffer.length, to - position));
         await readFully(bytes, file, position);
         await digest?.update(bytes, position);
-        for (let part = 0; part < bytes.length; part += partBytes) {
+        for (let part = 0; part < bytes.length; part += blockBytes) {
           const iq = extractChannel(
-            datatype.decode(bytes.subarray(part, part + partBytes), samples),
+            datatype.decode(bytes.subarray(part, part + blockBytes), samples),
             channels,
             this.#channel,
           );
-          const sinceUs = (1e6 * (nextSample - segment.streamIndex)) / rateHz;
-          const unixUs = segment.unixUs === undefined ? undefined : segment.unixUs + sinceUs;
+          const elapsedUs = (1e6 * (nextSample - segment.streamIndex)) / rateHz;
+          const unixUs = segment.unixUs === undefined ? undefined : segment.unixUs + elapsedUs;
           yield { iq, centerHz: segment.centerHz, rateHz, firstSample: nextSample, droppedBefore, unixUs };
           nextSample += iq.length / 2;
           droppedBefore = 0;
@@ -260,9 +259,9 @@ export class RecordedSource implements SampleSource {
   }
 
   async close(): Promise<void> {
-    const current = this.#openFile;
+    const openedFile = this.#openFile;
     this.#openFile = undefined;
-    await current?.file.close();
+    await openedFile?.file.close();
   }
 }
 
@@ -271,7 +270,7 @@ const openFile = async (path: string): Promise<FileHandle> => {
   try {
     file = await open(path, 'r');
   } catch (error) {
-    throw new SourceError('NO_SUCH_SOURCE', `cannot read ${path}: ${reasonOf(error)}`, { file: path });
+    throw new SourceError('NO_SUCH_SOURCE', `cannot read ${path}: ${errorCodeOrText(error)}`, { file: path });
   }
   if ((await file.stat()).isFile()) return file;
   await file.close();
@@ -289,70 +288,3 @@ const readFully = async (bytes: Uint8Array, file: FilePart, position: number): P
     filledBytes += bytesRead;
   }
 };
-
-// ── Pipes ────────────────────────────────────────────────────────────────────
-
-interface PipedOptions {
-  readonly input: Readable;
-  readonly datatype: Datatype;
-  readonly rateHz: number;
-  readonly centerHz: number;
-}
-
-/**
- * Reads samples that another process writes to a pipe, such as `hackrf_transfer -r -`. This supports live 20 MHz
- * receivers. If this process is too slow, the writer drops samples, which cannot be detected here.
- */
-export class PipedSource implements SampleSource {
-  readonly #options: PipedOptions;
-  readonly #tuning: Tuning;
-  #position = 0;
-  #isClosed = false;
-
-  constructor(options: PipedOptions) {
-    this.#options = options;
-    this.#tuning = { centerHz: options.centerHz, rateHz: options.rateHz, gainDb: undefined };
-  }
-
-  async open(): Promise<Tuning> {
-    return this.#tuning;
-  }
-
-  /** Has no effect, because the writing process controls the receiver. */
-  async tune(): Promise<Tuning> {
-    return this.#tuning;
-  }
-
-  async *stream(signal: AbortSignal): AsyncGenerator<SampleBlock, void> {
-    const { input } = this.#options;
-    const stop = (): void => void this.close();
-    signal.addEventListener('abort', stop, { once: true });
-    if (signal.aborted) stop();
-    try {
-      let partialSample: Uint8Array = new Uint8Array();
-      for await (const chunk of input) {
-        const bytes = Buffer.concat([partialSample, chunk]);
-        const alignedBytes = bytes.length - (bytes.length % this.#options.datatype.bytesPerSample);
-        partialSample = bytes.subarray(alignedBytes);
-        if (alignedBytes > 0) yield this.#toBlock(bytes.subarray(0, alignedBytes));
-      }
-    } catch (error) {
-      if (!this.#isClosed) throw new SourceError('SOURCE_LOST', `the sample stream failed: ${String(error)}`);
-    } finally {
-      signal.removeEventListener('abort', stop);
-    }
-  }
-
-  async close(): Promise<void> {
-    this.#isClosed = true;
-    this.#options.input.destroy();
-  }
-
-  #toBlock(bytes: Uint8Array): SampleBlock {
-    const iq = this.#options.datatype.decode(bytes);
-    const firstSample = this.#position;
-    this.#position += iq.length / 2;
-    const { centerHz, rateHz } = this.#tuning;
-    return { iq, centerHz, rateHz, firstSample, droppedBefore: 0 };
-  }
-}

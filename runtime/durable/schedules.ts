@@ -25,13 +25,13 @@ export type ScheduleTime = string | { readonly at: string; readonly timeZone: st
 export type TimesIn<State> = (state: State) => ScheduleTime | readonly ScheduleTime[] | undefined | false;
 
 /** The part of a snapshot from which times are computed. */
-interface AnyState {
+interface ScheduleState {
   readonly value: unknown;
   readonly context: unknown;
 }
 
 export type TimesFor<State> = Readonly<Record<string, ScheduleTime | TimesIn<State> | undefined>>;
-export type Times = TimesFor<AnyState>;
+export type Times = TimesFor<ScheduleState>;
 
 /**
  * Receives a due event. If several times have passed, `atMs` is the first of them, and `lateMs` is the time since the
@@ -47,14 +47,11 @@ type ZonedSchedule = { readonly at: string; readonly timeZone?: string };
 type PendingSchedule = EventSchedule & { readonly sinceMs: number };
 type EventSchedule = ZonedSchedule & { readonly type: string };
 
-/** The clock is checked at least this often, because timers stop while the machine is suspended. */
+/** The wall clock is checked at least this often, because timers stop while the computer is suspended. */
 const checkIntervalMs = 60_000;
-/** The maximum number of times for one event type. Each is computed at every activation. */
+/** The maximum number of schedules for one event type. It is limited because every activation evaluates all of them. */
 const schedulesPerEventMax = 100;
-/**
- * The clock may have been ahead when the last event was sent. If that is further in the future than this, it counts as
- * now.
- */
+/** A last-sent time further in the future than this came from a wrong clock, and is replaced by the current time. */
 const clockAheadMaxMs = 600_000;
 
 const toZonedSchedule = (time: ScheduleTime): ZonedSchedule => (typeof time === 'string' ? { at: time } : time);
@@ -85,13 +82,14 @@ const computeNextOccurrence = (zonedTime: ZonedSchedule, afterMs: number): numbe
   const date = cron.getOnce();
   if (date === null) return cron.nextRun(new Date(afterMs))?.getTime();
   // croner ignores fractions of a second, which would make the event fire early.
-  const atMs = date.getTime() + Math.ceil(Number(/:\d\d(\.\d+)/.exec(zonedTime.at)?.[1] ?? 0) * 1_000);
+  const fractionalSeconds = Number(/:\d\d(\.\d+)/.exec(zonedTime.at)?.[1] ?? 0);
+  const atMs = date.getTime() + Math.ceil(fractionalSeconds * 1_000);
   return atMs > afterMs ? atMs : undefined;
 };
 
 const isDate = (zonedTime: ZonedSchedule): boolean => parseCron(zonedTime).getOnce() !== null;
 
-/** Returns the last occurrence that has passed, given that `firstMs` has. */
+/** Returns the most recent occurrence up to `nowMs`. `firstMs` is an occurrence that is known to have passed. */
 const lastPassedOccurrence = (zonedTime: ZonedSchedule, firstMs: number, nowMs: number): number =>
   Math.max(firstMs, isDate(zonedTime) ? 0 : (parseCron(zonedTime).previousRuns(1, new Date(nowMs))[0]?.getTime() ?? 0));
 
@@ -112,12 +110,15 @@ const withDefinitionErrors = <T>(actor: string, type: string, run: () => T): T =
   }
 };
 
-const resolveSchedules = (time: ScheduleTime | TimesIn<AnyState>, state: AnyState): readonly ZonedSchedule[] => {
+const resolveSchedules = (
+  time: ScheduleTime | TimesIn<ScheduleState>,
+  state: ScheduleState,
+): readonly ZonedSchedule[] => {
   const times = typeof time === 'function' ? time(state) : time;
-  const zonedTime = [times || []].flat().filter(Boolean).map(toZonedSchedule);
-  if (zonedTime.length > schedulesPerEventMax)
-    throw new RangeError(`${zonedTime.length} times exceed the limit of ${schedulesPerEventMax}`);
-  return zonedTime;
+  const schedules = [times || []].flat().filter(Boolean).map(toZonedSchedule);
+  if (schedules.length > schedulesPerEventMax)
+    throw new RangeError(`${schedules.length} times exceed the limit of ${schedulesPerEventMax}`);
+  return schedules;
 };
 
 const isSameSchedule = (a: EventSchedule, b: EventSchedule): boolean =>
@@ -136,17 +137,17 @@ const earliestDueMs = (schedules: readonly PendingSchedule[], nowMs: number): nu
 const lastSentKey = (id: string): string => `actor.${id}.every`;
 const pendingSchedulesKey = (id: string): string => `actor.${id}.times`;
 
-const readStored = (store: Pick<Store, 'get'>, id: string) => ({
+const readStoredSchedules = (store: Pick<Store, 'get'>, id: string) => ({
   lastSent: (store.get(lastSentKey(id)) ?? {}) as Readonly<Record<string, number>>,
   computed: (store.get(pendingSchedulesKey(id)) ?? []) as readonly PendingSchedule[],
 });
 
 const readPendingSchedules = (times: Times, store: Pick<Store, 'get'>, id: string): readonly PendingSchedule[] => {
-  const { lastSent, computed } = readStored(store, id);
+  const { lastSent, computed } = readStoredSchedules(store, id);
   return Object.entries(times).flatMap(([type, time = '']) => {
     if (typeof time === 'function') return computed.filter((schedule) => schedule.type === type);
     const sinceMs = lastSent[type];
-    // This schedule may be new in the definition.
+    // A schedule that was just added to the definition has no stored time, and is not pending until the actor runs.
     return sinceMs === undefined ? [] : { type, ...toZonedSchedule(time), sinceMs };
   });
 };
@@ -180,11 +181,11 @@ export const skipScheduledEvent = (
   type: string,
   nowMs: number,
 ): void => {
-  const { lastSent, computed } = readStored(store, id);
+  const { lastSent, computed } = readStoredSchedules(store, id);
   if (lastSent[type] !== undefined) store.put(lastSentKey(id), { ...lastSent, [type]: nowMs });
   const isPast = (schedule: PendingSchedule): boolean => schedule.type === type && isDue(schedule, nowMs);
-  const skipped = computed.map((schedule) => (isPast(schedule) ? { ...schedule, sinceMs: nowMs } : schedule));
-  if (computed.some(isPast)) store.put(pendingSchedulesKey(id), skipped);
+  const updatedSchedules = computed.map((schedule) => (isPast(schedule) ? { ...schedule, sinceMs: nowMs } : schedule));
+  if (computed.some(isPast)) store.put(pendingSchedulesKey(id), updatedSchedules);
 };
 
 /**
@@ -192,7 +193,7 @@ export const skipScheduledEvent = (
  * `timesOf(booking, await system.actor(booking, 'b-17').snapshot())` returns `[{ type: 'remind', atMs: 1774800000000
  * }]`.
  */
-export const timesOf = <State extends AnyState>(
+export const timesOf = <State extends ScheduleState>(
   definition: { readonly every?: TimesFor<State> },
   state: NoInfer<State>,
   afterMs: number = now(),
@@ -207,7 +208,8 @@ export const timesOf = <State extends AnyState>(
 interface ScheduleOwner {
   readonly definition: { readonly name: string };
   readonly id: string;
-  look(): AnyState & { readonly status: string };
+  /** Returns the machine's current snapshot. */
+  look(): ScheduleState & { readonly status: string };
 }
 
 export class ScheduleRunner {
@@ -217,11 +219,11 @@ export class ScheduleRunner {
   readonly #store: Store;
   readonly #send: SendScheduled;
   readonly #dependsOnState: boolean;
-  /** It is undefined until the times have been computed. */
-  #pending: readonly PendingSchedule[] | undefined;
+  /** The schedules that the actor is waiting for. Undefined until they are first computed. */
+  #pendingSchedules: readonly PendingSchedule[] | undefined;
   #savedSchedules: readonly PendingSchedule[] | undefined;
   /** The state from which the times were computed. */
-  #lastState: AnyState | undefined;
+  #lastState: ScheduleState | undefined;
   readonly #nextCheck: Timeout;
   #isSending = false;
   #hasFinished = false;
@@ -250,14 +252,14 @@ export class ScheduleRunner {
     const schedules = this.#computePending(nowMs);
     const dueSchedules = schedules.filter((schedule) => isDue(schedule, nowMs));
     if (dueSchedules.length > 0) {
-      this.#pending = schedules.map((schedule) =>
+      this.#pendingSchedules = schedules.map((schedule) =>
         dueSchedules.includes(schedule) ? { ...schedule, sinceMs: nowMs } : schedule,
       );
       this.#isSending = true;
       for (const schedule of dueSchedules) this.#send(toScheduledEvent(schedule, nowMs));
       this.#isSending = false;
     }
-    // This follows the events, so that they are sent again if the process dies in between.
+    // Store the new times only after sending, so that the events are sent again if the process dies in between.
     this.#reschedule(nowMs);
   }
 
@@ -281,7 +283,8 @@ export class ScheduleRunner {
   /** Returns the times that the actor waits for in its current state. */
   #computePending(nowMs: number): readonly PendingSchedule[] {
     const state = this.#owner.look();
-    const previousSchedules = this.#pending ?? readPendingSchedules(this.#schedules, this.#store, this.#owner.id);
+    const previousSchedules =
+      this.#pendingSchedules ?? readPendingSchedules(this.#schedules, this.#store, this.#owner.id);
     if (state === this.#lastState || state.status !== 'active') return previousSchedules;
     const schedules = Object.entries(this.#schedules).flatMap(([type, time = '']) =>
       withDefinitionErrors(this.#owner.definition.name, type, () =>
@@ -293,10 +296,10 @@ export class ScheduleRunner {
       ),
     );
     this.#lastState = state;
-    this.#pending = schedules.filter(
+    this.#pendingSchedules = schedules.filter(
       (schedule, i) => schedules.findIndex((candidate) => isSameSchedule(candidate, schedule)) === i,
     );
-    return this.#pending;
+    return this.#pendingSchedules;
   }
 
   #save(schedules: readonly PendingSchedule[]): void {
@@ -310,7 +313,7 @@ export class ScheduleRunner {
     this.#put(lastSentKey(id), lastSent, {});
     if (!this.#dependsOnState) return;
     // Times of events that only another version of the definition knows are preserved, in case that version returns.
-    const foreignSchedules = readStored(this.#store, id).computed.filter((schedule) => !isComputed(schedule));
+    const foreignSchedules = readStoredSchedules(this.#store, id).computed.filter((schedule) => !isComputed(schedule));
     this.#put(pendingSchedulesKey(id), [...foreignSchedules, ...schedules.filter(isComputed)], []);
   }
 

@@ -1,4 +1,9 @@
-/** Assembles the commit-log layout, in which all definitions of a namespace share a few streams. */
+/**
+ * Assembles the commit-log layout, in which all definitions of a namespace share a few streams.
+ *
+ * Each shard uses one pair of streams: commits are appended to a log stream, and checkpoints copy them to a record
+ * stream. `storage/README.md` describes the design.
+ */
 import { CommitHold } from '../distributed/commitHold.ts';
 import { shardNumbersOf } from '../distributed/layout.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
@@ -8,7 +13,7 @@ import { startHistoryExpiry } from './historyExpiry.ts';
 import { LogReader } from './logReader.ts';
 import type { LogObserver } from './logShard.ts';
 import { LogShard } from './logShard.ts';
-import { pairOf, shardNames, shardStreamsOf } from './names.ts';
+import { shardNames, shardStreamConfigs, streamPairNumber } from './names.ts';
 import type { StreamPair } from './streamPair.ts';
 import { createStreamPair } from './streamPair.ts';
 import { createStreams } from './streams.ts';
@@ -28,7 +33,7 @@ export const commitLog = (
 
   const openShard = (options: ShardStoreOptions): Promise<ShardStore> => {
     const { number } = options;
-    const pairNumber = pairOf(number);
+    const pairNumber = streamPairNumber(number);
     const pair = pairs.get(pairNumber) ?? {
       ...createStreamPair(context, pairNumber),
       erasure: new PairErasure(context, pairNumber),
@@ -45,8 +50,8 @@ export const commitLog = (
 
   return {
     createStreams: async () => {
-      // A loss is reported when a shard is claimed.
-      await createStreams(context, shardStreamsOf(address));
+      // A returned data loss can be ignored here, because claiming a shard detects it again and reports it.
+      await createStreams(context, shardStreamConfigs(address));
     },
     records,
     hold,

@@ -1,10 +1,12 @@
 /**
- * The due times of a shard's checkpointed records, so that a new owner finds its timers without reading every record.
- * The index is a heap file: a token stays in its page until it has no due time, and each checkpoint rewrites the pages that
- * it has touched, with the same fencing as records. The changes of an interrupted checkpoint are still in the log.
+ * An index of the due times (next activations) of a shard's checkpointed records, so that a new owner finds its timers
+ * without reading every record. The index is a heap file: a token stays in its page until it has no due time, and each
+ * checkpoint rewrites the pages that it has touched, with the same fencing as records. The changes of an interrupted
+ * checkpoint are still in the log.
  *
  * An entry may be too early or superfluous, which only activates an actor in vain. The index is never the only copy: it
- * is rebuilt from the records if a page is damaged, or if the head of the log does not vouch for it with a stamp.
+ * is rebuilt from the records if a page is damaged, or if the newest log entry has no stamp that matches the pages. The
+ * stamp holds the page count and the sum of the pages' versions.
  */
 
 import { z } from 'zod';
@@ -12,16 +14,16 @@ import { decodeCbor } from '../../bus/codec.ts';
 import { coalesced } from '../../timing/promises.ts';
 import { encodePlain } from '../cborWriter.ts';
 import { inParallel } from '../distributed/readAll.ts';
-import type { RecordTime } from '../distributed/recordTime.ts';
+import type { ClockSkewCorrector } from '../distributed/recordTime.ts';
 import type { LogEntry } from './logEntry.ts';
 import type { ShardScan } from './recordScan.ts';
 import type { RecordStream, RecordVersion } from './recordStream.ts';
 
-type Stamp = LogEntry['dueIndex'];
+type IndexStamp = LogEntry['dueIndex'];
 
 const pageBytesMax = 4_000;
-/** The encoding of an entry adds at most this much to its token. */
-const entryBytes = 12;
+/** Maximum encoded size of an index entry, excluding its token. */
+const entryOverheadBytes = 12;
 const concurrentReads = 16;
 
 const pageSchema = z.object({ version: z.int(), dueTimes: z.array(z.tuple([z.string(), z.number()])) });
@@ -31,24 +33,30 @@ interface Page {
   readonly number: number;
   readonly dueTimes: Map<string, number>;
   bytes: number;
-  /** It grows with each write. The stamp holds the sum over all pages, which reveals an outdated one. */
+  /**
+   * Incremented by each write of the page. The log stores the sum of all versions, so a stale page makes the sum too
+   * low.
+   */
   version: number;
 }
 
 interface DueIndexOptions {
   readonly records: RecordStream;
   readonly subjectPrefix: string;
-  readonly time: RecordTime;
+  readonly time: ClockSkewCorrector;
   readonly maxPayload: number;
-  /** It changes when a loss is accepted, after which the pages and the records may be from different checkpoints. */
+  /**
+   * The shard's watermark generation, which changes when an operator accepts a data loss. An index from another
+   * generation may not match the records, so it is rebuilt.
+   */
   readonly generation: number;
-  readonly stamp: Stamp;
+  readonly stamp: IndexStamp;
 }
 
 /** The part of a checkpoint that stores the index. */
 export interface IndexUpdate {
   readonly pages: readonly RecordVersion[];
-  readonly stamp: Stamp;
+  readonly stamp: IndexStamp;
   readonly onSaved?: () => void;
 }
 
@@ -69,11 +77,15 @@ export class DueIndex {
   readonly #pages: Page[] = [];
   readonly #pageByToken = new Map<string, Page>();
   readonly #dirtyPages = new Set<Page>();
-  /** The changes that were checkpointed while the index was invalid. They are newer than what a scan may return. */
+  /**
+   * Due times that were checkpointed while the index was invalid. `rebuild` applies them over the scan's older results.
+   */
   readonly #changesSinceInvalid = new Map<string, number | undefined>();
   #state: 'unread' | 'invalid' | 'valid' = 'unread';
-  /** New tokens share a page, because actors that start together tend to change together. */
-  #openPage: Page | undefined;
+  /**
+   * The page that receives new tokens. Actors that start together tend to change together, so few pages get rewritten.
+   */
+  #insertionPage: Page | undefined;
 
   constructor(options: DueIndexOptions) {
     this.#options = options;
@@ -94,7 +106,7 @@ export class DueIndex {
     // Old pages are overwritten even if they stay empty, because they may hold the keys of deleted actors.
     while (this.#pages.length < pageCount) this.#dirtyPages.add(this.#addPage());
     for (const [token, { dueMs, timestamp }] of dueTimes)
-      this.set(token, dueMs - this.#options.time.aheadMsOf(timestamp));
+      this.set(token, dueMs - this.#options.time.writerClockAheadMs(timestamp));
     for (const [token, dueMs] of this.#changesSinceInvalid) this.set(token, dueMs);
     this.#changesSinceInvalid.clear();
   }
@@ -103,7 +115,10 @@ export class DueIndex {
     return new Map(this.#pages.flatMap(({ dueTimes }) => [...dueTimes]));
   }
 
-  /** Call it after `load`. Even an unchanged time rewrites its page, which fences a former owner's late write to it. */
+  /**
+   * Sets or clears a token's due time. `load` must have finished. The page is rewritten even if the time is unchanged,
+   * so that a former owner's delayed write to that page fails its compare-and-set.
+   */
   set(token: string, dueMs: number | undefined): void {
     if (this.#state !== 'valid') this.#changesSinceInvalid.set(token, dueMs);
     else if (dueMs === undefined || !Number.isFinite(dueMs)) this.#remove(token);
@@ -115,7 +130,7 @@ export class DueIndex {
   }
 
   /**
-   * Nothing may be set between this call and the update's `onSaved`.
+   * Returns the changed pages and the new stamp. `set` must not be called until the update's `onSaved` has run.
    * @param hasSpace false in a full store, where the stamp is withdrawn until a later checkpoint can store the pages
    */
   prepareUpdate(hasSpace: boolean): IndexUpdate {
@@ -140,7 +155,8 @@ export class DueIndex {
     });
     const pages = results.filter((page) => page !== undefined);
     if (pages.length < stamp.pageCount || sumVersions(pages) < stamp.versionSum) return undefined;
-    // An interrupted checkpoint may have added pages, from which a later deletion has to remove its key.
+    // An interrupted checkpoint may have written pages beyond the stamp's count. Load those too, so that deleting an
+    // actor also removes its key from them.
     for (;;) {
       const page = await this.#readPage(pages.length);
       if (page === undefined || page.dueTimes.length === 0) return pages;
@@ -153,8 +169,9 @@ export class DueIndex {
     const message = await records.get(subjectPrefix + number);
     if (message === undefined) return undefined;
     const page = decodePage(message.data);
-    // The writer's clock may have been right for the older entries, so the correction never makes one later.
-    const aheadMs = Math.max(0, time.aheadMsOf(message));
+    // Correct for the writer's clock only towards earlier times. Older entries of the page may already be right, and
+    // activating an actor too early is harmless.
+    const aheadMs = Math.max(0, time.writerClockAheadMs(message));
     return page && { ...page, dueTimes: page.dueTimes.map(([token, dueMs]) => [token, dueMs - aheadMs]) };
   }
 
@@ -162,7 +179,7 @@ export class DueIndex {
     const page = this.#addPage();
     page.version = version;
     for (const [token, dueMs] of dueTimes) {
-      // A former owner's late write can leave a token in two pages. The earlier time is the safe one.
+      // A former owner's late write can leave a token in two pages. Keep the earlier time, so that no timer is missed.
       const duplicateMs = this.#pageByToken.get(token)?.dueTimes.get(token) ?? Number.POSITIVE_INFINITY;
       if (duplicateMs <= dueMs) this.#dirtyPages.add(page);
       else {
@@ -180,13 +197,13 @@ export class DueIndex {
 
   #findPageWithSpace(): Page {
     const bytesMax = Math.min(pageBytesMax, this.#options.maxPayload / 2);
-    if (this.#openPage === undefined || this.#openPage.bytes === 0 || this.#openPage.bytes >= bytesMax)
-      this.#openPage = this.#pages.find(({ bytes }) => bytes < bytesMax / 2) ?? this.#addPage();
-    return this.#openPage;
+    if (this.#insertionPage === undefined || this.#insertionPage.bytes === 0 || this.#insertionPage.bytes >= bytesMax)
+      this.#insertionPage = this.#pages.find(({ bytes }) => bytes < bytesMax / 2) ?? this.#addPage();
+    return this.#insertionPage;
   }
 
   #put(page: Page, token: string, dueMs: number): void {
-    if (!page.dueTimes.has(token)) page.bytes += entryBytes + token.length;
+    if (!page.dueTimes.has(token)) page.bytes += entryOverheadBytes + token.length;
     page.dueTimes.set(token, dueMs);
     this.#pageByToken.set(token, page);
   }
@@ -195,7 +212,7 @@ export class DueIndex {
     const page = this.#pageByToken.get(token);
     if (page === undefined) return;
     page.dueTimes.delete(token);
-    page.bytes -= entryBytes + token.length;
+    page.bytes -= entryOverheadBytes + token.length;
     this.#pageByToken.delete(token);
     this.#dirtyPages.add(page);
   }

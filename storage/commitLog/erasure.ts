@@ -1,7 +1,10 @@
 /**
- * Secure erasure in the commit-log layout, by the method of `distributed/space/secureErasure.ts`. The files of a pair of streams
- * also hold the messages of other definitions, so a run moves those too: it has every older log checkpointed, and copies
- * every older record.
+ * Secure erasure in the commit-log layout, by the method of `distributed/space/secureErasure.ts`. The files of a pair
+ * of streams also hold the messages of other definitions, so a run moves those too: it has every older log
+ * checkpointed, and copies every older record.
+ *
+ * A pair is a log stream and its record stream. A marker is a stored message which says that a shard needs an erasure.
+ * Filler is padding that makes the server start a new file.
  *
  * Trade-off: a run writes 18 MB, and half of the namespace's records.
  */
@@ -9,47 +12,58 @@ import { toHex } from '../../protocol/bytes.ts';
 import { BrokerError, isBrokerFailure, type StoredMessage, type Stream } from '../broker.ts';
 import type { ActorAddress } from '../distributed/layout.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
-import { copyOf, Eraser, skipMarkerIfFull, visitBefore, writeFiller } from '../distributed/space/secureErasure.ts';
-import { dropTombstones, isRedundant, TombstoneCounter } from '../distributed/space/tombstones.ts';
+import {
+  Eraser,
+  skipMarkerIfFull,
+  toMarkedCopy,
+  visitBeforeFillerEnd,
+  writeFiller,
+} from '../distributed/space/secureErasure.ts';
+import { dropTombstones, isObsoleteTombstone, TombstoneCounter } from '../distributed/space/tombstones.ts';
 import { retry } from '../retry.ts';
-import { showsShardCount } from './logEntry.ts';
+import { hasReliableShardCount } from './logEntry.ts';
 import type { ShardErasure } from './logShard.ts';
 import { readHead } from './logTail.ts';
 import { checkpointUnowned } from './maintenanceClaim.ts';
-import { checkpointSubject, logsOf, recordsOf, shardNames } from './names.ts';
+import { checkpointSubject, describeLogStream, describeRecordStream, shardNames } from './names.ts';
 import { LayoutRegistry } from './registry.ts';
 
 const idBytes = 12;
 const checkpointTimeoutMs = 5_000;
 const concurrentCopies = 8;
-/** Erasure takes at most a tenth of the time, but starts at least every ten minutes. */
+/**
+ * Returns the interval between erasure runs: ten times the last run's duration, but between 10 seconds and 10 minutes.
+ */
 const intervalMs = (durationMs: number): number => Math.min(600_000, Math.max(10_000, 10 * durationMs));
-/** A process that stops waits this long for a run, and then leaves it to the next owner. */
-const closeMs = 5_000;
+/** A stopping process lets a running erasure continue for this long, and then leaves it to the shard's next owner. */
+const closeGraceMs = 5_000;
 
 /** Erases the deleted records of one pair of streams. */
 export class PairErasure implements ShardErasure {
   readonly tombstones: TombstoneCounter;
   readonly #context: LayoutContext;
-  readonly #pair: number;
+  readonly #pairNumber: number;
   readonly #logs: Stream;
   readonly #records: Stream;
   readonly #eraser: Eraser;
-  /** The content of the marker of each shard that the next run covers. */
+  /** The shards that await the next erasure run, each with the random id in its stored marker. */
   readonly #pendingMarkers = new Map<number, string>();
-  #abortMs = Number.POSITIVE_INFINITY;
+  #abortAtMs = Number.POSITIVE_INFINITY;
 
   constructor(context: LayoutContext, pair: number) {
     const { broker, address, clock, reporter } = context;
     this.#context = context;
-    this.#pair = pair;
-    this.#logs = broker.stream(logsOf(address, pair).config.name);
-    this.#records = broker.stream(recordsOf(address, pair).config.name);
+    this.#pairNumber = pair;
+    this.#logs = broker.stream(describeLogStream(address, pair).config.name);
+    this.#records = broker.stream(describeRecordStream(address, pair).config.name);
     this.#eraser = new Eraser({ clock, reporter, intervalMs, erase: () => this.#erase() });
     this.tombstones = new TombstoneCounter(broker, this.#records, () => this.#eraser.schedule());
   }
 
-  /** The marker comes first, so that the next owner finishes the erasure if this process dies after the deletion. */
+  /**
+   * Runs a deletion and schedules its erasure. A marker is stored first, so that the next owner finishes the erasure if
+   * this process dies after the deletion.
+   */
   async eraseAfter(shard: number, deletion: () => Promise<unknown>): Promise<void> {
     const data = this.#context.random.bytes(idBytes);
     await this.#records.append({ subject: this.#markerSubject(shard), data }).catch(skipMarkerIfFull);
@@ -70,7 +84,7 @@ export class PairErasure implements ShardErasure {
   }
 
   close(): Promise<void> {
-    this.#abortMs = this.#context.clock.elapsed() + closeMs;
+    this.#abortAtMs = this.#context.clock.elapsed() + closeGraceMs;
     return this.#eraser.close();
   }
 
@@ -86,61 +100,63 @@ export class PairErasure implements ShardErasure {
   async #erase(): Promise<void> {
     const coveredMarkers = [...this.#pendingMarkers];
     // The logs come first, because their checkpoints remove the deleted records from the record stream.
-    if (coveredMarkers.length > 0) await this.#moveLogs();
-    await this.#compact();
+    if (coveredMarkers.length > 0) await this.#compactLogStream();
+    await this.#compactRecordStream();
     for (const [shard, id] of coveredMarkers) {
       const marker = await this.#records.last(this.#markerSubject(shard));
-      // A marker that was set during this run stays, because its record may be in one of the new files.
+      // Keep a marker that was replaced during this run: the newly deleted record may be in a new file, and needs
+      // another run.
       if (marker !== undefined && toHex(marker.data) === id) await this.#records.remove(marker.seq);
       if (this.#pendingMarkers.get(shard) === id) this.#pendingMarkers.delete(shard);
     }
   }
 
-  #checkRunning(): void {
-    if (this.#context.clock.elapsed() > this.#abortMs)
+  #throwIfAborted(): void {
+    if (this.#context.clock.elapsed() > this.#abortAtMs)
       throw new BrokerError('unavailable', 'the process stopped during the erasure');
   }
 
-  async #moveLogs(): Promise<void> {
+  async #compactLogStream(): Promise<void> {
     const { address } = this.#context;
     const logs = this.#logs;
-    const subject = `${logsOf(address, this.#pair).root}.filler`;
+    const subject = `${describeLogStream(address, this.#pairNumber).root}.filler`;
     let previousSeq = 0;
     const filler = await writeFiller(this.#context, logs, subject, async (message) => {
       const seq = await logs.append(message);
-      // After a purge, nats-server 2.9 would still count the filler against the account.
+      // Remove each filler message explicitly, because nats-server 2.9 keeps counting purged messages against the
+      // account.
       if (previousSeq > 0) await logs.remove(previousSeq);
       previousSeq = seq;
       return seq;
     });
-    await visitBefore(logs, filler, async (message) => {
+    await visitBeforeFillerEnd(logs, filler, async (message) => {
       // A run that failed may have left filler behind.
-      await (message.subject === subject ? logs.remove(message.seq) : this.#moveLog(message));
+      await (message.subject === subject ? logs.remove(message.seq) : this.#checkpointLog(message));
     });
     await logs.remove(filler.endSeq);
   }
 
-  async #compact(): Promise<void> {
+  async #compactRecordStream(): Promise<void> {
     const { broker, address } = this.#context;
     const records = this.#records;
-    const subject = shardNames(address, this.#pair).filler;
+    const subject = shardNames(address, this.#pairNumber).filler;
     const filler = await writeFiller(this.#context, records, subject, (message) => records.append(message));
-    const move = async (message: StoredMessage): Promise<void> => {
-      this.#checkRunning();
-      if (isRedundant(message, filler)) return;
-      await records.append(copyOf(message), { lastSubjectSeq: message.seq }).catch((error: unknown) => {
-        // A checkpoint has replaced the message in the meantime.
+    const copyToNewFile = async (message: StoredMessage): Promise<void> => {
+      this.#throwIfAborted();
+      if (isObsoleteTombstone(message, filler)) return;
+      await records.append(toMarkedCopy(message), { lastSubjectSeq: message.seq }).catch((error: unknown) => {
+        // A conflict means that a checkpoint has replaced the message, so it no longer needs to be copied.
         if (!isBrokerFailure(error, 'conflict')) throw error;
       });
     };
-    await visitBefore(records, filler, move, concurrentCopies);
+    await visitBeforeFillerEnd(records, filler, copyToNewFile, concurrentCopies);
     await dropTombstones(broker, records, filler);
-    this.tombstones.remeasure();
+    this.tombstones.resetThreshold();
   }
 
-  async #moveLog({ subject, seq }: StoredMessage): Promise<void> {
+  async #checkpointLog({ subject, seq }: StoredMessage): Promise<void> {
     const { broker, address, clock } = this.#context;
-    this.#checkRunning();
+    this.#throwIfAborted();
     const [name = '', shard] = subject.split('.').slice(-2);
     const logAddress = { cluster: address.cluster, name };
     const attempt = async (): Promise<void> => {
@@ -153,14 +169,14 @@ export class PairErasure implements ShardErasure {
       if ((await this.#logs.get(seq)) !== undefined)
         throw new BrokerError('unavailable', `the commit log ${subject} was not checkpointed`);
     };
-    await retry(attempt, { clock, withinMs: checkpointTimeoutMs, isWanted: () => clock.elapsed() < this.#abortMs });
+    await retry(attempt, { clock, withinMs: checkpointTimeoutMs, isWanted: () => clock.elapsed() < this.#abortAtMs });
   }
 
   async #checkpointUnowned(address: ActorAddress, number: number): Promise<void> {
     const { broker, clock } = this.#context;
     const head = await readHead(this.#logs, shardNames(address, number).log);
-    // The head comes first, because a sealed log has to move too.
-    const storedShardCount = showsShardCount(head)
+    // Prefer the shard count in the log to the registry's, so that a log which resharding has sealed can be opened too.
+    const storedShardCount = hasReliableShardCount(head)
       ? head.shardCount
       : await new LayoutRegistry(broker, address, clock).storedShardCount();
     const context = { ...this.#context, address: { ...address, storedShardCount } };

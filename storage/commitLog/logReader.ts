@@ -1,11 +1,15 @@
 /**
  * Reads committed records directly from the broker, so it also works while no process owns them. It reads a shard's log
  * first and its records second: a change that has left the log by then has reached the record stream.
+ *
+ * A log's head is its newest entry, and its tail is the entries that are not checkpointed yet. A proof shows that a
+ * read is not stale (`distributed/provenRead.ts`). Watermarks and their generations detect lost data
+ * (`distributed/watermarks.ts`).
  */
 import { coalesced } from '../../timing/promises.ts';
 import type { RecordSource, RecordVisitor } from '../actorStorage.ts';
 import { BrokerError, type Subscription, undefinedIfMissing } from '../broker.ts';
-import { dueMsOf, shardNumbersOf, shardOf } from '../distributed/layout.ts';
+import { readDueMs, shardNumbersOf, shardOf } from '../distributed/layout.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { currentView, listSubjects, outdatedError } from '../distributed/provenRead.ts';
 import { readAll } from '../distributed/readAll.ts';
@@ -14,28 +18,35 @@ import { decodeEntry } from './logEntry.ts';
 import type { LogObserver } from './logShard.ts';
 import { LogTail } from './logTail.ts';
 import {
+  describeRecordStream,
   indexHeader,
   isRecordSubject,
   pairNumbers,
-  pairOf,
   recordFilter,
-  recordsOf,
   type ShardNames,
   shardNames,
-  tokenIn,
+  streamPairNumber,
+  tokenFromSubject,
 } from './names.ts';
 import { adoptCheckpoint, readCheckpointed } from './readCheckpointed.ts';
 import { checkShardCount } from './registry.ts';
 import { shardGeneration } from './shardRecords.ts';
 
-/** The replies to a scan's requests may be queued behind many messages. */
+/** A long timeout, because the replies to a scan's requests may be queued behind many scanned messages. */
 const scanTimeoutMs = 10_000;
+
+interface ReadOptions {
+  /** Whether the read must rule out a stale reply, which takes extra requests. */
+  readonly needsProof: boolean;
+}
 
 interface ShardReadState {
   readonly names: ShardNames;
   readonly tail: LogTail;
-  readonly refresh: (needsProof: boolean) => Promise<void>;
-  /** The records that scans have reported, and the index of the last log entry that they covered. */
+  readonly refresh: (options: ReadOptions) => Promise<void>;
+  /**
+   * The tokens that scans have reported. `scannedIndex` is the index of the last log entry that those scans covered.
+   */
   readonly scanned: Set<string>;
   scannedIndex: number;
   readonly watchers: Map<string, Set<(data: Uint8Array) => void>>;
@@ -74,7 +85,7 @@ export class LogReader implements RecordSource {
   readonly #watchers: RecordWatchers;
   readonly #shards = new Map<number, ShardReadState>();
   /** How far each record stream has been scanned, and the generations of its watermarks at that time. */
-  readonly #positions = new Map<number, ScanPosition>();
+  readonly #scanPositions = new Map<number, ScanPosition>();
 
   constructor(context: ReaderContext) {
     this.#context = context;
@@ -87,7 +98,7 @@ export class LogReader implements RecordSource {
 
   async get(token: string): Promise<Uint8Array | undefined> {
     const shard = this.#shard(shardOf(token, this.#context.address));
-    await shard.refresh(true);
+    await shard.refresh({ needsProof: true });
     return (await this.#read(shard, token))?.data;
   }
 
@@ -101,7 +112,7 @@ export class LogReader implements RecordSource {
     const setOwned = (isOwned: boolean): void => {
       shard.isOwned = isOwned;
       this.#updateSubscription(shard);
-      // Another owner may have committed just before the change.
+      // Reread the watched records, because a commit by the other owner may have been missed during the handover.
       for (const token of shard.watchers.keys()) this.#watchers.refresh(token);
     };
     setOwned(true);
@@ -122,16 +133,17 @@ export class LogReader implements RecordSource {
   async scan(visitor: RecordVisitor): Promise<void> {
     await this.#context.watermarks.refresh();
     const scanPair = async (pair: number): Promise<void> => {
-      const hasRead = await this.#scanPair(pair, visitor);
-      // A deposed leader may hide a record that a checkpoint replaced during the scan. The next proof covers that checkpoint.
-      if (hasRead && this.#context.broker.mayBeClustered) await this.#scanPair(pair, visitor);
+      const hadNewMessages = await this.#scanPair(pair, visitor);
+      // Scan again in a cluster, because a deposed leader may have omitted a record that a concurrent checkpoint
+      // replaced. The second scan fails unless its replica has that checkpoint.
+      if (hadNewMessages && this.#context.broker.mayBeClustered) await this.#scanPair(pair, visitor);
     };
-    // All streams must have settled before the caller can start another scan.
+    // Wait for all streams even after a failure, so that the caller's next scan cannot overlap with this scan.
     const results = await Promise.allSettled(pairNumbers.map(scanPair));
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   }
 
-  /** It grows with every commit that this reader has seen. */
+  /** A counter that increases whenever this reader sees a new commit. Backups compare it to detect changes. */
   get commitCount(): number {
     return [...this.#shards.values()].reduce((sum, { tail }) => sum + tail.head.changedIndex, 0);
   }
@@ -153,28 +165,30 @@ export class LogReader implements RecordSource {
     const tail = new LogTail(logs, names.log);
     let generation = watermarks.generationOf(names.logSource);
     let recordsGeneration = shardGeneration(watermarks, names);
-    let isProofWanted = false;
+    let isProofRequested = false;
     const lastReads: ShardReadState['lastReads'] = new Map();
-    const catchUp = async (needsProof: boolean): Promise<void> =>
+    const catchUp = async ({ needsProof }: ReadOptions): Promise<void> =>
       tail.refresh(needsProof ? await currentView(logs, clock).catch(undefinedIfMissing) : logs);
     const update = coalesced(async () => {
-      const needsProof = isProofWanted;
-      isProofWanted = false;
-      // After an accepted loss, new entries reuse the numbers of lost ones and would seem to continue them.
+      const needsProof = isProofRequested;
+      isProofRequested = false;
+      // After an operator has accepted a data loss, new entries reuse the lost entries' numbers, so discard the cached
+      // tail.
       if (generation !== watermarks.generationOf(names.logSource)) tail.clear();
       if (recordsGeneration !== shardGeneration(watermarks, names)) lastReads.clear();
       recordsGeneration = shardGeneration(watermarks, names);
       generation = watermarks.generationOf(names.logSource);
-      const expectedSeq = Math.max(watermarks.markOf(names.logSource), tail.head.seq);
-      await catchUp(needsProof);
-      const isSuspect = tail.head.seq < Math.max(expectedSeq, 1);
-      if (isSuspect && ((await watermarks.verify(names.logSource)) ?? 0) > tail.head.seq) await catchUp(true);
+      const expectedSeq = Math.max(watermarks.acknowledgedSeq(names.logSource), tail.head.seq);
+      await catchUp({ needsProof });
+      const mayHaveLostEntries = tail.head.seq < Math.max(expectedSeq, 1);
+      if (mayHaveLostEntries && ((await watermarks.verify(names.logSource)) ?? 0) > tail.head.seq)
+        await catchUp({ needsProof: true });
       checkShardCount(address, tail.head);
       await adoptCheckpoint(this.#context, names, tail.head);
-      if (watermarks.lossOf(names.savedSource) !== undefined) await watermarks.verify(names.savedSource);
+      if (watermarks.knownLoss(names.checkpointSource) !== undefined) await watermarks.verify(names.checkpointSource);
     });
-    const refresh = (needsProof: boolean): Promise<void> => {
-      isProofWanted ||= needsProof;
+    const refresh = ({ needsProof }: ReadOptions): Promise<void> => {
+      isProofRequested ||= needsProof;
       return update();
     };
     const shard = { names, tail, refresh, scanned: new Set<string>(), scannedIndex: 0, watchers: new Map(), lastReads };
@@ -182,11 +196,14 @@ export class LogReader implements RecordSource {
     return shard;
   }
 
-  /** Skips the read if nothing has been checkpointed since the last one, so idle watchers cost one request per shard. */
+  /**
+   * Reads a watched record. Returns undefined without fetching it if the log shows that it cannot have changed, so that
+   * idle watchers cost only one request per shard.
+   */
   async #readWatched(token: string, seenVersion: number, needsProof: boolean): Promise<RecordVersion | undefined> {
     const { broker, address } = this.#context;
     const shard = this.#shard(shardOf(token, address));
-    await shard.refresh(needsProof);
+    await shard.refresh({ needsProof });
     const { index: headIndex, changedIndex, savedIndex } = shard.tail.head;
     const lastRead = shard.lastReads.get(token);
     const isUnchanged =
@@ -201,7 +218,7 @@ export class LogReader implements RecordSource {
     return record;
   }
 
-  /** The shard's tail must have just been refreshed. */
+  /** Reads a record from the log's tail, or else from the record stream. The caller must refresh the tail first. */
   async #read({ names, tail }: ShardReadState, token: string, seenVersion = 0): Promise<RecordVersion | undefined> {
     const { broker, watermarks } = this.#context;
     const change = tail.changes.get(token);
@@ -211,13 +228,13 @@ export class LogReader implements RecordSource {
     const message = await readCheckpointed(this.#context, names, subject, readUnproven).catch(
       async (error: unknown) => {
         undefinedIfMissing(error);
-        if ((await watermarks.verify(names.savedSource)) !== undefined) throw error;
+        if ((await watermarks.verify(names.checkpointSource)) !== undefined) throw error;
         return undefined;
       },
     );
     if (message === undefined || message.data.length === 0) return undefined;
     const version = Number(message.header(indexHeader) ?? 0);
-    if (version < seenVersion) await watermarks.verify(names.savedSource);
+    if (version < seenVersion) await watermarks.verify(names.checkpointSource);
     return { data: message.data, version };
   }
 
@@ -234,7 +251,7 @@ export class LogReader implements RecordSource {
     };
   }
 
-  /** The watchers of a shard share one subscription to its log. */
+  /** Subscribes to a shard's log while the shard has watchers and another owner, and unsubscribes otherwise. */
   #updateSubscription(shard: ShardReadState): void {
     const { broker, reporter } = this.#context;
     const { watchers } = shard;
@@ -253,30 +270,30 @@ export class LogReader implements RecordSource {
     });
   }
 
-  /** Returns whether it has read anything from the record stream. */
+  /** Scans the shards of one log stream and record stream. Returns whether the record stream had any new messages. */
   async #scanPair(pair: number, visitor: RecordVisitor): Promise<boolean> {
     const { broker, address, clock, watermarks } = this.#context;
-    const { name } = recordsOf(address, pair).config;
+    const { name } = describeRecordStream(address, pair).config;
     const stream = broker.stream(name, scanTimeoutMs);
     const shards = shardNumbersOf(address)
-      .filter((number) => pairOf(number) === pair)
+      .filter((number) => streamPairNumber(number) === pair)
       .map((number) => this.#shard(number));
-    await Promise.all(shards.map(({ refresh }) => refresh(true)));
-    // Reads of single records may advance the tails during the scan.
+    await Promise.all(shards.map(({ refresh }) => refresh({ needsProof: true })));
+    // Copy the tails, because concurrent reads of single records may advance them during the scan.
     const tails = new Map(
       shards.map((shard) => [shard, { head: shard.tail.head, changes: new Map(shard.tail.changes) }]),
     );
-    const savedSeq = Math.max(0, ...shards.map(({ names }) => watermarks.markOf(names.savedSource)));
-    const expectedSeq = watermarks.markOf(name);
+    const savedSeq = Math.max(0, ...shards.map(({ names }) => watermarks.acknowledgedSeq(names.checkpointSource)));
+    const expectedSeq = watermarks.acknowledgedSeq(name);
     const { lastSeq = 0 } = (await stream.state().catch(undefinedIfMissing)) ?? {};
     if (lastSeq < expectedSeq) {
       await watermarks.verify(name);
       throw new BrokerError('unavailable', `the stream ${name} changed while it was read`);
     }
-    const sources = shards.flatMap(({ names }) => [names.logSource, names.savedSource]);
+    const sources = shards.flatMap(({ names }) => [names.logSource, names.checkpointSource]);
     const generations = sources.map((source) => watermarks.generationOf(source)).join();
-    const position = this.#positions.get(pair);
-    // After a stream has been recreated or rolled back, its sequence numbers and indexes are being reused.
+    const position = this.#scanPositions.get(pair);
+    // Scan from the start if a stream was recreated or rolled back, because its sequence numbers are then reused.
     const isIncremental =
       position?.generations === generations &&
       position.lastSeq <= lastSeq &&
@@ -288,25 +305,27 @@ export class LogReader implements RecordSource {
     const from = isIncremental ? position.lastSeq + 1 : 1;
     const filter = recordFilter(address, pair);
     let scannedSeq = lastSeq;
-    // Whatever follows the last checkpoint is still in the tails.
+    // Skip the record stream if no checkpoint has finished since the last scan, because the tails hold all newer
+    // changes.
     const endSeq = isIncremental && savedSeq < from ? 0 : lastSeq;
     const reachedSeq = await readAll(stream, { clock, from, lastSeq: endSeq, filter }, (message) => {
       if (!isRecordSubject(message.subject)) return;
-      const token = tokenIn(message.subject);
+      const token = tokenFromSubject(message.subject);
       const shard = this.#shard(shardOf(token, this.#context.address));
       const change = tails.get(shard)?.changes.get(token);
-      if (change === undefined) reportRecord(visitor, shard, token, message.data, dueMsOf(message));
-      // A higher index means either a checkpoint during this scan or a record from a log that was lost. The tail is valid
-      // in both cases, and the next scan reads the record again.
+      if (change === undefined) reportRecord(visitor, shard, token, message.data, readDueMs(message));
+      // The stored record is newer than the logged change, because a checkpoint ran during this scan or a log was lost.
+      // The logged change is valid in both cases, but the next scan must read this record again.
       else if (Number(message.header(indexHeader) ?? 0) > change.entry.index)
         scannedSeq = Math.min(scannedSeq, message.seq - 1);
     });
     if (reachedSeq < savedSeq) {
-      await Promise.all(shards.map(({ names }) => watermarks.verify(names.savedSource)));
+      await Promise.all(shards.map(({ names }) => watermarks.verify(names.checkpointSource)));
       throw outdatedError();
     }
     for (const [shard, { head, changes }] of tails) {
-      // A compaction removes tombstones, so a deletion that has already left the log needs a listing.
+      // A checkpointed deletion leaves no trace once its tombstone is compacted, so list the subjects to find such
+      // deletions.
       const mayHaveMissedDeletion = !isIncremental || Math.min(head.deletedIndex, head.savedIndex) > shard.scannedIndex;
       if (mayHaveMissedDeletion && shardsWithRecords.has(shard)) {
         const listings = shard.names.recordFilters.map((slotFilter) =>
@@ -319,7 +338,7 @@ export class LogReader implements RecordSource {
       }
     }
     for (const [shard, { head }] of tails) shard.scannedIndex = head.index;
-    this.#positions.set(pair, { lastSeq: Math.min(scannedSeq, reachedSeq), generations });
+    this.#scanPositions.set(pair, { lastSeq: Math.min(scannedSeq, reachedSeq), generations });
     return reachedSeq >= from;
   }
 }

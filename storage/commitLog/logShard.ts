@@ -1,6 +1,10 @@
 /**
  * One shard in the commit-log layout. A commit is durable once it is in the shard's log. In the background, checkpoints
  * copy the logged records to the record stream and trim the log, so a new owner replays only a short tail.
+ *
+ * The head is the log's newest entry, and the tail is the entries that are not checkpointed yet. A claim is the write
+ * with which a process takes over the shard. Hints are fields of the head that save the next owner a scan
+ * (`logEntry.ts`).
  */
 
 import { utf8 } from '../../protocol/bytes.ts';
@@ -10,9 +14,9 @@ import { BrokerError, isBrokerFailure, type Stream, type Subscription } from '..
 import { claimSubject, shardCountOf, slotsPerShard } from '../distributed/layout.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { outdatedError } from '../distributed/provenRead.ts';
-import { RecordTime } from '../distributed/recordTime.ts';
+import { ClockSkewCorrector } from '../distributed/recordTime.ts';
 import type { ShardStore, ShardStoreOptions } from '../distributed/shardStore.ts';
-import { ballastOf } from '../distributed/space/ballast.ts';
+import { getBallast } from '../distributed/space/ballast.ts';
 import type { SpaceReserve } from '../distributed/space/spaceReserve.ts';
 import type { TombstoneCounter } from '../distributed/space/tombstones.ts';
 import { StorageLostError } from '../distributed/watermarks.ts';
@@ -20,11 +24,11 @@ import { FencedWriter } from '../distributed/writer.ts';
 import type { CheckpointExtent } from './checkpointer.ts';
 import { Checkpointer } from './checkpointer.ts';
 import type { LogEntry, StoredEntry } from './logEntry.ts';
-import { sealed } from './logEntry.ts';
+import { sealedShardCount } from './logEntry.ts';
 import { LogTail, readHead } from './logTail.ts';
 import type { LogWriterOptions } from './logWriter.ts';
 import { LogWriter } from './logWriter.ts';
-import { checkpointSubject, pairOf, type ShardNames, shardNames } from './names.ts';
+import { checkpointSubject, type ShardNames, shardNames, streamPairNumber } from './names.ts';
 import { adoptCheckpoint } from './readCheckpointed.ts';
 import { checkShardCount, LayoutRegistry } from './registry.ts';
 import { ShardRecords, shardGeneration } from './shardRecords.ts';
@@ -32,12 +36,15 @@ import type { StreamPair } from './streamPair.ts';
 import { createStreams } from './streams.ts';
 
 /**
- * A short tail is checkpointed between once and twice this long after a change. The shards are staggered, because events
- * and timers would queue up behind the writes of all of them.
+ * Minimum delay from a change to its checkpoint while the log is short. Each shard waits between one and two times this
+ * delay, so that the checkpoints of all shards do not hold up events at the same moment.
  */
 const checkpointDelayMs = 5_000;
-/** An idle shard still logs its ownership probes, which are purged in batches of this size. */
-const purgeEntries = { unlimited: 64, limited: 4 };
+/**
+ * An idle shard logs empty entries to confirm its ownership. They are purged in batches of this many entries, depending
+ * on whether the stream has a size limit.
+ */
+const purgeBatchSizes = { unlimited: 64, limited: 4 };
 
 /** The secure erasure and compaction of the shard's streams. */
 export interface ShardErasure {
@@ -56,17 +63,20 @@ interface LogShardOptions extends ShardStoreOptions {
   readonly pair: StreamPair;
   /** How long this owner retains finished actors. */
   readonly keepMs: number;
-  /** A claim that commits nothing needs neither of these. */
+  /** A maintenance claim, which only checkpoints the log, omits `erasure` and `onLoaded`. */
   readonly erasure?: ShardErasure;
   readonly onLoaded?: () => LogObserver | undefined;
 }
 
-type Hints = Pick<LogEntry, 'dueIndex' | 'keepMs'>;
+type OwnerHints = Pick<LogEntry, 'dueIndex' | 'keepMs'>;
 
-const emptyShardHints: Hints = { dueIndex: { generation: 0, pageCount: 0, versionSum: 0 }, keepMs: 0 };
+const emptyShardHints: OwnerHints = { dueIndex: { generation: 0, pageCount: 0, versionSum: 0 }, keepMs: 0 };
 
-/** An owner with a longer retention raises the bound with its claim, before any of its actors can finish. */
-const hintsForClaim = ({ dueIndex, keepMs = Number.POSITIVE_INFINITY }: Hints, ownKeepMs: number): Hints => {
+/**
+ * Returns the hints for a new owner's first entry. The hint `keepMs` is an upper bound on the retention of finished
+ * actors, so it is raised to the new owner's retention before any actor can finish.
+ */
+const hintsForClaim = ({ dueIndex, keepMs = Number.POSITIVE_INFINITY }: OwnerHints, ownKeepMs: number): OwnerHints => {
   const boundMs = Math.max(keepMs, ownKeepMs);
   return { dueIndex, keepMs: Number.isFinite(boundMs) ? boundMs : undefined };
 };
@@ -96,7 +106,7 @@ export class LogShard implements ShardStore {
     const names = shardNames(address, number);
     const stream = broker.stream(names.logs.name);
     const subject = names.log;
-    const time = new RecordTime(clock, claimId);
+    const time = new ClockSkewCorrector(clock, claimId);
     this.stream = stream;
     this.writer = new FencedWriter(
       { ...options, stream, subject, clock, reporter, id: claimId, name: address.name },
@@ -118,7 +128,10 @@ export class LogShard implements ShardStore {
       limiter: pair.limiter,
       hashSlotCount: slotsPerShard(address),
       onAppended: (entry) => this.#onAppended(entry),
-      lastCheckpoint: () => [watermarks.generationOf(names.savedSource), watermarks.markOf(names.savedSource)],
+      lastCheckpoint: () => [
+        watermarks.generationOf(names.checkpointSource),
+        watermarks.acknowledgedSeq(names.checkpointSource),
+      ],
     };
     this.#log = new LogWriter(writerOptions, head, this.#tail);
     this.#records = new ShardRecords(context, {
@@ -127,7 +140,7 @@ export class LogShard implements ShardStore {
       log: this.#log,
       tail: this.#tail,
       isStopped: () => this.#isStopped,
-      onSaved: (seq) => this.#noteSaved(seq),
+      onSaved: (seq) => this.#raiseCheckpointWatermarks(seq),
       onTombstones: (count) => erasure?.tombstones.add(count),
       purgeLog: () => this.#purge(),
     });
@@ -138,7 +151,7 @@ export class LogShard implements ShardStore {
       save: (extent) => this.#saveCheckpoint(extent),
       onFailure: (error) => this.#onCheckpointFailed(error),
     });
-    this.#purgedIndex = head.savedIndex - (head.savedIndex % purgeEntries.unlimited);
+    this.#purgedIndex = head.savedIndex - (head.savedIndex % purgeBatchSizes.unlimited);
   }
 
   /** @throws StorageLostError */
@@ -146,20 +159,20 @@ export class LogShard implements ShardStore {
     const { broker, address, watermarks } = context;
     const names = shardNames(address, options.number);
     await watermarks.refresh();
-    const sources = [names.logs.name, names.records.name, names.savedSource, names.logSource];
+    const sources = [names.logs.name, names.records.name, names.checkpointSource, names.logSource];
     const [logStreamSeq, recordStreamSeq, checkpointSeq] = await Promise.all(
-      sources.map((source) => watermarks.verifyKnown(source)),
+      sources.map((source) => watermarks.verifyWithoutRefresh(source)),
     );
-    const loss =
-      (logStreamSeq === undefined || recordStreamSeq === undefined) &&
-      (await createStreams(context, [names.logs, names.records]));
-    if (loss) throw loss;
-    // The guards against releases up to 0.4 were deleted with their stream.
-    if (logStreamSeq === undefined && pairOf(options.number) === 0)
+    if (logStreamSeq === undefined || recordStreamSeq === undefined) {
+      const loss = await createStreams(context, [names.logs, names.records]);
+      if (loss !== undefined) throw loss;
+    }
+    // A recreated first log stream lacks the guard subjects that lock out releases up to 0.4, so add them again.
+    if (logStreamSeq === undefined && streamPairNumber(options.number) === 0)
       await new LayoutRegistry(broker, address, context.clock).restoreGuards();
-    const expectedSeq = watermarks.markOf(names.logSource);
+    const expectedSeq = watermarks.acknowledgedSeq(names.logSource);
     const head = await readHead(broker.stream(names.logs.name), names.log);
-    // The claim is fenced against this head, so a rollback since the verification would otherwise go unnoticed.
+    // Check the watermark again: after a rollback since the check above, the claim would succeed on the shortened log.
     if (head.seq < expectedSeq) {
       await watermarks.verify(names.logSource);
       throw new BrokerError('unavailable', 'the server returned an outdated commit log');
@@ -168,22 +181,23 @@ export class LogShard implements ShardStore {
     const isEmpty = head.changedIndex === 0 && checkpointSeq === undefined && shardGeneration(watermarks, names) === 0;
     const hints = hintsForClaim(isEmpty ? emptyShardHints : head, options.keepMs);
     const shard = new LogShard(context, options, { ...head, ...hints, shardCount: address.storedShardCount });
-    // The previous owner may have died before it saved its marks.
-    if (head.changedIndex > 0) shard.#noteLogged(head.seq);
-    shard.#noteSaved(checkpointSeq ?? 0);
-    // The claim's compare-and-set will prove that this head, and so its checkpoint, is the latest.
+    // Raise the watermarks to the stored positions, because the previous owner may have died before saving them.
+    if (head.changedIndex > 0) shard.#raiseLogWatermarks(head.seq);
+    shard.#raiseCheckpointWatermarks(checkpointSeq ?? 0);
+    // This head may be stale, but the claim's compare-and-set then fails, so its checkpoint can be adopted without a
+    // proof.
     await adoptCheckpoint(context, names, head);
-    if (watermarks.markOf(names.savedSource) > (checkpointSeq ?? 0)) await shard.verify();
+    if (watermarks.acknowledgedSeq(names.checkpointSource) > (checkpointSeq ?? 0)) await shard.verify();
     return shard;
   }
 
-  async readHung(): Promise<Uint8Array | undefined> {
+  async readHangReport(): Promise<Uint8Array | undefined> {
     return (await this.#records.stream.last(this.#names.hung))?.data;
   }
 
   setOwner(owner: string): Promise<number> {
     return this.#log.update({ owner }).catch(async (error: unknown) => {
-      // Earlier probes may make room for the next attempt.
+      // Purge obsolete entries, such as ownership probes, to free space for the next attempt.
       if (isBrokerFailure(error, 'full')) await this.#purge();
       throw error;
     });
@@ -193,14 +207,16 @@ export class LogShard implements ShardStore {
     const { broker, address, reporter } = this.#context;
     const { number } = this.#options;
     const { head } = this.#log;
-    // Owners do not subscribe to their logs, so a previous owner that is still alive learns of the claim from this.
+    // Announce the claim, because a previous owner that is still alive does not subscribe to the log and would not
+    // notice.
     broker.publish(claimSubject(address, number), utf8(head.owner));
-    await Promise.all([this.#tail.load(head), this.#fitLogIntoStream()]);
+    await Promise.all([this.#tail.load(head), this.#applyStreamSizeLimit()]);
     if (this.#isSizeLimited) await this.#purge();
     this.#isLoaded = true;
-    for (const damage of this.#tail.damages) reporter.failed('replay', damage);
+    for (const damage of this.#tail.decodeErrors) reporter.failed('replay', damage);
     this.#checkpointRequests = broker.subscribe(checkpointSubject(address, number), (request) => {
-      // The requester reads the log to learn the outcome, and `checkpoint` reports a failure.
+      // Respond even after a failure: the requester reads the log to learn the outcome, and the error is already
+      // reported.
       const respond = (): void => request.respond();
       this.checkpoint().then(respond, respond);
     });
@@ -235,14 +251,15 @@ export class LogShard implements ShardStore {
 
   async #rebuildHints(): Promise<void> {
     const { pair, number } = this.#options;
-    const expectedSeq = this.#context.watermarks.markOf(this.#names.savedSource);
+    const expectedSeq = this.#context.watermarks.acknowledgedSeq(this.#names.checkpointSource);
     const { shard, reachedSeq } = await pair.scanRecords();
     await this.verify();
     if (reachedSeq < expectedSeq) throw outdatedError();
     const scan = shard(number);
     const tombstones = { ...(await this.#records.countTombstones(0)), count: scan.tombstoneCount };
-    // Tokens are about to move between pages, so the old stamp must be gone before the first page is written.
-    await ballastOf(this.#context).spend(() => this.#log.update({ dueIndex: undefined, tombstones }));
+    // The rebuild moves tokens between pages, so mark the stored index as invalid first, in case the rebuild is
+    // interrupted.
+    await getBallast(this.#context).writeUsingReserve(() => this.#log.update({ dueIndex: undefined, tombstones }));
     this.#records.dueIndex.rebuild(scan);
     if (!this.#isStopped) void this.#checkpointer.run('all');
   }
@@ -255,7 +272,10 @@ export class LogShard implements ShardStore {
     if (!this.isRetentionApplied) await this.#log.update({ keepMs: this.#options.keepMs });
   }
 
-  /** Leaves the tail to the next owner, so that a handover does not wait for a checkpoint. */
+  /**
+   * Stops checkpointing before a handover. The next owner checkpoints the remaining entries, so the handover need not
+   * wait.
+   */
   async finish(): Promise<void> {
     this.#checkpointer.stop();
     this.#checkpointRequests?.unsubscribe();
@@ -270,12 +290,12 @@ export class LogShard implements ShardStore {
 
   /** Moves everything that is logged now to the record stream, and purges it from the log. */
   checkpoint(): Promise<void> {
-    return this.#records.unproven.withoutWaiting(() => this.#checkpointer.run('all'));
+    return this.#records.staleReadGuard.runUrgently(() => this.#checkpointer.run('all'));
   }
 
   /** Takes a checkpointed log out of use, so that no process with the current shard count can claim it. */
   async seal(): Promise<void> {
-    this.#noteLogged(await this.#log.update({ shardCount: sealed, dueIndex: undefined }));
+    this.#raiseLogWatermarks(await this.#log.update({ shardCount: sealedShardCount, dueIndex: undefined }));
   }
 
   get #isStopped(): boolean {
@@ -284,14 +304,14 @@ export class LogShard implements ShardStore {
 
   async #saveCheckpoint(extent: CheckpointExtent): Promise<void> {
     await this.#records.saveUpTo(extent === 'all' ? this.#log.head : this.#tail.middle);
-    if (this.#isSizeLimited) await this.#fitLogIntoStream();
+    if (this.#isSizeLimited) await this.#applyStreamSizeLimit();
     this.#context.reporter.succeeded('checkpoint');
   }
 
-  async #fitLogIntoStream(): Promise<void> {
+  async #applyStreamSizeLimit(): Promise<void> {
     const state = await this.stream.state();
     this.#isSizeLimited = state.maxBytes !== undefined;
-    this.#log.fitInto(state);
+    this.#log.applySizeLimit(state);
   }
 
   #onCheckpointFailed(error: unknown): void {
@@ -301,7 +321,7 @@ export class LogShard implements ShardStore {
     this.#log.rejectBlocked(error);
   }
 
-  /** This needs no fence, because the log itself says that nobody needs these entries. */
+  /** Purges the checkpointed entries. Even a former owner may do so, because no later owner reads those entries. */
   #purge(): Promise<void> {
     const { savedIndex, savedSeq } = this.#log.head;
     this.#purgedIndex = savedIndex;
@@ -313,8 +333,8 @@ export class LogShard implements ShardStore {
     if (!this.#isLoaded) return;
     this.#tail.add(entry);
     for (const [token] of entry.changes) this.#records.tokens.add(token);
-    if (entry.changes.length > 0) this.#noteLogged(entry.seq);
-    const purgeBatchSize = this.#isSizeLimited ? purgeEntries.limited : purgeEntries.unlimited;
+    if (entry.changes.length > 0) this.#raiseLogWatermarks(entry.seq);
+    const purgeBatchSize = this.#isSizeLimited ? purgeBatchSizes.limited : purgeBatchSizes.unlimited;
     if (this.#checkpointer.state !== 'running' && entry.savedIndex >= this.#purgedIndex + purgeBatchSize)
       this.#purge().then(
         () => reporter.succeeded('checkpoint'),
@@ -324,14 +344,14 @@ export class LogShard implements ShardStore {
     this.#observer?.appended(entry);
   }
 
-  #noteLogged(seq: number): void {
+  #raiseLogWatermarks(seq: number): void {
     if (this.writer.hasEnded) return;
-    for (const source of [this.#names.logSource, this.#names.logs.name]) this.#context.watermarks.note(source, seq);
+    for (const source of [this.#names.logSource, this.#names.logs.name]) this.#context.watermarks.raise(source, seq);
   }
 
-  #noteSaved(seq: number): void {
+  #raiseCheckpointWatermarks(seq: number): void {
     if (this.writer.hasEnded) return;
-    for (const source of [this.#names.savedSource, this.#names.records.name])
-      this.#context.watermarks.note(source, seq);
+    for (const source of [this.#names.checkpointSource, this.#names.records.name])
+      this.#context.watermarks.raise(source, seq);
   }
 }

@@ -17,8 +17,8 @@ import { readMessages } from './readAll.ts';
 /** A server reserves a stream's whole size limit. If it has less space, the limit is divided by this factor. */
 const shrinkFactor = 4;
 const bytesMin = 1_000_000;
-/** Other actors add dead letters at the same time, so eviction begins at this share of the stream's limits. */
-const usableShare = 0.99;
+/** Eviction begins at this fraction of the stream's limits, which leaves space for concurrent writers. */
+const evictionThreshold = 0.99;
 
 export const createLetterStream = async (
   broker: Broker,
@@ -65,26 +65,33 @@ export class SharedDeadLetterLog implements DeadLetterLog {
         await this.#stream.append({ subject, data }, { id: `${this.#isShared ? subject : token} ${id}` });
       }
     } catch (error) {
-      // An operator may have deleted the stream.
+      // An operator may have deleted the stream, so let the next call create it again.
       this.#streamCreation = undefined;
       throw error;
     }
   }
 
-  /** The server would evict the oldest dead letters itself, but they could return after a crash (`space/tombstones.ts`). */
+  /**
+   * Removes the oldest dead letters until a new one fits. The server's own eviction is avoided, because messages that
+   * it evicts can reappear after a crash (`space/tombstones.ts`).
+   */
   async #evictOldest(subject: string, addedBytes: number): Promise<void> {
     const { maxMessages = deadLetterLimits.count } = this.#config;
     for (;;) {
       const { subjects, messages, bytes, maxBytes = Number.POSITIVE_INFINITY } = await this.#stream.state(subject);
       const isActorFull = (subjects[subject] ?? 0) >= deadLetterLimits.countPerActor;
-      const isStreamFull = messages >= maxMessages * usableShare || bytes + addedBytes > maxBytes * usableShare;
-      const oldest = (isActorFull || isStreamFull) && (await this.#stream.next(0, isActorFull ? subject : '>'));
-      if (!oldest) return;
+      const isStreamFull =
+        messages >= maxMessages * evictionThreshold || bytes + addedBytes > maxBytes * evictionThreshold;
+      if (!isActorFull && !isStreamFull) return;
+      const oldest = await this.#stream.next(0, isActorFull ? subject : '>');
+      if (oldest === undefined) return;
       await this.#stream.remove(oldest.seq, true);
     }
   }
 
-  /** A deposed leader may deny that a further dead letter exists, so a complete read confirms that. */
+  /**
+   * Reads the next dead letter. If there seems to be none, a full scan confirms that, because the reply may be stale.
+   */
   async #readNext(after: number, filter: string): Promise<StoredMessage | undefined> {
     const stream = this.#stream;
     const clock = this.#clock;

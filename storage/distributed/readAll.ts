@@ -7,7 +7,7 @@ import { currentState, currentView, readUntilCurrent } from './provenRead.ts';
 /** Up to this many missed messages are fetched from the leader one by one. For more, the scan is repeated. */
 const leaderReadsMax = 256;
 const catchUpTimeoutMs = 10_000;
-/** A stream that is written all the time never stops moving, and each pass is much shorter than the one before. */
+/** Maximum number of catch-up passes, because the end of a stream that is written continuously may never be reached. */
 const passesMax = 32;
 const concurrentReads = 16;
 
@@ -31,47 +31,47 @@ export const readAll = async (
   visit: (message: StoredMessage) => void,
 ): Promise<number> => {
   const seenSubjects = new Set<string>();
-  const fetchEnd = async (): Promise<number> => (await stream.readIndex()) || (await stream.state()).lastSeq;
-  let lastSeq = knownLastSeq ?? (await fetchEnd());
-  let last: StoredMessage | undefined;
-  const track = (message: StoredMessage): void => {
-    last = message;
+  const fetchLastSeq = async (): Promise<number> => (await stream.readIndex()) || (await stream.state()).lastSeq;
+  let lastSeq = knownLastSeq ?? (await fetchLastSeq());
+  let lastVisited: StoredMessage | undefined;
+  const trackAndVisit = (message: StoredMessage): void => {
+    lastVisited = message;
     seenSubjects.add(message.subject);
     visit(message);
   };
-  const position = (): number => last?.seq ?? options.from - 1;
+  const lastVisitedSeq = (): number => lastVisited?.seq ?? options.from - 1;
   const lagError = new BrokerError('unavailable', 'the replica that serves this read lags behind its leader');
   const attempt = async (): Promise<void> => {
-    if (position() < lastSeq) await stream.scan({ ...options, from: position() + 1 }, track);
+    if (lastVisitedSeq() < lastSeq) await stream.scan({ ...options, from: lastVisitedSeq() + 1 }, trackAndVisit);
     // Only the leader can tell whether the messages after the last visited one are missing or were deleted.
-    for (let fetchCount = 0; position() < lastSeq; fetchCount++) {
+    for (let fetchCount = 0; lastVisitedSeq() < lastSeq; fetchCount++) {
       if (fetchCount === leaderReadsMax) throw lagError;
-      const next = await stream.next(position(), options.filter ?? '>');
+      const next = await stream.next(lastVisitedSeq(), options.filter ?? '>');
       if (next === undefined) return;
-      track(next);
+      trackAndVisit(next);
     }
   };
   const visitRemaining = async (): Promise<void> => {
     const view = await currentView(stream, clock);
     const current = await view.state(options.filter ?? '>');
-    if (current.lastSeq < position()) throw lagError;
+    if (current.lastSeq < lastVisitedSeq()) throw lagError;
     const unseenSubjects = Object.keys(current.subjects).filter((subject) => !seenSubjects.has(subject));
-    await visitLastOfEach(view, unseenSubjects, position(), visit);
+    await visitLastOfEach(view, unseenSubjects, lastVisitedSeq(), visit);
   };
-  for (let pass = 1; position() < lastSeq; pass++) {
+  for (let pass = 1; lastVisitedSeq() < lastSeq; pass++) {
     await retry(attempt, { clock, withinMs: catchUpTimeoutMs, isTransient: (error) => error === lagError });
-    // The position falls short only if the leader has said that no later message exists. A deposed leader says so too.
-    const isShort = position() < lastSeq;
-    if (isShort && options.filter === undefined && (await stream.state()).lastSeq < lastSeq)
+    // The leader has reported no further message before `lastSeq`. It may be a deposed leader, so check its position.
+    const hasEndedEarly = lastVisitedSeq() < lastSeq;
+    if (hasEndedEarly && options.filter === undefined && (await stream.state()).lastSeq < lastSeq)
       throw new BrokerError('unavailable', 'the stream ends before a message that it has acknowledged');
-    if (isShort) break;
+    if (hasEndedEarly) break;
     if (pass === passesMax) {
       await visitRemaining();
       break;
     }
-    lastSeq = await fetchEnd();
+    lastSeq = await fetchLastSeq();
   }
-  return position();
+  return lastVisitedSeq();
 };
 
 /** Visits the last message of each subject, if it follows the given sequence number. */
@@ -104,7 +104,7 @@ export const readMessages = async (
       unreadCounts.size === 0 ? lastSeq : await readAll(stream, { ...options, from: firstSeq, lastSeq }, collect);
     for (const { subject } of messages.values()) unreadCounts.set(subject, (unreadCounts.get(subject) ?? 0) - 1);
     const incompleteSubjects = reachedSeq >= lastSeq ? [] : [...unreadCounts].filter(([, count]) => count > 0);
-    // Messages may have been deleted during the read.
+    // List the subjects again, because unread messages may simply have been deleted during the read.
     const remaining = incompleteSubjects.length === 0 ? {} : (await list()).subjects;
     const isComplete = incompleteSubjects.every(
       ([subject, count]) => (remaining[subject] ?? 0) <= (subjects[subject] ?? 0) - count,
@@ -121,7 +121,7 @@ const pageMessages = 1_000;
  * Yields the messages of a stream that nothing writes to, in pages that fit into memory. Each message is read from the
  * leader, because a replica that lags may still hold removed messages.
  */
-export async function* pagesOf(stream: Stream): AsyncGenerator<readonly StoredMessage[]> {
+export async function* readInPages(stream: Stream): AsyncGenerator<readonly StoredMessage[]> {
   let page: StoredMessage[] = [];
   let bytes = 0;
   for (let next = await stream.next(0, '>'); next !== undefined; next = await stream.next(next.seq, '>')) {

@@ -10,9 +10,9 @@ import { Timeout } from '../../timing/timeout.ts';
 import { delay } from '../../timing/waiting.ts';
 import type { Broker } from '../broker.ts';
 import { type FailureReporter, retry } from '../retry.ts';
-import { outwaitDeposedLeader } from './deposedLeader.ts';
+import { waitForLeaderStepDown } from './deposedLeader.ts';
 
-/** A write that has not appeared after this many reads was refused by the server. */
+/** Maximum number of reads after a write was seen. If the write has not appeared by then, it counts as refused. */
 const pollsMax = 10;
 const pollMs = 50;
 /** Writes on the other side of a network partition are never seen, so every record is also read at this interval. */
@@ -23,14 +23,14 @@ interface Watcher {
   readonly onChange: (data: Uint8Array) => void;
   reportedVersion?: number;
   /** The newest write that has not been seen in the stream yet. */
-  expected: Uint8Array | undefined;
+  pendingWrite: Uint8Array | undefined;
   pollsLeft: number;
   isPolling: boolean;
 }
 
 export interface RecordVersion {
   readonly data: Uint8Array;
-  /** It grows whenever the record changes. */
+  /** A number that increases whenever the record changes. */
   readonly version: number;
 }
 
@@ -58,9 +58,9 @@ export class RecordWatchers {
   }
 
   watch(token: string, onChange: (data: Uint8Array) => void): () => void {
-    const watcher: Watcher = { token, onChange, expected: undefined, pollsLeft: 0, isPolling: false };
+    const watcher: Watcher = { token, onChange, pendingWrite: undefined, pollsLeft: 0, isPolling: false };
     const unsubscribe = this.#options.subscribe(token, (data) => {
-      watcher.expected = data;
+      watcher.pendingWrite = data;
       void this.#poll(watcher, pollsMax);
     });
     const watchers = this.#watchers.get(token) ?? new Set();
@@ -110,17 +110,20 @@ export class RecordWatchers {
     try {
       watcher.onChange(data);
     } catch (error) {
-      // A later release may have written a record that this one cannot decode. The next write is tried again.
+      // Report the error and keep watching: a later release may have written a record that this release cannot decode.
       this.#options.reporter.failed('watch', error);
     }
   }
 
-  /** An outdated read only delays a report, so it needs a proof only if it goes backwards. */
+  /**
+   * Reads a record cheaply, because a stale result only delays a notification. If the version is older than the one
+   * already reported, the read is repeated with a proof that it is current.
+   */
   async #read({ token, reportedVersion = 0 }: Watcher): Promise<RecordVersion | undefined> {
     const { read } = this.#options;
-    const stored = await read(token, reportedVersion, false);
-    if (stored === undefined || stored.version >= reportedVersion) return stored;
-    await outwaitDeposedLeader(this.#options);
+    const storedVersion = await read(token, reportedVersion, false);
+    if (storedVersion === undefined || storedVersion.version >= reportedVersion) return storedVersion;
+    await waitForLeaderStepDown(this.#options);
     return read(token, reportedVersion, true);
   }
 
@@ -132,21 +135,22 @@ export class RecordWatchers {
     watcher.isPolling = true;
     try {
       while (watcher.pollsLeft > 0 && isWanted()) {
-        const { expected, reportedVersion } = watcher;
+        const { pendingWrite, reportedVersion } = watcher;
         watcher.pollsLeft--;
-        const stored = await retry(() => this.#read(watcher), { clock, isWanted, reporter, operation: 'watch' });
-        // A commit of this process may have overtaken the read.
-        const isOvertaken =
-          watcher.reportedVersion !== reportedVersion && (stored?.version ?? 0) < (watcher.reportedVersion ?? 0);
-        if (stored !== undefined && !isOvertaken) this.#notify(watcher, stored);
-        if (stored && watcher.expected && compareBytes(stored.data, watcher.expected) === 0) watcher.pollsLeft = 0;
-        else if (watcher.expected === expected && watcher.pollsLeft > 0) await delay(clock, pollMs);
+        const storedVersion = await retry(() => this.#read(watcher), { clock, isWanted, reporter, operation: 'watch' });
+        // Discard the result if a local commit has reported a newer version during the read.
+        const isSuperseded =
+          watcher.reportedVersion !== reportedVersion && (storedVersion?.version ?? 0) < (watcher.reportedVersion ?? 0);
+        if (storedVersion !== undefined && !isSuperseded) this.#notify(watcher, storedVersion);
+        if (storedVersion && watcher.pendingWrite && compareBytes(storedVersion.data, watcher.pendingWrite) === 0)
+          watcher.pollsLeft = 0;
+        else if (watcher.pendingWrite === pendingWrite && watcher.pollsLeft > 0) await delay(clock, pollMs);
       }
     } catch (error) {
       if (isWanted()) reporter.failed('watch', error);
     } finally {
       watcher.isPolling = false;
-      watcher.expected = undefined;
+      watcher.pendingWrite = undefined;
     }
   }
 }

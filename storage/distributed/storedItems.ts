@@ -19,26 +19,32 @@ import { findDataLosses } from './losses.ts';
 import { subscribeToCombined } from './ownership/combinedHeartbeats.ts';
 import { inParallel, readMessages } from './readAll.ts';
 import { inboxStream, stateKey } from './singleton/singletonRecord.ts';
-import { keyedCopy, type Spool, type StateCopy, singletonCopy } from './stateCopies.ts';
+import { createKeyedCopy, createSingletonCopy, type Spool, type StateCopy } from './stateCopies.ts';
 
 export interface ReadItemsOptions {
   /**
-   * Asks for states from one moment, which briefly pauses the commits of a busy application. `onMissed` is called if some
-   * process does not pause. Each state then still includes what was acknowledged before the read began.
+   * Requests a consistent cut, in which all states are from the same moment. This briefly pauses a busy application's
+   * commits. If states keep changing, `onMissed` is called, and each state is only as recent as the start of the read
+   * or later.
    */
   readonly cut?: { readonly onMissed: () => void } | undefined;
-  /** By default, the records are held in memory. */
+  /** Temporary storage for the copied records. Default: memory. */
   readonly spool?: Spool;
 }
 
-/** The second pass catches up with what changed during the long first one. */
+/** The passes before commits are paused: one copies everything, and one catches up with the changes made meanwhile. */
 const passesWithoutHold = 2;
-/** Processes get at least this many passes and this much time to pause. */
-const holdMin = { passes: 8, ms: 3_000 };
-/** On overloaded servers, each pass outlasts its hold, and further holds would only stall the application. */
-const holdsMaxMs = 60_000;
+/**
+ * The attempt at a consistent cut is abandoned only after both this many passes and this much time with commits paused.
+ */
+const cutAttemptMin = { passes: 8, ms: 3_000 };
+/**
+ * Maximum total time of pausing commits. On overloaded servers, the pause expires during each pass, so retrying is
+ * futile.
+ */
+const cutAttemptMaxMs = 60_000;
 /** A read is retried for as long as the election of a stream leader takes. */
-const electionMs = 10_000;
+const readRetryTimeoutMs = 10_000;
 const concurrentCopies = 8;
 
 const copyStates = async (
@@ -48,27 +54,33 @@ const copyStates = async (
   { cut, spool = (data) => () => data }: ReadItemsOptions,
 ): Promise<readonly StateCopy[]> => {
   const copies = new Map<string, StateCopy>();
-  const contextOf = (name: string, storedShardCount?: number) => ({
+  const createContext = (name: string, storedShardCount?: number) => ({
     broker,
     clock,
     address: { cluster, name, shardCount: broker.shardCount, storedShardCount },
   });
   const inboxPrefix = inboxStream({ cluster, name: '' });
-  const add = (id: string, create: () => StateCopy) => copies.set(id, copies.get(id) ?? create());
+  const addIfAbsent = (id: string, create: () => StateCopy) => copies.set(id, copies.get(id) ?? create());
   const findDefinitions = async (): Promise<readonly StateCopy[]> => {
     const shardCounts = await commitLogDefinitions(broker, cluster, clock);
     for (const name of [...shardCounts.keys()].sort())
-      add(`keyed ${name}`, () => keyedCopy(contextOf(name, shardCounts.get(name)), 'commit-log', spool));
+      addIfAbsent(`keyed ${name}`, () =>
+        createKeyedCopy(createContext(name, shardCounts.get(name)), 'commit-log', spool),
+      );
     for (const stream of [...(await broker.streamNames())].sort()) {
       const oldStream = parseStreamName(cluster, stream);
       if (oldStream?.kind === 'record')
-        add(`keyed ${oldStream.actor}`, () => keyedCopy(contextOf(oldStream.actor), 'stream-per-shard', spool));
-      if (stream.startsWith(inboxPrefix)) add(stream, () => singletonCopy(contextOf(stream.slice(inboxPrefix.length))));
+        addIfAbsent(`keyed ${oldStream.actor}`, () =>
+          createKeyedCopy(createContext(oldStream.actor), 'stream-per-shard', spool),
+        );
+      if (stream.startsWith(inboxPrefix))
+        addIfAbsent(stream, () => createSingletonCopy(createContext(stream.slice(inboxPrefix.length))));
     }
     return [...copies.values()];
   };
   const isTransient = (error: unknown): boolean => isBrokerFailure(error, 'timeout', 'unavailable');
-  const readWithRetries = <T>(read: () => Promise<T>) => retry(read, { clock, withinMs: electionMs, isTransient });
+  const readWithRetries = <T>(read: () => Promise<T>) =>
+    retry(read, { clock, withinMs: readRetryTimeoutMs, isTransient });
   let heldCopies: readonly StateCopy[] = [];
   let heldSinceMs: number | undefined;
   try {
@@ -84,7 +96,10 @@ const copyStates = async (
       if (pass < passesWithoutHold) continue;
       heldSinceMs ??= clock.elapsed();
       const heldMs = clock.elapsed() - heldSinceMs;
-      if (heldMs >= holdsMaxMs || (pass >= passesWithoutHold + holdMin.passes && heldMs >= holdMin.ms)) {
+      if (
+        heldMs >= cutAttemptMaxMs ||
+        (pass >= passesWithoutHold + cutAttemptMin.passes && heldMs >= cutAttemptMin.ms)
+      ) {
         cut.onMissed();
         return stateCopies;
       }
@@ -119,7 +134,12 @@ export async function* readSharedItems(
   // Dead letters and history segments are read last, so they include all that the states refer to.
   const read = async (kind: StoredItem['kind'], actor: string, stream: string, filter?: string) => {
     const messages = await readMessages(broker.stream(stream), { clock, filter }).catch(undefinedIfMissing);
-    return (messages ?? []).map(({ subject, data }) => ({ kind, actor, name: commitLogNames.tokenIn(subject), data }));
+    return (messages ?? []).map(({ subject, data }) => ({
+      kind,
+      actor,
+      name: commitLogNames.tokenFromSubject(subject),
+      data,
+    }));
   };
   const migratedDefinitions = await commitLogDefinitions(broker, cluster, clock);
   for (const stream of [...(await broker.streamNames())].sort()) {
@@ -135,7 +155,7 @@ export async function* readSharedItems(
   }
 }
 
-/** A running process sends two heartbeats or lease renewals within this time. */
+/** How long to listen for running processes. Each sends two heartbeats or lease renewals within this time. */
 const listenMs = 1_300;
 
 /** Returns the names of the keyed actors and singletons that a process is running now. */

@@ -3,11 +3,12 @@
  * acknowledged sequence number of each stream is also kept in two other places: in the memory of the writer, and in the
  * actors bucket. A stream that ends before its mark has lost data, and must not be used.
  *
- * A loss is a condition and not a flag, so it ends by itself when an operator restores the stream. To accept a loss, the
- * operator starts a new generation of the mark, which supersedes the marks that processes hold in memory.
+ * A mark tracks a source, which is a stream or one of its subjects. A loss is not stored but detected by each check, so
+ * it ends when an operator restores the stream. To accept a loss, the operator starts a new generation of the mark,
+ * which supersedes the marks that processes hold in memory.
  *
- * Trade-off: marks are saved at most every five seconds. A rollback goes unnoticed if its writer has died too, and either
- * it covers less than that time or the bucket was rolled back with the stream.
+ * Trade-off: marks are saved at most every five seconds. A rollback goes unnoticed if its writer has died too, and
+ * either it covers less than that time or the bucket was rolled back with the stream.
  */
 import { z } from 'zod';
 import { fromUtf8, utf8 } from '../../protocol/bytes.ts';
@@ -18,7 +19,7 @@ import { delay, settlesWithin } from '../../timing/waiting.ts';
 import { type Broker, isBrokerFailure, undefinedIfMissing } from '../broker.ts';
 import { type FailureReporter, retry } from '../retry.ts';
 import { Bucket, escapeKeyPart } from './bucket.ts';
-import { outwaitDeposedLeader, stepDownMs } from './deposedLeader.ts';
+import { stepDownMs, waitForLeaderStepDown } from './deposedLeader.ts';
 import { type ActorAddress, actorsBucket } from './layout.ts';
 import { currentView } from './provenRead.ts';
 
@@ -57,7 +58,7 @@ const isAbove = ([generation, seq]: Watermark, [baseGeneration, baseSeq]: Waterm
 const keyPrefix = 'watermarks.';
 const saveIntervalMs = 5_000;
 const saveTimeoutMs = 5_000;
-/** A process that stops does not wait for an unreachable server. */
+/** How long `close` waits for the last save, so that an unreachable server cannot delay a shutdown. */
 const closeTimeoutMs = 500;
 /**
  * In a cluster of nats-server 2.9, a replica can stop storing messages after a failover and still be elected, while the
@@ -65,10 +66,10 @@ const closeTimeoutMs = 500;
  */
 const leaderChangesMax = 8;
 
-/** An election takes less time than this. */
+/** How long the check for a stream's existence is retried. Electing a stream leader takes less time. */
 const existsTimeoutMs = 10_000;
 
-/** Returns undefined if the server does not say. A timeout proves nothing, because the request may have been lost. */
+/** Returns whether a stream exists, or undefined if the server gives no definite answer in time. */
 export const streamExists = ({ broker, clock }: WatermarksOptions, name: string): Promise<boolean | undefined> =>
   retry(() => broker.stream(name).state().catch(undefinedIfMissing), { clock, withinMs: existsTimeoutMs }).then(
     (state) => state !== undefined,
@@ -83,9 +84,9 @@ export class Watermarks {
   readonly #key: string;
   readonly #marks = new Map<string, Watermark>();
   readonly #losses = new Map<string, StorageLostError>();
-  readonly #nextPositions = new Map<string, Promise<number | undefined>>();
+  readonly #pendingSeqReads = new Map<string, Promise<number | undefined>>();
   #nextRefresh: Promise<void> | undefined;
-  #saving: Promise<void> = Promise.resolve();
+  #lastSave: Promise<void> = Promise.resolve();
   readonly #timeout: Timeout;
   #saveAtMs = 0;
   #isStopped = false;
@@ -101,28 +102,33 @@ export class Watermarks {
     return [...this.#marks.keys()];
   }
 
-  markOf(source: string): number {
-    return (this.#marks.get(source) ?? noWatermark)[1];
+  acknowledgedSeq(source: string): number {
+    const [, seq] = this.#marks.get(source) ?? noWatermark;
+    return seq;
   }
 
-  /** It changes when a loss is accepted, after which sequence numbers may be reused. */
+  /**
+   * Returns the watermark's generation. It increases when an operator accepts a loss, after which sequence numbers may
+   * repeat.
+   */
   generationOf(source: string): number {
-    return (this.#marks.get(source) ?? noWatermark)[0];
+    const [generation] = this.#marks.get(source) ?? noWatermark;
+    return generation;
   }
 
   /** Returns the loss that the last `verify` of this source found. */
-  lossOf(source: string): StorageLostError | undefined {
+  knownLoss(source: string): StorageLostError | undefined {
     return this.#losses.get(source);
   }
 
-  /** Takes on a mark that was stored elsewhere, if it is higher. */
+  /** Replaces a source's watermark with one that was read from storage, if that one is higher. */
   adopt(source: string, mark: Watermark = noWatermark): void {
     if (isAbove(mark, this.#marks.get(source))) this.#marks.set(source, mark);
   }
 
-  /** Records an acknowledged write. */
-  note(source: string, seq: number): void {
-    if (seq <= this.markOf(source)) return;
+  /** Raises a source's watermark to the sequence number of an acknowledged write, and schedules a save. */
+  raise(source: string, seq: number): void {
+    if (seq <= this.acknowledgedSeq(source)) return;
     this.#marks.set(source, [this.generationOf(source), seq]);
     this.#scheduleSave();
   }
@@ -139,33 +145,35 @@ export class Watermarks {
   /** Whether a stream may be passed to `createStream`. A deleted one stays missing, so that it can be restored. */
   async mayCreate(stream: string): Promise<boolean> {
     await this.refresh();
-    return this.markOf(stream) === 0 || (await streamExists(this.#options, stream)) === true;
+    return this.acknowledgedSeq(stream) === 0 || (await streamExists(this.#options, stream)) === true;
   }
 
   /**
-   * Returns the last sequence number of a source, or undefined if it does not exist and may be created.
+   * Checks a source against its watermark. Returns its last sequence number, or undefined if it does not exist and may
+   * be created.
    * @throws StorageLostError, BrokerError
    */
   async verify(source: string): Promise<number | undefined> {
     await this.refresh();
-    return this.verifyKnown(source);
+    return this.verifyWithoutRefresh(source);
   }
 
   /** Like `verify`, for a caller that has just called `refresh`. */
-  async verifyKnown(source: string): Promise<number | undefined> {
+  async verifyWithoutRefresh(source: string): Promise<number | undefined> {
     const { broker, reporter } = this.#options;
-    // The mark is read first, because a write that is acknowledged later may be beyond the position.
+    // Read the watermark before the stream. In the other order, a write in between would look like lost data.
     const [generation, expectedSeq] = this.#marks.get(source) ?? noWatermark;
     let foundSeq = await this.#fetchLastSeq(source);
     if ((foundSeq ?? 0) < expectedSeq && !this.#losses.has(source)) {
-      // This write shows the loss to other processes, and fails on the minority side of a network partition.
+      // Save the watermark so that other processes detect the loss too. On a server without a quorum, the save throws,
+      // which prevents a false report.
       await this.#save();
-      await outwaitDeposedLeader(this.#options);
-      foundSeq = await this.#readPosition(source, true);
+      await waitForLeaderStepDown(this.#options);
+      foundSeq = await this.#readLastSeq(source, { needsProof: true });
       if ((foundSeq ?? 0) < expectedSeq && !broker.fencesSubjects)
-        foundSeq = await this.#askOtherReplicas(source, expectedSeq);
+        foundSeq = await this.#readFromOtherLeaders(source, expectedSeq);
     }
-    if (generation !== this.generationOf(source)) return this.verifyKnown(source);
+    if (generation !== this.generationOf(source)) return this.verifyWithoutRefresh(source);
     if ((foundSeq ?? 0) >= expectedSeq) {
       if (this.#losses.delete(source) && this.#losses.size === 0) reporter?.succeeded('verify');
       return foundSeq;
@@ -180,17 +188,17 @@ export class Watermarks {
   async findLosses(): Promise<readonly StorageLostError[]> {
     await this.refresh();
     const find = (source: string) =>
-      this.verifyKnown(source).then(
+      this.verifyWithoutRefresh(source).then(
         () => [],
         (error: unknown) => (error instanceof StorageLostError ? [error] : Promise.reject(error)),
       );
     return (await Promise.all(this.sources.map(find))).flat();
   }
 
-  /** Declares that the sources are complete as they are now. */
+  /** Accepts any loss in these sources, by starting a new generation of their watermarks at 0. */
   async reset(sources: readonly string[]): Promise<void> {
     await this.refresh();
-    // The clock keeps the generation above those that were lost together with the bucket.
+    // The generation is at least the current time, so that it also exceeds generations that were lost with the bucket.
     const nowMs = Math.floor(this.#options.clock.now());
     for (const source of sources) this.#marks.set(source, [Math.max(this.generationOf(source) + 1, nowMs), 0]);
     await this.#save();
@@ -198,7 +206,7 @@ export class Watermarks {
 
   /** Saves the newest marks, and stops. */
   async close(): Promise<void> {
-    const saving = this.#timeout.isPending ? this.#saveInBackground() : this.#saving;
+    const saving = this.#timeout.isPending ? this.#saveInBackground() : this.#lastSave;
     this.stop();
     await settlesWithin(this.#options.clock, closeTimeoutMs, saving);
   }
@@ -208,31 +216,34 @@ export class Watermarks {
     this.#timeout.cancel();
   }
 
-  async #askOtherReplicas(source: string, expectedSeq: number): Promise<number | undefined> {
+  async #readFromOtherLeaders(source: string, expectedSeq: number): Promise<number | undefined> {
     const { broker, clock } = this.#options;
     const stream = broker.stream(source.split(' ')[0] ?? '');
-    for (let changes = 1; ; changes++) {
-      // If the account may not do this, the same leader answers again and the loss is reported.
+    for (let leaderChanges = 1; ; leaderChanges++) {
+      // If the step-down is denied, the same leader answers again and the loss is reported, so the error can be
+      // ignored.
       await stream.stepDown?.().catch(() => undefined);
       await delay(clock, stepDownMs);
       const foundSeq = await this.#fetchLastSeq(source);
-      if ((foundSeq ?? 0) >= expectedSeq || changes === leaderChangesMax || this.#isStopped) return foundSeq;
+      if ((foundSeq ?? 0) >= expectedSeq || leaderChanges === leaderChangesMax || this.#isStopped) return foundSeq;
     }
   }
 
-  /** Calls in the same turn share one read, because the shards of a stream are claimed together. */
+  /**
+   * Reads a source's last sequence number. Concurrent calls share one read, because many shards are claimed at once.
+   */
   #fetchLastSeq(source: string): Promise<number | undefined> {
     const position =
-      this.#nextPositions.get(source) ??
+      this.#pendingSeqReads.get(source) ??
       Promise.resolve().then(() => {
-        this.#nextPositions.delete(source);
-        return this.#readPosition(source);
+        this.#pendingSeqReads.delete(source);
+        return this.#readLastSeq(source);
       });
-    this.#nextPositions.set(source, position);
+    this.#pendingSeqReads.set(source, position);
     return position;
   }
 
-  async #readPosition(source: string, needsProof = false): Promise<number | undefined> {
+  async #readLastSeq(source: string, { needsProof = false } = {}): Promise<number | undefined> {
     const [name = '', subject] = source.split(' ');
     const stream = this.#options.broker.stream(name);
     const view = needsProof ? await currentView(stream, this.#options.clock).catch(undefinedIfMissing) : stream;
@@ -240,7 +251,7 @@ export class Watermarks {
     return (await view?.last(subject).catch(undefinedIfMissing))?.seq;
   }
 
-  /** Takes on the stored marks that are higher, and returns whether this process has any that are higher still. */
+  /** Merges the stored watermarks into this process's own, and returns whether the stored ones need updating. */
   #merge(data: Uint8Array | undefined): boolean {
     const storedMarks = data?.length ? watermarksSchema.parse(JSON.parse(fromUtf8(data))) : {};
     for (const [source, mark] of Object.entries(storedMarks)) this.adopt(source, mark);
@@ -283,9 +294,9 @@ export class Watermarks {
       withinMs: saveTimeoutMs,
       isTransient: (error: unknown) => isBrokerFailure(error, 'conflict'),
     };
-    const saved = this.#saving.then(() => retry(attempt, options));
+    const saved = this.#lastSave.then(() => retry(attempt, options));
     // The caller receives the error through `saved`.
-    this.#saving = saved.catch(() => undefined);
+    this.#lastSave = saved.catch(() => undefined);
     return saved;
   }
 }

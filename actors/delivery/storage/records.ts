@@ -3,21 +3,22 @@ import type { DeliveryContext, DeliveryStatus } from '../../../machines/delivery
 import type { DeliveryCounts, DeliveryRecord, DeliveryStep } from '../../../protocol/delivery/verbs.ts';
 import type { Row, Tables } from '../../../storage/store.ts';
 import { runCommand } from './commands.ts';
-import { laterTables } from './schema.ts';
+import { additionalTables } from './schema.ts';
 
 /**
  * Creates the tables that were added after the first schema.
  * @param generation the administrator generation to which keys approved before `signed_key` existed are attributed
  */
-export const addLaterTables = async (tables: Tables, generation = 0): Promise<void> => {
+export const createMissingTables = async (tables: Tables, generation = 0): Promise<void> => {
   if (tables.row("SELECT 1 FROM sqlite_schema WHERE name = 'event'") !== undefined) return;
   await tables.write(() => {
-    for (const sql of laterTables) tables.change(sql);
+    for (const sql of additionalTables) tables.change(sql);
     runCommand(tables, 'meta.generation', generation);
   });
 };
 
 export interface Delivery {
+  /** The row's primary key, which increases with each new delivery. */
   readonly number: number;
   readonly deliveryId: string;
   readonly clientId: string;
@@ -34,8 +35,10 @@ export interface Delivery {
    * A share stored by release 0.2 or 0.3, or the parts of a reshared one, encrypted with the disk key. Null once
    * confirmed.
    */
-  readonly keptShare: Uint8Array | null;
-  /** The share sealed for its client. It is null once confirmed, and before it is sent if `keptShare` is set. */
+  readonly shareUnderDiskKey: Uint8Array | null;
+  /**
+   * The share sealed for its client. It is null once confirmed, and before it is sent if `shareUnderDiskKey` is set.
+   */
   readonly encryptedShare: Uint8Array | null;
   readonly sealedAt: number | null;
   /**
@@ -50,7 +53,8 @@ const columns =
 
 const parseDeliveryRow = (row: Row): Delivery => {
   const [number, deliveryId, clientId, backupId, share, status, createdAt, ...remainingCells] = row;
-  const [deliveredAt, confirmedAt, retryCount, lastError, keptShare, encryptedShare, sealedAt, proof] = remainingCells;
+  const [deliveredAt, confirmedAt, retryCount, lastError, shareUnderDiskKey, encryptedShare, sealedAt, proof] =
+    remainingCells;
   return {
     number,
     deliveryId,
@@ -63,7 +67,7 @@ const parseDeliveryRow = (row: Row): Delivery => {
     confirmedAt,
     retryCount,
     lastError,
-    keptShare,
+    shareUnderDiskKey,
     encryptedShare,
     sealedAt,
     proof,
@@ -94,7 +98,7 @@ export interface KeyApproval {
   readonly clientId: string;
   readonly publicKey: Uint8Array;
   /** The previous key, or an empty array for a new client. */
-  readonly replaced: Uint8Array;
+  readonly previousKey: Uint8Array;
   readonly challenge: Uint8Array;
   readonly signature: Uint8Array;
   /** The administrator's authorisation as JSON, if it is known. */
@@ -105,7 +109,7 @@ export interface KeyApproval {
 }
 
 type NewDelivery = Pick<Delivery, 'deliveryId' | 'clientId' | 'backupId' | 'share'> & {
-  readonly keptShare: Uint8Array;
+  readonly shareUnderDiskKey: Uint8Array;
 };
 
 type NewSealedDelivery = Pick<Delivery, 'deliveryId' | 'clientId' | 'backupId' | 'share'> & {
@@ -143,7 +147,10 @@ export const overdueCondition = 'asked_at <= ? AND coalesce(proven_at, 0) < aske
 
 const isRemoved = ([publicKey]: Row): boolean => (publicKey as Uint8Array).length === 0;
 
-/** Every method that writes must be called inside `tables.write`. */
+/**
+ * The queries and updates of the delivery tables. Every method that writes must be called inside `tables.write`, unless
+ * it says otherwise.
+ */
 export class DeliveryRecords {
   readonly #tables: Tables;
 
@@ -151,7 +158,7 @@ export class DeliveryRecords {
     this.#tables = tables;
   }
 
-  client(clientId: string): RegisteredClient | undefined {
+  findClient(clientId: string): RegisteredClient | undefined {
     const row = this.#tables.row('SELECT public_key, registered_at FROM client WHERE client_id = ?', clientId);
     if (row === undefined || isRemoved(row)) return undefined;
     return { clientId, publicKey: row[0] as Uint8Array, isApproved: Number(row[1]) >= 0 };
@@ -173,9 +180,9 @@ export class DeliveryRecords {
   }
 
   putSignedKey(key: KeyApproval): void {
-    const { admin, adminProof, challenge, clientId, generation, publicKey, replaced, signature } = key;
+    const { admin, adminProof, challenge, clientId, generation, publicKey, previousKey, signature } = key;
     const signatureCells = [challenge, signature, adminProof, admin, generation];
-    runCommand(this.#tables, 'client.sign', clientId, publicKey, replaced, ...signatureCells);
+    runCommand(this.#tables, 'client.sign', clientId, publicKey, previousKey, ...signatureCells);
   }
 
   /** Returns the generation of the administrator who signed a client's key. */
@@ -231,7 +238,7 @@ export class DeliveryRecords {
   }
 
   /** Checks whether the administrator's signature for this key is stored. Releases up to 0.3 did not store it. */
-  isSignedKey({ clientId, publicKey }: Pick<RegisteredClient, 'clientId' | 'publicKey'>): boolean {
+  hasKeySignature({ clientId, publicKey }: Pick<RegisteredClient, 'clientId' | 'publicKey'>): boolean {
     const sql = 'SELECT 1 FROM signed_key WHERE client_id = ? AND public_key = ?';
     return this.#tables.row(sql, clientId, publicKey) !== undefined;
   }
@@ -244,8 +251,8 @@ export class DeliveryRecords {
     runCommand(this.#tables, 'backup.add', backupId, threshold, total, now);
   }
 
-  add({ deliveryId, clientId, backupId, share, keptShare }: NewDelivery, now: number, dueAt: number): void {
-    runCommand(this.#tables, 'delivery.add', deliveryId, clientId, backupId, share, now, dueAt, keptShare);
+  add({ deliveryId, clientId, backupId, share, shareUnderDiskKey }: NewDelivery, now: number, dueAt: number): void {
+    runCommand(this.#tables, 'delivery.add', deliveryId, clientId, backupId, share, now, dueAt, shareUnderDiskKey);
     runCommand(this.#tables, 'delivery.begin', now, deliveryId);
   }
 
@@ -271,16 +278,16 @@ export class DeliveryRecords {
   }
 
   /** Replaces a share with the same share sealed for another key. */
-  setSealed({ number }: Delivery, encryptedShare: Uint8Array, sealedAt: number): void {
+  replaceSealedShare({ number }: Delivery, encryptedShare: Uint8Array, sealedAt: number): void {
     runCommand(this.#tables, 'delivery.reseal', encryptedShare, sealedAt, number);
   }
 
-  delivery(deliveryId: string): Delivery | undefined {
+  findDelivery(deliveryId: string): Delivery | undefined {
     const row = this.#tables.row(`SELECT ${columns} FROM delivery WHERE delivery_id = ?`, deliveryId);
     return row && parseDeliveryRow(row);
   }
 
-  deliveryTo(clientId: string, backupId: string): Delivery | undefined {
+  findDeliveryForClient(clientId: string, backupId: string): Delivery | undefined {
     const condition = 'backup_id = ? AND client_id = ?';
     const row = this.#tables.row(`SELECT ${columns} FROM delivery WHERE ${condition}`, backupId, clientId);
     return row && parseDeliveryRow(row);
@@ -292,11 +299,8 @@ export class DeliveryRecords {
     return this.#tables.rows(sql, now, limit).map(parseDeliveryRow);
   }
 
-  /** Lists the matching deliveries, newest first. */
-  list(
-    { backupId, clientId, status, before, proofRequestedBefore }: DeliveryFilter,
-    limit: number,
-  ): readonly Delivery[] {
+  /** Lists the matching deliveries, newest first. SQLite treats the default `limit` of -1 as unlimited. */
+  list({ backupId, clientId, status, before, proofRequestedBefore }: DeliveryFilter, limit = -1): readonly Delivery[] {
     const conditions = {
       'backup_id = ?': backupId,
       'client_id = ?': clientId,
@@ -314,7 +318,7 @@ export class DeliveryRecords {
   }
 
   /** Moves a delivery to its next state. A confirmed share is deleted, so that only its holder has it. */
-  move({ number }: Delivery, { status, context, dueAt, sent }: DeliveryChange, now: number): void {
+  applyTransition({ number }: Delivery, { status, context, dueAt, sent }: DeliveryChange, now: number): void {
     const { retryCount, lastError } = context;
     const step = [status, retryCount, lastError, dueAt] as const;
     if (status === 'CONFIRMED') runCommand(this.#tables, 'delivery.confirm', ...step, now, null, null, number);
@@ -336,18 +340,29 @@ export class DeliveryRecords {
     runCommand(this.#tables, 'delivery.keep', dueAt, number);
   }
 
-  /** Returns the next batch of stored shares by delivery number. Batching keeps the node responsive. */
-  storedShares(after = 0): readonly StoredShare[] {
+  /** Returns the next batch of the shares that are encrypted with the disk key. Batching keeps the node responsive. */
+  listStoredShares(afterNumber = 0): readonly StoredShare[] {
     const sql = `SELECT number, delivery_id, kept_share FROM delivery
       WHERE number > ? AND kept_share IS NOT NULL ORDER BY number LIMIT 200`;
     return this.#tables
-      .rows(sql, after)
+      .rows(sql, afterNumber)
       .map(([number, deliveryId, ciphertext]) => ({ number, deliveryId, ciphertext }) as StoredShare);
   }
 
+  /** Calls `rewrite` for every share that is encrypted with the disk key. It opens one transaction per batch itself. */
+  async rewriteStoredShares(rewrite: (share: StoredShare) => void): Promise<void> {
+    let lastNumber: number | undefined = 0;
+    while (lastNumber !== undefined)
+      lastNumber = await this.#tables.write((): number | undefined => {
+        const shares = this.listStoredShares(lastNumber);
+        for (const share of shares) rewrite(share);
+        return shares.at(-1)?.number;
+      });
+  }
+
   /** Replaces a stored share with its re-encrypted form. */
-  updateStoredShare(number: number, keptShare: Uint8Array): void {
-    runCommand(this.#tables, 'delivery.keepShare', keptShare, number);
+  updateStoredShare(number: number, shareUnderDiskKey: Uint8Array): void {
+    runCommand(this.#tables, 'delivery.keepShare', shareUnderDiskKey, number);
   }
 
   history({ number }: Delivery): readonly DeliveryStep[] {

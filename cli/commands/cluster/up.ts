@@ -6,6 +6,7 @@ import { isClusterDir } from '../../../cluster/files/clusterFiles.ts';
 import type { TemporaryCluster } from '../../../cluster/files/makeCluster.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
 import { type RunningCluster, waitForAgreement } from '../../../cluster/host/runningCluster.ts';
+import { StartFailedError } from '../../../runtime/core/errors.ts';
 import { describeExit } from '../../../runtime/supervisor/model.ts';
 import { installCrashHandlers } from '../../../runtime/system/strayErrors.ts';
 import { deferred } from '../../../timing/promises.ts';
@@ -13,7 +14,7 @@ import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, reportError } from '../../exitCodes.ts';
 import { defaultTemporaryCluster } from '../../manifest/defaults.ts';
-import { clusterEndedError, type OpenedCluster, obtainServer, openCluster } from './upCluster.ts';
+import { clusterEndedError, type OpenedCluster, obtainServerBinary, openCluster } from './upCluster.ts';
 import { isDetached, notifyParent, upDetached } from './upDetached.ts';
 import { readyLine, readyMessage } from './upReady.ts';
 
@@ -22,13 +23,20 @@ const slowStartMs = 20_000;
 
 export const run = async (context: Context, args: Arguments<'up'>): Promise<ExitCode | undefined> => {
   const dir = args.dir ?? context.globals.dir ?? (context.env.ISOCHRON_DIR || undefined);
-  const { for: forMs, healthPort } = args;
-  const temporary = temporaryClusterOptions(args, dir);
+  const { for: runDurationMs, healthPort } = args;
+  const temporaryOptions = temporaryClusterOptions(args, dir);
   const timeoutMs = args.timeout;
   if (args.detach) {
-    // A download must not count towards the startup timeout.
-    await obtainServer(context, true);
-    return upDetached(context, { dir, temporary, wait: args.wait, timeoutMs, forMs, healthPort });
+    // Obtain nats-server first, so that downloading it does not count towards the startup timeout.
+    await obtainServerBinary(context, { isRequired: true });
+    return upDetached(context, {
+      dir,
+      temporary: temporaryOptions,
+      wait: args.wait,
+      timeoutMs,
+      runDurationMs,
+      healthPort,
+    });
   }
   if (timeoutMs !== undefined && !args.wait)
     throw new UsageError('--timeout needs -d: without it, up stays in the foreground and waits indefinitely');
@@ -40,11 +48,12 @@ export const run = async (context: Context, args: Arguments<'up'>): Promise<Exit
     context.output.message(
       `Starting a temporary cluster. To run the cluster in this directory instead, use: ${commandText(['up', '.'])}`,
     );
-  const source = dir === undefined ? { ...defaultTemporaryCluster, ...temporary } : { dir: resolve(context.cwd, dir) };
+  const source =
+    dir === undefined ? { ...defaultTemporaryCluster, ...temporaryOptions } : { dir: resolve(context.cwd, dir) };
   // A background cluster needs a server, because other commands could not reach it otherwise.
   const needsServer = dir !== undefined || isDetached(context.env);
   const openedCluster = await openCluster(context, source, { healthPort, needsServer });
-  return runUntilStopped(context, openedCluster, forMs);
+  return runUntilStopped(context, openedCluster, runDurationMs);
 };
 
 /**
@@ -70,7 +79,7 @@ const temporaryClusterOptions = (args: Arguments<'up'>, dir: string | undefined)
 const runUntilStopped = async (
   context: Context,
   openedCluster: OpenedCluster,
-  forMs: number | undefined,
+  runDurationMs: number | undefined,
 ): Promise<undefined> => {
   const { cluster } = openedCluster;
   const { clock, output, signal } = context;
@@ -78,18 +87,24 @@ const runUntilStopped = async (
   signal.addEventListener('abort', () => stopRequested.resolve('stop'), { once: true });
   if (signal.aborted) stopRequested.resolve('stop');
   // Report uncaught errors without exiting, because exiting would also stop all node and server processes.
-  installCrashHandlers((error) => {
+  const reportStrayError = (error: unknown): void => {
     cluster.log.error('stray_error', {
       reason: messageOf(error),
       stack: error instanceof Error ? error.stack : undefined,
     });
     reportError(error, output);
-  });
+  };
+  installCrashHandlers(reportStrayError);
   const reportingAbort = new AbortController();
-  const startupReport = reportStartup(context, openedCluster, reportingAbort.signal).then(() => {
-    if (forMs !== undefined) clock.after(forMs, () => stopRequested.resolve('stop'));
-  });
-  startupReport.catch(() => undefined);
+  void reportStartup(context, openedCluster, reportingAbort.signal)
+    .catch((error: unknown) => {
+      // Stopping the cluster aborts the report, and a failed start is reported below through `cluster.ended`.
+      if (!reportingAbort.signal.aborted && !(error instanceof StartFailedError)) reportStrayError(error);
+    })
+    .finally(() => {
+      if (runDurationMs !== undefined && !reportingAbort.signal.aborted)
+        clock.after(runDurationMs, () => stopRequested.resolve('stop'));
+    });
   const outcome = await Promise.race([stopRequested.promise, cluster.ended, cluster.failed]);
   reportingAbort.abort();
   if (output.interactive) output.message('Stopping …');
@@ -102,7 +117,7 @@ const runUntilStopped = async (
 /** Reports when the cluster has started and when it is ready, and then shows the live table on a terminal. */
 const reportStartup = async (
   context: Context,
-  { cluster, health, page, files }: OpenedCluster,
+  { cluster, health, webUiUrl, files }: OpenedCluster,
   signal: AbortSignal,
 ): Promise<void> => {
   const { clock, env, output } = context;
@@ -120,10 +135,10 @@ const reportStartup = async (
   );
   health.markAgreed();
   cluster.log.info('ready', { ...agreement, health: health.url });
-  const line = readyLine(cluster, page);
+  const line = readyLine(cluster, webUiUrl);
   notifyParent(env, { type: 'ready', line });
   output.confirmation(line, () =>
-    readyMessage(cluster, { agreement, health: health.url, page, files }, output, (words) =>
+    readyMessage(cluster, { agreement, health: health.url, webUiUrl, files }, output, (words) =>
       commandFor(context, cluster.dir, words),
     ),
   );

@@ -3,6 +3,8 @@
  * one too. Marking every event before its dispatch would double the writes, so only suspects are marked: retried events,
  * and each actor's first event after a crash. An event is quarantined as a dead letter once two processes have died with
  * its mark in place. Together with the first, unmarked attempt, a poison message costs three processes.
+ *
+ * A *crash mark* is a note in the actor's record that a process has begun an event. It is removed when the event ends.
  */
 import type { AnyEventObject } from 'xstate';
 import { encodeCbor } from '../../../bus/codec.ts';
@@ -18,12 +20,14 @@ import { delay } from '../../../timing/waiting.ts';
 export const crashesMax = 3;
 export const markedCrashesMax = crashesMax - 1;
 
-export const marksSuffix = '.tried';
-/** A sender retries a poison message sooner than this. */
+export const crashMarksSuffix = '.tried';
+/** Crash marks expire after this time. A real poison message is retried much sooner. */
 const markLifetimeMs = 3_600_000;
 const digestLength = 16;
 
-/** This is a type alias, because an interface is not assignable to `StoreValue`. */
+/**
+ * The stored attempts at one suspect event. It is a type alias, because an interface is not assignable to `StoreValue`.
+ */
 type CrashMark = {
   /** A digest of the event. */
   readonly event: string;
@@ -44,18 +48,18 @@ export class CrashMarks {
 
   constructor(store: Store, stateKey: string, ownership: Ownership) {
     this.#store = store;
-    this.#key = stateKey + marksSuffix;
+    this.#key = stateKey + crashMarksSuffix;
     this.#ownership = ownership;
   }
 
   /** Returns how many processes have died with a mark on this event, and whether it was last tried alone. */
-  of(event: AnyEventObject): { readonly crashes: number; readonly wasAlone: boolean } {
+  crashHistoryOf(event: AnyEventObject): { readonly crashes: number; readonly wasAlone: boolean } {
     const digest = digestOf(event);
     const { by: processIds = [], isAlone = false } = this.#marks.find((mark) => mark.event === digest) ?? {};
     return { crashes: processIds.filter((processId) => this.#ownership.hasDied(processId)).length, wasAlone: isAlone };
   }
 
-  /** Whether an event is still suspected. */
+  /** Whether any event has an unexpired crash mark. */
   get hasSuspects(): boolean {
     const oldestMs = this.#ownership.clock.now() - markLifetimeMs;
     return this.#marks.some(({ by: processIds, atMs }) => processIds.length > 0 && atMs > oldestMs);
@@ -66,39 +70,45 @@ export class CrashMarks {
     const digest = digestOf(event);
     const atMs = clock.now();
     const marks = this.#marks;
-    const processIds = [...new Set([...(marks.find((mark) => mark.event === digest)?.by ?? []), processId])];
+    const earlierProcessIds = marks.find((mark) => mark.event === digest)?.by ?? [];
+    const processIds = [...new Set([...earlierProcessIds, processId])];
     const otherMarks = marks.filter((mark) => mark.event !== digest && mark.atMs > atMs - markLifetimeMs);
-    this.#replace([...otherMarks, { event: digest, by: processIds, atMs, isAlone }]);
+    this.#saveMarks([...otherMarks, { event: digest, by: processIds, atMs, isAlone }]);
   }
 
   remove(event: AnyEventObject): void {
     const digest = digestOf(event);
-    this.#replace(this.#marks.filter((mark) => mark.event !== digest));
+    this.#saveMarks(this.#marks.filter((mark) => mark.event !== digest));
   }
 
   /** Removes this process from all marks, because it is stopping gracefully. */
-  withdraw(): void {
+  withdrawThisProcess(): void {
     const { processId } = this.#ownership;
     const marks = this.#marks;
     if (marks.some(({ by: processIds }) => processIds.includes(processId)))
-      this.#replace(marks.map((mark) => ({ ...mark, by: mark.by.filter((id) => id !== processId) })));
+      this.#saveMarks(marks.map((mark) => ({ ...mark, by: mark.by.filter((id) => id !== processId) })));
   }
 
   get #marks(): readonly CrashMark[] {
     return (this.#store.get(this.#key) ?? []) as readonly CrashMark[];
   }
 
-  #replace(marks: readonly CrashMark[]): void {
+  #saveMarks(marks: readonly CrashMark[]): void {
     if (marks.length === 0) this.#store.delete(this.#key);
     else this.#store.put(this.#key, marks);
   }
 }
 
 const waveCount = 4;
-/** After a start, the suspects are found over a short time, as their records are read. */
+/**
+ * How long to collect suspects before the first wave. After a start, they appear gradually as their records are read.
+ */
 const suspectCollectionMs = 250;
 
-/** Keeps suspects apart, so that the next crash does not blame the harmless ones that were marked beside the culprit. */
+/**
+ * Runs suspected poison messages separately, so that the next crash is not blamed on harmless events that merely ran at
+ * the same time.
+ */
 export class Probation {
   readonly #clock: Clock;
   #lastTurn: Promise<void> = Promise.resolve();
@@ -109,8 +119,8 @@ export class Probation {
     this.#clock = clock;
   }
 
-  /** Events take only milliseconds, so they run one at a time. Resolves with the function that ends the turn. */
-  async takeTurn(): Promise<() => void> {
+  /** Waits until no other suspect event is running, and resolves with the function that releases the lock. */
+  async acquireLock(): Promise<() => void> {
     const previous = this.#lastTurn;
     const turn = deferred<void>();
     this.#lastTurn = turn.promise;
@@ -119,10 +129,11 @@ export class Probation {
   }
 
   /**
-   * Tasks take seconds to prove harmless, so they run in four waves (group testing). Recovery time is therefore bounded
-   * for any number of suspects, and each further crash clears three quarters of them.
+   * Queues the trial run of a suspect task. A task takes seconds to prove harmless, so the trials run in four groups,
+   * called waves, instead of one by one (group testing). This bounds the recovery time for any number of suspects, and
+   * each further crash clears three quarters of them.
    */
-  admit(trial: (isAlone: boolean) => Promise<void>): void {
+  scheduleTrial(trial: (isAlone: boolean) => Promise<void>): void {
     this.#waitingTrials.push(trial);
     if (!this.#isRunning) void this.#runWaves();
   }
@@ -131,7 +142,8 @@ export class Probation {
     this.#isRunning = true;
     await delay(this.#clock, suspectCollectionMs);
     for (let admittedCount = 0; this.#waitingTrials.length > 0; ) {
-      const wave = this.#waitingTrials.splice(0, Math.ceil((admittedCount + this.#waitingTrials.length) / waveCount));
+      const suspectCount = admittedCount + this.#waitingTrials.length;
+      const wave = this.#waitingTrials.splice(0, Math.ceil(suspectCount / waveCount));
       admittedCount += wave.length;
       await Promise.all(wave.map((trial) => trial(wave.length === 1)));
     }
@@ -142,7 +154,7 @@ export class Probation {
 const probations = new WeakMap<Clock, Probation>();
 
 /** A crash ends the whole process, so all definitions on the process's clock share one probation. */
-export const probationOf = (clock: Clock): Probation => {
+export const getProbation = (clock: Clock): Probation => {
   const probation = probations.get(clock) ?? new Probation(clock);
   probations.set(clock, probation);
   return probation;

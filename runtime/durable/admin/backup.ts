@@ -35,13 +35,13 @@ const trailerSchema = z.object({ end: z.int() });
 
 /** The file is not a backup of actors, or it is damaged or truncated. */
 class BackupInvalidError extends IsochronError {
-  constructor(file: string, line: number, why: string) {
-    super('BACKUP_INVALID', 422, `${file}:${line}: ${why}`, { details: { file, line } });
+  constructor(file: string, line: number, reason: string) {
+    super('BACKUP_INVALID', 422, `${file}:${line}: ${reason}`, { details: { file, line } });
   }
 }
 
 /** Whether the item is an actor's state, as opposed to its history or a dead letter. */
-export const isActor = ({ kind }: StoredItem): boolean => kind === 'record' || kind === 'singleton';
+export const isActorState = ({ kind }: StoredItem): boolean => kind === 'record' || kind === 'singleton';
 
 /** Writes a backup and replaces the file atomically. Returns the number of actors in it. */
 export const writeActorBackup = async (
@@ -59,7 +59,7 @@ export const writeActorBackup = async (
     for await (const item of items) {
       if (item.damage !== undefined) onDamage?.(item);
       itemCount++;
-      if (isActor(item)) actorCount++;
+      if (isActorState(item)) actorCount++;
       text += `${JSON.stringify({ ...item, data: toBase64(item.data) })}\n`;
       if (text.length < writeBufferChars) continue;
       await handle.writeFile(text);
@@ -71,6 +71,7 @@ export const writeActorBackup = async (
     await rename(temporaryFile, file);
     return actorCount;
   } catch (error) {
+    // The original error is the one to report, even if closing fails too.
     await handle.close().catch(() => undefined);
     await rm(temporaryFile, { force: true });
     throw error;
@@ -113,6 +114,7 @@ export async function* readBackup(file: string): AsyncGenerator<StoredItem> {
     if (data === undefined) throw new BackupInvalidError(file, lineNumber, 'this line is damaged');
     yield { ...data, data: fromBase64(data.data) };
   }
+  // Every line except the header and the trailer is an item.
   if (declaredItemCount !== lineNumber - 2)
     throw new BackupInvalidError(file, lineNumber, 'the rest of the file is missing');
 }
@@ -121,6 +123,7 @@ const tryParseJson = (line: string): unknown => {
   try {
     return JSON.parse(line);
   } catch {
+    // The caller reports the invalid line with its number.
     return undefined;
   }
 };

@@ -21,10 +21,10 @@ import type { ChildHandle, ChildHooks, ChildView, ProgramContext } from '../../s
 import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import type { Observer } from '../../world/runtimeWorld.ts';
 import { DeadLetterStore } from '../activation/deadLetters.ts';
-import { missedReason } from '../activation/emittedEvents.ts';
+import { missedEventsReason } from '../activation/emittedEvents.ts';
 import { ActorHistory, type SanitizeHistory } from '../activation/history.ts';
 import { fingerprintOf } from '../activation/outcomes.ts';
-import { probationOf } from '../activation/quarantine.ts';
+import { getProbation } from '../activation/quarantine.ts';
 import { localScope } from '../activation/requestScopes.ts';
 import { SenderSweep } from '../activation/senderSweep.ts';
 import { TimeSlices } from '../activation/timeSlices.ts';
@@ -32,14 +32,15 @@ import { hasBroker, StorageMonitor } from '../openStorage.ts';
 import { encodeWithin, recordBytesMax, unreadableStatusText } from '../record.ts';
 import { decodeValue, encodeValue } from '../state/values.ts';
 import { interruptedReason, stalledStopMs } from './draining.ts';
-import { Forwarder, type Queueing } from './forwarder.ts';
+import { Forwarder, type QueueTime } from './forwarder.ts';
 import { HangWatchdog } from './hangWatch.ts';
 import { withDeadLettersForIgnoredEvents } from './ignoredEvents.ts';
 import { openKeyedStorage } from './keyedStorage.ts';
 import { LocalActors } from './localActors.ts';
 import { StoredActorReader } from './queries/storedActorReader.ts';
 import { decodeView } from './remoteViews.ts';
-import { type DeliverBatch, KeyedRouter, retryRequest } from './router.ts';
+import { retryRequest } from './retryBudget.ts';
+import { type DeliverBatch, KeyedRouter } from './router.ts';
 import { type BatchResult, forwardRequest, type Request } from './rpc.ts';
 import { Watchers } from './watchers.ts';
 
@@ -62,7 +63,7 @@ export interface KeyedSettings {
   readonly tasksMs: number;
 }
 
-/** What exists once the storage is open. */
+/** The components that are created once the storage is open. */
 interface OpenResources {
   readonly storage: ActorStorage;
   readonly actors: LocalActors;
@@ -72,10 +73,11 @@ interface OpenResources {
   readonly reading: StoredActorReader;
 }
 
-const failureBurstMs = 60_000;
+const failureLogWindowMs = 60_000;
 
 export class KeyedUnit implements ChildHandle, KeyedActors {
   readonly id: string;
+  /** Tells the supervision tree that this child hosts keyed actors, and gives access to them. */
   readonly byKey: KeyedActors = this;
   readonly definition: AnyDefinition;
   readonly project: Projection | undefined;
@@ -92,7 +94,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   /** The reasons for unreadable states that have been logged. One reason may apply to thousands of actors. */
   readonly #loggedReasons = new Set<string>();
   readonly #cleanups: (() => void)[] = [];
-  /** The requests that are waiting for a state. */
+  /** The requests that are waiting for their actor to reach a state (`until`). A graceful stop waits for them. */
   readonly #waitingRequests = new Set<Promise<unknown>>();
   #openResources: OpenResources | undefined;
   #stopServing: (() => void) | undefined;
@@ -108,13 +110,13 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     this.#context = context;
     this.#hooks = hooks;
     this.#monitor = new StorageMonitor(context.world, context.id, settings.definition.name);
-    this.#failureLog = createBurstLog(log, clock, failureBurstMs);
+    this.#failureLog = createBurstLog(log, clock, failureLogWindowMs);
     this.#hangWatch = new HangWatchdog(context.id);
     this.#watchers = new Watchers({
       definition: settings.definition,
       reporter: this.#monitor,
       onMissed: (token, count) =>
-        this.#failureLog.warn('events_missed', { unit: `${context.id}/${token}`, count, reason: missedReason }),
+        this.#failureLog.warn('events_missed', { unit: `${context.id}/${token}`, count, reason: missedEventsReason }),
     });
     const undelivered = (event: AnyEventObject, reason: DeadLetterReason) =>
       hooks.undelivered?.(decodeValue(event) as AnyEventObject, reason);
@@ -129,7 +131,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   }
 
   start(): void {
-    const opening = openKeyedStorage(this.#settings, {
+    const storageOpening = openKeyedStorage(this.#settings, {
       id: this.id,
       world: this.#context.world,
       monitor: this.#monitor,
@@ -137,14 +139,14 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
       onCleanup: (cleanup) => this.#cleanups.push(cleanup),
       join: (storage) => this.#join(storage),
     });
-    opening.then(
+    storageOpening.then(
       (resources) => this.#onStarted(resources),
       (error: unknown) => this.#reportExit(this.#exitReason ?? toExitReason(error)),
     );
   }
 
   async #join(storage: ActorStorage): Promise<OpenResources> {
-    const { world, reach } = this.#context;
+    const { world, reach: router } = this.#context;
     const { definition, historyMs, sanitize, runsHere, subject } = this.#settings;
     const deadLetters = new DeadLetterStore(storage.deadLetters, world, definition.name);
     this.#cleanups.push(() => deadLetters.close());
@@ -155,17 +157,17 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
         id: this.id,
         name: definition.name,
         world,
-        reach,
+        router,
         deadLetters,
-        probation: probationOf(world.clock),
+        probation: getProbation(world.clock),
         senderSweep: new SenderSweep(world),
-        slices: new TimeSlices(world.clock),
+        timeSlices: new TimeSlices(world.clock),
         hangWatch: this.#hangWatch,
         openHistory:
           historyMs === undefined
             ? undefined
             : (token, { clock }, stored) => new ActorHistory({ ...history, clock }, token, stored),
-        undelivered: (event, reason) => this.#hooks.undelivered?.(event, reason),
+        reportUndelivered: (event, reason) => this.#hooks.undelivered?.(event, reason),
         onChanged: subject === undefined ? undefined : createChangePublisher(this, subject, world),
         reportUnreadable: (unit, reason) => this.#reportUnreadable(unit, reason),
         reportInterrupted: (unit) => this.#failureLog.warn('task_interrupted', { unit, reason: interruptedReason }),
@@ -212,6 +214,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     return this.#openResources;
   }
 
+  /** This process's id, and the liveness of the other processes that run these actors. */
   get lives(): KeyedActors['lives'] {
     const placement = this.#openResources?.placement;
     if (placement === undefined) return undefined;
@@ -220,6 +223,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     return { processId, hasDied, holder: processId, isLiving: (id) => !hasDied(id) };
   }
 
+  /** Queries the stored actors without activating them. */
   get reading(): StoredActorReader {
     return this.#resources.reading;
   }
@@ -229,9 +233,9 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   }
 
   view(): ChildView {
-    const active = this.#openResources?.actors.active ?? [];
-    const unreadableReasons = active.flatMap(({ unreadable }) => unreadable ?? []);
-    const text = `${active.length} awake`;
+    const activeActors = this.#openResources?.actors.active ?? [];
+    const unreadableReasons = activeActors.flatMap(({ unreadable }) => unreadable ?? []);
+    const text = `${activeActors.length} awake`;
     const state =
       unreadableReasons[0] === undefined
         ? text
@@ -252,8 +256,8 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     const { sender: request, scope = localScope } = options;
     const encoded = this.#encode(event);
     const input = options.input === undefined ? undefined : this.#encode(event, options.input, 'input');
-    if (encoded === undefined || (input === undefined) !== (options.input === undefined))
-      return { outcome: 'unsendable' };
+    const isInputUnsendable = options.input !== undefined && input === undefined;
+    if (encoded === undefined || isInputUnsendable) return { outcome: 'unsendable' };
     let result: CallResult | undefined;
     const onResult = ({ answers, results, isReused }: BatchResult, index: number): void => {
       const { reply, view } = results?.[index] ?? {};
@@ -265,16 +269,19 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     return result ?? { outcome };
   }
 
+  /** Delivers an outbox event. Resolves with whether it was handled, or with undefined if the outbox must retry. */
   async bring(token: string, key: string, stored: StoredEvent): Promise<boolean | undefined> {
     const event = encodeValue(stored.event, 'event') as AnyEventObject;
     const outcome = await this.#outboxRouter.send(token, key, event, { stored, traceparent: stored.traceparent });
     return outcome === 'away' ? undefined : outcome === true;
   }
 
+  /** Reads an actor's state from its owner, which activates the actor if necessary. */
   async lookAt(token: string, key: string): Promise<MachineView> {
     return decodeView(await this.#retry(() => this.#route({ do: 'look', token, key })));
   }
 
+  /** Deletes an actor and its dead letters, and resolves with whether the actor existed. */
   async forget(token: string, key: string): Promise<boolean> {
     const deletion = () => this.#route({ do: 'forget', token, key });
     const attempt = () => this.#resources.storage.withRoomToDelete?.(token, deletion) ?? deletion();
@@ -296,8 +303,9 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   #enqueue(...[token, key, encoded, sendOptions]: Parameters<KeyedRouter['send']>): Promise<EventOutcome> {
     const traceparent = currentCarrier(this.#context.world.tracing);
     const options = traceparent === undefined ? sendOptions : { ...sendOptions, traceparent };
-    // The receiver must not run inside the sender's dispatch, where its time would be charged to the sender.
-    const precondition = this.#watchers.positioning(token) ?? (isInWatchedDispatch() ? Promise.resolve() : undefined);
+    // Inside a dispatch, send one microtask later. The hang watchdog would otherwise charge the receiver's time to the
+    // sender.
+    const precondition = this.#watchers.cursorReady(token) ?? (isInWatchedDispatch() ? Promise.resolve() : undefined);
     if (precondition === undefined) return this.#router.send(token, key, encoded, options);
     return precondition.then(() => this.#router.send(token, key, encoded, options));
   }
@@ -313,13 +321,19 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     }
   }
 
-  /** During a failover, a partition has no owner for a few seconds. */
+  /**
+   * Retries a request until this child exits or time runs out, because a failover leaves a partition without an owner
+   * for a few seconds.
+   */
   #retry<T>(request: () => Promise<T>): Promise<T> {
     return retryRequest(this.#context.world.clock, request, () => this.#exitReason === undefined);
   }
 
-  /** @throws synchronously if the storage is not open */
-  #route(request: Request, queueing?: Queueing): Promise<unknown> {
+  /**
+   * Serves a request locally if this process owns its key, and otherwise forwards it.
+   * @throws synchronously if the storage is not open
+   */
+  #route(request: Request, queueing?: QueueTime): Promise<unknown> {
     const { actors, placement } = this.#resources;
     const partition = placement.owned(request.token);
     if (partition !== undefined) return actors.serve(partition, request);
@@ -334,13 +348,13 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   #reportFailure(unit: string, error: unknown): void {
     const { log, metrics } = this.#context.world;
     const reason = errorText(error);
-    // It is no failure that another process owns the actor now.
+    // These errors only mean that another process has taken over the actor, so they do not count as storage errors.
     if (error instanceof UnitStateError || (error instanceof IsochronError && error.code === 'LEASE_LOST')) {
       log.debug('actor_moved', { unit, reason });
       return;
     }
     metrics.count('storage_errors_total', { actor: this.definition.name, operation: 'commit' });
-    // A full server rejects the records of all actors.
+    // The log is rate-limited, because a full server makes the commits of all actors fail.
     this.#failureLog.warn('actor_not_stored', { unit, reason });
   }
 
@@ -357,28 +371,32 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     this.#reportExit(reason);
   }
 
-  /** Finishes the accepted events, then the running tasks, and then the requests that those or the application have made. */
+  /**
+   * Waits for the accepted events, then for the running tasks, and then for the events and requests that were sent
+   * meanwhile.
+   */
   async #drain({ actors, placement }: OpenResources): Promise<void> {
     const { clock } = this.#context.world;
     const { drainMs, tasksMs } = this.#settings;
-    const beganMs = clock.elapsed();
-    const stalled = deferred<void>();
+    const startedAtMs = clock.elapsed();
+    const clockStalled = deferred<void>();
     const waitWithin = async (limitMs: number | undefined, work: Promise<unknown> | undefined): Promise<void> => {
       if (work === undefined) return;
-      const workOrStall = Promise.race([work, stalled.promise]);
+      const workOrStall = Promise.race([work, clockStalled.promise]);
       await (limitMs === undefined
         ? workOrStall
-        : settlesWithin(clock, Math.max(0, beganMs + limitMs - clock.elapsed()), workOrStall));
+        : settlesWithin(clock, Math.max(0, startedAtMs + limitMs - clock.elapsed()), workOrStall));
     };
     const stopWatching = whenStalled(clock, stalledStopMs, () => {
-      actors.stopBy(beganMs);
-      stalled.resolve();
+      actors.setStopDeadline(startedAtMs);
+      clockStalled.resolve();
     });
-    actors.stopBy(beganMs + tasksMs);
-    await waitWithin(drainMs, this.#router.drained());
+    actors.setStopDeadline(startedAtMs + tasksMs);
+    await waitWithin(drainMs, this.#router.whenDrained());
     await waitWithin(drainMs, placement.handOver?.() ?? actors.finishAllTasks());
-    // Without another process, nothing would serve them any more.
-    if (placement.handOver !== undefined) await waitWithin(drainMs, this.#router.drained());
+    // Wait for the events sent during the handover. A local store has no handover, and no other process that could
+    // serve them.
+    if (placement.handOver !== undefined) await waitWithin(drainMs, this.#router.whenDrained());
     await waitWithin(drainMs, this.#waitingRequests.size === 0 ? undefined : Promise.allSettled(this.#waitingRequests));
     stopWatching();
   }
@@ -392,7 +410,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
 
   #close(reason: ExitReason): ExitReason {
     const { log, metrics } = this.#context.world;
-    const count = this.#exitReason === undefined ? this.#router.pending : 0;
+    const count = this.#exitReason === undefined ? this.#router.pendingCount : 0;
     if (count > 0) {
       log.warn('events_dropped', { unit: this.id, count });
       metrics.count('events_dropped_total', { actor: this.definition.name }, count);

@@ -1,17 +1,19 @@
 /**
- * A heartbeat failure detector, which tells `ownership/shardAssignment.ts` the live processes of one definition.
- * Two processes may briefly both believe that a shard is theirs; the fenced writer lets only one of them write.
+ * A heartbeat failure detector, which tells `ownership/shardAssignment.ts` the live processes of one definition. Two
+ * processes may briefly both believe that a shard is theirs; the fenced writer lets only one of them write.
  *
  * During a rolling upgrade, an older version of a definition may be unable to read what a newer one has stored. Each
  * heartbeat therefore carries the sender's version and the version that each shard requires, and a shard goes to a
  * process that can read it.
  *
- * A process holds a shard that it should hand over until its running tasks have finished, and peers do not claim it before
- * then. A process that `retires` is assigned no shards. Releases up to 0.4 ignore holds, and take `retires` for `lives`.
- * A process that is blocked by a slow handler cannot announce holds, so peers also leave its shards alone until it responds.
+ * A process receives its own heartbeats through the server, and these echoes show that it is still connected. Before it
+ * hands over a shard, it announces a hold, which keeps peers from claiming the shard until its running tasks have
+ * finished. A process that `retires` is assigned no shards. Releases up to 0.4 ignore holds, and take `retires` for
+ * `lives`. A process that is blocked by a slow handler cannot announce holds, so peers also leave its shards alone
+ * until it responds.
  *
- * A heartbeat is the text
- * `<joins|lives|retires|leaves|dies> <process id> <monotonic ms> <version> <shard>:<version>,… <held shard>,…`.
+ * A heartbeat is the text `<joins|lives|retires|leaves|dies> <process id> <monotonic ms> <version> <shard>:<version>,…
+ * <held shard>,…`.
  */
 
 import { utf8 } from '../../../protocol/bytes.ts';
@@ -24,23 +26,28 @@ import { hashSlotCount, heartbeatSubject, shardNumbersOf } from '../layout.ts';
 import { heartbeatMs, joinCombinedHeartbeats } from './combinedHeartbeats.ts';
 import { assignByHash, assignEvenly } from './shardAssignment.ts';
 
-/** A process may act for this long after it sent the last heartbeat that the server echoed. */
+/** A process may serve its shards for this long after it sent the last heartbeat that the server echoed. */
 const heartbeatValidMs = 2_000;
-/** Peers take over after this much silence, which is later than the owner stops. */
+/**
+ * Peers take over after this much silence. It exceeds `heartbeatValidMs`, so the owner has paused its shards by then.
+ */
 const takeoverMs = 2_500;
 /**
- * How long a process keeps its shards, paused, while the server is unreachable. If a peer takes them in the meantime,
- * actors whose tasks may still be running here wait for just as long.
+ * How long a process keeps its shards paused while the server is unreachable, before it drops them. A peer that takes
+ * over waits equally long before it restarts tasks that may still be running in that process.
  */
 export const silenceMaxMs = 15_000;
 /** The time that peers get to answer a process that joins. */
 const joinResponseWaitMs = 150;
 /** The event loop time that a process gets to notice a new assignment, and to release or hold the affected shards. */
-const handoverNoticeMs = 3 * heartbeatMs;
+const handoverGraceMs = 3 * heartbeatMs;
 
 type HeartbeatKind = 'joins' | 'lives' | 'leaves';
 
-/** A watchdog thread sends this heartbeat for its blocked process. The time 0 does not extend that process's validity. */
+/**
+ * A watchdog thread sends this heartbeat for its blocked process. Its timestamp is 0, so that peers see the process as
+ * alive, but the process does not count it as its own echo.
+ */
 export const watchdogHeartbeat = (processId: string, version: number): Uint8Array =>
   utf8(`lives ${processId} 0 ${version} `);
 
@@ -49,14 +56,14 @@ export const deathNotice = (processId: string, version: number): Uint8Array => u
 
 interface Peer {
   readonly seenMs: number;
-  /** It is undefined for release 0.3, which announces no version. */
+  /** The peer's version of the definition. Undefined for release 0.3, which announces none. */
   readonly version: number | undefined;
   readonly isRetiring: boolean;
-  /** The numbers of the shards that it holds, separated by commas. */
-  readonly held: string;
-  /** For how long its event loop has been seen running since the assignment last changed. */
+  /** The shards that the peer is still draining and that must not be claimed yet, as comma-separated numbers. */
+  readonly heldShardList: string;
+  /** For how long the peer's event loop has been seen running since the assignment last changed. */
   responsiveMs: number;
-  /** When its event loop, as opposed to its watchdog thread, last sent a heartbeat. */
+  /** When the peer's event loop, as opposed to its watchdog thread, last sent a heartbeat. */
   readonly respondedMs: number;
 }
 
@@ -83,16 +90,19 @@ export class Heartbeats {
   #assignment: { readonly inputs: string; readonly shards: ReadonlySet<number> } | undefined;
   readonly #heldShards = new Set<number>();
   #isRetiring = false;
-  #isAnnouncing = false;
-  /** It exists from `join` until `leave`. */
+  #isAnnouncementPending = false;
+  /** The subscription to the definition's heartbeats. It is defined only between `join` and `leave`. */
   #subscription: Subscription | undefined;
   readonly #timeout: Timeout;
-  #leaveCombined: (() => void) | undefined;
+  #stopCombinedHeartbeats: (() => void) | undefined;
   #validUntilMs = 0;
-  /** Heartbeats since the last echo. Counting them, rather than time, excuses a blocked event loop. */
+  /**
+   * The number of heartbeats sent since the last echo. Unlike elapsed time, it does not grow while the event loop is
+   * blocked.
+   */
   #heartbeatsSinceEcho = 0;
   #joinedMs = 0;
-  #claimFromMs = 0;
+  #earliestClaimMs = 0;
 
   constructor(options: HeartbeatOptions) {
     this.#options = options;
@@ -102,7 +112,7 @@ export class Heartbeats {
   join(): void {
     const { clock, broker, address } = this.#options;
     this.#joinedMs = clock.elapsed();
-    this.#claimFromMs = this.#joinedMs + joinResponseWaitMs;
+    this.#earliestClaimMs = this.#joinedMs + joinResponseWaitMs;
     void this.#skipWaitIfAlone();
     this.#subscription = broker.subscribe(heartbeatSubject(address), ({ data }) =>
       this.#receive(Buffer.from(data).toString()),
@@ -110,25 +120,28 @@ export class Heartbeats {
     this.#send('joins');
     this.#timeout.start(joinResponseWaitMs, () => this.#sendOwnHeartbeat());
     if (address.storedShardCount !== undefined)
-      this.#leaveCombined = joinCombinedHeartbeats(broker, address, clock, {
+      this.#stopCombinedHeartbeats = joinCombinedHeartbeats(broker, address, clock, {
         onTick: () => this.#onTick(),
         heartbeat: () => this.#format('lives'),
         receive: (heartbeat) => this.#receive(heartbeat),
       });
   }
 
-  /** The server reports at once that a request has no subscriber. It must be sent before this process subscribes. */
+  /**
+   * Lets the only process claim shards without waiting for peers. A request on the heartbeat subject fails at once if
+   * no peer is subscribed, so this method must run before this process subscribes.
+   */
   async #skipWaitIfAlone(): Promise<void> {
     const { broker, address, onChange } = this.#options;
-    const claimFromMs = this.#claimFromMs;
+    const earliestClaimMs = this.#earliestClaimMs;
     const isAlone = await broker
       .request(heartbeatSubject(address), utf8(this.#format('lives')), joinResponseWaitMs)
       .then(
         () => false,
         (error: unknown) => isBrokerFailure(error, 'unavailable'),
       );
-    if (!isAlone || this.#claimFromMs !== claimFromMs || this.#subscription === undefined) return;
-    this.#claimFromMs = this.#joinedMs;
+    if (!isAlone || this.#earliestClaimMs !== earliestClaimMs || this.#subscription === undefined) return;
+    this.#earliestClaimMs = this.#joinedMs;
     onChange();
   }
 
@@ -149,7 +162,7 @@ export class Heartbeats {
 
   /** Whether peers have had time to announce themselves, and to release the shards that this process should own. */
   get mayClaim(): boolean {
-    return this.#options.clock.elapsed() >= this.#claimFromMs;
+    return this.#options.clock.elapsed() >= this.#earliestClaimMs;
   }
 
   hasDied(processId: string): boolean {
@@ -175,7 +188,7 @@ export class Heartbeats {
   }
 
   isHeldByPeer(shard: number): boolean {
-    return [...this.#peers.values()].some(({ held }) => held.split(',').includes(String(shard)));
+    return [...this.#peers.values()].some(({ heldShardList }) => heldShardList.split(',').includes(String(shard)));
   }
 
   /**
@@ -184,13 +197,14 @@ export class Heartbeats {
    */
   mayTakeFrom(ownerId: string, isConnected: boolean): boolean {
     const peer = this.#peers.get(ownerId);
-    if (peer !== undefined) return peer.responsiveMs >= handoverNoticeMs;
-    // A process that has just joined may not have received a heartbeat from the owner's watchdog yet.
+    if (peer !== undefined) return peer.responsiveMs >= handoverGraceMs;
+    // An unknown but connected owner may be blocked, so give its watchdog time to send a heartbeat after this process
+    // joins.
     return !isConnected || this.#options.clock.elapsed() >= this.#joinedMs + takeoverMs;
   }
 
   /** Asks peers not to claim a shard, or allows them to again. */
-  hold(shard: number, isHeld: boolean): void {
+  setHeld(shard: number, isHeld: boolean): void {
     if (isHeld === this.#heldShards.has(shard)) return;
     if (isHeld) this.#heldShards.add(shard);
     else this.#heldShards.delete(shard);
@@ -205,23 +219,23 @@ export class Heartbeats {
 
   /** Sends one heartbeat for all changes that are made together. */
   #announce(): void {
-    if (this.#isAnnouncing) return;
-    this.#isAnnouncing = true;
+    if (this.#isAnnouncementPending) return;
+    this.#isAnnouncementPending = true;
     void Promise.resolve().then(() => {
-      this.#isAnnouncing = false;
+      this.#isAnnouncementPending = false;
       if (this.#subscription !== undefined) this.#send('lives');
     });
   }
 
   /** Records that a shard requires a version, and returns whether that is new information. */
-  noteRequired(shard: number, version: number): boolean {
+  recordRequiredVersion(shard: number, version: number): boolean {
     if (!(shard >= 0 && shard < hashSlotCount && version > (this.#requiredVersions.get(shard) ?? 1))) return false;
     this.#requiredVersions.set(shard, version);
     return true;
   }
 
-  announceRequired(shard: number, version: number): void {
-    if (!this.noteRequired(shard, version)) return;
+  announceRequiredVersion(shard: number, version: number): void {
+    if (!this.recordRequiredVersion(shard, version)) return;
     this.#send('lives');
     this.#options.onChange();
   }
@@ -229,7 +243,7 @@ export class Heartbeats {
   /** @param isGraceful whether peers are told, as opposed to noticing the silence */
   leave(isGraceful: boolean): void {
     this.#timeout.cancel();
-    this.#leaveCombined?.();
+    this.#stopCombinedHeartbeats?.();
     this.#subscription?.unsubscribe();
     if (isGraceful && this.#subscription !== undefined) this.#send('leaves');
     this.#subscription = undefined;
@@ -237,7 +251,8 @@ export class Heartbeats {
 
   #onTick(): void {
     this.#heartbeatsSinceEcho++;
-    // After a pause of this process, its actors must be suspended before it announces that it is alive.
+    // Notify the listener before sending, so that a process that was frozen pauses its shards before it announces
+    // itself.
     this.#options.onChange();
   }
 
@@ -245,7 +260,7 @@ export class Heartbeats {
     this.#onTick();
     if (this.#subscription === undefined) return;
     this.#send('lives');
-    if (this.#leaveCombined === undefined || !this.mayClaim)
+    if (this.#stopCombinedHeartbeats === undefined || !this.mayClaim)
       this.#timeout.start(heartbeatMs, () => this.#sendOwnHeartbeat());
   }
 
@@ -256,14 +271,14 @@ export class Heartbeats {
 
   #format(kind: HeartbeatKind): string {
     const { clock, processId, version } = this.#options;
-    const required = Array.from(this.#requiredVersions, (entry) => entry.join(':')).join();
+    const requiredVersionList = Array.from(this.#requiredVersions, (entry) => entry.join(':')).join();
     const sentKind = this.#isRetiring && kind !== 'leaves' ? 'retires' : kind;
-    const held = this.#heldShards.size === 0 ? '' : ` ${[...this.#heldShards].join()}`;
-    return `${sentKind} ${processId} ${clock.elapsed()} ${version} ${required}${held}`;
+    const heldShardList = this.#heldShards.size === 0 ? '' : ` ${[...this.#heldShards].join()}`;
+    return `${sentKind} ${processId} ${clock.elapsed()} ${version} ${requiredVersionList}${heldShardList}`;
   }
 
   #receive(heartbeat: string): void {
-    const [kind, id = '', sentMs, version, required = '', held = ''] = heartbeat.split(' ');
+    const [kind, id = '', sentMs, version, requiredVersionList = '', heldShardList = ''] = heartbeat.split(' ');
     if (id === this.#options.processId) {
       if (kind === 'joins' || sentMs !== '0') this.#onEcho(Number(sentMs));
       return;
@@ -284,19 +299,20 @@ export class Heartbeats {
         seenMs: nowMs,
         version: version === undefined ? undefined : Number(version),
         isRetiring: kind === 'retires',
-        held,
+        heldShardList,
         responsiveMs:
           knownPeer === undefined ? 0 : knownPeer.responsiveMs + Math.min(nowMs - knownPeer.respondedMs, heartbeatMs),
         respondedMs: nowMs,
       });
-    // Peers exist, and they need time to release the shards that this process should own.
-    if (nowMs < this.#claimFromMs) this.#claimFromMs = this.#joinedMs + heartbeatMs;
-    const newRequirements = required.split(',').filter((entry) => {
+    // A peer exists, so delay the first claims to give it time to release the shards that now belong to this process.
+    if (nowMs < this.#earliestClaimMs) this.#earliestClaimMs = this.#joinedMs + heartbeatMs;
+    const newRequirements = requiredVersionList.split(',').filter((entry) => {
       const [shard = Number.NaN, requiredVersion = 0] = entry.split(':').map(Number);
-      return this.noteRequired(shard, requiredVersion);
+      return this.recordRequiredVersion(shard, requiredVersion);
     });
     if (kind === 'joins') this.#send('lives');
-    if (kind !== 'lives' || held !== (knownPeer?.held ?? '') || newRequirements.length > 0) this.#options.onChange();
+    if (kind !== 'lives' || heldShardList !== (knownPeer?.heldShardList ?? '') || newRequirements.length > 0)
+      this.#options.onChange();
   }
 
   #onEcho(sentMs: number): void {
@@ -312,7 +328,7 @@ export class Heartbeats {
   /** After an outage, this process does not know which peers are alive, so it waits for their heartbeats. */
   rejoin(): void {
     this.#joinedMs = this.#options.clock.elapsed();
-    this.#claimFromMs = this.#joinedMs + heartbeatMs;
+    this.#earliestClaimMs = this.#joinedMs + heartbeatMs;
     for (const [id, peer] of this.#peers) this.#peers.set(id, { ...peer, seenMs: this.#joinedMs });
     this.#send('joins');
     this.#options.onChange();

@@ -13,7 +13,7 @@ import { type Broker, isBrokerFailure, type NewMessage, type StoredMessage, type
 import type { FailureReporter } from '../../retry.ts';
 import { outdatedError } from '../provenRead.ts';
 import { inParallel } from '../readAll.ts';
-import { type BallastContext, ballastOf } from './ballast.ts';
+import { type BallastContext, getBallast } from './ballast.ts';
 
 export interface EraserOptions {
   readonly erase: () => Promise<void>;
@@ -29,29 +29,35 @@ export const copyHeader = 'Isochron-Copy';
 const originalTimeHeader = 'Isochron-Stored';
 
 const fillerBytes = 9_000_000;
-const messageBytes = { min: 16_000, nearLimit: 64_000, max: 1_000_000 };
-/** One message of filler takes at most this share of a size limit, so that a nearly full store can be compacted. */
-const fillerShare = 1 / 50;
+const fillerMessageBytes = { min: 16_000, nearLimit: 64_000, max: 1_000_000 };
+/**
+ * Maximum size of a filler message as a fraction of the storage limit, so that even a nearly full store can be
+ * compacted.
+ */
+const fillerMessageFraction = 1 / 50;
 const headerBytes = 1_000;
 /** How long a deletion waits for its erasure. Its reply must arrive before a forwarded request times out. */
-const waitMs = 1_500;
+const erasureWaitMs = 1_500;
 
 export const originalStoredMs = (message: Pick<StoredMessage, 'header' | 'storedMs'>): number =>
   message.header(copyHeader) === undefined ? message.storedMs : Number(message.header(originalTimeHeader));
 
-export const copyOf = (message: StoredMessage): NewMessage => {
+export const toMarkedCopy = (message: StoredMessage): NewMessage => {
   const headers = Object.fromEntries(Object.entries(message.headers()).filter(([name]) => !name.startsWith('Nats-')));
   const copyHeaders = { [originalTimeHeader]: String(originalStoredMs(message)), [copyHeader]: 'true' };
   return { subject: message.subject, data: message.data, headers: { ...headers, ...copyHeaders } };
 };
 
-/** A rejection handler for the marker of a pending erasure. The deletion frees space, and this process still erases it. */
+/**
+ * Ignores that a full store has refused the marker of a pending erasure. The deletion must proceed because it frees
+ * space, and the marker matters only if this process dies before the erasure.
+ */
 export const skipMarkerIfFull = (error: unknown): void => {
   if (!isBrokerFailure(error, 'full')) throw error;
 };
 
 /** Returns the lower of a stream's and its account's size limits. */
-export const capacityOf = async (broker: Broker, stream: Stream): Promise<number> => {
+export const fetchCapacityBytes = async (broker: Broker, stream: Stream): Promise<number> => {
   const [state, account] = await Promise.all([stream.state(), broker.accountUsage()]);
   return Math.min(state.maxBytes ?? account.maxBytes, account.maxBytes);
 };
@@ -59,11 +65,14 @@ export const capacityOf = async (broker: Broker, stream: Stream): Promise<number
 export interface Filler {
   readonly subject: string;
   readonly firstSeq: number;
-  /** The filler ends with an empty message, which is in a new file. */
+  /** The sequence number of the empty message that ends the filler, and that is certain to be in a new file. */
   readonly endSeq: number;
 }
 
-/** @param replace stores a message in place of the previous one */
+/**
+ * Writes enough padding to make the server start a new message file. In a full store, it retries with smaller messages.
+ * @param replace stores a message in place of the previous one
+ */
 export const writeFiller = async (
   context: BallastContext,
   stream: Stream,
@@ -71,11 +80,16 @@ export const writeFiller = async (
   replace: (message: NewMessage) => Promise<number>,
 ): Promise<Filler> => {
   const { broker } = context;
-  // The server accepts one message beyond its own limit, and the ballast must be able to make up for that.
-  const bytesMax = ballastOf(context).hasBeenSpent ? messageBytes.nearLimit : messageBytes.max;
-  const fittingBytes = Math.ceil((await capacityOf(broker, stream)) * fillerShare);
+  // Use small messages if the store has been full: the server lets one message exceed its limit, and removing ballast
+  // must be enough to get below the limit again.
+  const bytesMax = getBallast(context).hasReleasedSpace ? fillerMessageBytes.nearLimit : fillerMessageBytes.max;
+  const proportionalBytes = Math.ceil((await fetchCapacityBytes(broker, stream)) * fillerMessageFraction);
   let data = new Uint8Array(
-    Math.min(fittingBytes, broker.fileBytes ?? fittingBytes, Math.min(broker.maxPayload, bytesMax) - headerBytes),
+    Math.min(
+      proportionalBytes,
+      broker.fileBytes ?? proportionalBytes,
+      Math.min(broker.maxPayload, bytesMax) - headerBytes,
+    ),
   );
   let firstSeq = 0;
   for (let bytesLeft = broker.fileBytes ?? fillerBytes; ; ) {
@@ -86,24 +100,24 @@ export const writeFiller = async (
       bytesLeft -= data.length;
     } catch (error) {
       if (!isBrokerFailure(error, 'full')) throw error;
-      // Filler must not keep a store full, even if a process that died has written it.
+      // Remove all filler, including that of crashed processes, so that it does not keep the store full.
       for (
         let leftover = await stream.next(0, subject);
         leftover !== undefined;
         leftover = await stream.next(leftover.seq, subject)
       )
         await stream.remove(leftover.seq);
-      if (data.length <= messageBytes.min) throw error;
+      if (data.length <= fillerMessageBytes.min) throw error;
       data = data.subarray(0, data.length >> 2);
     }
   }
 };
 
 /**
- * Visits the messages that precede the end of the filler. A deposed leader may deny that further messages exist, but it
- * skips none, so the walk is complete once it has found a later one.
+ * Visits all messages before the end of the filler. A stale replica may end early but never skips a message, so the
+ * walk throws unless it reaches that end.
  */
-export const visitBefore = async (
+export const visitBeforeFillerEnd = async (
   stream: Stream,
   { endSeq }: Filler,
   visit: (message: StoredMessage) => Promise<unknown>,
@@ -125,7 +139,7 @@ export const visitBefore = async (
 export class Eraser {
   readonly #options: EraserOptions;
   #nextRunMs = Number.NEGATIVE_INFINITY;
-  #running: Promise<void> | undefined;
+  #currentRun: Promise<void> | undefined;
   readonly #timeout: Timeout;
   #isRequested = false;
   #isClosed = false;
@@ -137,25 +151,25 @@ export class Eraser {
 
   /** Waits briefly for the current run, which usually takes less than a second. */
   async erased(): Promise<void> {
-    if (this.#running !== undefined && !this.#isRequested)
-      await settlesWithin(this.#options.clock, waitMs, this.#running);
+    if (this.#currentRun !== undefined && !this.#isRequested)
+      await settlesWithin(this.#options.clock, erasureWaitMs, this.#currentRun);
   }
 
   /** Waits for the current run. A run that is still scheduled is left to the next owner. */
   async close(): Promise<void> {
     this.#timeout.cancel();
     this.#isClosed = true;
-    await this.#running;
+    await this.#currentRun;
   }
 
   schedule(): void {
     const { clock, reporter, erase, intervalMs } = this.#options;
     this.#isRequested = true;
-    if (this.#isClosed || this.#running !== undefined || this.#timeout.isPending) return;
+    if (this.#isClosed || this.#currentRun !== undefined || this.#timeout.isPending) return;
     const run = (): void => {
       const startMs = clock.elapsed();
       this.#isRequested = false;
-      this.#running = erase()
+      this.#currentRun = erase()
         .then(
           () => reporter.succeeded('erase'),
           (error: unknown) => {
@@ -164,7 +178,7 @@ export class Eraser {
           },
         )
         .then(() => {
-          this.#running = undefined;
+          this.#currentRun = undefined;
           this.#nextRunMs = startMs + intervalMs(clock.elapsed() - startMs);
           if (this.#isRequested) this.schedule();
         });

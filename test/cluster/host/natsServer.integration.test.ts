@@ -305,7 +305,7 @@ it('after a user is removed, each server in turn drops its routes so that the ot
       seen.push(`${server} ${text.includes('6223') ? 'with' : 'without'} routes`);
       return true;
     });
-    reloads.change({ cluster: 'lab', users: logins.filter(({ name }) => name !== 'device-2'), routes });
+    reloads.scheduleReload({ cluster: 'lab', users: logins.filter(({ name }) => name !== 'device-2'), routes });
   }
   await clock.advance(routeRecoveryMs(3));
   expect(seen.slice(3)).toEqual([
@@ -325,7 +325,7 @@ it('after the route secret changes, the routes are renewed once the refused ones
     seen.push({ hasRoutes: text.includes('6223'), atMs: clock.elapsed() });
     return true;
   });
-  reloads.change({ ...config, routes: { ...routes, secret: '1'.repeat(64) } });
+  reloads.scheduleReload({ ...config, routes: { ...routes, secret: '1'.repeat(64) } });
   await clock.advance(routeRecoveryMs(2));
   expect(seen.map(({ hasRoutes }) => hasRoutes)).toEqual([true, false, true]);
   // nats-server retries a route after a second, plus up to 10 % jitter.
@@ -340,7 +340,7 @@ it('a configuration that cannot be written to a full disk is written once there 
     written.push(written.length > 1);
     return written.length > 2;
   });
-  reloads.change({ cluster: 'lab', users: users.slice(1) });
+  reloads.scheduleReload({ cluster: 'lab', users: users.slice(1) });
   await clock.advance(60_000);
   expect(written).toEqual([false, false, true]);
 });
@@ -355,7 +355,7 @@ it('the routes are renewed even if the disk was full at first', async () => {
     hasRoutes.push(text.includes('6223'));
     return true;
   });
-  reloads.change({ cluster: 'lab', users: users.slice(0, -1), routes });
+  reloads.scheduleReload({ cluster: 'lab', users: users.slice(0, -1), routes });
   await clock.advance(60_000);
   expect(hasRoutes).toEqual([true, false, true]);
 });

@@ -6,7 +6,7 @@
  */
 
 import { MemoryHub } from '../../../dist/bus/memory.js';
-import { connectToParent } from '../../../dist/cluster/host/nodeHealth.js';
+import { connectToParent } from '../../../dist/cluster/host/parentLink.js';
 import { createClock } from '../../../dist/runtime/clock/clock.js';
 import { measureLoopLag } from '../../../dist/runtime/clock/eventLoopLag.js';
 import { Instance } from '../../../dist/runtime/core/instance/instance.js';
