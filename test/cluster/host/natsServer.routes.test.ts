@@ -13,7 +13,7 @@ it("a removed validator's server keeps a route to itself, because JetStream cann
     addresses.push(text.match(/@[\d.:]+/g));
     return true;
   });
-  reloads.change({ cluster: 'lab', users: users.filter(({ name }) => name !== 'validator-1'), routes });
+  reloads.scheduleReload({ cluster: 'lab', users: users.filter(({ name }) => name !== 'validator-1'), routes });
   await clock.advance(60_000);
   expect(addresses).toEqual([['@127.0.0.1:6223'], ['@127.0.0.1:6222'], ['@127.0.0.1:6223']]);
 });
