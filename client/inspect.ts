@@ -7,7 +7,7 @@ import { inspectOptions } from '../protocol/libraryOptions.ts';
 import { emitWarningOnce, warnAboutUnknownOptions } from '../protocol/optionNames.ts';
 import type { Program } from '../protocol/programs/reports.ts';
 import type { Sanitize } from '../runtime/observability/inspect/reportWriter.ts';
-import { type InspectionEvent, InspectorConnection } from './inspectLink.ts';
+import { type InspectionEvent, InspectorConnection } from './inspectorConnection.ts';
 
 export type { Sanitize } from '../runtime/observability/inspect/reportWriter.ts';
 

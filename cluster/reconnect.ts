@@ -14,7 +14,7 @@ import { backoffMs } from '../timing/backoff.ts';
 import type { Clock } from '../timing/clock.ts';
 import { every, sleepUnlessAborted } from '../timing/waiting.ts';
 import type { NodeConfigJson } from './files/configSchema.ts';
-import { probeServerInfo } from './host/serverInfo.ts';
+import { probeServerInfo } from './host/servers/serverInfo.ts';
 import { resolveServers } from './membership/joining.ts';
 
 interface ConnectionContext {

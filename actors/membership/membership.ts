@@ -4,12 +4,12 @@
  * the same. Every node also compares its snapshot with some validators periodically, to catch up after downtime.
  *
  * A removed member loses the following:
- * - Its NATS credentials. The servers reload without them: those of `up` (cluster/host/clusterServers.ts), those next
- * to other validators (cluster/host/ownServer.ts), and one run manually with `nats.conf`
+ * - Its NATS credentials. The servers reload without them: those of `up` (cluster/host/servers/clusterServers.ts), those next
+ * to other validators (cluster/host/servers/ownServer.ts), and one run manually with `nats.conf`
  * (cluster/status/singleServer.ts).
  * - The routes between servers, if it was a validator. The others get a new route secret with the membership, or from
  * `mat redeal` if JetStream still needs its server (cli/commands/membership/membershipChange.ts). That server is then
- * removed from JetStream (cluster/host/jetStreamServers.ts).
+ * removed from JetStream (cluster/host/servers/jetStreamServers.ts).
  * - Its keys. Validators no longer derive or send any for it (actors/identity/fleet.ts and validatorKeys.ts).
  * - Its signing authority. Nodes reject its signed messages (actors/signedMessages.ts) and the tokens it issued
  * (protocol/tokens/mats.ts). The other validators sign with a new key (cluster/membership/keyUpdates.ts).

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { nkeys } from 'nats';
 import { natsConfig } from '../../bus/nats/serverConfig.ts';
-import { startNatsServer } from '../../cluster/host/natsServer.ts';
+import { startNatsServer } from '../../cluster/host/servers/natsServer.ts';
 import type { Verbs } from '../../protocol/declaration.ts';
 import type { Role } from '../../protocol/roles.ts';
 import { createClock } from '../../runtime/clock/clock.ts';

@@ -12,7 +12,7 @@ import { createNode } from '../../actors/node.ts';
 import { createNodeIdentity } from '../../actors/world.ts';
 import { MemoryHub } from '../../bus/memory.ts';
 import { makeCluster } from '../../cluster/files/makeCluster.ts';
-import { findFreePorts } from '../../cluster/host/ports.ts';
+import { findFreePorts } from '../../cluster/host/servers/ports.ts';
 import { createSigner } from '../../protocol/crypto.ts';
 import { generateClusterMaterial } from '../../protocol/material.ts';
 import { Members } from '../../protocol/membership/types.ts';

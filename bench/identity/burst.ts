@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { askVerb } from '../../bus/requester.ts';
 import { type Client, connectClient } from '../../client/client.ts';
 import { makeCluster } from '../../cluster/files/makeCluster.ts';
-import { findFreePorts } from '../../cluster/host/ports.ts';
+import { findFreePorts } from '../../cluster/host/servers/ports.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { x25519Public } from '../../protocol/crypto.ts';
 import { enrolDevicesMax } from '../../protocol/identity/verbs.ts';

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { nkeys } from 'nats';
 import { natsConfig } from '../../bus/nats/serverConfig.ts';
-import { startNatsServer } from '../../cluster/host/natsServer.ts';
+import { startNatsServer } from '../../cluster/host/servers/natsServer.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import {
   type Bench,

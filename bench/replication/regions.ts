@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { MemoryHub } from '../../bus/memory.ts';
-import { findFreePorts } from '../../cluster/host/ports.ts';
+import { findFreePorts } from '../../cluster/host/servers/ports.ts';
 import { findNatsServer } from '../../cluster/install/findNatsServer.ts';
 import { defineReplicaSupervisor } from '../../replication/replica/actors.ts';
 import { createReplicaContext, type ReplicaContext } from '../../replication/replica/context.ts';

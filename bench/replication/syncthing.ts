@@ -2,7 +2,7 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { findFreePorts } from '../../cluster/host/ports.ts';
+import { findFreePorts } from '../../cluster/host/servers/ports.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { type FolderPair, waitFor } from './regions.ts';
 

@@ -14,7 +14,7 @@ import {
   publicKeyToLine,
   withSystemKey,
 } from '../../client/delivery/key.ts';
-import { overGrpc, overRest } from '../../client/delivery/ports.ts';
+import { overGrpc, overRest } from '../../client/delivery/httpTransports.ts';
 import { createBusTransport } from '../../client/delivery/transport.ts';
 import { FileError, UsageError } from '../../cluster/errors.ts';
 import { readClusterFiles } from '../../cluster/files/clusterFiles.ts';

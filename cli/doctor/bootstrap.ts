@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { messageOf } from '../../cluster/errors.ts';
-import { readServerInfo } from '../../cluster/host/serverInfo.ts';
+import { readServerInfo } from '../../cluster/host/servers/serverInfo.ts';
 import { findServers } from '../../cluster/membership/discovery.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';

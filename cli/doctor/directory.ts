@@ -23,7 +23,7 @@ import { hostAndPort } from '../../cluster/files/servers/addresses.ts';
 import { certificatesNeedRenewal } from '../../cluster/files/servers/certificateFiles.ts';
 import { readServerFile } from '../../cluster/files/servers/serverFile.ts';
 import { thresholdAdvice } from '../../cluster/files/tokenKey.ts';
-import { isPortFree } from '../../cluster/host/ports.ts';
+import { isPortFree } from '../../cluster/host/servers/ports.ts';
 import { socketPathProblem } from '../../cluster/service/listen.ts';
 import { isNodeRunning } from '../../cluster/status/localNode.ts';
 import { equalBytes } from '../../protocol/crypto.ts';

@@ -5,7 +5,7 @@ import { homedir } from 'node:os';
 import { basename, join, resolve } from 'node:path';
 import { shellQuote } from '../../cluster/commandText.ts';
 import { UsageError } from '../../cluster/errors.ts';
-import { isPortFree } from '../../cluster/host/ports.ts';
+import { isPortFree } from '../../cluster/host/servers/ports.ts';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
 import { listeningAddress } from '../../replication/host/addresses.ts';
 import { addressesOf, connectHost, FolderHost } from '../../replication/host/folderHost.ts';

@@ -11,5 +11,5 @@ export * from './deprecated.ts';
 export * from './key.ts';
 export * from './mock.ts';
 export { type OpenedDealer, openDealer } from './openDealer.ts';
-export { overGrpc, overRest, pinOf, type ServerTrust } from './ports.ts';
+export { overGrpc, overRest, pinOf, type ServerTrust } from './httpTransports.ts';
 export { type DeliveryTransport, type RetryOptions, ServerUnreachableError, TlsError } from './transport.ts';

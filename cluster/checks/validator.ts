@@ -2,7 +2,7 @@
 import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';
 import type { NodeFiles } from '../files/nodeFiles.ts';
 import { initialValidatorNames, readServerFile } from '../files/servers/serverFile.ts';
-import type { OwnServer } from '../host/ownServer.ts';
+import type { OwnServer } from '../host/servers/ownServer.ts';
 import { DeliveriesMonitor } from './deliveries.ts';
 import { LedgerMonitor } from './ledger.ts';
 import { type Monitor, type MonitoredNode, runMonitors } from './monitor.ts';

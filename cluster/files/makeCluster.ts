@@ -19,7 +19,7 @@ import type { Clock } from '../../timing/clock.ts';
 import { shortTemporaryFolder, temporaryPrefix } from '../clusterRecords.ts';
 import { systemCodeOf, TargetNotEmptyError } from '../errors.ts';
 import { addDemo } from '../host/demo.ts';
-import { planLocalServers } from '../host/ports.ts';
+import { planLocalServers } from '../host/servers/ports.ts';
 import { socketPathProblem } from '../service/listen.ts';
 import { type ClusterKey, clusterPaths } from './clusterFiles.ts';
 import type { ClusterConfigJson } from './configSchema.ts';

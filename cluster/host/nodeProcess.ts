@@ -12,7 +12,7 @@ import { type Hang, type LivenessOptions, monitorWatchdogPipe } from '../../runt
 import type { Timer } from '../../timing/clock.ts';
 import { cliMainFile } from '../commandText.ts';
 import type { LogFile } from './logFiles.ts';
-import { forEachLine } from './natsServer.ts';
+import { forEachLine } from './servers/natsServer.ts';
 import { type NodeMessage, watchdogFd, watchdogFdEnvVar } from './parentLink.ts';
 import type { StoppedNodes } from './stoppedNodes.ts';
 

@@ -15,7 +15,7 @@ import { membershipDrafts, readRouteSecret, singleServerDrafts } from '../files/
 import type { SignedMembership } from '../files/nextMembership.ts';
 import { prepareUndo, writeFilesAtomic } from '../files/write.ts';
 import { type Caller, commandFor, findCluster } from '../findCluster.ts';
-import { routeRecoveryMs } from '../host/serverReloader.ts';
+import { routeRecoveryMs } from '../host/servers/serverReloader.ts';
 import {
   findDeniedMethods,
   reloadSingleServer,

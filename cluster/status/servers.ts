@@ -10,7 +10,7 @@ import type { Clock } from '../../timing/clock.ts';
 import { type ClusterFiles, clusterPaths, readNkey, resolveTlsFiles } from '../files/clusterFiles.ts';
 import { nodePaths } from '../files/nodeFiles.ts';
 import { deriveSystemAccountKey, initialValidatorNames } from '../files/servers/serverFile.ts';
-import { probeServerInfo, type ServerInfoMessage } from '../host/serverInfo.ts';
+import { probeServerInfo, type ServerInfoMessage } from '../host/servers/serverInfo.ts';
 import { natsServerName } from './view.ts';
 
 export interface ServerView {

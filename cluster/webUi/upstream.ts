@@ -7,7 +7,7 @@ import type { ServerLogin } from '../../bus/nats/credentials.ts';
 import { checkServers, isIpAddress, loginTimeoutMs, type ServerTlsOptions } from '../../bus/nats/servers.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { deadline } from '../../timing/waiting.ts';
-import { readServerInfo } from '../host/serverInfo.ts';
+import { readServerInfo } from '../host/servers/serverInfo.ts';
 
 export interface Upstream {
   readonly socket: Socket;

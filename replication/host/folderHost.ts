@@ -4,7 +4,7 @@
  */
 import { type Msg, type NatsConnection, TimeoutError } from 'nats';
 import { createConnector } from '../../bus/nats/credentials.ts';
-import { type ManagedServer, startNatsServer } from '../../cluster/host/natsServer.ts';
+import { type ManagedServer, startNatsServer } from '../../cluster/host/servers/natsServer.ts';
 import { fromUtf8 } from '../../protocol/bytes.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import type { Clock } from '../../timing/clock.ts';

@@ -5,7 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { beforeAll, expect, onTestFinished, test } from 'vitest';
-import { findFreePorts } from '../../cluster/host/ports.ts';
+import { findFreePorts } from '../../cluster/host/servers/ports.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { createCli, linesOf } from '../support/cli.ts';
 import { listingsOf, runListing, writeListings } from '../support/pages.ts';

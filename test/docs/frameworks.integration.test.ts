@@ -1,7 +1,7 @@
 /** The recipes for Hono, Express and Fastify. Those for Next.js and nginx run in test/long. */
 // @module-tag slow
 import { expect, test } from 'vitest';
-import { findFreeServerPort } from '../../cluster/host/ports.ts';
+import { findFreeServerPort } from '../../cluster/host/servers/ports.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { checkRecipe, createApplication, startServer } from '../support/web/recipes.ts';
 

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { findFreeServerPort } from '../../cluster/host/ports.ts';
+import { findFreeServerPort } from '../../cluster/host/servers/ports.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { root } from '../support/repository.ts';
 import { temporaryDirectory } from '../support/temporary.ts';

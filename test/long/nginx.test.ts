@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { buildSync } from 'esbuild';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../client/remote/index.ts';
-import { findFreeServerPort } from '../../cluster/host/ports.ts';
+import { findFreeServerPort } from '../../cluster/host/servers/ports.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { root } from '../support/repository.ts';
 import { nginx } from '../support/runner/prerequisites.ts';

@@ -6,7 +6,7 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
 import { type Client, connectClient } from '../../client/client.ts';
-import { findFreeServerPort } from '../../cluster/host/ports.ts';
+import { findFreeServerPort } from '../../cluster/host/servers/ports.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { onTestFinished } from 'vitest';
-import { findFreePorts } from '../../cluster/host/ports.ts';
+import { findFreePorts } from '../../cluster/host/servers/ports.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { writeListings } from './pages.ts';
 import { root } from './repository.ts';

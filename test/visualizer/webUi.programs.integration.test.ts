@@ -12,7 +12,7 @@ import type { Browser, Page } from 'playwright-core';
 import { build, createServer, type InlineConfig, preview } from 'vite';
 import { afterAll, beforeAll, it } from 'vitest';
 import { assign, setup } from 'xstate';
-import { findFreePorts } from '../../cluster/host/ports.ts';
+import { findFreePorts } from '../../cluster/host/servers/ports.ts';
 import { defineActor } from '../../runtime/core/definition/define.ts';
 import { keyed } from '../../runtime/durable/keyed/keyed.ts';
 import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';

@@ -10,7 +10,7 @@ import { type CreatedCluster, makeCluster, type NewCluster } from '../../../clus
 import { readText } from '../../../cluster/files/read.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
 import { planServer } from '../../../cluster/files/servers/serverPlan.ts';
-import { planLocalServers, publicAddress } from '../../../cluster/host/ports.ts';
+import { planLocalServers, publicAddress } from '../../../cluster/host/servers/ports.ts';
 import { fromHex, macWithColons, readMac, senderMacProblem } from '../../../protocol/bytes.ts';
 import { fieldParameters, type Parameters, type Preset, parseParameters } from '../../../protocol/parameters.ts';
 import { isName } from '../../../protocol/roles.ts';

@@ -22,7 +22,7 @@ import {
   runNodeChecks,
   serveNodeHealth,
 } from '../../../cluster/host/nodeHealth.ts';
-import type { OwnServer } from '../../../cluster/host/ownServer.ts';
+import type { OwnServer } from '../../../cluster/host/servers/ownServer.ts';
 import { connectToParent } from '../../../cluster/host/parentLink.ts';
 import {
   isAwaitingMembership,
@@ -248,7 +248,7 @@ const waitForMembership = async (dir: string, context: Context, args: Arguments<
 /** Starts the validator's nats-server, if it has one. While that server is unavailable, the node uses the others. */
 const startServer = async (files: NodeFiles, { clock, onExit, output }: Context): Promise<OwnServer | undefined> => {
   if (!existsSync(serverFilePath(files.dir))) return undefined;
-  const { OwnServer } = await import('../../../cluster/host/ownServer.ts');
+  const { OwnServer } = await import('../../../cluster/host/servers/ownServer.ts');
   const server = await OwnServer.start(files, clock);
   if (server?.missing !== undefined)
     output.message(`this node is running without its nats-server, which cannot start yet: ${server.missing}`);

@@ -13,7 +13,7 @@ import {
 } from '../../../cluster/files/configSchema.ts';
 import { writeJoiningNode } from '../../../cluster/files/newNode.ts';
 import { tlsFiles } from '../../../cluster/files/nodeFiles.ts';
-import { probeServerInfo } from '../../../cluster/host/serverInfo.ts';
+import { probeServerInfo } from '../../../cluster/host/servers/serverInfo.ts';
 import { findServers } from '../../../cluster/membership/discovery.ts';
 import { fromHex } from '../../../protocol/bytes.ts';
 import { isBootstrapAddress } from '../../../protocol/membership/multiaddr.ts';

@@ -7,7 +7,7 @@ import { isLoopback } from '../../../bus/nats/servers.ts';
 import { toServerUrls } from '../../../protocol/membership/multiaddr.ts';
 import type { Snapshot } from '../../../protocol/membership/types.ts';
 import type { Random } from '../../../runtime/world/world.ts';
-import { findFreeServerPort, serversMax } from '../../host/ports.ts';
+import { findFreeServerPort, serversMax } from '../../host/servers/ports.ts';
 import { type ClusterFiles, clusterPaths } from '../clusterFiles.ts';
 import type { NodeConfigJson } from '../configSchema.ts';
 import { nodePaths, tlsFiles } from '../nodeFiles.ts';

@@ -7,7 +7,7 @@ import { isLoopback } from '../../../bus/nats/servers.ts';
 import type { Snapshot } from '../../../protocol/membership/types.ts';
 import type { Random } from '../../../runtime/world/world.ts';
 import { FileError, UsageError } from '../../errors.ts';
-import { findFreePorts, portsPerServer, serversMax } from '../../host/ports.ts';
+import { findFreePorts, portsPerServer, serversMax } from '../../host/servers/ports.ts';
 import { type ClusterFiles, clusterPaths, readNkey } from '../clusterFiles.ts';
 import { type ClusterConfigJson, type NodeConfigJson, nodeConfigSchema } from '../configSchema.ts';
 import { singleServerDrafts } from '../membershipFiles.ts';

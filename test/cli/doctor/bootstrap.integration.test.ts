@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { bootstrapChecks } from '../../../cli/doctor/bootstrap.ts';
 import { createAuthority } from '../../../cluster/files/servers/certificates.ts';
-import { findFreePorts } from '../../../cluster/host/ports.ts';
+import { findFreePorts } from '../../../cluster/host/servers/ports.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { startDnsServer } from '../../support/servers/dnsServer.ts';

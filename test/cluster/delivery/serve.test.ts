@@ -9,7 +9,7 @@ import { Client, credentials, type ServiceDefinition, status } from '@grpc/grpc-
 import { fromJSON } from '@grpc/proto-loader';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { UnknownVerbError } from '../../../bus/errors.ts';
-import { grpcTarget, overGrpc, overRest, pinOf } from '../../../client/delivery/ports.ts';
+import { grpcTarget, overGrpc, overRest, pinOf } from '../../../client/delivery/httpTransports.ts';
 import type { DeliveryTransport } from '../../../client/delivery/transport.ts';
 import { nodeConfigSchema } from '../../../cluster/files/configSchema.ts';
 import { DeliveryError } from '../../../protocol/delivery/limits.ts';

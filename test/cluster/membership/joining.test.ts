@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { readClusterFiles, readClusterMembership } from '../../../cluster/files/clusterFiles.ts';
 import { makeCluster } from '../../../cluster/files/makeCluster.ts';
-import { planLocalServers, publicAddress } from '../../../cluster/host/ports.ts';
+import { planLocalServers, publicAddress } from '../../../cluster/host/servers/ports.ts';
 import { findServers } from '../../../cluster/membership/discovery.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';

@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { findFreePorts } from '../../../cluster/host/ports.ts';
+import { findFreePorts } from '../../../cluster/host/servers/ports.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import {
   type Cli,

@@ -9,7 +9,7 @@ import { loadCluster } from '../../../cluster/files/readCluster.ts';
 import { LogFile } from '../../../cluster/host/logFiles.ts';
 import { startNatsCluster } from '../../../cluster/host/natsCluster.ts';
 import { defineNodeProcess } from '../../../cluster/host/nodeProcess.ts';
-import { findFreePorts } from '../../../cluster/host/ports.ts';
+import { findFreePorts } from '../../../cluster/host/servers/ports.ts';
 import { type RunningCluster, waitForAgreement } from '../../../cluster/host/runningCluster.ts';
 import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';

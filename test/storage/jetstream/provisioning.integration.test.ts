@@ -9,7 +9,7 @@ import { connect } from 'nats';
 import { expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { assign, createMachine } from 'xstate';
-import { findFreePorts } from '../../../cluster/host/ports.ts';
+import { findFreePorts } from '../../../cluster/host/servers/ports.ts';
 import { generateNkey } from '../../../protocol/identity/identity.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { defineActor } from '../../../runtime/core/definition/define.ts';

@@ -7,7 +7,7 @@ import { connect } from 'nats';
 import { expect, onTestFinished, test } from 'vitest';
 import { createMachine } from 'xstate';
 import type { CheckResult } from '../../../cli/doctor/checkResult.ts';
-import { findFreePorts } from '../../../cluster/host/ports.ts';
+import { findFreePorts } from '../../../cluster/host/servers/ports.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { defineActor } from '../../../runtime/core/definition/define.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ServerConfig, ServerUser } from '../../../bus/nats/serverConfig.ts';
-import { type ManagedServer, startNatsServer } from '../../../cluster/host/natsServer.ts';
+import { type ManagedServer, startNatsServer } from '../../../cluster/host/servers/natsServer.ts';
 import { findNatsServer } from '../../../cluster/install/findNatsServer.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { generateNkey } from '../../../protocol/identity/identity.ts';

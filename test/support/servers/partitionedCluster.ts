@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { findFreePorts } from '../../../cluster/host/ports.ts';
+import { findFreePorts } from '../../../cluster/host/servers/ports.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import type { EndFault } from '../faults/lift.ts';
 import { relayTo } from '../faults/relay.ts';

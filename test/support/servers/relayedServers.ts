@@ -2,8 +2,8 @@
 import { onTestFinished } from 'vitest';
 import { readNodeFiles } from '../../../cluster/files/nodeFiles.ts';
 import { readServerFile, type ServerJson } from '../../../cluster/files/servers/serverFile.ts';
-import { startNatsServer } from '../../../cluster/host/natsServer.ts';
-import { validatorServerConfig } from '../../../cluster/host/supervisedServer.ts';
+import { startNatsServer } from '../../../cluster/host/servers/natsServer.ts';
+import { validatorServerConfig } from '../../../cluster/host/servers/supervisedServer.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { relayedRoutes } from './partitionedCluster.ts';
 

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { Bus } from '../../../../bus/bus.ts';
 import type { ClusterRecord } from '../../../../cluster/clusterRecords.ts';
-import { findFreePorts } from '../../../../cluster/host/ports.ts';
+import { findFreePorts } from '../../../../cluster/host/servers/ports.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
 import { type Cli, connectAsOperator, createCli, epochOf, pidsOf, unitOf, waitForExits } from '../../../support/cli.ts';
 import { writeCertificate } from '../../../support/cluster/certificate.ts';

@@ -18,7 +18,7 @@ import {
 } from '../../../../cluster/files/servers/serverFile.ts';
 import { dealShares } from '../../../../cluster/files/tokenKey.ts';
 import { writeFilesAtomic } from '../../../../cluster/files/write.ts';
-import { withCurrentServerName } from '../../../../cluster/host/jetStreamPlan.ts';
+import { withCurrentServerName } from '../../../../cluster/host/servers/jetStreamPlan.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
 import { sharedCluster } from '../../../support/cluster/clusterFiles.ts';
 

@@ -13,7 +13,7 @@ import {
   revertToSingleServer,
 } from '../../../../cluster/files/servers/serverLayout.ts';
 import { makeDirectory } from '../../../../cluster/files/write.ts';
-import { planServers } from '../../../../cluster/host/clusterServers.ts';
+import { planServers } from '../../../../cluster/host/servers/clusterServers.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
 import { createCli } from '../../../support/cli.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';

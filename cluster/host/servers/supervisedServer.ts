@@ -2,25 +2,25 @@
  * Runs a nats-server as a supervised child, either in `isochron up` or in a validator that runs on its own. The server
  * sends no heartbeats, so it is probed, and is killed and restarted if it stops replying.
  */
-import type { Bus } from '../../bus/bus.ts';
-import type { ServerConfig } from '../../bus/nats/serverConfig.ts';
-import { IsochronError } from '../../protocol/errors.ts';
-import type { Snapshot } from '../../protocol/membership/types.ts';
-import { sendSignal } from '../../runtime/isolation/childProcess.ts';
-import type { ExitReason } from '../../runtime/supervisor/model.ts';
-import type { ChildHandle, ChildHooks, ChildView, ProgramDefinition } from '../../runtime/supervisor/tree.ts';
-import { hungAfterMsDefault, processHeartbeatIntervalMs } from '../../runtime/watchdog/activityBoard.ts';
-import { LivenessMonitor, type LivenessOptions } from '../../runtime/watchdog/liveness.ts';
-import type { Clock } from '../../timing/clock.ts';
-import { sleepUnlessAborted } from '../../timing/waiting.ts';
-import { messageOf, systemCodeOf } from '../errors.ts';
-import type { NodeFiles } from '../files/nodeFiles.ts';
+import type { Bus } from '../../../bus/bus.ts';
+import type { ServerConfig } from '../../../bus/nats/serverConfig.ts';
+import { IsochronError } from '../../../protocol/errors.ts';
+import type { Snapshot } from '../../../protocol/membership/types.ts';
+import { sendSignal } from '../../../runtime/isolation/childProcess.ts';
+import type { ExitReason } from '../../../runtime/supervisor/model.ts';
+import type { ChildHandle, ChildHooks, ChildView, ProgramDefinition } from '../../../runtime/supervisor/tree.ts';
+import { hungAfterMsDefault, processHeartbeatIntervalMs } from '../../../runtime/watchdog/activityBoard.ts';
+import { LivenessMonitor, type LivenessOptions } from '../../../runtime/watchdog/liveness.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { sleepUnlessAborted } from '../../../timing/waiting.ts';
+import { messageOf, systemCodeOf } from '../../errors.ts';
+import type { NodeFiles } from '../../files/nodeFiles.ts';
 import {
   clusteredServerConfig,
   deriveSystemAccountKey,
   resolveServerTls,
   type ServerJson,
-} from '../files/servers/serverFile.ts';
+} from '../../files/servers/serverFile.ts';
 import { withCurrentServerName } from './jetStreamPlan.ts';
 import type { ManagedServer } from './natsServer.ts';
 import { probeServerInfo } from './serverInfo.ts';

@@ -9,15 +9,15 @@
  */
 import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { createConnector, type ServerLogin } from '../../bus/nats/credentials.ts';
-import { type ServerConfig, serverName } from '../../bus/nats/serverConfig.ts';
-import type { Log } from '../../runtime/world/world.ts';
-import { findPeers, moveReplicas, type Peers, removePeer } from '../../storage/jetstream/peers.ts';
-import type { Clock } from '../../timing/clock.ts';
-import { Timeout } from '../../timing/timeout.ts';
-import { messageOf } from '../errors.ts';
-import { hostAndPort } from '../files/servers/addresses.ts';
-import { deriveSystemAccountKey } from '../files/servers/serverFile.ts';
+import { createConnector, type ServerLogin } from '../../../bus/nats/credentials.ts';
+import { type ServerConfig, serverName } from '../../../bus/nats/serverConfig.ts';
+import type { Log } from '../../../runtime/world/world.ts';
+import { findPeers, moveReplicas, type Peers, removePeer } from '../../../storage/jetstream/peers.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { Timeout } from '../../../timing/timeout.ts';
+import { messageOf } from '../../errors.ts';
+import { hostAndPort } from '../../files/servers/addresses.ts';
+import { deriveSystemAccountKey } from '../../files/servers/serverFile.ts';
 import {
   hasJetStream,
   initialServerCount,

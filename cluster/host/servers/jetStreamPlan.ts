@@ -1,16 +1,16 @@
 /**
  * Decides which nats-servers should be JetStream peers (members of its Raft group), and under which names.
- * `jetStreamServers.ts` applies the plan. Only the original validators, which the cluster was created with, run
+ * `servers/jetStreamServers.ts` applies the plan. Only the original validators, which the cluster was created with, run
  * JetStream. When too few of them remain, one runs spare servers to hold the missing replicas. JetStream never readmits
  * a removed name, so new names are derived from validator ranks, which only increase.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { type ServerConfig, serverName } from '../../bus/nats/serverConfig.ts';
-import { rankMaxOf } from '../../protocol/membership/successor.ts';
-import type { Snapshot } from '../../protocol/membership/types.ts';
-import { type Peers, peerIdOf } from '../../storage/jetstream/peers.ts';
-import { initialValidatorNames } from '../files/servers/serverFile.ts';
+import { type ServerConfig, serverName } from '../../../bus/nats/serverConfig.ts';
+import { rankMaxOf } from '../../../protocol/membership/successor.ts';
+import type { Snapshot } from '../../../protocol/membership/types.ts';
+import { type Peers, peerIdOf } from '../../../storage/jetstream/peers.ts';
+import { initialValidatorNames } from '../../files/servers/serverFile.ts';
 
 /** The maximum number of replicas of a stream. */
 export const replicasMax = 3;

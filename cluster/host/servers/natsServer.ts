@@ -8,17 +8,17 @@ import { constants } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
-import { BusOptionError, NatsServerFailedError, PortInUseError } from '../../bus/errors.ts';
-import type { ServerConfig } from '../../bus/nats/serverConfig.ts';
-import { storeAccount } from '../../bus/nats/servers.ts';
-import { errorText } from '../../protocol/errors.ts';
-import { processExitReason, sendSignal } from '../../runtime/isolation/childProcess.ts';
-import { withoutSecrets } from '../../runtime/observability/log/redact.ts';
-import { describeExit, type ExitReason } from '../../runtime/supervisor/model.ts';
-import type { Clock } from '../../timing/clock.ts';
-import { systemCodeOf } from '../errors.ts';
-import { secretFile, writeFileAtomic } from '../files/write.ts';
-import { findNatsServer } from '../install/findNatsServer.ts';
+import { BusOptionError, NatsServerFailedError, PortInUseError } from '../../../bus/errors.ts';
+import type { ServerConfig } from '../../../bus/nats/serverConfig.ts';
+import { storeAccount } from '../../../bus/nats/servers.ts';
+import { errorText } from '../../../protocol/errors.ts';
+import { processExitReason, sendSignal } from '../../../runtime/isolation/childProcess.ts';
+import { withoutSecrets } from '../../../runtime/observability/log/redact.ts';
+import { describeExit, type ExitReason } from '../../../runtime/supervisor/model.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { systemCodeOf } from '../../errors.ts';
+import { secretFile, writeFileAtomic } from '../../files/write.ts';
+import { findNatsServer } from '../../install/findNatsServer.ts';
 import { renderNatsConf, ServerReloader } from './serverReloader.ts';
 
 /** The startup timeout. JetStream needs several seconds to recover a full store. */

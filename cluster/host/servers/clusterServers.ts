@@ -2,23 +2,23 @@
  * Runs the nats-servers of `isochron up` under `host`, its root supervisor: one per validator, or a single server for
  * the whole cluster. A server restarts on the same ports, so that its clients can reconnect.
  */
-import type { ServerConfig } from '../../bus/nats/serverConfig.ts';
-import type { Snapshot } from '../../protocol/membership/types.ts';
-import type { ChildDefinition } from '../../runtime/supervisor/tree.ts';
-import type { System } from '../../runtime/system/system.ts';
-import type { Log } from '../../runtime/world/world.ts';
-import type { Clock } from '../../timing/clock.ts';
-import { runMonitors } from '../checks/monitor.ts';
-import { RoutesMonitor } from '../checks/routes.ts';
-import { resolveTlsFiles } from '../files/clusterFiles.ts';
-import { membershipRouteSecret } from '../files/membershipFiles.ts';
-import type { NodeFiles } from '../files/nodeFiles.ts';
-import type { LoadedCluster } from '../files/readCluster.ts';
-import { hostStoreKey, readServerFile, singleServerConfig, withMembership } from '../files/servers/serverFile.ts';
-import { natsServerName } from '../status/view.ts';
+import type { ServerConfig } from '../../../bus/nats/serverConfig.ts';
+import type { Snapshot } from '../../../protocol/membership/types.ts';
+import type { ChildDefinition } from '../../../runtime/supervisor/tree.ts';
+import type { System } from '../../../runtime/system/system.ts';
+import type { Log } from '../../../runtime/world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { runMonitors } from '../../checks/monitor.ts';
+import { RoutesMonitor } from '../../checks/routes.ts';
+import { resolveTlsFiles } from '../../files/clusterFiles.ts';
+import { membershipRouteSecret } from '../../files/membershipFiles.ts';
+import type { NodeFiles } from '../../files/nodeFiles.ts';
+import type { LoadedCluster } from '../../files/readCluster.ts';
+import { hostStoreKey, readServerFile, singleServerConfig, withMembership } from '../../files/servers/serverFile.ts';
+import { natsServerName } from '../../status/view.ts';
 import { hasJetStream, limitNewJetStreamPeers, withCurrentServerName } from './jetStreamPlan.ts';
 import { JetStreamServers } from './jetStreamServers.ts';
-import type { LogFiles } from './logFiles.ts';
+import type { LogFiles } from '../logFiles.ts';
 import { type ManagedServer, startNatsServer } from './natsServer.ts';
 import { parseLogLine, validatorServerConfig } from './supervisedServer.ts';
 

@@ -11,22 +11,22 @@ import { jetstream } from '@nats-io/jetstream';
 import { Kvm } from '@nats-io/kv';
 import { connect } from 'nats';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { MemoryHub } from '../../../bus/memory.ts';
-import type { ServerConfig } from '../../../bus/nats/serverConfig.ts';
-import { connectNats } from '../../../bus/nats/transport.ts';
-import { type ManagedServer, type ManagedServerOptions, startNatsServer } from '../../../cluster/host/natsServer.ts';
-import { findFreePorts } from '../../../cluster/host/ports.ts';
-import { routeRecoveryMs, ServerReloader } from '../../../cluster/host/serverReloader.ts';
-import { defineNatsProcess } from '../../../cluster/host/supervisedServer.ts';
-import { findNatsServer } from '../../../cluster/install/findNatsServer.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
-import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
-import type { ChildHooks } from '../../../runtime/supervisor/tree.ts';
-import { createRandom } from '../../../runtime/world/random.ts';
-import { connectJetStream } from '../../../storage/jetstream/connection.ts';
-import { relayTo } from '../../support/faults/relay.ts';
-import { clusterLogins, requireNatsServer, type TestLogin } from '../../support/servers/natsServer.ts';
-import { until } from '../../support/until.ts';
+import { MemoryHub } from '../../../../bus/memory.ts';
+import type { ServerConfig } from '../../../../bus/nats/serverConfig.ts';
+import { connectNats } from '../../../../bus/nats/transport.ts';
+import { type ManagedServer, type ManagedServerOptions, startNatsServer } from '../../../../cluster/host/servers/natsServer.ts';
+import { findFreePorts } from '../../../../cluster/host/servers/ports.ts';
+import { routeRecoveryMs, ServerReloader } from '../../../../cluster/host/servers/serverReloader.ts';
+import { defineNatsProcess } from '../../../../cluster/host/servers/supervisedServer.ts';
+import { findNatsServer } from '../../../../cluster/install/findNatsServer.ts';
+import { createClock } from '../../../../runtime/clock/clock.ts';
+import { createVirtualClock } from '../../../../runtime/clock/virtualClock.ts';
+import type { ChildHooks } from '../../../../runtime/supervisor/tree.ts';
+import { createRandom } from '../../../../runtime/world/random.ts';
+import { connectJetStream } from '../../../../storage/jetstream/connection.ts';
+import { relayTo } from '../../../support/faults/relay.ts';
+import { clusterLogins, requireNatsServer, type TestLogin } from '../../../support/servers/natsServer.ts';
+import { until } from '../../../support/until.ts';
 
 let directory: string;
 let servers: ManagedServer[];
@@ -271,8 +271,8 @@ describe('the managed nats-server', () => {
   });
 
   it('exits with its parent, even if the parent is killed with SIGKILL', async () => {
-    const serverModule = new URL('../../../dist/cluster/host/natsServer.js', import.meta.url).href;
-    const clock = new URL('../../../dist/runtime/clock/clock.js', import.meta.url).href;
+    const serverModule = new URL('../../../../dist/cluster/host/servers/natsServer.js', import.meta.url).href;
+    const clock = new URL('../../../../dist/runtime/clock/clock.js', import.meta.url).href;
     const config = { cluster: 'test', users: [], storeDirectory: join(directory, 'jetstream'), port: -1 };
     const program = `
       const { startNatsServer } = await import(${JSON.stringify(serverModule)});

@@ -1,7 +1,7 @@
 /** How the log lines of a nats-server are parsed. */
 
 import { expect, it } from 'vitest';
-import { parseLogLine } from '../../../cluster/host/supervisedServer.ts';
+import { parseLogLine } from '../../../../cluster/host/servers/supervisedServer.ts';
 
 it.each([
   ['[7] 2026/11/21 07:40:31.427287 [INF] Server is ready', 'info'],

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { z } from 'zod';
-import type { Clock } from '../../timing/clock.ts';
-import { hostAndPort } from '../files/servers/addresses.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { hostAndPort } from '../../files/servers/addresses.ts';
 
 const serverInfoSchema = z.object({
   server_name: z.string().default(''),

@@ -1,10 +1,10 @@
 /** Chooses the listen addresses of a new cluster's servers: free ports, and this machine's public address. */
 import { BlockList, createServer } from 'node:net';
 import type { NetworkInterfaceInfo } from 'node:os';
-import { isLoopback } from '../../bus/nats/servers.ts';
-import type { Random } from '../../runtime/world/world.ts';
-import { defaultRoutePort, defaultWebsocketPort } from '../files/servers/addresses.ts';
-import type { PlannedServers } from '../files/servers/serverPlan.ts';
+import { isLoopback } from '../../../bus/nats/servers.ts';
+import type { Random } from '../../../runtime/world/world.ts';
+import { defaultRoutePort, defaultWebsocketPort } from '../../files/servers/addresses.ts';
+import type { PlannedServers } from '../../files/servers/serverPlan.ts';
 
 /**
  * The maximum number of servers in a new cluster. Routes form a full mesh, so more servers add overhead for little

@@ -1,8 +1,8 @@
 /** The configuration of a server while it renews its routes. */
 import { expect, it } from 'vitest';
-import { ServerReloader } from '../../../cluster/host/serverReloader.ts';
-import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
-import { clusterLogins } from '../../support/servers/natsServer.ts';
+import { ServerReloader } from '../../../../cluster/host/servers/serverReloader.ts';
+import { createVirtualClock } from '../../../../runtime/clock/virtualClock.ts';
+import { clusterLogins } from '../../../support/servers/natsServer.ts';
 
 it("a removed validator's server keeps a route to itself, because JetStream cannot restart without any", async () => {
   const clock = createVirtualClock();

@@ -4,11 +4,11 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
-import { natsConfig, type ServerConfig } from '../../bus/nats/serverConfig.ts';
-import { toHex } from '../../protocol/bytes.ts';
-import { sha256 } from '../../protocol/crypto.ts';
-import type { Clock } from '../../timing/clock.ts';
-import { Timeout } from '../../timing/timeout.ts';
+import { natsConfig, type ServerConfig } from '../../../bus/nats/serverConfig.ts';
+import { toHex } from '../../../protocol/bytes.ts';
+import { sha256 } from '../../../protocol/crypto.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { Timeout } from '../../../timing/timeout.ts';
 
 /**
  * Returns the text of `nats.conf`. It includes a digest of the certificates, so that new certificates trigger a reload.
