@@ -35,7 +35,7 @@ export type Connection = Pick<OperatorConnection, 'bus' | 'nodes'>;
 
 /**
  * Sends a request to the node, or `host`, that is responsible for an ID.
- * @throws UnknownIdError; AboveInactiveError if its node or supervisor is not running; ClusterUnavailableError if
+ * @throws UnknownIdError; AncestorInactiveError if its node or supervisor is not running; ClusterUnavailableError if
  * `host` does not reply; bus errors
  */
 export const requestForActor = async <V extends Verb>(

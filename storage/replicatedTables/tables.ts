@@ -300,13 +300,13 @@ export class ReplicatedTables implements Tables {
 
   /** Writes a snapshot to the log, for nodes that are new or far behind. An empty log starts with a snapshot. */
   async writeSnapshot(): Promise<void> {
-    const { log, onEntriesRecovered: onBroughtBack, localTables: local, random } = this.#options;
+    const { log, onEntriesRecovered, localTables: local, random } = this.#options;
     const position = this.position ?? nextPosition(undefined, random);
     if (this.position === undefined)
       await local.write(() => this.#setAppliedSeq(Math.max(0, this.#appliedSeq()), position));
     const copy = this.copy();
     await log.writeSnapshot({ at: this.#appliedSeq(), position: formatPosition(position), pieces: () => copy });
-    if (typeof this.#syncState === 'object' && this.#syncState.lost > 0) onBroughtBack?.(this.#syncState.lost);
+    if (typeof this.#syncState === 'object' && this.#syncState.lost > 0) onEntriesRecovered?.(this.#syncState.lost);
     // The state `behind` must remain, because the log may have entries after the snapshot that the local tables lack.
     if (this.#syncState !== 'behind') this.#syncState = 'inSync';
     this.#bytesSinceSnapshot = 0;

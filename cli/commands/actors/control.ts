@@ -82,7 +82,7 @@ const runControlAction = async (action: ControlAction, context: Context, args: C
 
 /**
  * Checks that a `host` process supervises these nodes.
- * @throws ElsewhereError with the commands to run on the nodes' own machines
+ * @throws UnmanagedNodeError with the commands to run on the nodes' own machines
  * @throws UnknownIdError
  */
 const assertSupervisedByHost = async (

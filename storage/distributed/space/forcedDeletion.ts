@@ -15,7 +15,7 @@ type LocateRecord = (token: string) => { readonly stream: string; readonly subje
 export const forcedDeletion = (
   context: BallastContext & { readonly observer: FailureReporter },
   locate: LocateRecord,
-): NonNullable<ActorStorage['withRoomToDelete']> => {
+): NonNullable<ActorStorage['deleteFreeingSpace']> => {
   const { broker, observer } = context;
   const ballast = getBallast(context);
   /** The records that have been removed, but not replaced yet. */

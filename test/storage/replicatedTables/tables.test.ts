@@ -397,7 +397,7 @@ test('every node ends up with all writes that a majority had, under random log l
 test('a restarted log contains no old entry, reports no loss, and every node follows it', async () => {
   const log = new MemoryLog();
   const reports: unknown[] = [];
-  const options = { onBroughtBack: (n: number) => reports.push(n), onLost: async (n: unknown) => void reports.push(n) };
+  const options = { onEntriesRecovered: (n: number) => reports.push(n), onLost: async (n: unknown) => void reports.push(n) };
   const [writer, level, behind] = [1, 2, 3].map(() => nodeOf(log, onDisk(), 1, options)) as [
     ReplicatedTables,
     ReplicatedTables,

@@ -26,7 +26,7 @@ const site = () => {
   const { admin, proof, system } = validatorIn(temporaryDirectory());
   const entries: Uint8Array[] = [];
   const refused: string[] = [];
-  let areKnown = false;
+  let doPeersSupportCommands = false;
   const log: ChangeLog = {
     readState: async () => ({ newest: { at: entries.length } }),
     read: async function* (after) {
@@ -41,7 +41,7 @@ const site = () => {
       schema: deliverySchema,
     });
     const commands = deliveryCommands('lab', system.publicKey);
-    const options = { assertWriter: () => undefined, areKnown: () => areKnown };
+    const options = { assertWriter: () => undefined, doPeersSupportCommands: () => doPeersSupportCommands };
     const onRefused = (reason: string): void => void refused.push(reason);
     const tables = new ReplicatedTables({ localTables: own, log, version: 1, random, commands, onRefused, ...options });
     return { records: new DeliveryRecords(tables), tables };
@@ -53,7 +53,7 @@ const site = () => {
     return { clientId, publicKey, replaced, challenge, signature, ...by };
   };
   const enableCommands = (): void => {
-    areKnown = true;
+    doPeersSupportCommands = true;
   };
   return { entries, refused, sign, speak: enableCommands, system, validator };
 };

@@ -53,12 +53,12 @@ test('a replaced owner can neither commit nor renew its token, and its tasks are
   owner.kill();
   expect(shard.fence?.number).toBeLessThan(taken.fence!.number);
   expect(await settled(successor.read('a'))).toBe('acknowledged');
-  for (const [afterMs, mayRunElsewhere, followsCrash] of [
+  for (const [afterMs, mayPreviousOwnerBeRunning, followsCrash] of [
     [14_900, true, true],
     [15_000, false, true],
     [30_000, false, false],
   ] as const) {
     await clock.advance(takenMs + afterMs - clock.elapsed());
-    expect([taken.mayPreviousOwnerBeRunning, taken.followsCrash]).toEqual([mayRunElsewhere, followsCrash]);
+    expect([taken.mayPreviousOwnerBeRunning, taken.followsCrash]).toEqual([mayPreviousOwnerBeRunning, followsCrash]);
   }
 });

@@ -126,7 +126,7 @@ test('a task that may still be running in an unresponsive process is not reporte
   }, payer);
   first.ask(encodeCbor(pay), () => undefined);
   await first.run.clock.advance(10);
-  const found = { mayRunElsewhere: true };
+  const found = { mayPreviousOwnerBeRunning: true };
   const get = async () => data && { data, aheadMs: 0 };
   const next = await hold(async () => undefined, payer, { get, ...found });
   const answers: unknown[] = [];
