@@ -47,10 +47,11 @@ const site = () => {
     return { records: new DeliveryRecords(tables), tables };
   };
   const sign = (clientId: string, publicKey: Uint8Array, seed = admin.seed) => {
-    const [replaced, challenge] = [new Uint8Array(), random.bytes(16)];
-    const signature = nkeySigner(seed).sign(approvalBytes('lab', clientId, publicKey, replaced, challenge));
+    const previousKey = new Uint8Array();
+    const challenge = random.bytes(16);
+    const signature = nkeySigner(seed).sign(approvalBytes('lab', clientId, publicKey, previousKey, challenge));
     const by = { adminProof: JSON.stringify(proof), admin: admin.publicKey, generation: 0 };
-    return { clientId, publicKey, replaced, challenge, signature, ...by };
+    return { clientId, publicKey, previousKey, challenge, signature, ...by };
   };
   const enableCommands = (): void => {
     areKnown = true;
