@@ -1,47 +1,21 @@
-/**
- * Connects a CLI command to its cluster as the operator, and routes requests about an `<id>` to the responsible
- * process.
- */
+/** Connects a CLI command to its cluster as the operator, or to applications that run without a cluster. */
 import { existsSync } from 'node:fs';
 import { hostname, userInfo } from 'node:os';
-import type { AskOptions, Bus } from '../bus/bus.ts';
+import type { Bus } from '../bus/bus.ts';
 import { BusDeniedError, BusUnavailableError } from '../bus/errors.ts';
 import { findProcesses, standaloneClusterName } from '../bus/findProcesses.ts';
 import { isLoopback, withoutCredentials } from '../bus/nats/servers.ts';
-import { askVerb } from '../bus/requester.ts';
-import { errorText, IsochronError } from '../protocol/errors.ts';
+import { errorText } from '../protocol/errors.ts';
 import { validatorNamesOf } from '../protocol/membership/types.ts';
-import { isName, type MemberRole, reservedNames } from '../protocol/roles.ts';
-import type { TreeNode } from '../protocol/supervisor/verbs.ts';
-import type { Verb, VerbReply, VerbRequest } from '../protocol/verbs.ts';
+import type { MemberRole } from '../protocol/roles.ts';
 import { version } from '../runtime/version.ts';
-import { commandText, type ServiceAction } from './commandText.ts';
-import {
-  AboveInactiveError,
-  ClusterStoppedError,
-  ClusterUnavailableError,
-  ElsewhereError,
-  FileError,
-  UnknownIdError,
-} from './errors.ts';
-import {
-  clusterPaths,
-  readClusterFiles,
-  readMembership,
-  readNkey,
-  tlsOption,
-  withOwnServerFirst,
-} from './files/clusterFiles.ts';
+import { type ClusterRecord, ClusterRecords } from './clusterRecords.ts';
+import { commandText } from './commandText.ts';
+import { ClusterStoppedError, ClusterUnavailableError, FileError } from './errors.ts';
+import { clusterPaths, readClusterFiles, readMembership, readNkey, tlsOption } from './files/clusterFiles.ts';
+import { withOwnServerFirst } from './files/servers/addresses.ts';
 import { withServerOrApplications } from './findApplications.ts';
-import {
-  type Caller,
-  type ClusterRecord,
-  ClusterRecords,
-  type FoundCluster,
-  findCluster,
-  InMemoryClusterError,
-  NoClusterError,
-} from './findCluster.ts';
+import { type Caller, type FoundCluster, findCluster, InMemoryClusterError, NoClusterError } from './findCluster.ts';
 import { loginFailureText, resolveServerLogin } from './serverLogin.ts';
 import { Gatherer } from './status/gather.ts';
 import type { NodeView } from './status/view.ts';
@@ -58,7 +32,7 @@ export interface OperatorConnection {
   readonly record: ClusterRecord | undefined;
   /** Members in the membership file, validators first. */
   readonly nodes: readonly { readonly name: string; readonly role: MemberRole }[];
-  /** For commands that open their own NATS connection. `server` is empty for applications without NATS. */
+  /** The credentials for commands that open their own NATS connection. `server` is empty without NATS. */
   readonly login: { readonly server: string; readonly seed: string };
   /** Closes the connection. `main` calls it when the command finishes, but it may be called earlier. */
   close(): Promise<void>;
@@ -170,16 +144,16 @@ export const listApplications = async (caller: Caller, { url }: NoClusterError):
     const names = await findProcesses(connection).finally(() => connection.close());
     if (names.length > 0) return names;
   } catch (error) {
-    // Nothing is subscribed to service discovery on a server without applications.
+    // "No responders" only means that the server has no applications, which the default reason already says.
     if (!/no responders/i.test(errorText(error))) reason = loginFailureText(error);
   }
-  // NATS_URL may be set for other tools, so it does not turn a missing cluster into a usage error.
+  // Only `--nats` and ISOCHRON_NATS make a missing cluster a usage error. NATS_URL may be set for other tools.
   if (caller.globals.nats !== undefined || caller.env.ISOCHRON_NATS) throw new NoClusterError(url, reason);
-  const [inMemory] = new ClusterRecords(caller.env).inMemory();
+  const [inMemoryRecord] = new ClusterRecords(caller.env).inMemory();
   const localProblem =
-    inMemory === undefined
+    inMemoryRecord === undefined
       ? `no cluster is running here; start one with: ${commandText(['up'])}`
-      : new InMemoryClusterError(inMemory).message;
+      : new InMemoryClusterError(inMemoryRecord).message;
   throw new ClusterUnavailableError(`${reason}. Also, ${localProblem}`);
 };
 
@@ -194,12 +168,13 @@ const authenticate = async (
   const { connectNats } = await import('../bus/nats/transport.ts');
   const { config } = readClusterFiles(dir);
   const { servers = [], tls: tlsFiles } = config.nats;
-  // The cluster record may still hold the address that `up` started with, even if the server has moved since.
+  // If the URL belongs to one of the cluster's servers, the others serve as fallbacks. The URL in the record of `up`
+  // counts too, because it is not updated when that server moves.
   const isClusterServer = servers.includes(nats) || (servers.length > 0 && nats === record?.nats);
-  const { formerOperator, key, sealed } = clusterPaths(dir);
-  if (existsSync(sealed) && !existsSync(key('operator')))
+  const { formerOperator, key, sealed: sealedKeysFile } = clusterPaths(dir);
+  if (existsSync(sealedKeysFile) && !existsSync(key('operator')))
     throw new FileError(
-      sealed,
+      sealedKeysFile,
       '',
       'the keys in this directory are sealed; open them with two deputy files: --deputy FILE --deputy FILE',
     );
@@ -264,124 +239,8 @@ export interface ClusterObserver {
 export const connectObserver = async (caller: Caller): Promise<ClusterObserver> => {
   const connection = await connectOperator(caller);
   const { bus, dir, nodes } = connection;
-  const findMissingNodes = async (missing: readonly NodeView[]) =>
-    (await import('./status/partitions.ts')).probeOtherServers(caller, connection, missing);
-  const gathererOptions = dir === '' ? {} : { lookElsewhere: findMissingNodes };
+  const findMissingNodes = async (missingNodes: readonly NodeView[]) =>
+    (await import('./status/partitions.ts')).probeOtherServers(caller, connection, missingNodes);
+  const gathererOptions = dir === '' ? {} : { probeOtherServers: findMissingNodes };
   return { connection, gatherer: new Gatherer({ bus, clock: caller.clock, members: nodes, ...gathererOptions }) };
 };
-
-// ── Routing requests by ID ──
-
-export interface ActorAddress {
-  readonly id: string;
-  /** The node that handles the request, or `host`. */
-  readonly to: string;
-  /** A bare ID, without a slash, refers to a child of `host`. */
-  readonly isBare: boolean;
-}
-
-const pathSegmentPattern = /^[\w:-]{1,128}$/;
-
-/**
- * Resolves an ID. Names are unique within a node, so a full path as printed by `tree` is also accepted.
- * @throws UnknownIdError for a malformed ID
- */
-export const parseActorAddress = (id: string): ActorAddress => {
-  const [node = '', ...path] = id.split('/');
-  const isWellFormed = isName(node) && path.every((part) => pathSegmentPattern.test(part));
-  if (!isWellFormed || (path.length > 0 && node !== 'host' && reservedNames.has(node))) throw new UnknownIdError(id);
-  return path.length === 0
-    ? { id, to: 'host', isBare: true }
-    : { id: `${node}/${path.at(-1)}`, to: node, isBare: false };
-};
-
-export type Connection = Pick<OperatorConnection, 'bus' | 'nodes'>;
-
-/**
- * Sends a request to the node, or `host`, that is responsible for an ID.
- * @throws UnknownIdError; AboveInactiveError if its node or supervisor is not running; ClusterUnavailableError if
- * `host` does not reply; bus errors
- */
-export const requestForActor = async <V extends Verb>(
-  connection: Connection,
-  address: ActorAddress,
-  verb: V,
-  request: VerbRequest<V>,
-  options?: AskOptions,
-): Promise<VerbReply<V>> => {
-  try {
-    return await askVerb(connection.bus, address.to, verb, request, options);
-  } catch (error) {
-    throw await explainError(connection, address, error, verb);
-  }
-};
-
-/** The systemd equivalent of each method, for nodes that run without `host`. */
-const serviceActions: { readonly [V in Verb]?: ServiceAction } = {
-  'supervisor.restart': 'restart',
-  'supervisor.stop': 'stop',
-  'supervisor.start': 'start',
-  'supervisor.kill': 'kill -s KILL',
-  'supervisor.explain': 'show -p Restart -p NRestarts',
-};
-
-/** Builds the error for a request that only `host` can handle when no `host` is running. */
-export const hostRequiredError = (nodes: Connection['nodes'], ids: readonly string[], verb: Verb): IsochronError => {
-  if (ids.includes('host')) return new ClusterUnavailableError("this cluster is not run by 'isochron up'");
-  const names = nodes.map(({ name }) => name);
-  const unknownId = ids.find((id) => !names.includes(id));
-  return unknownId === undefined
-    ? new ElsewhereError(ids, serviceActions[verb] ?? 'status')
-    : new UnknownIdError(unknownId, names);
-};
-
-const explainError = async (
-  { bus, nodes }: Connection,
-  { id, to }: ActorAddress,
-  error: unknown,
-  verb: Verb,
-): Promise<unknown> => {
-  if (!(error instanceof IsochronError)) return error;
-  if (error.code === 'NOT_FOUND')
-    return (await suggestActorId({ bus, nodes }, id)) ?? explainNotFound(await fetchTree(bus, to), id) ?? error;
-  if (error.code !== 'NO_RESPONDERS') return error;
-  if (to === 'host') return (await suggestActorId({ bus, nodes }, id)) ?? hostRequiredError(nodes, [id], verb);
-  const names = nodes.map(({ name }) => name);
-  if (!names.includes(to)) return new UnknownIdError(id, names);
-  const node = findInTree(await fetchTree(bus, 'host'), to);
-  return node === undefined || node.status === 'running' ? error : new AboveInactiveError(id, to, node.status);
-};
-
-/** The tree is fetched only to explain an error, so the timeout is short. */
-const treeTimeout = { timeoutMs: 1_000 };
-
-/** Returns undefined if there is no reply, for example when `up` is not running. */
-const fetchTree = (bus: Connection['bus'], to: string): Promise<TreeNode | undefined> =>
-  askVerb(bus, to, 'supervisor.tree', {}, treeTimeout).catch(() => undefined);
-
-/** Explains a NOT_FOUND error using the tree, which lists even the children of a stopped supervisor. */
-const explainNotFound = (tree: TreeNode | undefined, id: string): IsochronError | undefined => {
-  if (tree === undefined) return undefined;
-  if (findInTree(tree, id) === undefined) return unknownIdError(tree, id);
-  const ancestor = flattenTree(tree).find((child) => child.status !== 'running' && findInTree(child, id) !== undefined);
-  return ancestor && new AboveInactiveError(id, ancestor.id, ancestor.status);
-};
-
-/** Builds the error for an ID that is not in the tree. It lists the known IDs. */
-export const unknownIdError = (tree: TreeNode, id: string): UnknownIdError => {
-  const [, ...descendants] = flattenTree(tree).map((child) => child.id);
-  return new UnknownIdError(id, descendants);
-};
-
-/** If an unknown ID is an actor's name without its node, returns an error that suggests the complete ID. */
-export const suggestActorId = async ({ bus, nodes }: Connection, id: string): Promise<UnknownIdError | undefined> => {
-  const node = id.includes('/') ? undefined : nodes[0]?.name;
-  const actor = node === undefined ? undefined : findInTree(await fetchTree(bus, node), `${node}/${id}`);
-  return actor && new UnknownIdError(id, [actor.id]);
-};
-
-export const findInTree = (tree: TreeNode | undefined, id: string): TreeNode | undefined =>
-  tree && flattenTree(tree).find((child) => child.id === id);
-
-/** Flattens a tree in pre-order. */
-export const flattenTree = (tree: TreeNode): readonly TreeNode[] => [tree, ...tree.children.flatMap(flattenTree)];

@@ -3,7 +3,7 @@
  * with leader, epoch and phase for `up` and `top`. `host` is the `isochron up` process, which supervises the node
  * processes.
  */
-import { flattenTree } from '../../cluster/connect.ts';
+import { flattenTree } from '../../cluster/actorRouting.ts';
 import { healthReportOf } from '../../cluster/status/health.ts';
 import {
   type ClusterView,

@@ -6,20 +6,13 @@ import type { ServerUser } from '../../bus/nats/serverConfig.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
 import { isSourceModule } from '../../protocol/radio/sourceModule.ts';
 import { FileError } from '../errors.ts';
-import {
-  type ClusterFiles,
-  clusterPaths,
-  type NodeConfigJson,
-  nodeConfigSchema,
-  readClusterFiles,
-  readClusterMembership,
-  readNkey,
-  withOwnServerFirst,
-} from './clusterFiles.ts';
+import { type ClusterFiles, clusterPaths, readClusterFiles, readClusterMembership, readNkey } from './clusterFiles.ts';
+import { type NodeConfigJson, nodeConfigSchema } from './configSchema.ts';
 import { isBrokenJson, restoreMembership } from './emptiedFiles.ts';
 import { checkClusterModules } from './modules.ts';
 import { type NodeFiles, nodePaths, readNodeFiles } from './nodeFiles.ts';
 import { readValidatedJson } from './read.ts';
+import { withOwnServerFirst } from './servers/addresses.ts';
 import { hostStoreKey, readServerFile, serverUsers } from './servers/serverFile.ts';
 import { jsonText, readableFile, writeFileAtomic } from './write.ts';
 
@@ -55,7 +48,7 @@ export const loadCluster = async (dir: string): Promise<LoadedCluster> => {
   rejectUnknownNodes(files, members);
   const nodes: NodeFiles[] = [];
   const changedConfigs: NodeConfigFile[] = [];
-  // A member created by `join` on its own machine has no directory here.
+  // Skips devices without a directory here, such as those that `isochron join` created on their own machines.
   for (const { name, role } of members.filter(
     (member) => member.role === 'validator' || existsSync(paths.node(member.name)),
   )) {
@@ -78,7 +71,10 @@ export const loadCluster = async (dir: string): Promise<LoadedCluster> => {
   };
 };
 
-/** The nodes inherit the cluster's radio, but would resolve a relative module path against another directory. */
+/**
+ * Makes the path of the cluster's radio module absolute. The nodes inherit this setting, and would resolve a relative
+ * path against their own directories.
+ */
 const withAbsoluteSourceModule = (files: ClusterFiles): ClusterFiles => {
   const { config, dir } = files;
   if (config.hardware === undefined || !isSourceModule(config.hardware.source)) return files;

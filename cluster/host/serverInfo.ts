@@ -4,7 +4,7 @@ import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { z } from 'zod';
 import type { Clock } from '../../timing/clock.ts';
-import { hostAndPort } from '../files/clusterFiles.ts';
+import { hostAndPort } from '../files/servers/addresses.ts';
 
 const serverInfoSchema = z.object({
   server_name: z.string().default(''),
@@ -47,7 +47,7 @@ export const probeServerInfo = async (
   const socket = connect({ host: host.replace(/^\[|\]$/g, ''), port });
   const abortController = new AbortController();
   const timer = clock.after(timeoutMs, () => abortController.abort());
-  // Errors after the `INFO` message are irrelevant.
+  // An error only ends the wait. The listener also keeps a late error from crashing the process.
   socket.on('error', () => abortController.abort());
   socket.on('close', () => abortController.abort());
   try {

@@ -7,22 +7,14 @@ import { isLoopback } from '../../../bus/nats/servers.ts';
 import type { Snapshot } from '../../../protocol/membership/types.ts';
 import type { Random } from '../../../runtime/world/world.ts';
 import { FileError, UsageError } from '../../errors.ts';
-import { findFreePorts, serversMax } from '../../host/ports.ts';
-import {
-  type ClusterConfigJson,
-  type ClusterFiles,
-  clusterPaths,
-  defaultWebsocketPort,
-  hostAndPort,
-  type NodeConfigJson,
-  nodeConfigSchema,
-  readNkey,
-  withOwnServerFirst,
-} from '../clusterFiles.ts';
+import { findFreePorts, portsPerServer, serversMax } from '../../host/ports.ts';
+import { type ClusterFiles, clusterPaths, readNkey } from '../clusterFiles.ts';
+import { type ClusterConfigJson, type NodeConfigJson, nodeConfigSchema } from '../configSchema.ts';
 import { singleServerDrafts } from '../membershipFiles.ts';
 import { nodePaths, tlsFiles } from '../nodeFiles.ts';
 import { readValidatedJson } from '../read.ts';
 import { type FileDraft, jsonText, readableFile, writeFilesAtomic } from '../write.ts';
+import { defaultWebsocketPort, hostAndPort, withOwnServerFirst } from './addresses.ts';
 import { certificateDrafts } from './certificateFiles.ts';
 import { createAuthority } from './certificates.ts';
 import { initialValidatorNames, type ServerJson, serverDraft, serverFilePath } from './serverFile.ts';
@@ -137,9 +129,9 @@ const planLocalServers = async (
     throw new UsageError(
       `expected --nats with the URLs of ${names.join(', ')}, for example tls://v1.example.com:4222,tls://v2.example.com:4222`,
     );
-  const ports = await findFreePorts(random, names.length * 3);
+  const ports = await findFreePorts(random, names.length * portsPerServer);
   return names.map((name, index) => {
-    const [port = 0, localWebsocketPort = 0, routePort = 0] = ports.slice(index * 3);
+    const [port = 0, localWebsocketPort = 0, routePort = 0] = ports.slice(index * portsPerServer);
     const scheme = new URL(url).protocol;
     return index === 0
       ? { name, url, websocketPort, routePort }
