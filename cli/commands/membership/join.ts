@@ -5,7 +5,7 @@ import { commandText } from '../../../cluster/commandText.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import {
   bootstrapExpected,
-  dnsServer,
+  dnsServerSchema,
   dnsServerExpected,
   type NodeConfigJson,
   natsUrlExpected,
@@ -13,7 +13,7 @@ import {
 } from '../../../cluster/files/configSchema.ts';
 import { writeJoiningNode } from '../../../cluster/files/newNode.ts';
 import { tlsFiles } from '../../../cluster/files/nodeFiles.ts';
-import { probeServerInfo } from '../../../cluster/host/serverInfo.ts';
+import { probeServerInfo } from '../../../cluster/host/servers/serverInfo.ts';
 import { findServers } from '../../../cluster/membership/discovery.ts';
 import { fromHex } from '../../../protocol/bytes.ts';
 import { isBootstrapAddress } from '../../../protocol/membership/multiaddr.ts';
@@ -76,7 +76,7 @@ const buildNodeConfig = async (context: Context, args: Arguments<'join'>, dir: s
   const bootstrap = validateAll(args.bootstrap, isBootstrapAddress, `--bootstrap: ${bootstrapExpected}`);
   const dnsServers = validateAll(
     args.dnsServer,
-    (text) => dnsServer.safeParse(text).success,
+    (text) => dnsServerSchema.safeParse(text).success,
     `--dns-server: ${dnsServerExpected}`,
   );
   const servers = await resolveServers(context, bootstrap, dnsServers);

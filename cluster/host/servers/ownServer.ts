@@ -4,26 +4,26 @@
  * possible.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { membersFact } from '../../actors/facts.ts';
-import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';
-import type { NodeWorld } from '../../actors/world.ts';
-import { BusOptionError, NatsServerMissingError, PortInUseError } from '../../bus/errors.ts';
-import { type ServerConfig, serverName } from '../../bus/nats/serverConfig.ts';
-import type { Snapshot } from '../../protocol/membership/types.ts';
-import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
-import { type ChildDefinition, program, supervisor } from '../../runtime/supervisor/tree.ts';
-import type { System } from '../../runtime/system/system.ts';
-import type { Log } from '../../runtime/world/world.ts';
-import type { Clock } from '../../timing/clock.ts';
-import { sleepUnlessAborted } from '../../timing/waiting.ts';
-import { messageOf } from '../errors.ts';
-import { resolveTlsFiles } from '../files/clusterFiles.ts';
-import { updatedServerFile } from '../files/membershipFiles.ts';
-import type { NodeFiles } from '../files/nodeFiles.ts';
-import { readServerFile, type ServerJson, serverDraft } from '../files/servers/serverFile.ts';
-import { writeFileAtomic } from '../files/write.ts';
-import { natsServerName } from '../status/view.ts';
-import { hostRestartBudget } from './hostSystem.ts';
+import { membersFact } from '../../../actors/facts.ts';
+import { currentSnapshot } from '../../../actors/membership/currentSnapshot.ts';
+import type { NodeWorld } from '../../../actors/world.ts';
+import { BusOptionError, NatsServerMissingError, PortInUseError } from '../../../bus/errors.ts';
+import { type ServerConfig, serverName } from '../../../bus/nats/serverConfig.ts';
+import type { Snapshot } from '../../../protocol/membership/types.ts';
+import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
+import { type ChildDefinition, program, supervisor } from '../../../runtime/supervisor/tree.ts';
+import type { System } from '../../../runtime/system/system.ts';
+import type { Log } from '../../../runtime/world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { sleepUnlessAborted } from '../../../timing/waiting.ts';
+import { messageOf } from '../../errors.ts';
+import { resolveTlsFiles } from '../../files/clusterFiles.ts';
+import { updatedServerFile } from '../../files/membershipFiles.ts';
+import type { NodeFiles } from '../../files/nodeFiles.ts';
+import { readServerFile, type ServerJson, serverDraft } from '../../files/servers/serverFile.ts';
+import { writeFileAtomic } from '../../files/write.ts';
+import { natsServerName } from '../../status/view.ts';
+import { hostRestartBudget } from '../hostSystem.ts';
 import { JetStreamServers } from './jetStreamServers.ts';
 import { type ManagedServer, startNatsServer } from './natsServer.ts';
 import { isPortFree } from './ports.ts';
@@ -93,7 +93,7 @@ export class OwnServer {
   /**
    * The server's URL while the server is unavailable. Another process may be listening there, so it must be avoided.
    */
-  get foreignUrl(): string | undefined {
+  get unavailableUrl(): string | undefined {
     return this.missing === undefined ? undefined : this.#serverJson.url;
   }
 
