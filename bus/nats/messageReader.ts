@@ -59,11 +59,11 @@ class WireFrame implements Frame {
   readonly #start: number;
   readonly #end: number;
 
-  constructor({ subject, reply, lineLength: bytes, length }: ControlLine, chunk: Buffer, offset: number) {
+  constructor({ subject, reply, lineLength, length }: ControlLine, chunk: Buffer, offset: number) {
     this.subject = subject;
     this.reply = reply;
     this.#chunk = chunk;
-    this.#start = offset + bytes;
+    this.#start = offset + lineLength;
     this.#end = offset + length - crlfBytes;
   }
 

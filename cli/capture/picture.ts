@@ -130,12 +130,12 @@ const renderAxes = (
   x: number,
   y: number,
   tones: readonly number[],
-  { timeAxisEnd: end, lastSeconds }: CaptureHistory,
+  { timeAxisEnd, lastSeconds }: CaptureHistory,
 ): string => {
   const lowestTone = tones[0] ?? 0;
   const highestTone = tones.at(-1) ?? 0;
-  const timeTicks = axisTicks(0, end).map((time) => {
-    const tickX = Math.round(x + (time / end) * mapWidth);
+  const timeTicks = axisTicks(0, timeAxisEnd).map((time) => {
+    const tickX = Math.round(x + (time / timeAxisEnd) * mapWidth);
     return `<path d="M${tickX} ${y + mapHeight}v4"/>${svgText(tickX, y + mapHeight + 16, `${time}`, ' text-anchor="middle"')}`;
   });
   const toneTicks = axisTicks(lowestTone, highestTone).map((tone) => {

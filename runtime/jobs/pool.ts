@@ -355,7 +355,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
 
   #reportExit(): void {
     const { phase, exit } = this.#state;
-    if (phase !== 'ending' || this.#areDurableJobsUp || this.#workers.some(({ hasExited: isGone }) => !isGone)) return;
+    if (phase !== 'ending' || this.#areDurableJobsUp || this.#workers.some(({ hasExited }) => !hasExited)) return;
     this.#state = { phase: 'exited', exit };
     this.#meters.close();
     this.#hooks.exited(exit);

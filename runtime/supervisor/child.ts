@@ -228,10 +228,10 @@ export class Child implements MailboxHost, DirectoryEntry {
   }
 
   #takeCompletionPolicy(): CompletionPolicy {
-    const { completionPolicy: completion } = this;
+    const { completionPolicy } = this;
     this.finalView = undefined;
-    if (completion === 'reset') this.completionPolicy = 'keep';
-    return (this.baseDefinition.options.restart ?? 'permanent') === 'permanent' ? 'repeat' : completion;
+    if (completionPolicy === 'reset') this.completionPolicy = 'keep';
+    return (this.baseDefinition.options.restart ?? 'permanent') === 'permanent' ? 'repeat' : completionPolicy;
   }
 
   /** Records that the child's machine has reached a final state. */

@@ -191,8 +191,8 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
   change(definition: SupervisorDefinition): void {
     checkSupervisor(definition);
     const { template } = definition;
-    const templateChildren = [...this.#children.values()].flatMap(({ dynamicOptions: ownOptions }) =>
-      template === undefined || ownOptions === undefined ? [] : fromTemplate(template, ownOptions),
+    const templateChildren = [...this.#children.values()].flatMap(({ dynamicOptions }) =>
+      template === undefined || dynamicOptions === undefined ? [] : fromTemplate(template, dynamicOptions),
     );
     const children = [...definition.children, ...templateChildren];
     const input = { type: 'command.change', rules: supervisorRulesOf({ ...definition, children }) } as const;

@@ -115,14 +115,14 @@ export class System extends RunningTree {
       const state = child.supervisor.state.children.get(child.name);
       const { restarts = 0 } = state ?? {};
       const status = state === undefined ? 'stopped' : childStatusOf(state);
-      const { depth, oldestAgeMs: oldestMs } = child.mailbox;
+      const { depth, oldestAgeMs } = child.mailbox;
       const inFlightCount = child.current?.unit?.view().mailbox ?? 0;
       yield {
         id: child.id,
         status,
         restarts,
         mailbox: depth + inFlightCount,
-        oldestMs,
+        oldestMs: oldestAgeMs,
         deadLetters: child.deadLetters,
       };
     }

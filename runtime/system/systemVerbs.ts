@@ -106,10 +106,10 @@ export const serveSystemMethods = (
       throw new LetterNotFoundError(id, letterNumber);
     },
     'actor.definition': ({ payload: { id } }) => {
-      const { baseDefinition: base, current } = tree.child(id);
+      const { baseDefinition, current } = tree.child(id);
       // Return the statechart even if the actor is down, because it is needed to show the history.
       const { name, machine } =
-        current === undefined && base.kind === 'actor' ? base.definition : describeMachine(tree, id);
+        current === undefined && baseDefinition.kind === 'actor' ? baseDefinition.definition : describeMachine(tree, id);
       return { id, actor: name, definition: toPlainDefinition(machine.config) };
     },
     'actor.preview': ({ payload: { id, event } }) => {

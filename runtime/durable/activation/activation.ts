@@ -370,24 +370,24 @@ export class Activation<R extends Runner> {
     run: () => Awaitable<DispatchResult>,
   ): Promise<DispatchResult> {
     const { host, ownership, token } = this.#options;
-    const { crashMarks: marks, finalState: done } = runner.record;
-    const { crashes } = marks.crashHistoryOf(event);
+    const { crashMarks, finalState } = runner.record;
+    const { crashes } = crashMarks.crashHistoryOf(event);
     const isHung = ownership.hungDispatch?.token === token && ownership.hungDispatch.eventId === id;
     if (isHung || crashes >= markedCrashesMax) {
-      marks.remove(event);
+      crashMarks.remove(event);
       return this.reportQuarantined(runner.record, event, isHung ? 'hung' : 'deadly');
     }
     // A finished actor runs no code and cannot crash the process, so its events need no mark.
-    if (done === undefined) {
+    if (finalState === undefined) {
       const runsAlone = crashes > 0;
       if (runsAlone) this.#releaseProbationLock ??= await host.probation.acquireLock();
-      marks.add(event, runsAlone);
+      crashMarks.add(event, runsAlone);
       await this.commitMarks(runner.record, checkpoint);
     }
     try {
       return await run();
     } finally {
-      marks.remove(event);
+      crashMarks.remove(event);
     }
   }
 

@@ -108,9 +108,9 @@ export class KeyedMachine implements Runner, ChildHooks {
 
   /** Whether the machine has timers or tasks, but is not running and may start now. */
   get needsStart(): boolean {
-    const { exists, finalState: done } = this.record;
+    const { exists, finalState } = this.record;
     if (this.#instance !== undefined || this.#recovery?.isWaitingForWave === true) return false;
-    return (exists || this.#consecutiveFailures > 0) && done === undefined && this.dueMs !== undefined;
+    return (exists || this.#consecutiveFailures > 0) && finalState === undefined && this.dueMs !== undefined;
   }
 
   /** Must be called once after loading, if the previous owner has crashed. */
@@ -148,9 +148,9 @@ export class KeyedMachine implements Runner, ChildHooks {
    * machine with another input, in which case that state is discarded.
    */
   #applyInput(input: unknown): void {
-    const { exists, finalState: done, outbox, store, stateKey } = this.record;
+    const { exists, finalState, outbox, store, stateKey } = this.record;
     const hasStarted = store.has(stateKey);
-    if (exists || done !== undefined || (hasStarted && (this.dueMs !== undefined || !outbox.isEmpty))) return;
+    if (exists || finalState !== undefined || (hasStarted && (this.dueMs !== undefined || !outbox.isEmpty))) return;
     if (hasStarted || this.#input !== undefined) this.delete({ erases: false });
     this.#input = input;
     this.stored.input = input;
@@ -210,9 +210,9 @@ export class KeyedMachine implements Runner, ChildHooks {
   }
 
   view(): MachineView {
-    const { finalState: done } = this.record;
+    const { finalState } = this.record;
     const { host, id } = this.#options;
-    if (done !== undefined) return finalViewOf(host.definition, decodeValue(done));
+    if (finalState !== undefined) return finalViewOf(host.definition, decodeValue(finalState));
     const instance = this.#start();
     if (instance === undefined) throw new MachineStartError(id, describeExit(this.#lastExit ?? { type: 'shutdown' }));
     return instance.look();

@@ -44,10 +44,10 @@ export interface RecoveryOptions<R extends Runner> {
  */
 export const planRecovery = <R extends Runner>(options: RecoveryOptions<R>): Recovery<R> | undefined => {
   const { activation, runner, stored, ownership, id, token } = options;
-  const { crashMarks: marks } = runner.record;
+  const { crashMarks } = runner.record;
   let isHung = ownership.hungDispatch?.token === token && ownership.hungDispatch.eventId === '';
   for (let event = stored.dueEvent; event !== undefined; event = stored.dueEvent) {
-    const { crashes, wasAlone } = marks.crashHistoryOf(event);
+    const { crashes, wasAlone } = crashMarks.crashHistoryOf(event);
     if (!isHung && crashes < (wasAlone ? markedCrashesMax : sharedCrashesMax))
       return new Recovery(options, event, crashes);
     const reason = isHung ? 'hung' : 'deadly';
@@ -55,7 +55,7 @@ export const planRecovery = <R extends Runner>(options: RecoveryOptions<R>): Rec
     activation.reportQuarantined(runner.record, event, reason);
     activation.addDeadLetter({ event, id: `${id}.${event.type}.${Math.round(stored.dueMs ?? 0)}`, reason, error });
     stored.skipDueEvent(event);
-    marks.remove(event);
+    crashMarks.remove(event);
     // Clear the hang report, or a later activation of this actor would quarantine an unrelated timer or task.
     if (isHung) ownership.hungDispatch = undefined;
     isHung = false;
@@ -108,10 +108,10 @@ export class Recovery<R extends Runner> {
 
   async #awaitProbation(): Promise<void> {
     const { activation, runner, stored, ownership } = this.#options;
-    const { crashMarks: marks } = runner.record;
+    const { crashMarks } = runner.record;
     const hasTaskEnded = (): boolean => activation.hasEnded || stored.taskEvent?.type !== this.#event.type;
     if (!hasTaskEnded()) await pollUntil(ownership.clock, hasTaskEnded, { intervalMs: pollMs, timeoutMs: probationMs });
-    marks.remove(this.#event);
+    crashMarks.remove(this.#event);
     // Wait until the mark's removal is committed. A rejection means that the activation has ended, and the next wave
     // must start anyway.
     await activation.execute(() => undefined).catch(() => undefined);

@@ -89,11 +89,11 @@ export class StoredMachine {
 
   /** Makes a final state expire according to the current `keepMs`. */
   applyRetention(keepMs: number | undefined): void {
-    const { finalState: done, senders } = this.#record;
-    if (done === undefined) return;
+    const { finalState, senders } = this.#record;
+    if (finalState === undefined) return;
     const lastEventMs = Math.max(0, ...Array.from(senders.values(), ({ atMs }) => atMs));
-    const retention = retentionOf(done, keepMs, this.#clock.now(), lastEventMs);
-    if (retention.untilMs !== done.untilMs) this.#record.finalState = { ...done, ...retention };
+    const retention = retentionOf(finalState, keepMs, this.#clock.now(), lastEventMs);
+    if (retention.untilMs !== finalState.untilMs) this.#record.finalState = { ...finalState, ...retention };
   }
 
   /** Why the machine could not start from the stored state. */
@@ -138,12 +138,12 @@ export class StoredMachine {
     if (Math.abs(aheadMs) < skewMinMs) return;
     const record = this.#record;
     this.#wallClockOffsetMs -= aheadMs;
-    const { finalState: done } = record;
-    if (done !== undefined && (done.atMs ?? done.untilMs) !== undefined)
+    const { finalState } = record;
+    if (finalState !== undefined && (finalState.atMs ?? finalState.untilMs) !== undefined)
       record.finalState = {
-        ...done,
-        atMs: done.atMs && done.atMs - aheadMs,
-        untilMs: done.untilMs && done.untilMs - aheadMs,
+        ...finalState,
+        atMs: finalState.atMs && finalState.atMs - aheadMs,
+        untilMs: finalState.untilMs && finalState.untilMs - aheadMs,
       };
     if (this.#stateDueMs) this.#stateDueMs -= aheadMs;
     const { state, ...rest } = this.#stateEntry;
@@ -156,8 +156,8 @@ export class StoredMachine {
   get dueMs(): number | undefined {
     if (this.#record.unreadableReason !== undefined) return undefined;
     this.#adjustForClockJump();
-    const { finalState: done } = this.#record;
-    if (done !== undefined) return done.untilMs;
+    const { finalState } = this.#record;
+    if (finalState !== undefined) return finalState.untilMs;
     const { every } = this.#definition;
     const scheduledMs = every && nextScheduledMs(every as Times, this.store, this.#id, this.#clock.now());
     return scheduledMs ? Math.min(scheduledMs, this.#stateDueMs ?? scheduledMs) : this.#stateDueMs;

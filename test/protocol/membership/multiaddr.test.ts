@@ -60,13 +60,13 @@ test.each([
   ['google-site-verification=abc/def', []],
   ['', []],
 ])('the record %j lists %j', (record, found) => {
-  expect(parseTxtRecord(record)).toEqual({ found, wrong: [] });
+  expect(parseTxtRecord(record)).toEqual({ addresses: found, errors: [] });
 });
 
 test('an invalid address in a record is reported without hiding the valid ones', () => {
-  const { addresses: found, errors: wrong } = parseTxtRecord('dnsaddr=dns4/v1.example.com/tcp/4222 dnsaddr=/dns4/v1.example.com/tcp/4222');
-  expect(found).toEqual([one]);
-  expect(wrong.map(({ message }) => message)).toEqual([
+  const { addresses, errors } = parseTxtRecord('dnsaddr=dns4/v1.example.com/tcp/4222 dnsaddr=/dns4/v1.example.com/tcp/4222');
+  expect(addresses).toEqual([one]);
+  expect(errors.map(({ message }) => message)).toEqual([
     expect.stringContaining('dns4/v1.example.com/tcp/4222: expected'),
   ]);
 });

@@ -158,7 +158,7 @@ test('transactions that pass the checks separately but not together are rejected
   await begin(log, own);
   const commands = {
     commands: { add: ['t', 'INSERT INTO item (name) VALUES (?)'], drop: ['t', 'DELETE FROM item WHERE name = ?'] },
-    former: [],
+    legacySql: [],
     checks: {
       add:
         (tables: Tables, [name = '']: readonly SqlValue[]) =>

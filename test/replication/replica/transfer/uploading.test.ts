@@ -45,7 +45,7 @@ const transferredPair = async () => {
   await pair.exchangeAll();
   for (const one of [eu, us]) await upload(one);
   const lender = createPeerSource(eu.world, eu.site);
-  const { announce, loadBlob: load } = eu.site.coordinator;
+  const { announce, loadBlob } = eu.site.coordinator;
   const lent = new Map<string, Uint8Array | undefined>();
   Object.assign(eu.site.coordinator, {
     serveToPeers: () => () => undefined,
@@ -61,11 +61,11 @@ const transferredPair = async () => {
     await scanAll(eu.world, eu.site as FolderContext, signal);
     await pushQueued(eu.world, eu.site, 60_000, signal);
     await exchangeState(eu.world, eu.site);
-    us.site.coordinator.loadBlob = async (name) => lent.get(name)?.slice() ?? load(name);
+    us.site.coordinator.loadBlob = async (name) => lent.get(name)?.slice() ?? loadBlob(name);
     await fetchMessages(us.world, us.site);
     await mergeFetchedChanges(us.world, us.site);
     while (await applyPendingWrites(us.world, us.site as FolderContext, 1_000, signal));
-    us.site.coordinator.loadBlob = load;
+    us.site.coordinator.loadBlob = loadBlob;
   };
   writeFileSync(join(here, 'film.mov'), film());
   await handOver();
@@ -155,15 +155,15 @@ it('a moved file is uploaded from its new path, and a deleted file is not upload
 it('an upload that does not fit frees its space, names the cause, and is retried', { tags: 'slow' }, async () => {
   const { eu, here, fromServer } = await transferredPair();
   const { coordinator } = eu.site;
-  const { storeBlob: store } = coordinator;
+  const { storeBlob } = coordinator;
   coordinator.storeBlob = async (...given) => {
     if ((await coordinator.listBlobs()).length > 3) throw new ReplicationError('STORE_FULL', 'no room left');
-    return store(...given);
+    return storeBlob(...given);
   };
   await uploadLater(eu);
   expect(statusOf(eu)).toMatchObject({ unstored: 1, failures: ['no room left'], moving: [] });
   expect(await coordinator.listBlobs()).toHaveLength(1);
-  coordinator.storeBlob = store;
+  coordinator.storeBlob = storeBlob;
   await uploadLater(eu);
   expect(statusOf(eu)).toMatchObject({ unstored: 0, failures: [] });
   expect(await fromServer()).toEqual(treeOf(here));
@@ -174,12 +174,12 @@ it('a replica reports content as missing until it has all of it', { tags: 'slow'
   writeFileSync(join(here, 'film.mov'), film());
   await exchange(eu);
   const { file } = eu.site.replica.records.file('film.mov')!.versions[0];
-  const { missingBlobs: missing } = us.site.downloads;
-  missing.set(file.hash, file.size);
+  const { missingBlobs } = us.site.downloads;
+  missingBlobs.set(file.hash, file.size);
   const bring = (isOver: boolean) =>
     new ContentFetcher(clock, us.site as FolderContext, () => isOver, signal).stage(file);
-  expect([await bring(true), missing.size]).toEqual([undefined, 1]);
-  expect([await bring(false), missing.size]).toEqual([file.hash, 0]);
+  expect([await bring(true), missingBlobs.size]).toEqual([undefined, 1]);
+  expect([await bring(false), missingBlobs.size]).toEqual([file.hash, 0]);
 });
 
 it('a piece that fails while an earlier one is awaited causes no unhandled rejection', async () => {

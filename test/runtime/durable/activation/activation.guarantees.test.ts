@@ -278,9 +278,9 @@ describe('quarantine', () => {
     await activate(disk).send('poison', retry);
     const { activation, clock } = activate(disk, { processId: 'second' });
     await clock.advance(laterMs);
-    const counts = await activation.execute(({ record: { crashMarks: marks } }) => {
-      marks.add({ type: 'other' }, false);
-      return ['poison', 'other'].map((type) => marks.crashHistoryOf({ type }).crashes);
+    const counts = await activation.execute(({ record: { crashMarks } }) => {
+      crashMarks.add({ type: 'other' }, false);
+      return ['poison', 'other'].map((type) => crashMarks.crashHistoryOf({ type }).crashes);
     });
     expect(counts).toEqual([crashes, 1]);
   });
