@@ -6,7 +6,7 @@ import type { TreeNode } from '../protocol/supervisor/verbs.ts';
 import type { Verb, VerbReply, VerbRequest } from '../protocol/verbs.ts';
 import type { ServiceAction } from './commandText.ts';
 import type { OperatorConnection } from './connect.ts';
-import { AncestorInactiveError, ClusterUnavailableError, UnmanagedNodeError, UnknownIdError } from './errors.ts';
+import { AncestorInactiveError, ClusterUnavailableError, UnknownIdError, UnmanagedNodeError } from './errors.ts';
 
 export interface ActorAddress {
   readonly id: string;

@@ -18,7 +18,9 @@ export interface ExportedMachines<T extends NamedExport> {
 }
 
 /** Finds the machines among a module's exports, including those of exported actors and `defineActor` definitions. */
-export const findExportedMachines = (exports: object): ExportedMachines<NamedExport & { readonly machine: Machine }> => {
+export const findExportedMachines = (
+  exports: object,
+): ExportedMachines<NamedExport & { readonly machine: Machine }> => {
   const namesByMachine = new Map<Machine, string[]>();
   for (const [name, value] of Object.entries(exports)) {
     const machine = extractMachine(value);

@@ -5681,7 +5681,7 @@ components:
           maxLength: 400
           description: A node (`validator-1`), or an actor on the receiving node (`validator-1/election`).
         key:
-          description: The key of a keyed actor (docs/durable.md).
+          description: The key of a keyed actor (docs/keyed.md).
           type: string
           minLength: 1
           maxLength: 128
@@ -5718,7 +5718,7 @@ components:
           maxLength: 400
           description: A node (`validator-1`), or an actor on the receiving node (`validator-1/election`).
         key:
-          description: The key of a keyed actor (docs/durable.md).
+          description: The key of a keyed actor (docs/keyed.md).
           type: string
           minLength: 1
           maxLength: 128
@@ -5937,7 +5937,7 @@ components:
           maxLength: 400
           description: A node (`validator-1`), or an actor on the receiving node (`validator-1/election`).
         key:
-          description: The key of a keyed actor (docs/durable.md).
+          description: The key of a keyed actor (docs/keyed.md).
           type: string
           minLength: 1
           maxLength: 128
@@ -6056,7 +6056,7 @@ components:
           maxLength: 400
           description: A node (`validator-1`), or an actor on the receiving node (`validator-1/election`).
         key:
-          description: The key of a keyed actor (docs/durable.md).
+          description: The key of a keyed actor (docs/keyed.md).
           type: string
           minLength: 1
           maxLength: 128
@@ -6295,7 +6295,7 @@ components:
           minLength: 1
           maxLength: 128
         key:
-          description: The key of a keyed actor (docs/durable.md).
+          description: The key of a keyed actor (docs/keyed.md).
           type: string
           minLength: 1
           maxLength: 128

@@ -214,7 +214,8 @@ export const takeStopChange = (world: Pick<NodeActorWorld, 'memory'>): string | 
 };
 
 /** Returns the reason why this node is inactive despite being a member, or undefined if it is active. */
-export const duplicateStopReason = (world: Pick<NodeActorWorld, 'memory'>): string | undefined => stopState.of(world)?.reason;
+export const duplicateStopReason = (world: Pick<NodeActorWorld, 'memory'>): string | undefined =>
+  stopState.of(world)?.reason;
 
 /**
  * When this machine last connected, on the monotonic clock. Using the connection time makes a laptop that resumes from

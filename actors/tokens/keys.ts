@@ -49,7 +49,9 @@ export const requireDevicePseudonym = (world: NodeActorWorld, device: string, ep
   const mac = resolveDeviceMac(world, device);
   const nodeKeyring = keyring.of(world);
   const keys =
-    mac === undefined ? undefined : (nodeKeyring.findDerivedKeys(epoch, mac) ?? nodeKeyring.findReceivedKeys(epoch, mac));
+    mac === undefined
+      ? undefined
+      : (nodeKeyring.findDerivedKeys(epoch, mac) ?? nodeKeyring.findReceivedKeys(epoch, mac));
   if (keys !== undefined) return toHex(keys.pseudonym);
   const message = `${device} has no keys for epoch ${epoch}, so it has no pseudonym; check that it is running and synchronized`;
   throw new IsochronError('KEYS_NOT_FOUND', 404, message, { details: { epoch, device } });

@@ -6,6 +6,7 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { DeliveryClient, type DeliveryClientOptions } from '../../client/delivery/client.ts';
+import { overGrpc, overRest } from '../../client/delivery/httpTransports.ts';
 import {
   type DeliveryKey,
   isLockedKey,
@@ -14,7 +15,6 @@ import {
   publicKeyToLine,
   withSystemKey,
 } from '../../client/delivery/key.ts';
-import { overGrpc, overRest } from '../../client/delivery/httpTransports.ts';
 import { createBusTransport } from '../../client/delivery/transport.ts';
 import { FileError, UsageError } from '../../cluster/errors.ts';
 import { readClusterFiles } from '../../cluster/files/clusterFiles.ts';

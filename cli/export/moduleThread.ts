@@ -4,7 +4,7 @@
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { messageOf, systemCodeOf } from '../../cluster/errors.ts';
-import { findExportedMachines, type ExportedMachines, type NamedExport } from '../../cluster/machineFile.ts';
+import { type ExportedMachines, findExportedMachines, type NamedExport } from '../../cluster/machineFile.ts';
 import { toPlainDefinition } from '../../runtime/observability/plain.ts';
 import { readStatechart, type Statechart } from '../../visualizer/chart/statechart.ts';
 

@@ -225,7 +225,8 @@ export class DeliveryClient {
       ? this.#assembleResharedShare(backupId, bytes)
       : checkShareBackupId(backupId, readShare(bytes));
     const { delivery_id: deliveryId, system_key: systemKey = '', system_key_proof: proof = '' } = reply;
-    if (equalBytes(computeSystemKeyTag(share.bytes, deliveryId, systemKey), fromBase64(proof))) this.#learnSystemKey(systemKey);
+    if (equalBytes(computeSystemKeyTag(share.bytes, deliveryId, systemKey), fromBase64(proof)))
+      this.#learnSystemKey(systemKey);
     return { deliveryId, share };
   }
 

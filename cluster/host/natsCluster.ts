@@ -19,16 +19,22 @@ import type { LoadedCluster } from '../files/readCluster.ts';
 import { readLogLevel } from '../logs/logLevel.ts';
 import { serviceProxiedEnvVar } from '../service/serve.ts';
 import { isNatsServer } from '../status/view.ts';
-import { manageServers, planServers, type ServerPlan, type StartedServer, startServers } from './servers/clusterServers.ts';
 import { createHostSystem, defineHostChild } from './hostSystem.ts';
 import { LogFiles } from './logFiles.ts';
 import { followMembership, startJoinedNodes, stopRemovedNodes } from './membershipChanges.ts';
 import { registerHealthResponder } from './nodeHealth.ts';
 import { defineNodeProcess, type NodeProcessOptions } from './nodeProcess.ts';
 import type { RunningCluster } from './runningCluster.ts';
+import {
+  manageServers,
+  planServers,
+  type ServerPlan,
+  type StartedServer,
+  startServers,
+} from './servers/clusterServers.ts';
+import { defineNatsProcess } from './servers/supervisedServer.ts';
 import { openServiceProxy, type ServiceProxy } from './serviceProxy.ts';
 import { StoppedNodes } from './stoppedNodes.ts';
-import { defineNatsProcess } from './servers/supervisedServer.ts';
 
 interface NatsClusterOptions {
   readonly loadedCluster: LoadedCluster;

@@ -12,8 +12,8 @@ import { type Hang, type LivenessOptions, monitorWatchdogPipe } from '../../runt
 import type { Timer } from '../../timing/clock.ts';
 import { cliMainFile } from '../commandText.ts';
 import type { LogFile } from './logFiles.ts';
-import { forEachLine } from './servers/natsServer.ts';
 import { type NodeMessage, watchdogFd, watchdogFdEnvVar } from './parentLink.ts';
+import { forEachLine } from './servers/natsServer.ts';
 import type { StoppedNodes } from './stoppedNodes.ts';
 
 /** Startup timeout. A single node starts in half a second, but many may start at once on a small machine. */

@@ -75,8 +75,7 @@ class ServerFinder {
     try {
       // DNS splits a long TXT record into several strings, which are joined before parsing.
       const records = (await this.#resolver.resolveTxt(name)).map((strings) => parseTxtRecord(strings.join('')));
-      for (const { message } of records.flatMap(({ errors }) => errors))
-        this.problems.push(`${name}: ${message}`);
+      for (const { message } of records.flatMap(({ errors }) => errors)) this.problems.push(`${name}: ${message}`);
       return records.flatMap(({ addresses: entries }) => entries);
     } catch (error) {
       const code = systemCodeOf(error);

@@ -118,7 +118,7 @@ export class OutgoingQueue {
       .map(toQueuedChange);
   }
 
-  remove(queuedChanges: readonly Pick<QueuedChange, 'number'>[]): void {
+  remove(queuedChanges: readonly Pick<QueuedChange, 'rowId'>[]): void {
     const rowIdsJson = JSON.stringify(queuedChanges.map(({ rowId }) => rowId));
     this.#tables.change('DELETE FROM queue WHERE number IN (SELECT value FROM json_each(?))', rowIdsJson);
   }

@@ -355,7 +355,7 @@ export class Replica {
   }
 
   /** Records that the server has stored these changes at this sequence. */
-  markSent(queued: readonly Pick<QueuedChange, 'number'>[], sequence: number): Promise<void> {
+  markSent(queued: readonly Pick<QueuedChange, 'rowId'>[], sequence: number): Promise<void> {
     return this.tables.write(() => {
       this.records.queue.remove(queued);
       const { position } = this;

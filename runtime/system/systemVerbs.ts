@@ -109,7 +109,9 @@ export const serveSystemMethods = (
       const { baseDefinition, current } = tree.child(id);
       // Return the statechart even if the actor is down, because it is needed to show the history.
       const { name, machine } =
-        current === undefined && baseDefinition.kind === 'actor' ? baseDefinition.definition : describeMachine(tree, id);
+        current === undefined && baseDefinition.kind === 'actor'
+          ? baseDefinition.definition
+          : describeMachine(tree, id);
       return { id, actor: name, definition: toPlainDefinition(machine.config) };
     },
     'actor.preview': ({ payload: { id, event } }) => {

@@ -211,7 +211,8 @@ export const hangCheckIntervalMs = (hungAfterMs: number): number =>
   Math.max(heartbeatMs / 2, Math.min(heartbeatMs * 2, hungAfterMs / 5));
 
 /** Returns the interval at which heartbeats are sent to another process and checked there. */
-export const processHeartbeatIntervalMs = (hungAfterMs: number): number => Math.min(processHeartbeatMsMax, hungAfterMs / 5);
+export const processHeartbeatIntervalMs = (hungAfterMs: number): number =>
+  Math.min(processHeartbeatMsMax, hungAfterMs / 5);
 
 /**
  * A failure detector that decides when an event loop is hung, by comparing a heartbeat counter at regular checks. It

@@ -83,8 +83,11 @@ const keysRotate: Invariant = {
     let healedInEpoch = 0;
     const lacksKeys = (node: string, epoch: number): boolean => {
       const nodeKeyring = keyring.of(cluster.world(node));
-      if (devices.includes(node)) return nodeKeyring.findReceivedKeys(epoch, toHex(cluster.member(node).mac)) === undefined;
-      return devices.some((device) => nodeKeyring.findDerivedKeys(epoch, toHex(cluster.member(device).mac)) === undefined);
+      if (devices.includes(node))
+        return nodeKeyring.findReceivedKeys(epoch, toHex(cluster.member(node).mac)) === undefined;
+      return devices.some(
+        (device) => nodeKeyring.findDerivedKeys(epoch, toHex(cluster.member(device).mac)) === undefined,
+      );
     };
     return {
       healed: () => {

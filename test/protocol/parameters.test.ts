@@ -101,7 +101,8 @@ test('keys stored with another tolerance survive a restart', async () => {
     if (shard instanceof Uint8Array) store.put(`keys.${(epochOfShard(shard) ?? 0) % 3}.0`, shard);
   const after = new Keyring(store);
   expect(after.load()).toEqual([]);
-  for (const epoch of before.epochs()) expect(after.findDerivedKeys(epoch, mac)).toEqual(before.findDerivedKeys(epoch, mac));
+  for (const epoch of before.epochs())
+    expect(after.findDerivedKeys(epoch, mac)).toEqual(before.findDerivedKeys(epoch, mac));
   after.deleteBefore(Math.max(...before.epochs()));
   after.save();
   expect(storedEpochs(store)).toEqual([Math.max(...before.epochs())]);

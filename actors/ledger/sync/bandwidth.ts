@@ -125,7 +125,8 @@ export class Downloads {
   notePace(elapsedFraction: number, bytes: number): void {
     const isFull = 2 * bytes >= replyBytesMax * this.#requestFraction;
     if (elapsedFraction >= 1) this.#requestFraction = Math.max(requestFractionMin, this.#requestFraction / 2);
-    else if (elapsedFraction < fastReplyFraction && isFull) this.#requestFraction = Math.min(1, this.#requestFraction * 2);
+    else if (elapsedFraction < fastReplyFraction && isFull)
+      this.#requestFraction = Math.min(1, this.#requestFraction * 2);
   }
 
   /** Counts the start of a request. */

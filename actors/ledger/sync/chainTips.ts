@@ -66,7 +66,11 @@ export const findTarget = async (context: SyncContext, readTip: ReadTip, signal:
 /** Requests a proven block from a peer. Returns `none` if it has none, or undefined if its reply is unusable. */
 export const requestProvenBlock = async <T extends ChainTip>(
   context: SyncContext,
-  { peer, question: request, read: readTip }: { readonly peer: PeerId; readonly question: SyncPeerRequest; readonly read: ReadTip<T> },
+  {
+    peer,
+    question: request,
+    read: readTip,
+  }: { readonly peer: PeerId; readonly question: SyncPeerRequest; readonly read: ReadTip<T> },
   signal: AbortSignal,
 ): Promise<T | 'none' | undefined> => {
   const { peers, clock, monitor } = context;

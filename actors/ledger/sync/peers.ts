@@ -90,11 +90,17 @@ export class SyncPeerManager {
     this.#options = options;
     const { book: persistence, clock } = options;
     if (persistence === undefined) return;
-    const { banned: storedBans = [], removed: removedPeers = [] } = (persistence.store.get(peersKey) ?? {}) as Partial<StoredPeers>;
+    const { banned: storedBans = [], removed: removedPeers = [] } = (persistence.store.get(peersKey) ??
+      {}) as Partial<StoredPeers>;
     for (const peer of removedPeers) this.#removedPeers.add(peer);
     for (const [peer, untilMs, banCount, reason] of storedBans) {
       const remainingMs = Math.min(Math.max(0, untilMs - persistence.now()), banMsMax);
-      this.#records.set(peer, { ...new PeerRecord(), bans: banCount, reason, bannedUntilMs: clock.elapsed() + remainingMs });
+      this.#records.set(peer, {
+        ...new PeerRecord(),
+        bans: banCount,
+        reason,
+        bannedUntilMs: clock.elapsed() + remainingMs,
+      });
     }
   }
 
@@ -241,7 +247,10 @@ export class SyncPeerManager {
   }
 
   /** Records which blocks the peer has. `head` must be proven. */
-  noteRange(peer: PeerId, { first: firstHeight, head: tipHeight }: { readonly first?: number | undefined; readonly head?: number }): void {
+  noteRange(
+    peer: PeerId,
+    { first: firstHeight, head: tipHeight }: { readonly first?: number | undefined; readonly head?: number },
+  ): void {
     const record = this.#ensureRecord(peer);
     if (firstHeight !== undefined) record.first = firstHeight;
     if (tipHeight !== undefined) record.head = tipHeight;
@@ -287,7 +296,8 @@ export class SyncPeerManager {
   /** Bans a peer for a provable fault. The first ban lasts a minute, and each further one twice as long. */
   blacklistUnreliablePeer(peer: PeerId, reason: BlacklistReason): void {
     const record = this.#ensureRecord(peer);
-    record.bannedUntilMs = this.#options.clock.elapsed() + backoffMs(record.bans, { minMs: firstBanMs, maxMs: banMsMax });
+    record.bannedUntilMs =
+      this.#options.clock.elapsed() + backoffMs(record.bans, { minMs: firstBanMs, maxMs: banMsMax });
     record.bans++;
     record.reason = reason;
     this.#activePeers.delete(peer);
@@ -346,8 +356,9 @@ export class SyncPeerManager {
     const { book: persistence, clock } = this.#options;
     if (persistence === undefined) return;
     const startMs = persistence.now() - clock.elapsed();
-    const storedBans = [...this.#records].flatMap(([peer, { bannedUntilMs, bans: banCount, reason }]): StoredPeers['banned'] =>
-      reason === undefined ? [] : [[peer, startMs + bannedUntilMs, banCount, reason]],
+    const storedBans = [...this.#records].flatMap(
+      ([peer, { bannedUntilMs, bans: banCount, reason }]): StoredPeers['banned'] =>
+        reason === undefined ? [] : [[peer, startMs + bannedUntilMs, banCount, reason]],
     );
     try {
       persistence.store.put(peersKey, { banned: storedBans, removed: [...this.#removedPeers] });

@@ -39,7 +39,10 @@ export const findOffers = async (
 ): Promise<readonly SnapshotOffer[]> => {
   const { peers, blocks } = context;
   const compareReliability = (a: PeerId, b: PeerId): number => peers.undelivered(a) - peers.undelivered(b);
-  const polledPeers = peers.selectOptimalPeers(peers.all.length).toSorted(compareReliability).slice(0, peersToPoll(context));
+  const polledPeers = peers
+    .selectOptimalPeers(peers.all.length)
+    .toSorted(compareReliability)
+    .slice(0, peersToPoll(context));
   const verifyOffer = async (bytes: Uint8Array, peer: PeerId): Promise<ProvenHeader> => {
     const provenHeader = await verifyProvenBlock(context, peer, bytes, signal);
     checkForConflicts(context, provenHeader);
@@ -167,10 +170,12 @@ const fetchLeaves = async (context: SyncContext, offer: SnapshotOffer, signal: A
     return leaves;
   };
   const peerRequest = { want: 'leaves', height } as const;
-  return fetchFromPeers(context, { ...restrictToOffer(offer), question: peerRequest, verify }, signal).catch((error: unknown) => {
-    if (!(error instanceof NoPeerError)) throw error;
-    return undefined;
-  });
+  return fetchFromPeers(context, { ...restrictToOffer(offer), question: peerRequest, verify }, signal).catch(
+    (error: unknown) => {
+      if (!(error instanceof NoPeerError)) throw error;
+      return undefined;
+    },
+  );
 };
 
 /** Number of buckets whose chunks are fetched sequentially. Several such regions are downloaded at once. */

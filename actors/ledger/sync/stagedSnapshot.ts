@@ -40,7 +40,8 @@ export class StagedSnapshot {
     this.#prefix = `${stagedPrefix}${height}.`;
     for (const key of store.keys(this.#prefix)) {
       const [, , firstBucket, bucketCount] = partPattern.exec(key) ?? [];
-      if (firstBucket !== undefined) this.#isStaged.fill(true, Number(firstBucket), Number(firstBucket) + Number(bucketCount));
+      if (firstBucket !== undefined)
+        this.#isStaged.fill(true, Number(firstBucket), Number(firstBucket) + Number(bucketCount));
     }
   }
 

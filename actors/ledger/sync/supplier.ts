@@ -71,7 +71,8 @@ export class Supplier {
   noteProven(): void {
     const { blocks, state, snapshotInterval = snapshotIntervalDefault } = this.#options;
     const { proven: provenHeader } = blocks;
-    if (provenHeader === undefined || provenHeader.header.height !== blocks.height || state?.freeze === undefined) return;
+    if (provenHeader === undefined || provenHeader.header.height !== blocks.height || state?.freeze === undefined)
+      return;
     const lastSnapshotHeight = this.#snapshots.at(-1)?.proven.header.height;
     const intervalIndex = (height: number): number => Math.floor(height / snapshotInterval);
     if (lastSnapshotHeight !== undefined && intervalIndex(blocks.height) === intervalIndex(lastSnapshotHeight)) return;
@@ -116,11 +117,12 @@ export class Supplier {
       }
       case 'chunk':
       case 'leaves': {
-        const snapshot = this.#snapshots.find(({ proven: provenHeader }) => provenHeader.header.height === request.height);
+        const snapshot = this.#snapshots.find(
+          ({ proven: provenHeader }) => provenHeader.header.height === request.height,
+        );
         if (snapshot === undefined) return { refused: 'pruned' };
         snapshot.isInUse = true;
-        const bytes =
-          request.want === 'chunk' ? encodeChunkReply(snapshot.state, request) : snapshot.state.leaves?.();
+        const bytes = request.want === 'chunk' ? encodeChunkReply(snapshot.state, request) : snapshot.state.leaves?.();
         return bytes === undefined ? { refused: 'unknown' } : { bytes };
       }
     }
@@ -151,7 +153,10 @@ export class Supplier {
 }
 
 /** Encodes a chunk. Returns undefined if it is too large for one reply and the peer cannot reassemble parts. */
-const encodeChunkReply = (state: FrozenState, { bucket, buckets, at: byteOffset }: Extract<SyncPeerRequest, { want: 'chunk' }>) => {
+const encodeChunkReply = (
+  state: FrozenState,
+  { bucket, buckets, at: byteOffset }: Extract<SyncPeerRequest, { want: 'chunk' }>,
+) => {
   const bytes = encodeChunk(state.chunk(bucket, replyBytesMax, buckets));
   if (bytes.length <= chunkBytesMax && (byteOffset ?? 0) === 0) return bytes;
   return byteOffset === undefined ? undefined : encodePart(bytes, byteOffset);

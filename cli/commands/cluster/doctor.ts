@@ -5,7 +5,7 @@ import { isLoopback } from '../../../bus/nats/servers.ts';
 import { connectObserver, tryFindCluster } from '../../../cluster/connect.ts';
 import { ClusterStoppedError, ClusterUnavailableError, messageOf, UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths, readClusterFiles } from '../../../cluster/files/clusterFiles.ts';
-import { bootstrapExpected, dnsServerSchema, dnsServerExpected } from '../../../cluster/files/configSchema.ts';
+import { bootstrapExpected, dnsServerExpected, dnsServerSchema } from '../../../cluster/files/configSchema.ts';
 import { readText } from '../../../cluster/files/read.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
 import { type FoundCluster, findCluster, InMemoryClusterError, NoClusterError } from '../../../cluster/findCluster.ts';

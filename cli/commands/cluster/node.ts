@@ -22,8 +22,8 @@ import {
   runNodeChecks,
   serveNodeHealth,
 } from '../../../cluster/host/nodeHealth.ts';
-import type { OwnServer } from '../../../cluster/host/servers/ownServer.ts';
 import { connectToParent } from '../../../cluster/host/parentLink.ts';
+import type { OwnServer } from '../../../cluster/host/servers/ownServer.ts';
 import {
   isAwaitingMembership,
   joinCluster,

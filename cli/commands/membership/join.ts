@@ -5,8 +5,8 @@ import { commandText } from '../../../cluster/commandText.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import {
   bootstrapExpected,
-  dnsServerSchema,
   dnsServerExpected,
+  dnsServerSchema,
   type NodeConfigJson,
   natsUrlExpected,
   normalizeServerUrl,

@@ -16,9 +16,9 @@ import type { NodeFiles } from '../../files/nodeFiles.ts';
 import type { LoadedCluster } from '../../files/readCluster.ts';
 import { hostStoreKey, readServerFile, singleServerConfig, withMembership } from '../../files/servers/serverFile.ts';
 import { natsServerName } from '../../status/view.ts';
+import type { LogFiles } from '../logFiles.ts';
 import { hasJetStream, limitNewJetStreamPeers, withCurrentServerName } from './jetStreamPlan.ts';
 import { JetStreamServers } from './jetStreamServers.ts';
-import type { LogFiles } from '../logFiles.ts';
 import { type ManagedServer, startNatsServer } from './natsServer.ts';
 import { parseLogLine, validatorServerConfig } from './supervisedServer.ts';
 

@@ -151,7 +151,11 @@ export const isInvokedChild = (snapshot: AnyMachineSnapshot, id: string): boolea
   findActiveInvocation(snapshot, id) !== undefined;
 
 /** The event with which XState reports the failure of a child to its parent. */
-export const createErrorEvent = (id: string, error: unknown) => ({ type: `xstate.error.actor.${id}`, error, actorId: id });
+export const createErrorEvent = (id: string, error: unknown) => ({
+  type: `xstate.error.actor.${id}`,
+  error,
+  actorId: id,
+});
 
 /** Returns whether an active state has an unguarded `onError` for this child. */
 export const hasUnguardedOnError = ({ _nodes }: AnyMachineSnapshot, id: string): boolean =>

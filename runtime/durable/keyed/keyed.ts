@@ -19,9 +19,9 @@ import {
   type ChildHandle,
   type ChildHooks,
   type ChildOptions,
+  childRulesOf,
   type ProgramContext,
   program,
-  childRulesOf,
 } from '../../supervisor/tree.ts';
 import type { SanitizeHistory } from '../activation/history.ts';
 import { taskTimeoutMsOf } from './draining.ts';

@@ -14,9 +14,9 @@ import {
   type ChildDefinition,
   type ChildHandle,
   type ChildHooks,
+  childRulesOf,
   type ProgramContext,
   program,
-  childRulesOf,
 } from '../../supervisor/tree.ts';
 import { taskTimeoutMsOf } from '../keyed/draining.ts';
 import { hasBroker } from '../openStorage.ts';

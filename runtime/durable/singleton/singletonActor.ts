@@ -106,7 +106,8 @@ export class SingletonActor implements Runner, ChildHooks {
     const { context, hooks, definition, ownership, deadLetters, write, stored, entryBytesMax, settledOriginsMax } =
       options;
     const { id, world, reach: router } = context;
-    const reportUndelivered = (event: AnyEventObject, reason: DeadLetterReason): void => hooks.undelivered?.(event, reason);
+    const reportUndelivered = (event: AnyEventObject, reason: DeadLetterReason): void =>
+      hooks.undelivered?.(event, reason);
     const host = {
       world,
       router,

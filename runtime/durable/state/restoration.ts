@@ -25,11 +25,11 @@ import { isTaskLogic } from '../../core/machine/taskLogic.ts';
 import { createActor, getInitialSnapshot } from '../../core/machine/xstate.ts';
 import {
   createErrorEvent,
+  findActiveInvocation,
   handlesErrorEvent,
   hasStateId,
   type Invocation,
   inertLogic,
-  findActiveInvocation,
   isInvokedChild,
   logicOf,
   reserveIds,

@@ -193,7 +193,9 @@ test('each epoch has its own keys, which a restart does not change', async () =>
   const rotate = async (validator: TestNode): Promise<string[]> => {
     const { effects } = load(validator);
     for (const keyEpoch of [10, 11]) await effects.deriveKeys({ epoch: keyEpoch, home: null }, signal);
-    return [10, 11].map((keyEpoch) => toHex(keyring.of(validator.world).findDerivedKeys(keyEpoch, deviceMac)!.featureKey));
+    return [10, 11].map((keyEpoch) =>
+      toHex(keyring.of(validator.world).findDerivedKeys(keyEpoch, deviceMac)!.featureKey),
+    );
   };
   const keys = await rotate(node);
   expect(keys[0]).not.toBe(keys[1]);

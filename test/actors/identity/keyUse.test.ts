@@ -97,7 +97,9 @@ test('onlyMeasuredKeys refuses unmeasured keys and their tokens, and accepts a v
   const { derive, node, request } = load(first.node.restart());
   Object.assign(node.world.config, { parameters: { ...labParameters, onlyMeasuredKeys: true } });
   const issue = () =>
-    node.start(mat).request('device-1', 'mat.issue', claimOf(keyring.of(node.world).findDerivedKeys(10, wanted.deviceMac)!));
+    node
+      .start(mat)
+      .request('device-1', 'mat.issue', claimOf(keyring.of(node.world).findDerivedKeys(10, wanted.deviceMac)!));
   const lookUp = () => request('validator-1', 'keys.get', { pseudonym });
   for (const attempt of [derive, () => derive({ epoch: 11 }), lookUp, issue])
     await expect(attempt()).rejects.toMatchObject({ code: 'MEASUREMENT_REQUIRED' });

@@ -5,9 +5,9 @@ import { presenceFact } from '../../../actors/facts.ts';
 import { adoptSnapshot, loadSnapshot } from '../../../actors/membership/currentSnapshot.ts';
 import {
   DuplicateDetector,
+  duplicateStopReason,
   resolveDuplicate,
   tryResume,
-  duplicateStopReason,
 } from '../../../actors/membership/duplicateNodes.ts';
 import type { Bus } from '../../../bus/bus.ts';
 import { memberNamed, withUpdatedMember } from '../../../protocol/membership/successor.ts';

@@ -22,7 +22,9 @@ test('every node detects a cloned disk, the clone stops, and the original keeps 
   await cluster.clock.advance(soonMs);
   for (const node of cluster.nodes.filter((name) => name !== 'device-1'))
     expect(machinesSeenBy(cluster, node), node).toEqual([`${copy} stopped`, 'device-1']);
-  expect(duplicateStopReason(cluster.world(copy))).toContain('device-1 is also running as device-1 and it connected first');
+  expect(duplicateStopReason(cluster.world(copy))).toContain(
+    'device-1 is also running as device-1 and it connected first',
+  );
   const runningActors = (machine: string) =>
     cluster.tree(machine)?.children.flatMap(({ id, status }) => (status === 'running' ? [id] : []));
   expect(runningActors(copy)).toEqual(['device-1/membership', 'device-1/presence']);
@@ -36,7 +38,8 @@ test('every node detects a cloned disk, the clone stops, and the original keeps 
   expect(duplicateDetector.of(cluster.world('device-2')).listDuplicates(), 'after presence was stopped').toEqual([]);
   cluster.stopCopy(copy);
   await cluster.clock.advance(60_000);
-  for (const node of cluster.nodes) expect(duplicateDetector.of(cluster.world(node)).listDuplicates(), node).toEqual([]);
+  for (const node of cluster.nodes)
+    expect(duplicateDetector.of(cluster.world(node)).listDuplicates(), node).toEqual([]);
 });
 
 test('a stopped duplicate waits for an operator even after the other machine has gone, and then resumes', {
@@ -118,6 +121,7 @@ test('restarts, stalls, wrong clocks and late messages are never mistaken for a 
     cluster.crash(name);
     cluster.start(name);
     await cluster.clock.advance(100 + 370 * (round % 7));
-    for (const node of cluster.nodes) expect(duplicateDetector.of(cluster.world(node)).listDuplicates(), node).toEqual([]);
+    for (const node of cluster.nodes)
+      expect(duplicateDetector.of(cluster.world(node)).listDuplicates(), node).toEqual([]);
   }
 });

@@ -64,7 +64,9 @@ test.each([
 });
 
 test('an invalid address in a record is reported without hiding the valid ones', () => {
-  const { addresses, errors } = parseTxtRecord('dnsaddr=dns4/v1.example.com/tcp/4222 dnsaddr=/dns4/v1.example.com/tcp/4222');
+  const { addresses, errors } = parseTxtRecord(
+    'dnsaddr=dns4/v1.example.com/tcp/4222 dnsaddr=/dns4/v1.example.com/tcp/4222',
+  );
   expect(addresses).toEqual([one]);
   expect(errors.map(({ message }) => message)).toEqual([
     expect.stringContaining('dns4/v1.example.com/tcp/4222: expected'),

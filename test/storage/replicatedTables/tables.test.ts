@@ -95,7 +95,14 @@ const onDisk = (): Tables => openTables(join(temporaryDirectory(), 'tables.sqlit
 const random = createRandom();
 
 const nodeOf = (log: MemoryLog, own = onDisk(), version = 1, options: Partial<ReplicatedTablesOptions> = {}) =>
-  new ReplicatedTables({ localTables: own, log: log.open(), version, random, assertWriter: () => undefined, ...options });
+  new ReplicatedTables({
+    localTables: own,
+    log: log.open(),
+    version,
+    random,
+    assertWriter: () => undefined,
+    ...options,
+  });
 
 const begin = async (log: MemoryLog, own = onDisk()): Promise<ReplicatedTables> => {
   const first = nodeOf(log, own);
@@ -275,7 +282,10 @@ test('the next writer recovers entries that the log lost from a node that still 
   const completed: number[] = [];
   const first = await begin(log);
   await add(first, 'old');
-  const [behind, other] = [nodeOf(log), nodeOf(log, onDisk(), 1, { onEntriesRecovered: (count) => completed.push(count) })];
+  const [behind, other] = [
+    nodeOf(log),
+    nodeOf(log, onDisk(), 1, { onEntriesRecovered: (count) => completed.push(count) }),
+  ];
   await behind.catchUp();
   await add(first, 'answered');
   await other.catchUp();
@@ -397,7 +407,10 @@ test('every node ends up with all writes that a majority had, under random log l
 test('a restarted log contains no old entry, reports no loss, and every node follows it', async () => {
   const log = new MemoryLog();
   const reports: unknown[] = [];
-  const options = { onEntriesRecovered: (n: number) => reports.push(n), onLost: async (n: unknown) => void reports.push(n) };
+  const options = {
+    onEntriesRecovered: (n: number) => reports.push(n),
+    onLost: async (n: unknown) => void reports.push(n),
+  };
   const [writer, level, behind] = [1, 2, 3].map(() => nodeOf(log, onDisk(), 1, options)) as [
     ReplicatedTables,
     ReplicatedTables,

@@ -14,7 +14,11 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vit
 import { MemoryHub } from '../../../../bus/memory.ts';
 import type { ServerConfig } from '../../../../bus/nats/serverConfig.ts';
 import { connectNats } from '../../../../bus/nats/transport.ts';
-import { type ManagedServer, type ManagedServerOptions, startNatsServer } from '../../../../cluster/host/servers/natsServer.ts';
+import {
+  type ManagedServer,
+  type ManagedServerOptions,
+  startNatsServer,
+} from '../../../../cluster/host/servers/natsServer.ts';
 import { findFreePorts } from '../../../../cluster/host/servers/ports.ts';
 import { routeRecoveryMs, ServerReloader } from '../../../../cluster/host/servers/serverReloader.ts';
 import { defineNatsProcess } from '../../../../cluster/host/servers/supervisedServer.ts';

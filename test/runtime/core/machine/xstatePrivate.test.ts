@@ -15,9 +15,9 @@ import {
 } from 'xstate';
 import {
   collectMicrosteps,
+  createErrorEvent,
   createSandboxScope,
   delayedSendsOf,
-  createErrorEvent,
   handlesErrorEvent,
   hasStateId,
   inertLogic,
@@ -133,7 +133,10 @@ test('a child reports snapshots and can be stopped externally: `_syncSnapshot`, 
 test('a machine reports which transitions an event would take: `getTransitionData`', () => {
   const invoke = { id: 'handled', src: inertLogic, onError: {} };
   const snapshot = createActor(createMachine({ invoke, on: { '*': {} } })).getSnapshot();
-  expect(['handled', 'other'].map((id) => handlesErrorEvent(snapshot, createErrorEvent(id, 'why')))).toEqual([true, false]);
+  expect(['handled', 'other'].map((id) => handlesErrorEvent(snapshot, createErrorEvent(id, 'why')))).toEqual([
+    true,
+    false,
+  ]);
 });
 
 test('a snapshot exposes its active states with their transitions and invocations: `_nodes`', () => {
