@@ -1,7 +1,6 @@
 <script lang="ts">
 /** The application shell of the web UI: session, navigation and the current view. */
 import ActorView from './actor/ActorView.svelte';
-import { Router, type ViewName } from './router.svelte.ts';
 import FolderPage from './folders/FolderPage.svelte';
 import { Folders } from './folders/folders.svelte.ts';
 import KeyboardHelp from './KeyboardHelp.svelte';
@@ -14,6 +13,7 @@ import { DismissedNotices } from './overview/dismissed.svelte.ts';
 import { MailboxHistory } from './overview/mailboxes.ts';
 import ProgramsView from './programs/ProgramsView.svelte';
 import { Programs } from './programs/programs.svelte.ts';
+import { Router, type ViewName } from './router.svelte.ts';
 import Search from './Search.svelte';
 import { Session } from './session.svelte.ts';
 import { durationSummary } from './text.ts';

@@ -3,9 +3,9 @@
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import { activePaths } from '../../chart/activity.ts';
 import { flattenStates, readStatechart, type State } from '../../chart/statechart.ts';
-import type { Router } from '../router.svelte.ts';
 import type { BrowserBus } from '../bus.ts';
 import { poll } from '../poll.ts';
+import type { Router } from '../router.svelte.ts';
 import { countText, dateTimeText, durationSummary, formatNumber, valueText } from '../text.ts';
 import DeadLetterList from './DeadLetterList.svelte';
 import { KeyedActorClient, type KeysQuery, type KeysReply, type ListedKey } from './keys.ts';

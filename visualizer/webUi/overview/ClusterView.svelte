@@ -2,8 +2,8 @@
 /** The cluster overview: status, leader, warnings, components, nodes, clock offsets and events. */
 import { healthReportOf } from '../../../cluster/status/health.ts';
 import { epochAndPhaseAt, isResponding, leaderOf, leaderTenureMs, skewOf } from '../../../cluster/status/view.ts';
-import type { Router } from '../router.svelte.ts';
 import type { BrowserBus } from '../bus.ts';
+import type { Router } from '../router.svelte.ts';
 import { countText, durationSummary, timeOfDay } from '../text.ts';
 import type { ActorRow } from '../tree/rows.ts';
 import ClockSpread from './ClockSpread.svelte';

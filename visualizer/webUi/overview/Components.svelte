@@ -2,8 +2,8 @@
 /** Shows the status of each component of the health model, like `isochron status`. */
 import { type ClusterView, leaderOf } from '../../../cluster/status/view.ts';
 import type { ComponentHealth, ComponentName, ComponentStatus } from '../../../protocol/health.ts';
-import type { Router } from '../router.svelte.ts';
 import type { BrowserBus } from '../bus.ts';
+import type { Router } from '../router.svelte.ts';
 import { countText } from '../text.ts';
 import { fetchServiceStats, findDeliveryNode, type ServiceStats } from './serviceStats.ts';
 

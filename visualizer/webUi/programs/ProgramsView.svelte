@@ -1,8 +1,8 @@
 <script lang="ts">
-/** The Programs view: inspected programs, their actors and their earlier runs. */
-import type { Router } from '../router.svelte.ts';
 import WarningList from '../overview/WarningList.svelte';
 import { actorWarnings } from '../overview/warnings.ts';
+/** The Programs view: inspected programs, their actors and their earlier runs. */
+import type { Router } from '../router.svelte.ts';
 import ActorTable from '../tree/ActorTable.svelte';
 import type { Programs } from './programs.svelte.ts';
 import RunTable from './RunTable.svelte';
