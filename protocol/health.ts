@@ -20,8 +20,8 @@ const fixSchema = z.object({
 export type Fix = z.infer<typeof fixSchema>;
 
 /**
- * The result of one health check. `ok` and `unknown` results use `detail` instead of `reason`, because versions up to 0.4
- * treat every `reason` as a problem.
+ * The result of one health check. `ok` and `unknown` results use `detail` instead of `reason`, because versions up to
+ * 0.4 treat every `reason` as a problem.
  */
 export const healthCheckSchema = z.object({
   name: z.string(),

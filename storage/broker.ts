@@ -151,8 +151,8 @@ export interface Broker {
   /** The size limit of one message, in bytes. */
   readonly maxPayload: number;
   /**
-   * Whether the compare-and-set on a subject is atomic, and a partial purge is safe. Neither can be relied on in a cluster
-   * of nats-server before 2.10.
+   * Whether the compare-and-set on a subject is atomic, and a partial purge is safe. Neither can be relied on in a
+   * cluster of nats-server before 2.10.
    */
   readonly fencesSubjects: boolean;
   /** Whether the server has `Stream.lastOfEach`, and this user may call it. */

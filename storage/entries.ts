@@ -39,8 +39,8 @@ export const checkKey = (file: string, key: string): void => {
 };
 
 /**
- * Describes the first part of `value` that would not survive a round trip, beginning with its path, or returns undefined
- * if there is none.
+ * Describes the first part of `value` that would not survive a round trip, beginning with its path, or returns
+ * undefined if there is none.
  */
 const findUnstorable = (value: unknown, depth: number): string | undefined => {
   const type = typeof value;
@@ -64,7 +64,9 @@ export const crcOf = (...parts: readonly Uint8Array[]): number => parts.reduce((
 /** The lookup table of CRC-32, without its initial and final inversion. */
 const crcTable = Int32Array.from({ length: 256 }, (_, byte) => ~crc32(Uint8Array.of(byte), 0xffffffff));
 
-/** Returns the CRC-32 of an ASCII key and a zero byte. For so few bytes, a native call would cost more than this loop. */
+/**
+ * Returns the CRC-32 of an ASCII key and a zero byte. For so few bytes, a native call would cost more than this loop.
+ */
 const keyChecksum = (key: string): number => {
   let crc = -1;
   for (let i = 0; i <= key.length; i++) {
@@ -109,7 +111,9 @@ export const encodeValidEntry = (
   return withChecksum(key, entry);
 };
 
-/** Like `encodeEntry` for a valid key, but returns undefined if the value is too large or `encodeIfPlain` refuses it. */
+/**
+ * Like `encodeEntry` for a valid key, but returns undefined if the value is too large or `encodeIfPlain` refuses it.
+ */
 export const encodeEntryIfPlain = (key: string, value: unknown, bytesMax: number): Uint8Array | undefined => {
   const entry = encodeIfPlain(value, checksumBytes);
   return entry === undefined || entry.length - checksumBytes > bytesMax ? undefined : withChecksum(key, entry);

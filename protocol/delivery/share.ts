@@ -259,7 +259,8 @@ const findBackupIds = (text: string): readonly string[] =>
 /**
  * Parses a share from wrapped lines. Text below the share can look like base64, so trailing lines are dropped until the
  * share verifies.
- * @param mentionedBackupIds the backup IDs in the whole input, because a summary below this share may be the next one's heading
+ * @param mentionedBackupIds the backup IDs in the whole input, because a summary below this share may be the next one's
+ * heading
  */
 const shareFromLines = (text: string, mentionedBackupIds: readonly string[]): Share => {
   if (text.length > inputCharsMax) throw new ShareError('share', tooLongText);

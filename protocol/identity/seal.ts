@@ -59,7 +59,8 @@ const keySchedule = (kemSecret: Uint8Array, { info, aead = 'aes-256-gcm' }: Seal
 };
 
 /**
- * Seals `plaintext` for the owner of an X25519 key. Returns the ephemeral key (32 bytes), then the ciphertext with its tag.
+ * Seals `plaintext` for the owner of an X25519 key. Returns the ephemeral key (32 bytes), then the ciphertext with its
+ * tag.
  * @throws KeyAgreementError, KeyLengthError
  */
 export const sealFor = (

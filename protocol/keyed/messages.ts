@@ -1,4 +1,6 @@
-/** The public messages of keyed actors, as HTTP and NATS clients see them. The AsyncAPI document is generated from them. */
+/**
+ * The public messages of keyed actors, as HTTP and NATS clients see them. The AsyncAPI document is generated from them.
+ */
 import { z } from 'zod';
 import { subscriptionsPerStreamMax } from './sharedStream.ts';
 
@@ -45,7 +47,9 @@ export const stateSchema = z.object({
   view: viewSchema.nullable().describe('The stored state, or null if the key has none.'),
 });
 
-/** The request for a shared event stream. Keys are checked later, so that an invalid one affects no other subscription. */
+/**
+ * The request for a shared event stream. Keys are checked later, so that an invalid one affects no other subscription.
+ */
 export const subscribeSchema = z.object({
   subscriptions: z
     .array(z.unknown())

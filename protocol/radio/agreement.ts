@@ -185,8 +185,8 @@ const bitwiseAnd = (a: Bits, b: Bits): Bits => a.map((bit, i) => bit & (b[i] ?? 
 
 /**
  * Returns the places that both ends have measured. Only antenna pairs that both ends can measure are expected, because
- * a single stream sent from several antennas appears to come from one. The length of `peerBitmap` gives the peer's antenna
- * count.
+ * a single stream sent from several antennas appears to come from one. The length of `peerBitmap` gives the peer's
+ * antenna count.
  * @throws AgreementError TOO_FEW_PLACES
  */
 const commonUsablePlaces = (windows: readonly LinkVector[], peerBitmap: Uint8Array): Bits => {

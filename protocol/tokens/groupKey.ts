@@ -46,8 +46,8 @@ export const defaultThreshold = (validators: number): number => (validators <= 2
 const majorityOf = (validators: number): number => Math.floor(validators / 2) + 1;
 
 /**
- * The threshold after the number of validators has changed. A majority stays a majority. A threshold of 1 is never raised,
- * because validators need a restart before they can sign together, and no tokens would be issued until then.
+ * The threshold after the number of validators has changed. A majority stays a majority. A threshold of 1 is never
+ * raised, because validators need a restart before they can sign together, and no tokens would be issued until then.
  */
 export const adjustThreshold = (oldThreshold: number, validatorsBefore: number, validators: number): number => {
   if (oldThreshold === 1 || oldThreshold < majorityOf(validatorsBefore)) return Math.min(oldThreshold, validators);

@@ -13,7 +13,9 @@ export interface CheckpointRound {
   readonly upTo: Pick<StoredEntry, 'index' | 'seq'>;
 }
 
-/** Returns the oldest changes up to `target`. The changes of one entry stay together, so a round can exceed its limits. */
+/**
+ * Returns the oldest changes up to `target`. The changes of one entry stay together, so a round can exceed its limits.
+ */
 export const nextRound = (
   tail: LogTail,
   target: StoredEntry,

@@ -85,7 +85,9 @@ export const summaryHeaders = ({ index, changes }: LogEntry): MessageHeaders => 
   [summaryHeader]: [index, ...changes.map(([token]) => token)].join(' '),
 });
 
-/** Decodes a log message, or returns undefined if it is invalid. `decodeOrSalvageEntry` also handles damaged messages. */
+/**
+ * Decodes a log message, or returns undefined if it is invalid. `decodeOrSalvageEntry` also handles damaged messages.
+ */
 export const tryDecodeStoredEntry = (message: StoredMessage): StoredEntry | undefined => {
   try {
     return { ...decodeEntry(message.data), seq: message.seq, bytes: message.data.length, timestamp: message };

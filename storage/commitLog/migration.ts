@@ -58,7 +58,9 @@ export const retryStep = <T>(clock: Clock, run: () => Promise<T>): Promise<T> =>
 const listOldStreams = async (broker: Broker, cluster: string): Promise<readonly LegacyStream[]> =>
   (await broker.streamNames()).flatMap((name) => parseStreamName(cluster, name) ?? []);
 
-/** Returns the qualified names of the definitions that still have to be migrated, or whose migration has not finished. */
+/**
+ * Returns the qualified names of the definitions that still have to be migrated, or whose migration has not finished.
+ */
 export const findUnmigrated = async (broker: Broker, cluster: string): Promise<readonly string[]> => {
   const [streams, states] = await Promise.all([listOldStreams(broker, cluster), registeredStates(broker, cluster)]);
   // Skip singletons, which have a dead-letter stream but no record streams, and are not migrated.

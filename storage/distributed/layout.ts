@@ -26,7 +26,9 @@ export const qualifiedName = (namespace: string, name: string): string =>
 export const namespaceOf = (name: string): string => name.slice(0, Math.max(0, name.indexOf('=')));
 export const withoutNamespace = (qualified: string): string => qualified.slice(qualified.indexOf('=') + 1);
 
-/** Every token belongs to one hash slot, and each shard holds the slots that equal its number modulo the shard count. */
+/**
+ * Every token belongs to one hash slot, and each shard holds the slots that equal its number modulo the shard count.
+ */
 export const hashSlotCount = 32;
 export const hashSlots: readonly number[] = Array.from({ length: hashSlotCount }, (_, number) => number);
 export const hashSlotOf = (token: string): number => crc32(recordTokenOf(token)) % hashSlotCount;

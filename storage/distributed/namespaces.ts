@@ -1,5 +1,6 @@
 /**
- * Resolves the namespace of a definition's data, so that two services on one server can both have an actor named `cart`.
+ * Resolves the namespace of a definition's data, so that two services on one server can both have an actor named
+ * `cart`.
  *
  * An explicit `namespace` option always decides. Without one, keyed actors and durable jobs belong to the service with
  * the same tree name. A registry in the actors bucket maps tree names to namespaces. The first service has the empty

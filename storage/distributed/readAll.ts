@@ -87,8 +87,8 @@ export const visitLastOfEach = (
   });
 
 /**
- * Returns the messages of a stream in which nothing is replaced. A deposed leader can end a scan early, so the result is
- * checked against the current number of messages on each subject.
+ * Returns the messages of a stream in which nothing is replaced. A deposed leader can end a scan early, so the result
+ * is checked against the current number of messages on each subject.
  */
 export const readMessages = async (
   stream: Stream,

@@ -1,7 +1,7 @@
 /**
- * Reports the committed versions of watched records, whichever process writes them. A subscriber sees a write before the
- * server has accepted it, so the write only triggers a read. Triggers are coalesced: a busy record has at most one read
- * in flight, and only the newest write is remembered.
+ * Reports the committed versions of watched records, whichever process writes them. A subscriber sees a write before
+ * the server has accepted it, so the write only triggers a read. Triggers are coalesced: a busy record has at most one
+ * read in flight, and only the newest write is remembered.
  */
 
 import { compareBytes } from '../../protocol/bytes.ts';

@@ -1,9 +1,9 @@
 /**
  * Reads everything that durable actors have stored on a broker.
  *
- * A consistent cut uses a double collect: if a pass over all states finds that none has changed since the previous pass,
- * they all existed together between the two. Outboxes and deduplication tables are part of the states. The bulk is copied
- * while the application runs, and commits are held only for the last, short passes.
+ * A consistent cut uses a double collect: if a pass over all states finds that none has changed since the previous
+ * pass, they all existed together between the two. Outboxes and deduplication tables are part of the states. The bulk
+ * is copied while the application runs, and commits are held only for the last, short passes.
  */
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';

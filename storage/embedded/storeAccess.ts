@@ -1,4 +1,6 @@
-/** Uses the optional operations of a store, with slower equivalents for an application's own `Store` that lacks them. */
+/**
+ * Uses the optional operations of a store, with slower equivalents for an application's own `Store` that lacks them.
+ */
 import type { Store, StoreEntry, StoreValue } from '../store.ts';
 
 const pageSize = 1_000;

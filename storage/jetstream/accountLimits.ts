@@ -11,7 +11,9 @@ export interface AccountLimits {
   readonly bytes: number;
   readonly bytesPerStream: number;
   readonly requiresMaxBytes: boolean;
-  /** An account with tiers has separate limits for each replica count. This is the count to which these limits apply. */
+  /**
+   * An account with tiers has separate limits for each replica count. This is the count to which these limits apply.
+   */
   readonly tier: number | undefined;
 }
 

@@ -1,7 +1,7 @@
 /**
  * A single-writer log on a JetStream stream, for tables that every validator replicates. Such tables need all changes
- * in one order, whereas a shard (storage/distributed/ownership/shard.ts) keeps only the last version of each record. A lease decides
- * which node writes (actors/delivery/storage/primary.ts).
+ * in one order, whereas a shard (storage/distributed/ownership/shard.ts) keeps only the last version of each record. A
+ * lease decides which node writes (actors/delivery/storage/primary.ts).
  *
  * Each append is a compare-and-set on the last sequence number of the whole stream. A condition on one subject is not
  * enough, because nats-server 2.9.10 to 2.9.20 check it too early and may accept two writers. The writer periodically
@@ -10,8 +10,8 @@
  *
  * Stored format, in the stream `delivery`:
  * - `delivery.log`: a flag byte (1 begins an entry, 2 ends it), then the CBOR `[version, [[what, cells], …]]`. `what`
- * is SQL in version 1 and a command name in version 2. Version 2 is written once every validator has announced that it
- * knows the commands, and `meta` then contains `log_commands`.
+ *   is SQL in version 1 and a command name in version 2. Version 2 is written once every validator has announced that
+ *   it knows the commands, and `meta` then contains `log_commands`.
  * - `delivery.copy`: pieces of the SQLite file.
  * - `delivery.copied`: `{at, first, pieces, position}`.
  * - The header `Isochron-Position` holds an entry's position. If it is missing, only sequence numbers are compared.
@@ -113,7 +113,9 @@ export class JetStreamLog implements ChangeLog {
     });
   }
 
-  /** Whether the stream has all its replicas, and they are online. Adds replicas that `#createStream` had to leave out. */
+  /**
+   * Whether the stream has all its replicas, and they are online. Adds replicas that `#createStream` had to leave out.
+   */
   async isReplicated(): Promise<boolean> {
     await raiseReplicas(this.#manager, this.#name, { replicas: this.#replicas });
     const { cluster } = await fetchLeaderInfo(this.#connection, this.#manager, this.#name);

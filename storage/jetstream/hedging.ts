@@ -1,6 +1,6 @@
 /**
- * Hedged requests (Dean and Barroso, "The Tail at Scale"). A request to a server that has just failed gets no reply, and
- * a scan's requests have long timeouts, so waiting for those would prolong every failover.
+ * Hedged requests (Dean and Barroso, "The Tail at Scale"). A request to a server that has just failed gets no reply,
+ * and a scan's requests have long timeouts, so waiting for those would prolong every failover.
  */
 import type { Clock } from '../../timing/clock.ts';
 import { settlesWithin } from '../../timing/waiting.ts';

@@ -1,6 +1,6 @@
 /**
- * Reads a stream's information from its leader. Unlike other requests, `STREAM.INFO` is also answered by followers: while
- * the stream has no leader, and for ten seconds after the stream's preferred server has restarted
+ * Reads a stream's information from its leader. Unlike other requests, `STREAM.INFO` is also answered by followers:
+ * while the stream has no leader, and for ten seconds after the stream's preferred server has restarted
  * (`jsStreamInfoRequest` in nats-server). A follower reports its own state, which may be far behind.
  */
 import type { JetStreamManager, StreamInfo } from '@nats-io/jetstream';

@@ -1,8 +1,9 @@
 /**
- * Creates streams with the right number of replicas, and raises the count of existing ones. Nothing here lowers a count.
+ * Creates streams with the right number of replicas, and raises the count of existing ones. Nothing here lowers a
+ * count.
  *
- * A client learns from `INFO` whether its server is part of a cluster, but not how many servers run JetStream. So it asks
- * for three replicas and lets the server's refusal decide whether fewer have to do.
+ * A client learns from `INFO` whether its server is part of a cluster, but not how many servers run JetStream. So it
+ * asks for three replicas and lets the server's refusal decide whether fewer have to do.
  */
 import { JetStreamApiError, type JetStreamManager } from '@nats-io/jetstream';
 import { errorText } from '../../protocol/errors.ts';
@@ -10,7 +11,9 @@ import type { JetStreamSettings } from './connection.ts';
 import { createWithRetry, isStreamMissing } from './jetStream.ts';
 import { isStandalone } from './leaderInfo.ts';
 
-/** `JSClusterNoPeersErrF`, `JSStreamReplicasNotSupportedErr` and `JSNoLimitsErr` in `server/errors.json` of nats-server. */
+/**
+ * `JSClusterNoPeersErrF`, `JSStreamReplicasNotSupportedErr` and `JSNoLimitsErr` in `server/errors.json` of nats-server.
+ */
 const noPeersCode = 10_005;
 const notClusteredCode = 10_074;
 const noTierCode = 10_120;

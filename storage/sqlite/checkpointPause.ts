@@ -1,6 +1,7 @@
 /**
- * A backup needs a store's main file to stay unchanged while it is copied. It therefore creates the file `<store>-copying`,
- * and the store's process postpones its checkpoints while that file exists. Writes continue in the write-ahead log.
+ * A backup needs a store's main file to stay unchanged while it is copied. It therefore creates the file
+ * `<store>-copying`, and the store's process postpones its checkpoints while that file exists. Writes continue in the
+ * write-ahead log.
  */
 import { existsSync, realpathSync, rmSync, statfsSync, statSync } from 'node:fs';
 import type Database from 'libsql';

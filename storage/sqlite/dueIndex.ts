@@ -1,7 +1,7 @@
 /**
- * A partial index of the entries `keyed-due.<actor>.<token>` by definition and time, so that a start reads only what is due
- * soon. SQLite maintains it, even while release 0.5 or earlier writes the file. It relies on the CBOR of positive numbers:
- * 32-bit integers sort before floats, and each kind sorts by value.
+ * A partial index of the entries `keyed-due.<actor>.<token>` by definition and time, so that a start reads only what is
+ * due soon. SQLite maintains it, even while release 0.5 or earlier writes the file. It relies on the CBOR of positive
+ * numbers: 32-bit integers sort before floats, and each kind sorts by value.
  */
 import type Database from 'libsql';
 import { checksumBytes } from '../entries.ts';

@@ -1,6 +1,7 @@
 /**
- * A process's claim on an open SQLite file. SQLite's own lock is not enough on POSIX systems: a process loses it when it
- * closes any descriptor of the file, as it does after copying its data folder. Writes to a deleted file also succeed.
+ * A process's claim on an open SQLite file. SQLite's own lock is not enough on POSIX systems: a process loses it when
+ * it closes any descriptor of the file, as it does after copying its data folder. Writes to a deleted file also
+ * succeed.
  *
  * The owner keeps the file `<store>-owner` open, which holds its process id and that descriptor's number. Where `/proc`
  * shows the descriptor, a second process is refused. Elsewhere, it replaces the owner file, which fences the first one.

@@ -263,7 +263,9 @@ export const openStore = (file: string, options: StoreOptions = {}): Store =>
   openWithSchema(file, checkedSchema(file), options);
 
 export interface ApplicationStoreOptions extends StoreOptions {
-  /** Called if a file of release 0.5 or earlier keeps its slower layout for now, for example because the disk is full. */
+  /**
+   * Called if a file of release 0.5 or earlier keeps its slower layout for now, for example because the disk is full.
+   */
   readonly onMigrationPostponed?: (error: StoreError) => void;
 }
 

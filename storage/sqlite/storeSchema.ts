@@ -1,9 +1,9 @@
 /**
  * The tables of a key-value store, in two layouts that every release reads and writes with the same statements.
  *
- * A node's values are small, so they are stored in the B-tree of their keys (WITHOUT ROWID). An application's records are
- * larger. In that tree, each would take an overflow page from 1 kB on, and a lookup would read the records on its path.
- * An application's store is therefore an ordinary table with an index of its keys.
+ * A node's values are small, so they are stored in the B-tree of their keys (WITHOUT ROWID). An application's records
+ * are larger. In that tree, each would take an overflow page from 1 kB on, and a lookup would read the records on its
+ * path. An application's store is therefore an ordinary table with an index of its keys.
  */
 import type Database from 'libsql';
 import type { StoreError } from '../errors.ts';

@@ -231,8 +231,8 @@ export class Lease {
   }
 
   /**
-   * Registers as the successor of a claim, and returns false if another process was first. That process may die before it
-   * writes the lease, so this one then waits for the last successor in the chain.
+   * Registers as the successor of a claim, and returns false if another process was first. That process may die before
+   * it writes the lease, so this one then waits for the last successor in the chain.
    */
   async #registerAsSuccessor(claim: Claim, ownClaim: Claim): Promise<boolean> {
     const { key } = this.#options;

@@ -161,7 +161,10 @@ export class Shard implements Partition {
     );
   }
 
-  /** Confirms the claim after an outage, in which the server may have lost data. @throws LeaseLostError, StorageLostError */
+  /**
+   * Confirms the claim after an outage, in which the server may have lost data.
+   * @throws LeaseLostError, StorageLostError
+   */
   async revalidate(): Promise<void> {
     await this.confirm();
     await retry(async () => this.#store.verify?.(), {

@@ -1,4 +1,7 @@
-/** Removes handled events from a singleton's inbox in batches, because they count against its capacity and its size limit. */
+/**
+ * Removes handled events from a singleton's inbox in batches, because they count against its capacity and its size
+ * limit.
+ */
 import type { Stream } from '../../broker.ts';
 import { type RetryOptions, retry } from '../../retry.ts';
 import { removeAll } from '../readAll.ts';

@@ -183,7 +183,8 @@ export class SingletonStore {
   }
 
   /**
-   * Appends an event to the inbox, after this process's earlier ones. After `unknown`, the event may or may not be stored.
+   * Appends an event to the inbox, after this process's earlier ones. After `unknown`, the event may or may not be
+   * stored.
    * @param id a deduplication id, for an event that may be sent again
    */
   enqueue(data: Uint8Array, id?: string, traceparent?: string, settled?: readonly string[]): Promise<EnqueueOutcome> {

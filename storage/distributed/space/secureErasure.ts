@@ -1,10 +1,11 @@
 /**
- * Removes the bytes of deleted records from the server's disk. nats-server stores messages in files of 8 MB, and deletes
- * a file only when all of its messages have been replaced or removed. The eraser therefore writes a little more than
- * 8 MB of filler and then rewrites every older message, which leaves the old files empty. On a cluster, the filler also
- * makes each server compact its Raft log.
+ * Removes the bytes of deleted records from the server's disk. nats-server stores messages in files of 8 MB, and
+ * deletes a file only when all of its messages have been replaced or removed. The eraser therefore writes a little more
+ * than 8 MB of filler and then rewrites every older message, which leaves the old files empty. On a cluster, the filler
+ * also makes each server compact its Raft log.
  *
- * Trade-off: each run writes 9 MB. It therefore runs only after `system.forget` or many deletions, with a pause between runs.
+ * Trade-off: each run writes 9 MB. It therefore runs only after `system.forget` or many deletions, with a pause between
+ * runs.
  */
 import type { Clock } from '../../../timing/clock.ts';
 import { Timeout } from '../../../timing/timeout.ts';

@@ -1,6 +1,7 @@
 /**
  * Admission control for the stream that a shard commits to, if it has a size limit. Deletions and claims append before
- * they free anything, so other writes are refused while there is still room for those. `space/ballast.ts` covers other limits.
+ * they free anything, so other writes are refused while there is still room for those. `space/ballast.ts` covers other
+ * limits.
  */
 import { coalesced } from '../../../timing/promises.ts';
 import { delay } from '../../../timing/waiting.ts';

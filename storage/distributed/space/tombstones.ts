@@ -1,10 +1,10 @@
 /**
- * A deleted record is replaced by a tombstone, which has to stay for a while. nats-server does not record on disk that a
- * message was replaced (`viaLimits` in `filestore.go`), so after a crash it serves the newest one that was not explicitly
- * removed. Without the tombstone, that is the deleted record.
+ * A deleted record is replaced by a tombstone, which has to stay for a while. nats-server does not record on disk that
+ * a message was replaced (`viaLimits` in `filestore.go`), so after a crash it serves the newest one that was not
+ * explicitly removed. Without the tombstone, that is the deleted record.
  *
- * A compaction moves the live messages to new files, as `space/secureErasure.ts` describes. One purge then makes the server
- * delete the older files, with the tombstones and all that they hide.
+ * A compaction moves the live messages to new files, as `space/secureErasure.ts` describes. One purge then makes the
+ * server delete the older files, with the tombstones and all that they hide.
  */
 import { type Broker, BrokerError, type StoredMessage, type Stream } from '../../broker.ts';
 import { splitWithToken } from '../../tokens.ts';
@@ -48,7 +48,10 @@ const tombstoneBytes = 250;
 /** A compaction starts at the latest when tombstones occupy this fraction of the storage limit. */
 const tombstoneFractionMax = 1 / 20;
 
-/** Requests a compaction once a stream has as many new tombstones as it had messages, so its cost per deletion is constant. */
+/**
+ * Requests a compaction once a stream has as many new tombstones as it had messages, so its cost per deletion is
+ * constant.
+ */
 export class TombstoneCounter {
   readonly #stream: Stream;
   readonly #broker: Broker;
