@@ -33,9 +33,9 @@ type Declaration =
   | ts.VariableDeclaration;
 
 const sources = new Map<string, ts.SourceFile>();
-const sourceOf = (file: string): ts.SourceFile => {
-  const known = sources.get(file);
-  if (known !== undefined) return known;
+const parseSourceFile = (file: string): ts.SourceFile => {
+  const cachedSource = sources.get(file);
+  if (cachedSource !== undefined) return cachedSource;
   const source = ts.createSourceFile(
     file,
     readFileSync(join(repositoryRoot, file), 'utf8'),
@@ -60,23 +60,24 @@ const listDeclarations = (statement: ts.Statement): readonly Declaration[] => {
   return isDeclaration ? [statement] : [];
 };
 
-const nameOf = ({ name }: Declaration): string => name?.getText() ?? '';
+const declarationName = ({ name }: Declaration): string => name?.getText() ?? '';
 
 /** Returns a file's exports by name, including re-exports from other files in the repository. */
-const exportsOf = (file: string): ReadonlyMap<string, Declaration> => {
+const listExports = (file: string): ReadonlyMap<string, Declaration> => {
   const declarations = new Map<string, Declaration>();
-  for (const statement of sourceOf(file).statements) {
+  for (const statement of parseSourceFile(file).statements) {
     if (isExported(statement))
-      for (const declaration of listDeclarations(statement)) declarations.set(nameOf(declaration), declaration);
+      for (const declaration of listDeclarations(statement))
+        declarations.set(declarationName(declaration), declaration);
     if (!ts.isExportDeclaration(statement) || statement.moduleSpecifier === undefined) continue;
     const from = join(dirname(file), (statement.moduleSpecifier as ts.StringLiteral).text);
     if (from.endsWith('/deprecated.ts')) continue;
     const { exportClause } = statement;
     if (exportClause === undefined)
-      for (const [name, declaration] of exportsOf(from)) declarations.set(name, declaration);
+      for (const [name, declaration] of listExports(from)) declarations.set(name, declaration);
     else if (ts.isNamedExports(exportClause))
       for (const { name, propertyName } of exportClause.elements) {
-        const declaration = exportsOf(from).get((propertyName ?? name).text);
+        const declaration = listExports(from).get((propertyName ?? name).text);
         if (declaration !== undefined) declarations.set(name.text, declaration);
       }
   }
@@ -93,7 +94,7 @@ const oneLine = (text: string): string =>
 const code = (text: string): string => `\`${oneLine(text).replaceAll('|', '\\|')}\``;
 
 /** Returns the doc comment of a declaration or member, including its `@param` and `@throws` tags. */
-const commentOf = (node: ts.Node): string => {
+const readDocComment = (node: ts.Node): string => {
   const owner = ts.isVariableDeclaration(node) ? node.parent.parent : node;
   const docs = ts.getJSDocCommentsAndTags(owner).filter(ts.isJSDoc).at(-1);
   if (docs === undefined) return '';
@@ -107,15 +108,15 @@ const commentOf = (node: ts.Node): string => {
 };
 
 /** Escapes `<` outside code spans, where Markdown would treat it as the start of a tag. */
-const prose = (text: string): string =>
+const escapeProse = (text: string): string =>
   text
     .split(/(`[^`]*`)/)
     .map((part) => (part.startsWith('`') ? part : part.replaceAll('<', '\\<')))
     .join('');
-const cell = (text: string): string => prose(text).replaceAll('|', '\\|');
+const cell = (text: string): string => escapeProse(text).replaceAll('|', '\\|');
 
 /** Whether a member is omitted from the reference because it is private or deprecated. */
-const isPrivate = (member: ts.ClassElement | ts.TypeElement): boolean =>
+const isOmitted = (member: ts.ClassElement | ts.TypeElement): boolean =>
   ts.getJSDocDeprecatedTag(member) !== undefined ||
   ts.getJSDocTags(member).some(({ tagName }) => tagName.text === 'internal') ||
   (member.name !== undefined && ts.isPrivateIdentifier(member.name)) ||
@@ -132,7 +133,7 @@ const parameterText = ({ name, type, questionToken, initializer, dotDotDotToken 
 };
 
 /** Formats the signature of a function or method. */
-const signatureOf = (name: string, node: ts.SignatureDeclaration): string => {
+const formatSignature = (name: string, node: ts.SignatureDeclaration): string => {
   const generic =
     node.typeParameters === undefined
       ? ''
@@ -144,8 +145,8 @@ const signatureOf = (name: string, node: ts.SignatureDeclaration): string => {
 const memberText = (member: ts.ClassElement | ts.TypeElement): string => {
   const name = member.name?.getText() ?? '';
   if (ts.isMethodDeclaration(member) || ts.isMethodSignature(member))
-    return signatureOf(`${name}${member.questionToken === undefined ? '' : '?'}`, member);
-  if (ts.isCallSignatureDeclaration(member)) return signatureOf('', member);
+    return formatSignature(`${name}${member.questionToken === undefined ? '' : '?'}`, member);
+  if (ts.isCallSignatureDeclaration(member)) return formatSignature('', member);
   if (ts.isGetAccessorDeclaration(member)) return `${name}: ${member.type?.getText() ?? 'unknown'}`;
   if (ts.isPropertySignature(member) || ts.isPropertyDeclaration(member))
     return `${name}${member.questionToken === undefined ? '' : '?'}${member.type === undefined ? '' : `: ${member.type.getText()}`}`;
@@ -153,20 +154,20 @@ const memberText = (member: ts.ClassElement | ts.TypeElement): string => {
 };
 
 /** Whether a method is the implementation that follows its overload signatures. */
-const isImplementation = (member: ts.Node, before: ts.Node | undefined): boolean =>
-  before !== undefined &&
+const isImplementation = (member: ts.Node, previousMember: ts.Node | undefined): boolean =>
+  previousMember !== undefined &&
   ts.isMethodDeclaration(member) &&
-  ts.isMethodDeclaration(before) &&
-  before.body === undefined &&
-  before.name.getText() === member.name.getText() &&
+  ts.isMethodDeclaration(previousMember) &&
+  previousMember.body === undefined &&
+  previousMember.name.getText() === member.name.getText() &&
   member.body !== undefined;
 
 const memberTable = (members: readonly (ts.ClassElement | ts.TypeElement)[]): readonly string[] => {
   const rows = members
-    .filter((member, index) => !isPrivate(member) && !isImplementation(member, members[index - 1]))
+    .filter((member, index) => !isOmitted(member) && !isImplementation(member, members[index - 1]))
     .flatMap((member) => {
       const text = memberText(member);
-      return text === '' ? [] : [`| ${code(text)} | ${cell(commentOf(member))} |`];
+      return text === '' ? [] : [`| ${code(text)} | ${cell(readDocComment(member))} |`];
     });
   return rows.length === 0 ? [] : ['| Member | Description |', '|---|---|', ...rows, ''];
 };
@@ -176,19 +177,19 @@ const memberTable = (members: readonly (ts.ClassElement | ts.TypeElement)[]): re
 /** Returns the examples of an entry point by function name. Each example starts with a `// ── name, name` line. */
 export const examplesOf = (entryPoint: EntryPoint): ReadonlyMap<string, string> => {
   const file = join(repositoryRoot, 'examples/api', `${entryPoint.replace('isochron/', '')}.mjs`);
-  const found = new Map<string, string>();
-  if (!existsSync(file)) return found;
+  const examplesByName = new Map<string, string>();
+  if (!existsSync(file)) return examplesByName;
   for (const part of readFileSync(file, 'utf8')
     .split(/^\/\/ ── /m)
     .slice(1)) {
     const end = part.indexOf('\n');
     const text = part.slice(end).trim();
-    for (const name of part.slice(0, end).split(', ')) found.set(name.trim(), text);
+    for (const name of part.slice(0, end).split(', ')) examplesByName.set(name.trim(), text);
   }
-  return found;
+  return examplesByName;
 };
 
-const functionOf = (declaration: Declaration): ts.SignatureDeclaration | undefined => {
+const findFunctionNode = (declaration: Declaration): ts.SignatureDeclaration | undefined => {
   if (ts.isFunctionDeclaration(declaration)) return declaration;
   const value = ts.isVariableDeclaration(declaration) ? declaration.initializer : undefined;
   return value !== undefined && ts.isArrowFunction(value) ? value : undefined;
@@ -196,8 +197,8 @@ const functionOf = (declaration: Declaration): ts.SignatureDeclaration | undefin
 
 /** Returns the call signatures of a function, or of a constant that is cast to an interface in the same file. */
 const callSignatures = (name: string, declaration: Declaration): readonly string[] => {
-  const signature = functionOf(declaration);
-  if (signature !== undefined) return [signatureOf(name, signature)];
+  const signature = findFunctionNode(declaration);
+  if (signature !== undefined) return [formatSignature(name, signature)];
   let value = ts.isVariableDeclaration(declaration) ? declaration.initializer : undefined;
   let type = ts.isVariableDeclaration(declaration) ? declaration.type : undefined;
   while (value !== undefined && ts.isAsExpression(value)) {
@@ -211,12 +212,12 @@ const callSignatures = (name: string, declaration: Declaration): readonly string
     .statements.find((node) => ts.isInterfaceDeclaration(node) && node.name.text === typeName);
   return callableInterface === undefined || !ts.isInterfaceDeclaration(callableInterface)
     ? []
-    : callableInterface.members.filter(ts.isCallSignatureDeclaration).map((call) => signatureOf(name, call));
+    : callableInterface.members.filter(ts.isCallSignatureDeclaration).map((call) => formatSignature(name, call));
 };
 
 /** Returns the names of the functions that an entry point exports. */
 export const functionsOf = (entryPoint: EntryPoint): readonly string[] =>
-  [...exportsOf(entryPoints[entryPoint])].flatMap(([name, declaration]) =>
+  [...listExports(entryPoints[entryPoint])].flatMap(([name, declaration]) =>
     callSignatures(name, declaration).length > 0 ? [name] : [],
   );
 
@@ -226,7 +227,7 @@ const isError = (name: string, declaration: Declaration): boolean =>
 const functionSection = (name: string, declaration: Declaration, example: string | undefined): readonly string[] => [
   `### ${name}`,
   '',
-  ...(commentOf(declaration) === '' ? [] : [prose(commentOf(declaration)), '']),
+  ...(readDocComment(declaration) === '' ? [] : [escapeProse(readDocComment(declaration)), '']),
   '```ts',
   ...callSignatures(name, declaration),
   '```',
@@ -251,7 +252,7 @@ const functionSections = (
 };
 
 /** Resolves an interface name in the declaration's own file or its imports. */
-const interfaceOf = (name: string, declaration: ts.Node): ts.InterfaceDeclaration | undefined => {
+const resolveInterface = (name: string, declaration: ts.Node): ts.InterfaceDeclaration | undefined => {
   const { fileName, statements } = declaration.getSourceFile();
   const localInterface = statements.find((node) => ts.isInterfaceDeclaration(node) && node.name.text === name);
   if (localInterface !== undefined) return localInterface as ts.InterfaceDeclaration;
@@ -264,19 +265,19 @@ const interfaceOf = (name: string, declaration: ts.Node): ts.InterfaceDeclaratio
     );
   });
   const path = (from?.moduleSpecifier as ts.StringLiteral | undefined)?.text;
-  const imported = path?.startsWith('.') ? exportsOf(join(dirname(fileName), path)).get(name) : undefined;
+  const imported = path?.startsWith('.') ? listExports(join(dirname(fileName), path)).get(name) : undefined;
   return imported !== undefined && ts.isInterfaceDeclaration(imported) ? imported : undefined;
 };
 
-const basesOf = (declaration: Declaration): readonly ts.InterfaceDeclaration[] =>
+const baseInterfaces = (declaration: Declaration): readonly ts.InterfaceDeclaration[] =>
   (ts.isInterfaceDeclaration(declaration) ? (declaration.heritageClauses ?? []) : []).flatMap(({ types }) =>
-    types.flatMap((type) => interfaceOf(type.getText(), declaration) ?? []),
+    types.flatMap((type) => resolveInterface(type.getText(), declaration) ?? []),
   );
 
 /** Returns the members of an interface, including inherited ones. */
 const allMembers = (declaration: ts.InterfaceDeclaration): readonly ts.TypeElement[] => {
   const ownNames = new Set(declaration.members.map(({ name }) => name?.getText()));
-  const inherited = basesOf(declaration).flatMap(allMembers);
+  const inherited = baseInterfaces(declaration).flatMap(allMembers);
   return [...declaration.members, ...inherited.filter(({ name }) => !ownNames.has(name?.getText()))];
 };
 
@@ -286,9 +287,10 @@ const typeSection = (name: string, declaration: Declaration): readonly string[] 
       ? declaration.heritageClauses
       : undefined;
   // Base interfaces that could be resolved are merged into the table, so they need no `extends` line.
-  const areBasesResolved = basesOf(declaration).length === (heritage ?? []).flatMap(({ types }) => [...types]).length;
+  const areBasesResolved =
+    baseInterfaces(declaration).length === (heritage ?? []).flatMap(({ types }) => [...types]).length;
   const heritageText = areBasesResolved ? '' : (heritage ?? []).map((clause) => clause.getText()).join(' ');
-  const heading = [`#### ${name}`, '', ...[prose(commentOf(declaration))].filter((text) => text !== ''), ''];
+  const heading = [`#### ${name}`, '', ...[escapeProse(readDocComment(declaration))].filter((text) => text !== ''), ''];
   if (ts.isTypeAliasDeclaration(declaration)) {
     // The fields of an intersection type are listed in a table too.
     const parts: readonly ts.TypeNode[] = ts.isIntersectionTypeNode(declaration.type)
@@ -296,8 +298,8 @@ const typeSection = (name: string, declaration: Declaration): readonly string[] 
       : [declaration.type];
     const fieldsOf = (part: ts.TypeNode): readonly ts.TypeElement[] => {
       if (ts.isTypeLiteralNode(part)) return [...part.members];
-      const named = parts.length > 1 ? interfaceOf(part.getText(), declaration) : undefined;
-      return named === undefined ? [] : allMembers(named);
+      const namedInterface = parts.length > 1 ? resolveInterface(part.getText(), declaration) : undefined;
+      return namedInterface === undefined ? [] : allMembers(namedInterface);
     };
     const rest = parts.filter((part) => fieldsOf(part).length === 0).map((part) => part.getText());
     const typeLines = rest.length === 0 ? [] : [code(rest.join(' & ')).replaceAll('\\|', '|'), ''];
@@ -312,31 +314,31 @@ const typeSection = (name: string, declaration: Declaration): readonly string[] 
 /** Formats an error class, with its code if the constructor sets one. */
 const errorRow = (name: string, declaration: Declaration): string => {
   const [, errorCode] = /super\(\s*'([A-Z_]+)'/.exec(declaration.getText()) ?? [];
-  return `| <a id="${name.toLowerCase()}"></a>\`${name}\` | ${errorCode === undefined ? '' : `\`${errorCode}\``} | ${cell(commentOf(declaration))} |`;
+  return `| <a id="${name.toLowerCase()}"></a>\`${name}\` | ${errorCode === undefined ? '' : `\`${errorCode}\``} | ${cell(readDocComment(declaration))} |`;
 };
 
 const section = (entryPoint: EntryPoint, documentedIn: Map<string, EntryPoint>): readonly string[] => {
-  const all = [...exportsOf(entryPoints[entryPoint])];
+  const all = [...listExports(entryPoints[entryPoint])];
   const reexportLinks = all
     .filter(([name]) => documentedIn.has(name))
     .map(([name]) => `[\`${name}\`](#${name.toLowerCase()})`);
-  const added = all.filter(([name]) => !documentedIn.has(name));
-  for (const [name] of added) documentedIn.set(name, entryPoint);
-  const functions = added.filter(([name, declaration]) => callSignatures(name, declaration).length > 0);
-  const errors = added.filter(([name, declaration]) => isError(name, declaration));
-  const others = added.filter((entry) => !functions.includes(entry) && !errors.includes(entry));
-  const values = others.filter(([, declaration]) => ts.isVariableDeclaration(declaration));
-  const types = others.filter(([, declaration]) => !ts.isVariableDeclaration(declaration));
-  const headerComment = /^\/\*\*([\s\S]*?)\*\//.exec(sourceOf(entryPoints[entryPoint]).text)?.[1] ?? '';
+  const newExports = all.filter(([name]) => !documentedIn.has(name));
+  for (const [name] of newExports) documentedIn.set(name, entryPoint);
+  const functions = newExports.filter(([name, declaration]) => callSignatures(name, declaration).length > 0);
+  const errors = newExports.filter(([name, declaration]) => isError(name, declaration));
+  const typesAndConstants = newExports.filter((entry) => !functions.includes(entry) && !errors.includes(entry));
+  const values = typesAndConstants.filter(([, declaration]) => ts.isVariableDeclaration(declaration));
+  const types = typesAndConstants.filter(([, declaration]) => !ts.isVariableDeclaration(declaration));
+  const headerComment = /^\/\*\*([\s\S]*?)\*\//.exec(parseSourceFile(entryPoints[entryPoint]).text)?.[1] ?? '';
   return [
     `## ${entryPoint}`,
     '',
-    prose(oneLine(headerComment.split('```')[0]?.replace(/^\s*\* ?/gm, '') ?? '')),
+    escapeProse(oneLine(headerComment.split('```')[0]?.replace(/^\s*\* ?/gm, '') ?? '')),
     '',
     ...(reexportLinks.length === 0 ? [] : [`This module also exports ${reexportLinks.join(', ')}.`, '']),
     ...functionSections(functions, entryPoint),
     ...(values.length === 0 ? [] : [`### Constants in ${entryPoint}`, '', '| Name | Description |', '|---|---|']),
-    ...values.map(([name, declaration]) => `| \`${name}\` | ${cell(commentOf(declaration))} |`),
+    ...values.map(([name, declaration]) => `| \`${name}\` | ${cell(readDocComment(declaration))} |`),
     ...(values.length === 0 ? [] : ['']),
     ...(errors.length === 0
       ? []

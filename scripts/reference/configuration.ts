@@ -5,26 +5,26 @@ import { describeRange, parametersSchema, presets } from '../../protocol/paramet
 import { variables } from './variables.ts';
 
 /** The parts of a zod schema that this generator reads. `unwrap` removes wrappers such as `optional`. */
-interface Described {
+interface DescribedSchema {
   readonly description?: string | undefined;
-  readonly shape?: Readonly<Record<string, Described>>;
-  readonly unwrap?: () => Described;
+  readonly shape?: Readonly<Record<string, DescribedSchema>>;
+  readonly unwrap?: () => DescribedSchema;
 }
 
-const shapeOf = (schema: Described): Described['shape'] =>
-  schema.shape ?? (schema.unwrap === undefined ? undefined : shapeOf(schema.unwrap()));
+const findShape = (schema: DescribedSchema): DescribedSchema['shape'] =>
+  schema.shape ?? (schema.unwrap === undefined ? undefined : findShape(schema.unwrap()));
 
-const descriptionOf = (schema: Described): string =>
-  schema.description ?? (schema.unwrap === undefined ? '' : descriptionOf(schema.unwrap()));
+const findDescription = (schema: DescribedSchema): string =>
+  schema.description ?? (schema.unwrap === undefined ? '' : findDescription(schema.unwrap()));
 
-const link = (text: string): string =>
+const formatDescription = (text: string): string =>
   text.replace(/\(docs\/(\w+)\.md\)/g, (_, page: string) => `([${page}](${page}.md))`).replaceAll('|', '\\|');
 
 /** Returns a table row for each field, including nested fields. */
-const fieldRows = (schema: Described, path = ''): readonly string[] =>
-  Object.entries(shapeOf(schema) ?? {}).flatMap(([name, field]) => {
-    const text = descriptionOf(field);
-    const ownRows = text === '' ? [] : [`| \`${path}${name}\` | ${link(text)} |`];
+const fieldRows = (schema: DescribedSchema, path = ''): readonly string[] =>
+  Object.entries(findShape(schema) ?? {}).flatMap(([name, field]) => {
+    const text = findDescription(field);
+    const ownRows = text === '' ? [] : [`| \`${path}${name}\` | ${formatDescription(text)} |`];
     return [...ownRows, ...fieldRows(field, `${path}${name}.`)];
   });
 
@@ -35,13 +35,13 @@ const valueText = (value: unknown): string => {
 
 /** Returns a table row for each parameter, with its value in both presets, its range and its description. */
 const parameterRows = (
-  schema: Described,
+  schema: DescribedSchema,
   lab: Readonly<Record<string, unknown>>,
   field: Readonly<Record<string, unknown>>,
   path = '',
 ): readonly string[] =>
-  Object.entries(shapeOf(schema) ?? {}).flatMap(([name, parameter]) => {
-    if (shapeOf(parameter) !== undefined) {
+  Object.entries(findShape(schema) ?? {}).flatMap(([name, parameter]) => {
+    if (findShape(parameter) !== undefined) {
       const nestedValues = (values: Readonly<Record<string, unknown>>) =>
         values[name] as Readonly<Record<string, unknown>>;
       return parameterRows(parameter, nestedValues(lab), nestedValues(field), `${path}${name}.`);
@@ -49,7 +49,7 @@ const parameterRows = (
     const values = [lab[name], field[name]].map(valueText);
     const defaultText = values[0] === values[1] ? values[0] : values.join(' / ');
     return [
-      `| \`${path}${name}\` | ${defaultText} | ${describeRange(parameter as z.ZodType) ?? ''} | ${link(descriptionOf(parameter))} |`,
+      `| \`${path}${name}\` | ${defaultText} | ${describeRange(parameter as z.ZodType) ?? ''} | ${formatDescription(findDescription(parameter))} |`,
     ];
   });
 
@@ -73,7 +73,7 @@ export const configurationPage = (): string =>
     '',
     '| Field | Description |',
     '|---|---|',
-    ...fieldRows(nodeConfigSchema as unknown as Described),
+    ...fieldRows(nodeConfigSchema as unknown as DescribedSchema),
     '',
     '## Cluster configuration',
     '',
@@ -81,7 +81,7 @@ export const configurationPage = (): string =>
     '',
     '| Field | Description |',
     '|---|---|',
-    ...fieldRows(clusterConfigSchema as unknown as Described),
+    ...fieldRows(clusterConfigSchema as unknown as DescribedSchema),
     '',
     '## Parameters',
     '',
@@ -89,7 +89,7 @@ export const configurationPage = (): string =>
     '',
     '| Parameter | Default (lab / field) | Range | Description |',
     '|---|---|---|---|',
-    ...parameterRows(parametersSchema as unknown as Described, presets.lab, presets.field),
+    ...parameterRows(parametersSchema as unknown as DescribedSchema, presets.lab, presets.field),
     '',
     '## Environment variables',
     '',
@@ -97,6 +97,6 @@ export const configurationPage = (): string =>
     '',
     '| Variable | Description |',
     '|---|---|',
-    ...Object.entries(variables).map(([name, description]) => `| \`${name}\` | ${link(description)} |`),
+    ...Object.entries(variables).map(([name, description]) => `| \`${name}\` | ${formatDescription(description)} |`),
     '',
   ].join('\n');

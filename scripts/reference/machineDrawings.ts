@@ -25,8 +25,8 @@ export const machineDrawings = (layouts: readonly Layout[]): ReadonlyMap<string,
 
 /** Returns the text of visualizer/chart/savedLayouts.json. Each statechart has one line, which keeps diffs short. */
 export const savedLayoutsJson = (layouts: readonly Layout[]): string => {
-  const lines = charts.flatMap((chart, at) => {
-    const layout = layouts[at];
+  const lines = charts.flatMap((chart, index) => {
+    const layout = layouts[index];
     return layout === undefined ? [] : `"${chart.name}": ${JSON.stringify(toSavedLayout(chart, layout))}`;
   });
   return `{\n${lines.join(',\n')}\n}\n`;

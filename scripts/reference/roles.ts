@@ -91,17 +91,17 @@ const device: Role = {
 
 export const roles: readonly Role[] = [leader, validator, device];
 
-const draw = ({ name, states, arrows }: Role): readonly string[] => {
+const roleSection = ({ name, states, arrows }: Role): readonly string[] => {
   const names = Object.keys(states);
-  const idOf = (state: string): string => `${name}_${names.indexOf(state)}`;
+  const diagramId = (state: string): string => `${name}_${names.indexOf(state)}`;
   return [
     `### A ${name}`,
     '',
     '```mermaid',
     'stateDiagram-v2',
     `  [*] --> ${name}_0`,
-    ...names.map((state) => `  state "${state}" as ${idOf(state)}`),
-    ...Object.keys(arrows).map((arrow) => `  ${arrow.split(' → ').map(idOf).join(' --> ')}`),
+    ...names.map((state) => `  state "${state}" as ${diagramId(state)}`),
+    ...Object.keys(arrows).map((arrow) => `  ${arrow.split(' → ').map(diagramId).join(' --> ')}`),
     '```',
     '',
     '| State or transition | Implementation |',
@@ -122,5 +122,5 @@ export const rolesSection = (): string =>
     'These diagrams summarise the life cycle of the leader, a validator and a device. Each role combines several statecharts.',
     'The tables map each state and transition to the statechart that implements it.',
     '',
-    ...roles.flatMap(draw),
+    ...roles.flatMap(roleSection),
   ].join('\n');

@@ -31,7 +31,7 @@ interface Run {
 }
 
 const children: ChildProcess[] = [];
-const chaos = (...args: readonly string[]): Run => {
+const startChaosRun = (...args: readonly string[]): Run => {
   const child = spawn(process.execPath, [mainFile, '--json', '--seed', String(seed), ...args], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
@@ -47,15 +47,15 @@ afterEach(async () => {
   // A failing test must not leave a cluster behind. On SIGTERM, the chaos runner cleans up after itself.
   for (const child of children.splice(0)) {
     if (child.exitCode !== null) continue;
-    const gone = new Promise((resolve) => child.once('close', resolve));
+    const childClosed = new Promise((resolve) => child.once('close', resolve));
     child.kill('SIGTERM');
-    await gone;
+    await childClosed;
   }
 });
 
 describe(`10 seconds of chaos with seed ${seed}`, () => {
   it('violate no invariant, recover to a single leader, and leave nothing behind', async () => {
-    const run = chaos('--seconds', '10', '--validators', '2', '--devices', '1');
+    const run = startChaosRun('--seconds', '10', '--validators', '2', '--devices', '1');
     expect(await run.code, run.lines.map((line) => JSON.stringify(line)).join('\n')).toBe(0);
     const plan = await run.of('plan');
     const kinds = new Set((plan.faults as readonly ChaosFault[]).map(({ type }) => type));
@@ -79,7 +79,7 @@ describe(`10 seconds of chaos with seed ${seed}`, () => {
 
 describe('a chaos run that ends early', () => {
   it('exits 130 and leaves nothing behind when it is interrupted', async () => {
-    const run = chaos('--seconds', '20', '--validators', '1', '--devices', '0');
+    const run = startChaosRun('--seconds', '20', '--validators', '1', '--devices', '0');
     const { dir } = await run.of('started');
     expect(listClusterProcesses(String(dir)).length).toBeGreaterThan(3);
     run.child.kill('SIGINT');
@@ -89,7 +89,7 @@ describe('a chaos run that ends early', () => {
   });
 
   it('exits 1 on a violation, reports the node, time and seed, and keeps the logs', async () => {
-    const run = chaos('--seconds', '20', '--validators', '1', '--devices', '0');
+    const run = startChaosRun('--seconds', '20', '--validators', '1', '--devices', '0');
     const dir = String((await run.of('started')).dir);
     const up = listClusterProcesses(dir).find(({ args }) => args.includes('up'));
     sendSignal(up?.pid ?? 0, 'SIGKILL');
@@ -108,7 +108,7 @@ describe('a chaos run that ends early', () => {
   });
 
   it('exits 2 without starting anything when its options are invalid', async () => {
-    const run = chaos('--seconds', '1');
+    const run = startChaosRun('--seconds', '1');
     expect(await run.code).toBe(2);
     expect(run.lines).toEqual([]);
   });
@@ -146,17 +146,17 @@ it('a relay delays, buffers or cuts traffic until each fault is lifted', async (
   endDelay();
   socket.write('d');
   await received('abcd');
-  const open = relay.hold();
+  const endHold = relay.hold();
   socket.write('e');
-  const late = client();
-  late.socket.write('x');
-  await once(late.socket, 'connect');
-  expect([seen.text, late.seen]).toEqual(['abcd', { text: '', closed: false }]);
-  open();
-  await Promise.all([received('abcde'), late.came('x')]);
+  const lateClient = client();
+  lateClient.socket.write('x');
+  await once(lateClient.socket, 'connect');
+  expect([seen.text, lateClient.seen]).toEqual(['abcd', { text: '', closed: false }]);
+  endHold();
+  await Promise.all([received('abcde'), lateClient.came('x')]);
   const reconnect = relay.cut();
-  const refused = client();
-  await until('both to end', () => (seen.closed && refused.seen.closed) || undefined);
+  const refusedClient = client();
+  await until('both connections to close', () => (seen.closed && refusedClient.seen.closed) || undefined);
   reconnect();
   const next = client();
   next.socket.write('y');

@@ -59,16 +59,16 @@ describe('a plan', () => {
   });
 
   it('never overlaps two faults on one process or connection', { tags: 'slow' }, () => {
-    const partOf = (fault: ChaosFault): string => {
+    const faultTarget = (fault: ChaosFault): string => {
       if (fault.type === 'killServer' || fault.type === 'freezeServer') return 'server';
       const isNetwork = fault.type === 'cut' || fault.type === 'slow' || fault.type === 'blackhole';
       return `${isNetwork ? 'network' : 'process'} of ${fault.node}`;
     };
     for (const seed of seeds) {
-      const until = new Map<string, number>();
+      const busyUntilMs = new Map<string, number>();
       for (const fault of generatePlan({ ...options, seed }).faults) {
-        expect(fault.atMs, describeFault(fault)).toBeGreaterThanOrEqual(until.get(partOf(fault)) ?? 0);
-        until.set(partOf(fault), endOf(fault));
+        expect(fault.atMs, describeFault(fault)).toBeGreaterThanOrEqual(busyUntilMs.get(faultTarget(fault)) ?? 0);
+        busyUntilMs.set(faultTarget(fault), endOf(fault));
       }
     }
   });
@@ -87,8 +87,8 @@ const material: ClusterMaterial = await generateClusterMaterial({
   random: (length) => random.bytes(length),
 });
 const snapshot = verifySnapshot(material.membership, { systemKey: material.system.publicKey, clusterId: 'lab' });
-const nodeOf = (name: string) => material.nodes.find((node) => node.name === name) ?? expect.fail(`no ${name}`);
-const rankOfNode = (name: string): number => nodeOf(name).rank ?? 0;
+const findNode = (name: string) => material.nodes.find((node) => node.name === name) ?? expect.fail(`no ${name}`);
+const rankOfNode = (name: string): number => findNode(name).rank ?? 0;
 
 /** Instantiates all invariants for synthetic input. `broken` collects the violations. */
 const createChecker = () => {
@@ -109,7 +109,7 @@ const createChecker = () => {
   };
   const broken: string[] = [];
   const watchers: readonly ChaosWatcher[] = chaosInvariants.map(({ promise, watch }) =>
-    watch(view, (what) => broken.push(`${promise}: ${what}`)),
+    watch(view, (detail) => broken.push(`${promise}: ${detail}`)),
   );
   return {
     world,
@@ -118,7 +118,7 @@ const createChecker = () => {
       for (const watcher of watchers) watcher.entry?.(entry);
     },
     say: (from: string, topic: string, message: UnsignedMessage, signer = from) => {
-      const payload = signMessage(message, 'lab', nkeySigner(nodeOf(signer).member.seed).sign);
+      const payload = signMessage(message, 'lab', nkeySigner(findNode(signer).member.seed).sign);
       for (const watcher of watchers) watcher.broadcast?.({ from, topic, payload, format: 'tlv' });
     },
     fault: (event: FaultEvent) => {
@@ -130,26 +130,32 @@ const createChecker = () => {
   };
 };
 
-const clock = (node: string, epoch: number, term: number, head: string | null, synchronized = true): TraceEntry => ({
+const clockEntry = (
+  node: string,
+  epoch: number,
+  term: number,
+  head: string | null,
+  synchronized = true,
+): TraceEntry => ({
   atMs: 0,
   node,
   type: 'clock',
   value: { baseMs: 0, epoch, synchronized, term, head, rttMs: 0 },
 });
-const beacon = (by: string, round: number, beaconSeq: number): UnsignedMessage => ({
+const beacon = (leaderName: string, round: number, beaconSeq: number): UnsignedMessage => ({
   ...beaconFields,
-  clusterHead: nodeOf(by).mac,
-  term: termOf(round, rankOfNode(by)),
+  clusterHead: findNode(leaderName).mac,
+  term: termOf(round, rankOfNode(leaderName)),
   beaconSeq,
 });
 
 describe('the invariant checker', () => {
   it('detects two leaders in one term, decreasing epochs and terms, and followers that disagree', () => {
     const { broken, entry } = createChecker();
-    entry(clock('validator-1', 10, 257, 'validator-1'));
-    entry(clock('device-1', 12, 257, 'validator-1'));
-    entry(clock('validator-1', 9, 257, 'validator-2'));
-    entry(clock('device-1', 12, 256, null, false));
+    entry(clockEntry('validator-1', 10, 257, 'validator-1'));
+    entry(clockEntry('device-1', 12, 257, 'validator-1'));
+    entry(clockEntry('validator-1', 9, 257, 'validator-2'));
+    entry(clockEntry('device-1', 12, 256, null, false));
     expect(broken).toEqual([
       expect.stringMatching(/^synchronised nodes .*: device-1 is in epoch 12, validator-1 in 10$/),
       'no two heads are accepted in one term: validator-1 and validator-2 in term 257',
@@ -161,9 +167,9 @@ describe('the invariant checker', () => {
 
   it('does not compare a node with a stale reply from a node that has stopped responding', () => {
     const { broken, entry } = createChecker();
-    entry(clock('validator-1', 10, 257, 'validator-1'));
+    entry(clockEntry('validator-1', 10, 257, 'validator-1'));
     entry({ atMs: 0, node: 'validator-1', type: 'silent' });
-    entry(clock('device-1', 14, 257, 'validator-1'));
+    entry(clockEntry('device-1', 14, 257, 'validator-1'));
     expect(broken).toEqual([]);
   });
 
@@ -172,7 +178,7 @@ describe('the invariant checker', () => {
     say('validator-1', 'beacon.beacon', beacon('validator-1', 1, 1));
     say('validator-1', 'beacon.beacon', beacon('validator-1', 1, 2));
     say('validator-1', 'beacon.beacon', beacon('validator-1', 2, 1));
-    const heartbeat = { type: 'heartbeat', from: nodeOf('validator-1').mac, timestampMs: genesisMs } as const;
+    const heartbeat = { type: 'heartbeat', from: findNode('validator-1').mac, timestampMs: genesisMs } as const;
     say('validator-1', 'election.heartbeat', { ...heartbeat, term: termOf(2, rankOfNode('validator-1')), seq: 1 });
     say('validator-2', 'beacon.beacon', beacon('validator-2', 1, 1));
     expect(broken).toEqual([]);
@@ -209,31 +215,31 @@ describe('the invariant checker', () => {
 
   it('detects a validator that leads in an earlier term than before', () => {
     const { broken, entry } = createChecker();
-    const leads = (term: number): TraceEntry => ({
+    const leadershipEntry = (term: number): TraceEntry => ({
       atMs: 0,
       node: 'validator-1',
       type: 'head',
       value: { name: 'validator-1', term, self: true },
     });
-    entry(leads(513));
-    entry(leads(257));
+    entry(leadershipEntry(513));
+    entry(leadershipEntry(257));
     expect(broken).toEqual([expect.stringMatching(/leads in term 257, after 513$/)]);
   });
 
   it('detects a supervisor that exceeds its restart budget, and resets the count for a new process', () => {
     const { world, broken, look } = createChecker();
-    const lookAt = (atMs: number, restarts: number, uptimeMs: number): void => {
+    const checkRestartsAt = (atMs: number, restarts: number, uptimeMs: number): void => {
       world.nowMs = atMs;
       const time = childOf('validator-1/time', { children: [childOf('validator-1/epoch', { restarts })] });
       world.trees.set('validator-1', childOf('validator-1', { uptimeMs, children: [time] }));
       look();
     };
-    lookAt(1_000, 0, 1_000);
-    lookAt(2_000, 5, 2_000);
-    lookAt(3_000, 5, 500);
-    lookAt(4_000, 9, 1_500);
+    checkRestartsAt(1_000, 0, 1_000);
+    checkRestartsAt(2_000, 5, 2_000);
+    checkRestartsAt(3_000, 5, 500);
+    checkRestartsAt(4_000, 9, 1_500);
     expect(broken).toEqual([]);
-    lookAt(5_000, 11, 2_500);
+    checkRestartsAt(5_000, 11, 2_500);
     expect(broken).toEqual([expect.stringMatching(/validator-1\/time restarted 6 times in 10000 ms$/)]);
   });
 
@@ -248,14 +254,14 @@ describe('the invariant checker', () => {
     const { world, broken, look, fault: begin } = createChecker();
     const fault: ChaosFault = { type: 'freezeNode', node: 'device-1', atMs: 0, forMs: 12_000 };
     begin({ fault, phase: 'begins', note: '' });
-    const again = (id: string, lastExit: NonNullable<TreeNode['lastExit']>) =>
+    const restartedChild = (id: string, lastExit: NonNullable<TreeNode['lastExit']>) =>
       childOf(id, { incarnation: 2, lastExit });
     world.host = childOf('host', {
       children: [
-        again('nats-server', { type: 'killed', detail: 'SIGKILL' }),
-        again('device-1', { type: 'hung' }),
-        again('validator-1', { type: 'hung' }),
-        again('validator-2', { type: 'error', detail: 'EXIT_1: gave up' }),
+        restartedChild('nats-server', { type: 'killed', detail: 'SIGKILL' }),
+        restartedChild('device-1', { type: 'hung' }),
+        restartedChild('validator-1', { type: 'hung' }),
+        restartedChild('validator-2', { type: 'error', detail: 'EXIT_1: gave up' }),
       ],
     });
     look();

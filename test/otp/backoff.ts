@@ -10,7 +10,7 @@ export const backoff: Cases = {
     const { clock } = run.stage.world;
     const startMs = clock.elapsed();
     run.do('a', 'crash');
-    await run.until('the fourth wait', () => run.waits('a').length >= 4);
+    await run.until('the fourth backoff', () => run.waits('a').length >= 4);
     assert.deepEqual(run.waits('a').slice(0, 4), [10, 20, 40, 40]);
     // In virtual time, the elapsed time is exactly the sum of the delays.
     if (h.isInline) assert.equal(clock.elapsed() - startMs, 10 + 20 + 40);
@@ -22,7 +22,7 @@ export const backoff: Cases = {
     await run.startMany(count);
     const names = Array.from({ length: count }, (_, index) => `many-${index + 1}`);
     for (const name of names) run.do(name, 'crash');
-    await run.until('that all wait', () => names.every((name) => run.waits(name).length === 1));
+    await run.until('all children to be in backoff', () => names.every((name) => run.waits(name).length === 1));
     const waits = names.flatMap((name) => run.waits(name));
     assert.ok(
       waits.every((ms) => ms > 150_000 && ms <= 300_000),
@@ -49,12 +49,12 @@ export const backoff: Cases = {
     const run = await h.start({ children: [h.child('a', options), h.child('b')] });
     const waits = (): boolean => run.status('a') === 'restarting';
     run.do('a', 'crash');
-    await run.until('that it waits', waits);
+    await run.until('the child to be in backoff', waits);
     await run.terminate('a');
     assert.equal(run.status('a'), 'failed');
     await run.restart('a');
     run.do('a', 'crash');
-    await run.until('that it waits again', waits);
+    await run.until('the child to be in backoff again', waits);
     await run.stop();
     assert.deepEqual(run.orders(), ['start a', 'start b', 'start a', 'stop b']);
   },

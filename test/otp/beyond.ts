@@ -18,14 +18,14 @@ const askedBy = async (run: Run, name: string): Promise<() => void> => {
     return new Promise((resolve) => requests.push(() => resolve({ epoch: 3 })));
   });
   run.do(name, 'ask');
-  await run.until('its question', () => requests.length === 1);
+  await run.until("the child's request", () => requests.length === 1);
   return () => requests[0]?.();
 };
 
 const cut = (run: Run, connected: boolean): void =>
   run.stage.hub.setConnected(run.stage.world.identity.name, connected);
 
-const countOf = async (run: Run, name: string): Promise<number> =>
+const readCount = async (run: Run, name: string): Promise<number> =>
   ((await run.context(name)) as { readonly count: number }).count;
 
 export const beyond: Cases = {
@@ -38,8 +38,8 @@ export const beyond: Cases = {
       run.do('a', 'crash');
       await run.running('a', 2);
       answer();
-      await run.until('the late one', () => run.counted('late_messages_total') === 1);
-      assert.equal(await countOf(run, 'a'), 0);
+      await run.until('the late reply to be counted', () => run.counted('late_messages_total') === 1);
+      assert.equal(await readCount(run, 'a'), 0);
     },
   'bus_lost_during_restart: A child restarts during a bus outage and uses the bus once it is back.': async (h) => {
     const run = await h.start({ children: h.children('a', 'b') });
@@ -62,17 +62,17 @@ export const beyond: Cases = {
   },
   'snapshot_rejected_by_version: A state that cannot be migrated is set aside, the child starts from its initial state, and the reason is logged.':
     async (h) => {
-      const kept = (which: 'lasting' | 'changed') => h.child(which, { name: 'kept' });
-      const run = await h.start({ children: [kept('lasting')] });
+      const durableChild = (version: 'lasting' | 'changed') => h.child(version, { name: 'kept' });
+      const run = await h.start({ children: [durableChild('lasting')] });
       run.send('kept', { type: 'count' });
-      assert.equal(await countOf(run, 'kept'), 1);
+      assert.equal(await readCount(run, 'kept'), 1);
       await run.terminate('kept');
       await run.restart('kept');
-      assert.equal(await countOf(run, 'kept'), 1);
-      run.change({ children: [kept('changed')] });
+      assert.equal(await readCount(run, 'kept'), 1);
+      run.change({ children: [durableChild('changed')] });
       await run.terminate('kept');
       await run.restart('kept');
-      assert.equal(await countOf(run, 'kept'), 0);
+      assert.equal(await readCount(run, 'kept'), 0);
       const [line] = run.lines('restore_failed');
       assert.match(String(line?.fields.why), /of version 1, not 2/);
     },
@@ -87,7 +87,7 @@ export const beyond: Cases = {
       const claims = ['left', 'right'].map((parent) => run.system.startChild(parent, h.child('a')));
       const settled = await run.wait(Promise.allSettled(claims));
       assert.deepEqual(
-        settled.map((one) => (one.status === 'rejected' ? (one.reason as { code: string }).code : 'started')),
+        settled.map((result) => (result.status === 'rejected' ? (result.reason as { code: string }).code : 'started')),
         ['started', 'ALREADY_PRESENT'],
       );
       await run.terminate('a');

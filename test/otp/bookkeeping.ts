@@ -12,7 +12,7 @@ const longBackoff = { minMs: 300_000, maxMs: 300_000, jitter: 0, resetAfterMs: 6
 
 const endings = ['killed', 'finished', 'crashed', 'terminated'] as const;
 
-const endIn: Readonly<Record<(typeof endings)[number], (run: Run, name: string) => unknown>> = {
+const exitActions: Readonly<Record<(typeof endings)[number], (run: Run, name: string) => unknown>> = {
   killed: (run, name) => run.kill(name),
   finished: (run, name) => run.finish(name),
   crashed: (run, name) => run.do(name, 'crash'),
@@ -29,12 +29,12 @@ const hangs = async (run: Run, name: string): Promise<void> => {
   const starts = run.times(`start ${name}`);
   run.do(name, 'crash');
   const again = (): boolean => run.times(`start ${name}`) > starts && run.status(name) === 'restarting';
-  await run.until(`that ${name} is tried again`, again);
+  await run.until(`the restart of ${name} to be retried`, again);
 };
 
-const codesOf = async (run: Run, asked: readonly Promise<unknown>[]): Promise<readonly string[]> => {
-  const settled = await run.wait(Promise.allSettled(asked));
-  return settled.map((one) => (one.status === 'rejected' ? (one.reason as { code: string }).code : 'done'));
+const outcomeCodes = async (run: Run, pendingReplies: readonly Promise<unknown>[]): Promise<readonly string[]> => {
+  const settled = await run.wait(Promise.allSettled(pendingReplies));
+  return settled.map((result) => (result.status === 'rejected' ? (result.reason as { code: string }).code : 'done'));
 };
 
 const hangingLoop = async (h: Harness, options: Group, behind: readonly string[] = []): Promise<void> => {
@@ -43,9 +43,9 @@ const hangingLoop = async (h: Harness, options: Group, behind: readonly string[]
   run.plan('a', { start: 'fail' });
   await hangs(run, 'a');
   // Send all commands before the next retry.
-  const asked = [system.startChild('group', h.child('a')), system.restartChild('a'), system.deleteChild('a')];
+  const pendingReplies = [system.startChild('group', h.child('a')), system.restartChild('a'), system.deleteChild('a')];
   assert.equal(run.counts()[0], 2);
-  assert.deepEqual(await codesOf(run, asked), ['ALREADY_PRESENT', 'RESTARTING', 'RESTARTING']);
+  assert.deepEqual(await outcomeCodes(run, pendingReplies), ['ALREADY_PRESENT', 'RESTARTING', 'RESTARTING']);
   await run.terminate('a');
   await run.stage.pass(100);
   for (const name of behind) assert.equal(run.status(name), 'stopped', `${name} was to start with a`);
@@ -82,7 +82,7 @@ export const bookkeeping: Cases = {
     const run = await h.start(h.pool({ backoff: longBackoff }));
     await run.startMany(2);
     run.do('many-1', 'crash');
-    await run.until('that it waits', () => run.status('many-1') === 'restarting');
+    await run.until('the child to be in backoff', () => run.status('many-1') === 'restarting');
     assert.deepEqual(run.counts(), [2, 1, 0, 2]);
   },
   // OTP's callback module corresponds to a definition, which is identified by its name.
@@ -92,8 +92,11 @@ export const bookkeeping: Cases = {
     assert.equal(run.node('other')?.actor, 'a');
     const { operator, world } = run.stage;
     const { name } = world.identity;
-    const asked = operator.ask(name, 'actor.definition', { id: `${name}/other` });
-    const { actor, definition } = (await run.wait(asked)) as { actor: string; definition: { initial: string } };
+    const pendingReply = operator.ask(name, 'actor.definition', { id: `${name}/other` });
+    const { actor, definition } = (await run.wait(pendingReply)) as {
+      actor: string;
+      definition: { initial: string };
+    };
     assert.deepEqual([actor, definition.initial], ['a', 'up']);
   },
   // OTP compares the supervisors' memory use. This case looks for each child's input instead.
@@ -122,8 +125,8 @@ export const bookkeeping: Cases = {
       };
       const run = await h.start({ children: Object.entries(strategies).map(below) });
       const names = Object.keys(strategies);
-      for (const name of names) for (const ending of endings) await endIn[ending](run, `${name}-${ending}`);
-      for (const name of names) await run.until(`that ${name} is empty`, () => run.counts(name)[0] === 0);
+      for (const name of names) for (const ending of endings) await exitActions[ending](run, `${name}-${ending}`);
+      for (const name of names) await run.until(`${name} to have no children`, () => run.counts(name)[0] === 0);
       assert.equal(run.history.filter((line) => line.startsWith('forget')).length, names.length * endings.length);
       assert.ok(!run.history.some((line) => line.includes('→ restart')));
     },
@@ -135,7 +138,7 @@ export const bookkeeping: Cases = {
         const { decisions } = run;
         await run.startMany(count);
         for (let n = 1; n <= count; n++) run.finish(`many-${n}`);
-        await run.until('that all are gone', () => run.counts()[0] === 0);
+        await run.until('all children to be removed', () => run.counts()[0] === 0);
         return (run.decisions - decisions) / count;
       };
       assert.equal(await decisionsFor(h.many), await decisionsFor(Math.ceil(h.many / 8)));
@@ -169,8 +172,8 @@ export const bookkeeping: Cases = {
     run.plan('many', { start: 'fail' });
     await hangs(run, 'many-1');
     const again = run.startOne({ name: 'many-1' });
-    const asked = [again, system.restartChild('many-1'), system.deleteChild('many-1')];
-    assert.deepEqual(await codesOf(run, asked), ['ALREADY_PRESENT', 'NOT_ALLOWED', 'NOT_ALLOWED']);
+    const pendingReplies = [again, system.restartChild('many-1'), system.deleteChild('many-1')];
+    assert.deepEqual(await outcomeCodes(run, pendingReplies), ['ALREADY_PRESENT', 'NOT_ALLOWED', 'NOT_ALLOWED']);
     await run.terminate('many-1');
     assert.deepEqual(run.counts(), [2, 2, 0, 2]);
     await hangs(run, 'many-2');

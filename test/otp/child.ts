@@ -143,7 +143,7 @@ export const childMachine = setup({
   },
 });
 
-const childOf = (name: string, more: object = {}) =>
+const defineChild = (name: string, overrides: object = {}) =>
   defineActor({
     name,
     module: import.meta.url,
@@ -162,21 +162,21 @@ const childOf = (name: string, more: object = {}) =>
         },
       };
     },
-    ...more,
+    ...overrides,
   });
 
-export const a = childOf('a');
-export const b = childOf('b');
-export const c = childOf('c');
-export const d = childOf('d');
-export const e = childOf('e');
+export const a = defineChild('a');
+export const b = defineChild('b');
+export const c = defineChild('c');
+export const d = defineChild('d');
+export const e = defineChild('e');
 /** The template for dynamic children. */
-export const many = childOf('many');
+export const many = defineChild('many');
 const restore = { idempotent: ['live'] };
 /** The first version of a durable child. */
-export const first = childOf('lasting', { durable: { version: 1 }, restore });
+export const first = defineChild('lasting', { durable: { version: 1 }, restore });
 /** A second version of the durable child, whose migration fails. */
-export const second = childOf('changed', {
+export const second = defineChild('changed', {
   durable: { version: 2, migrate: () => fail() },
   restore,
 });

@@ -15,7 +15,7 @@ const restartedAs = async (run: Run, reason: string): Promise<void> => {
 const startWithSibling = (h: Harness, options: Options = {}): Promise<Run> =>
   h.start({ children: [h.child('a', options), h.child('b')] });
 
-/** This is shorter than in other cases, because this case waits for it. */
+/** This timeout is shorter than in other cases, because the case waits for it to expire. */
 const hungMs = 2_000;
 
 export const ends: Cases = {
@@ -74,11 +74,11 @@ export const isolatedOnly: Cases = {
   'grandchild_reaped: A subprocess does not outlive the child that spawned it.': async (h) => {
     const run = await startWithSibling(h);
     run.do('a', 'spawn');
-    await run.until('its process', () => run.lines('spawned').length > 0);
+    await run.until('the process to be spawned', () => run.lines('spawned').length > 0);
     const pid = Number(run.lines('spawned')[0]?.fields.pid);
     assert.ok(isAlive(pid));
     await run.kill('a');
     await restartedAs(run, 'killed(SIGKILL)');
-    await until('the end of its process', () => !isAlive(pid) || undefined);
+    await until('the spawned process to exit', () => !isAlive(pid) || undefined);
   },
 };

@@ -55,22 +55,23 @@ export const boom = 'error(CRASH): boom';
 export const group = (options: Group = {}): SupervisorDefinition =>
   defineSupervisor({ name: 'group', strategy: 'one_for_one', periodMs: windowMs, ...options });
 
-const supervisorsIn = (definition: SupervisorDefinition): readonly string[] => [
+const listSupervisorNames = (definition: SupervisorDefinition): readonly string[] => [
   definition.name,
-  ...definition.children.flatMap((child) => (child.kind === 'supervisor' ? supervisorsIn(child.definition) : [])),
+  ...definition.children.flatMap((child) => (child.kind === 'supervisor' ? listSupervisorNames(child.definition) : [])),
 ];
 
 /** Formats an exit reason without the cause of an escalation, because OTP reports only `shutdown`. */
-const endOf = (reason: ExitReason): string => (reason.type === 'shutdown' ? 'shutdown' : describeExit(reason));
+const formatExitReason = (reason: ExitReason): string =>
+  reason.type === 'shutdown' ? 'shutdown' : describeExit(reason);
 
-const textOf = (name: string, action: SupervisorAction): string => {
+const formatAction = (name: string, action: SupervisorAction): string => {
   switch (action.type) {
     case 'report':
-      return `${action.id} ${endOf(action.reason)} → ${action.next}`;
+      return `${action.id} ${formatExitReason(action.reason)} → ${action.next}`;
     case 'waitBackoff':
       return `wait ${action.id} ${action.delayMs}`;
     case 'exit':
-      return `exit ${name} ${endOf(action.reason)}`;
+      return `exit ${name} ${formatExitReason(action.reason)}`;
     default:
       return `${action.type} ${action.id}`;
   }
@@ -96,7 +97,7 @@ export class Run {
   watch(name: string): void {
     const unsubscribe = this.system.actor(name).subscribe(({ context }) => {
       this.decisions++;
-      for (const action of (context as SupervisorContext).actions) this.history.push(textOf(name, action));
+      for (const action of (context as SupervisorContext).actions) this.history.push(formatAction(name, action));
       this.stage.happened();
     });
     this.#over.push(unsubscribe);
@@ -107,7 +108,7 @@ export class Run {
    * @throws ChildStartError
    */
   async start(definition: SupervisorDefinition): Promise<void> {
-    for (const name of supervisorsIn(definition)) this.watch(name);
+    for (const name of listSupervisorNames(definition)) this.watch(name);
     // The group is temporary, so that its exit does not affect the root.
     const child = supervisor(definition, { restart: 'temporary' });
     await this.wait(this.system.startChild('otp', child), 'the start of the group');
@@ -136,8 +137,8 @@ export class Run {
     this.send(name, { type: 'finish' });
   }
 
-  do(name: string, what: Behaviour): void {
-    this.send(name, { type: 'do', what });
+  do(name: string, description: Behaviour): void {
+    this.send(name, { type: 'do', what: description });
   }
 
   /** Kills a child over the bus, as an operator would. */
@@ -188,17 +189,19 @@ export class Run {
   // ── Waiting ───────────────────────────────────────────────────────────────
 
   /** Advances time as needed until a promise settles. Calls may be nested. */
-  async wait<T>(promise: Promise<T>, what = 'an answer'): Promise<T> {
+  async wait<T>(promise: Promise<T>, description = 'an answer'): Promise<T> {
     if (this.#waiting) return promise;
     this.#waiting = true;
-    return this.stage.settled(what, promise).finally(() => {
+    return this.stage.settled(description, promise).finally(() => {
       this.#waiting = false;
     });
   }
 
-  until(what: string, holds: () => boolean): Promise<void> {
-    const told = () => `${what}; so far: ${this.history.slice(-30).join(', ')}`;
-    return this.stage.until(what, holds).catch((cause) => Promise.reject(new Error(told(), { cause })));
+  until(description: string, condition: () => boolean): Promise<void> {
+    const describeTimeout = () => `${description}; so far: ${this.history.slice(-30).join(', ')}`;
+    return this.stage
+      .until(description, condition)
+      .catch((cause) => Promise.reject(new Error(describeTimeout(), { cause })));
   }
 
   /** Waits until the history contains a line `count` times. */
@@ -217,7 +220,7 @@ export class Run {
 
   /** Waits until the supervisor under test has exited by itself, and returns the last history line. */
   async ended(): Promise<string> {
-    await this.until('the end of the group', () => this.node('group') === undefined);
+    await this.until('the supervisor to exit', () => this.node('group') === undefined);
     const { [this.history.length - 1]: last = '' } = this.history;
     return last;
   }
@@ -234,7 +237,7 @@ export class Run {
   // ── Queries ───────────────────────────────────────────────────────────────
 
   times(line: string): number {
-    return this.history.filter((one) => one === line).length;
+    return this.history.filter((candidate) => candidate === line).length;
   }
 
   /** Returns the start, stop and kill actions, in order. */
@@ -245,7 +248,8 @@ export class Run {
   node(name: string): TreeNode | undefined {
     const id = `${this.stage.world.identity.name}/${name}`;
     const find = (nodes: readonly TreeNode[]): TreeNode | undefined =>
-      nodes.find((one) => one.id === id) ?? nodes.map((one) => find(one.children)).find(Boolean);
+      nodes.find((candidate) => candidate.id === id) ??
+      nodes.map((candidate) => find(candidate.children)).find(Boolean);
     return find(this.system.tree().children);
   }
 

@@ -22,7 +22,7 @@ const crashes: Ending = async (run, name) => {
 const endsAs = async (h: Harness, restart: Restart, end: Ending): Promise<{ run: Run; line: string }> => {
   const run = await h.start({ children: [h.child('a', { restart }), h.child('b')] });
   const line = `a ${await end(run, 'a')} → `;
-  await run.until('the report', () => run.history.some((one) => one.startsWith(line)));
+  await run.until('the report', () => run.history.some((entry) => entry.startsWith(line)));
   return { run, line };
 };
 
@@ -41,7 +41,7 @@ const transientRestarted = async (h: Harness, end: Ending): Promise<void> => {
 
 const staysDown = async (h: Harness, restart: Restart, end: Ending, specs: number): Promise<void> => {
   const { run, line } = await endsAs(h, restart, end);
-  await run.until('that it is down', () => run.counts()[1] === 1);
+  await run.until('the child to stop', () => run.counts()[1] === 1);
   assert.equal(run.times(`${line}stay down`), 1);
   assert.equal(run.times('start a'), 1);
   assert.deepEqual(run.counts(), [specs, 1, 0, specs]);
@@ -68,8 +68,8 @@ export const restartTypes: Cases = {
     const before = lines.length;
     await run.startChild(h.child('a'));
     // `loop_busy` is caused by load on the machine, not by the child.
-    const said = lines.slice(before).filter(({ action, level }) => level !== 'debug' && action !== 'loop_busy');
-    assert.deepEqual(said, []);
+    const logLines = lines.slice(before).filter(({ action, level }) => level !== 'debug' && action !== 'loop_busy');
+    assert.deepEqual(logLines, []);
     run.do('a', 'crash');
     await run.running('a', 2);
     const [line] = run.lines('unit_exited');
@@ -106,8 +106,8 @@ export const restartTypes: Cases = {
       const inner = group({ name: 'inner', children: h.children('a', 'b') });
       const { reason } = await run.fails(run.start(group({ children: [supervisor(inner)] })), 'CHILD_NOT_STARTED');
       assert.equal(reason?.type === 'error' && reason.message, 'boom');
-      const told = run.lines('unit_exited').map(({ fields }) => fields.unit);
-      assert.deepEqual(told, ['node-1/b', 'node-1/inner', 'node-1/group']);
+      const exitedChildren = run.lines('unit_exited').map(({ fields }) => fields.unit);
+      assert.deepEqual(exitedChildren, ['node-1/b', 'node-1/inner', 'node-1/group']);
     },
   'permanent_abnormal: A permanent child that crashes is restarted.': (h) => restarted(h, crashes),
   'transient_abnormal: A transient child that crashes is restarted.': (h) => transientRestarted(h, crashes),

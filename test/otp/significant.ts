@@ -86,7 +86,7 @@ export const significant: Cases = {
       run.finish(`${mode}-1`);
       run.do(`${mode}-2`, 'crash');
     }
-    for (const mode of modes) await run.until(`that ${mode} is empty`, () => run.counts(mode)[0] === 0);
+    for (const mode of modes) await run.until(`${mode} to have no children`, () => run.counts(mode)[0] === 0);
     assert.equal(run.up(), 'never1 any1 all1');
   },
   'nonsignificant_transient: Transient children that are not significant never shut down their supervisor.': async (

@@ -34,8 +34,8 @@ export interface Stage {
   readonly lines: readonly Line[];
   /** Makes pending waits recheck their conditions. */
   happened(): void;
-  /** Resolves once `holds` returns true, and rejects if it throws. */
-  until(what: string, holds: () => boolean): Promise<void>;
+  /** Resolves once `condition` returns true, and rejects if it throws. */
+  until(description: string, condition: () => boolean): Promise<void>;
   /** Waits for a promise that may need time to pass. */
   settled<T>(what: string, promise: Promise<T>): Promise<T>;
   /** Lets `ms` milliseconds pass. */
@@ -70,17 +70,17 @@ export const virtualStage = (): Stage => {
     clock,
     random: world.random,
   });
-  const until = async (what: string, holds: () => boolean): Promise<void> => {
+  const until = async (description: string, condition: () => boolean): Promise<void> => {
     await clock.settle();
-    await clock.runUntil(holds, virtualTimeoutMs, what);
+    await clock.runUntil(condition, virtualTimeoutMs, description);
   };
-  const settled = async <T>(what: string, promise: Promise<T>): Promise<T> => {
-    let over = false;
+  const settled = async <T>(description: string, promise: Promise<T>): Promise<T> => {
+    let isSettled = false;
     const note = (): void => {
-      over = true;
+      isSettled = true;
     };
     promise.then(note, note);
-    await until(what, () => over);
+    await until(description, () => isSettled);
     return promise;
   };
   return {
@@ -114,17 +114,17 @@ class Waiting {
     });
   }
 
-  until(what: string, holds: () => boolean): Promise<void> {
+  until(description: string, condition: () => boolean): Promise<void> {
     return new Promise((resolve, reject) => {
       const end = (settle: () => void): void => {
         clearTimeout(timer);
         this.#checks.delete(check);
         settle();
       };
-      const timer = setTimeout(() => end(() => reject(new Error(`waited in vain: ${what}`))), timeoutMs);
+      const timer = setTimeout(() => end(() => reject(new Error(`waited in vain: ${description}`))), timeoutMs);
       const check = (): void => {
         try {
-          if (holds()) end(resolve);
+          if (condition()) end(resolve);
         } catch (error) {
           end(() => reject(error));
         }
@@ -159,15 +159,15 @@ export const realStage = (): Stage => {
     operator,
     lines,
     happened,
-    until: (what, holds) => waiting.until(what, holds),
-    settled: async (what, promise) => {
+    until: (description, condition) => waiting.until(description, condition),
+    settled: async (description, promise) => {
       let settled = false;
       const note = (): void => {
         settled = true;
         happened();
       };
       promise.then(note, note);
-      await waiting.until(what, () => settled);
+      await waiting.until(description, () => settled);
       return promise;
     },
     pass: (ms) => delay(clock, ms),

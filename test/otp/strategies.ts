@@ -137,8 +137,8 @@ export const strategies: Cases = {
     assert.deepEqual(run.counts(), [0, 0, 0, 0]);
     assert.throws(() => run.system.explain('many-1'), { code: 'NOT_FOUND' });
     assert.equal(run.ref('many-1').send({ type: 'count' }), false);
-    const known = JSON.stringify(await run.context('group'));
-    assert.ok(!known.includes('many-1'), known);
+    const supervisorContext = JSON.stringify(await run.context('group'));
+    assert.ok(!supervisorContext.includes('many-1'), supervisorContext);
   },
   'simple_one_for_one_restart_ignore: A dynamic child that declines to restart is removed.': async (h) => {
     const run = await h.start(h.pool());

@@ -9,7 +9,7 @@ import type { Cases } from './case.ts';
 import { group, type Harness, type Run } from './harness.ts';
 
 /** Asserts that a change is rejected with `code` and has no effect. */
-const staysAsItWas = async (run: Run, definition: SupervisorDefinition, code: string): Promise<void> => {
+const expectChangeRejected = async (run: Run, definition: SupervisorDefinition, code: string): Promise<void> => {
   const rules = await run.rules();
   const up = run.up();
   assert.throws(() => run.system.changeChildren('group', definition), { code });
@@ -33,9 +33,9 @@ const reported = async (h: Harness): Promise<readonly string[]> => {
     clock: run.stage.world.clock,
     destination: { write: (line) => written.push(line) },
   });
-  const told = [...run.lines('actor_crashed'), ...run.lines('unit_exited')];
-  assert.equal(told.length, 2);
-  for (const { level, action, fields } of told) log[level](action, fields);
+  const crashLines = [...run.lines('actor_crashed'), ...run.lines('unit_exited')];
+  assert.equal(crashLines.length, 2);
+  for (const { level, action, fields } of crashLines) log[level](action, fields);
   return written;
 };
 
@@ -55,8 +55,8 @@ export const upgrade: Cases = {
       assert.equal(run.up(), 'b1 a1');
       const { strategy, intensity } = await run.rules();
       assert.deepEqual([strategy, intensity], ['rest_for_one', 3]);
-      await staysAsItWas(run, { ...group(), intensity: -1 }, 'DEFINITION_INVALID');
-      await staysAsItWas(run, { ...group(), children: [...children, ...children] }, 'DEFINITION_INVALID');
+      await expectChangeRejected(run, { ...group(), intensity: -1 }, 'DEFINITION_INVALID');
+      await expectChangeRejected(run, { ...group(), children: [...children, ...children] }, 'DEFINITION_INVALID');
       await run.restart('c');
       await run.stop();
       assert.deepEqual(run.orders().slice(2), ['start c', 'stop a', 'kill b', 'stop c']);
@@ -85,7 +85,7 @@ export const upgrade: Cases = {
       assert.deepEqual(await run.context('many-2'), { count: 0, extra: 'new' });
       run.change(h.pool({ input: { extra: 'new' }, restart: 'temporary' }, { intensity: 0 }));
       run.do('many-2', 'crash');
-      await run.until('that many-2 is gone', () => run.counts()[0] === 1);
+      await run.until('many-2 to be removed', () => run.counts()[0] === 1);
       run.change(h.pool({ input: { extra: 'new' } }, { intensity: 1 }));
       run.do('many-1', 'crash');
       await run.running('many-1', 2);
@@ -97,16 +97,16 @@ export const upgrade: Cases = {
     async (h) => {
       const run = await h.start(h.pool({ input: { extra: 'old' } }));
       await run.startOne();
-      await staysAsItWas(run, group({ strategy: 'one_for_all' }), 'NOT_ALLOWED');
-      await staysAsItWas(
+      await expectChangeRejected(run, group({ strategy: 'one_for_all' }), 'NOT_ALLOWED');
+      await expectChangeRejected(
         run,
         { ...group(h.pool()), template: h.child('many', { shutdown: -1 }) },
         'DEFINITION_INVALID',
       );
       await run.startOne();
       assert.deepEqual(await run.context('many-2'), { count: 0, extra: 'old' });
-      const other = await h.start({ children: h.children('a') });
-      await staysAsItWas(other, group(h.pool()), 'NOT_ALLOWED');
+      const secondRun = await h.start({ children: h.children('a') });
+      await expectChangeRejected(secondRun, group(h.pool()), 'NOT_ALLOWED');
     },
   'order_of_children: Children start in list order and stop in reverse order, including in a group restart.': async (
     h,

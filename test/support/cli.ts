@@ -102,7 +102,7 @@ const buildCli = (root: string, options: Options, started: RunningCommand[]): Cl
       for (const { child } of started) if (child.exitCode === null) child.kill('SIGKILL');
       await Promise.all(started.map(({ ended }) => ended));
       // Nodes and servers outlive a killed `up`, and would write to the directory while it is being removed.
-      await until(`what was started in ${root} to end`, () => (killBelow(root) ? undefined : true));
+      await until(`the processes in ${root} to exit`, () => (killBelow(root) ? undefined : true));
       rmSync(root, { recursive: true, force: true, maxRetries: 5 });
     },
   };
@@ -205,21 +205,21 @@ export const connectAsOperator = (dir: string, nats: string, cluster = 'lab'): P
 /** Replies normally take milliseconds, but the timeout must allow for a loaded machine. */
 const replyTimeoutMs = 10_000;
 
-const treeOf = async (operator: Bus): Promise<TreeNode> =>
+const fetchHostTree = async (operator: Bus): Promise<TreeNode> =>
   treeNodeSchema.parse(await operator.ask('host', 'supervisor.tree', {}, { timeoutMs: replyTimeoutMs }));
 
 export const epochOf = async (operator: Bus, node: string) =>
   epochReplySchema.parse(await operator.ask(node, 'epoch.get', {}, { timeoutMs: replyTimeoutMs }));
 
 export const unitOf = async (operator: Bus, id: string): Promise<TreeNode> => {
-  const unit = (await treeOf(operator)).children.find((child) => child.id === id);
+  const unit = (await fetchHostTree(operator)).children.find((child) => child.id === id);
   if (unit === undefined) throw new Error(`no unit ${id}`);
   return unit;
 };
 
 /** Returns the process IDs of all children of `host`. */
 export const pidsOf = async (operator: Bus): Promise<readonly number[]> =>
-  (await treeOf(operator)).children.flatMap(({ pid }) => pid ?? []);
+  (await fetchHostTree(operator)).children.flatMap(({ pid }) => pid ?? []);
 
 /** Resolves when all of the processes have exited. */
 export const waitForExits = (pids: readonly number[]): Promise<true> =>

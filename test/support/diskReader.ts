@@ -15,7 +15,7 @@ import { openTables } from '../../storage/sqlite/tables.ts';
 import type { SqlValue } from '../../storage/store.ts';
 import { temporaryDirectory } from './temporary.ts';
 
-const filesIn = (dir: string): readonly string[] =>
+const listFiles = (dir: string): readonly string[] =>
   readdirSync(dir, { recursive: true, encoding: 'utf8' })
     .map((name) => join(dir, name))
     .filter((file) => statSync(file).isFile());
@@ -39,7 +39,7 @@ export const secretsIn = async (
   keys: ServerKeys,
   holderShares: readonly Share[],
 ): Promise<readonly string[]> => {
-  const files = filesIn(dir);
+  const files = listFiles(dir);
   const secrets = files
     .filter((file) => file.endsWith('.key'))
     .flatMap((file) => attempt(() => fromHex(fromUtf8(readFileSync(file)).trim(), 32)));

@@ -66,7 +66,7 @@ export interface Listing {
 
 const named = /^\/\/ ([\w.]+)\n/;
 
-const nameOf = ({ language, about, code }: Block, page: string): string | undefined => {
+const listingName = ({ language, about, code }: Block, page: string): string | undefined => {
   if (about === 'part' || about === 'elsewhere') return undefined;
   if (language === 'sh') return 'sh';
   if (language === 'json') return about === '' ? undefined : about;
@@ -79,7 +79,7 @@ const nameOf = ({ language, about, code }: Block, page: string): string | undefi
 /** Returns a page's runnable listings, in order. */
 export const listingsOf = (page: string): readonly Listing[] =>
   blocksOf(page).flatMap((block) => {
-    const name = nameOf(block, page);
+    const name = listingName(block, page);
     return name === undefined ? [] : [{ name, code: block.code, prints: block.prints }];
   });
 
@@ -103,7 +103,7 @@ const runNode = async (folder: string, ...args: readonly string[]): Promise<stri
   (await promisify(execFile)(process.execPath, args, { cwd: folder })).stdout;
 
 /** Uses a separate state directory, so that a page's commands find only its own clusters. */
-const environmentOf = (folder: string, env: Readonly<Record<string, string>>): NodeJS.ProcessEnv => ({
+const buildEnvironment = (folder: string, env: Readonly<Record<string, string>>): NodeJS.ProcessEnv => ({
   ...process.env,
   PATH: [join(folder, 'node_modules', '.bin'), ...searchPath(process.env), dirname(cachedNatsServer(process.env))].join(
     delimiter,
@@ -125,7 +125,7 @@ export const runListing = async (
   { name, code }: Listing,
   env: Readonly<Record<string, string>> = {},
 ): Promise<string> => {
-  const options = { cwd: folder, env: environmentOf(folder, env) };
+  const options = { cwd: folder, env: buildEnvironment(folder, env) };
   const run = async (file: string, ...args: readonly string[]): Promise<string> =>
     (await promisify(execFile)(file, args, options)).stdout;
   if (name === 'sh') return run('bash', '-euc', code);

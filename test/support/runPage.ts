@@ -10,7 +10,10 @@ export const pagesToRun = (): readonly string[] => writtenPages().filter((page) 
 const runsCluster = (page: string): boolean =>
   listingsOf(page).some(({ name, code }) => name === 'sh' && /\bisochron (?:up|sim)\b/.test(code));
 
-/** Pages that start or simulate clusters are slow, so `npm run test:full` runs only the first-cluster tutorial among them. */
+/**
+ * Pages that start or simulate clusters are slow, so `npm run test:full` runs only the first-cluster tutorial among
+ * them.
+ */
 export const isQuick = (page: string): boolean => page === 'docs/first-cluster.md' || !runsCluster(page);
 
 /** Runs a page's listings in order, in a subdirectory of `directory`, and checks their output. */

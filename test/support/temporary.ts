@@ -5,12 +5,12 @@ import { join } from 'node:path';
 import { afterAll, onTestFinished } from 'vitest';
 
 /** A cleanup hook: `onTestFinished`, or `afterAll` for resources that all tests in a file share. */
-export type CleanupHook = (tidy: () => void | Promise<void>) => void;
+export type CleanupHook = (cleanup: () => void | Promise<void>) => void;
 
 /** Creates a temporary directory whose path has no symbolic links. */
-export const temporaryDirectory = (whenOver: CleanupHook = onTestFinished): string => {
+export const temporaryDirectory = (registerCleanup: CleanupHook = onTestFinished): string => {
   const dir = mkdtempSync(join(realpathSync(tmpdir()), 'isochron-test-'));
-  whenOver(() => rmSync(dir, { recursive: true, force: true }));
+  registerCleanup(() => rmSync(dir, { recursive: true, force: true }));
   return dir;
 };
 

@@ -70,7 +70,7 @@ const broadcastsAreSignedAndNewer: ChaosInvariant = {
   promise: 'every received beacon and heartbeat is signed and newer than the last',
   watch: ({ snapshot }, reportViolation) => {
     const members = new Members(snapshot);
-    const last = new Map<string, { readonly term: number; readonly seq: number }>();
+    const lastBySenderAndType = new Map<string, { readonly term: number; readonly seq: number }>();
     return {
       broadcast: (message) => {
         const verified = verifyBroadcast(message, snapshot.clusterId, members);
@@ -79,10 +79,10 @@ const broadcastsAreSignedAndNewer: ChaosInvariant = {
         const { term } = verified;
         const seq = verified.type === 'beacon' ? verified.beaconSeq : verified.seq;
         const key = `${message.from} ${verified.type}`;
-        const before = last.get(key) ?? { term: 0, seq: 0 };
+        const before = lastBySenderAndType.get(key) ?? { term: 0, seq: 0 };
         if (term < before.term || (term === before.term && seq <= before.seq))
           reportViolation(`${verified.type} ${term}/${seq} came after ${before.term}/${before.seq}`, message.from);
-        last.set(key, { term, seq });
+        lastBySenderAndType.set(key, { term, seq });
       },
     };
   },
@@ -133,10 +133,11 @@ const restartsWithinBudget: ChaosInvariant = {
       const sum = tree.children.reduce((total, { restarts }) => total + restarts, 0);
       const key = `${tree.id}#${tree.incarnation}`;
       const before = counts.get(key) ?? { sum, restarts: [] };
-      const now = { sinceMs: lastMs, count: Math.max(0, sum - before.sum) };
-      const restarts = [...before.restarts, now].filter(({ sinceMs }) => nowMs() - sinceMs <= periodMs);
-      const recent = restarts.reduce((total, interval) => total + interval.count, 0);
-      if (recent > intensity) reportViolation(`${tree.id} restarted ${recent} times in ${periodMs} ms`, node);
+      const latestInterval = { sinceMs: lastMs, count: Math.max(0, sum - before.sum) };
+      const restarts = [...before.restarts, latestInterval].filter(({ sinceMs }) => nowMs() - sinceMs <= periodMs);
+      const recentRestarts = restarts.reduce((total, interval) => total + interval.count, 0);
+      if (recentRestarts > intensity)
+        reportViolation(`${tree.id} restarted ${recentRestarts} times in ${periodMs} ms`, node);
       counts.set(key, { sum, restarts });
       for (const child of tree.children) count(node, child, { tree: child, lastMs, counts });
     };
@@ -144,8 +145,8 @@ const restartsWithinBudget: ChaosInvariant = {
       const previousRun = runs.get(node);
       if (tree === undefined || tree === previousRun?.tree) return;
       // A lower uptime means that the process has been replaced.
-      const isSame = previousRun !== undefined && previousRun.tree.uptimeMs <= tree.uptimeMs;
-      const run = isSame ? previousRun : { tree, lastMs: nowMs(), counts: new Map<string, RestartCount>() };
+      const isSameProcess = previousRun !== undefined && previousRun.tree.uptimeMs <= tree.uptimeMs;
+      const run = isSameProcess ? previousRun : { tree, lastMs: nowMs(), counts: new Map<string, RestartCount>() };
       count(node, tree, run);
       runs.set(node, { ...run, tree, lastMs: nowMs() });
     };
@@ -158,7 +159,10 @@ const restartsWithinBudget: ChaosInvariant = {
   },
 };
 
-/** A freeze this much shorter than `hungAfterMs` can still reach it, because a watchdog reports only every second. */
+/**
+ * A freeze this much shorter than `hungAfterMs` can still be reported as a hang, because a watchdog reports only every
+ * second.
+ */
 const hungMarginMs = 1_500;
 
 /** Processes exit only because a fault has killed or frozen them. */

@@ -57,7 +57,7 @@ const parse = (argv: readonly string[]) => {
   }
 };
 
-const planOptionsOf = (values: ReturnType<typeof parse>): PlanOptions => {
+const parsePlanOptions = (values: ReturnType<typeof parse>): PlanOptions => {
   const { minutes, seconds, seed, validators, devices, preset } = values;
   if (minutes !== undefined && seconds !== undefined) throw new UsageError('expected --minutes or --seconds, not both');
   if (preset !== 'lab' && preset !== 'field') throw new UsageError("--preset: expected 'lab' or 'field'");
@@ -96,7 +96,7 @@ const runChaosCommand = async (argv: readonly string[]): Promise<ExitCode> => {
       const { runOutages } = await import('./outages.ts');
       return (await runOutages(output, createClock(), stop.signal)) === 0 ? exitCodes.ok : exitCodes.failure;
     }
-    const plan = generatePlan(planOptionsOf(values));
+    const plan = generatePlan(parsePlanOptions(values));
     showPlan(output, plan, hashOf(plan));
     const onEvent = showEvent(output, plan);
     const result = await runChaos(plan, { clock: createClock(), signal: stop.signal, onEvent, keep: values.keep });
@@ -115,12 +115,12 @@ const main = async (argv: readonly string[]): Promise<ExitCode> => {
     return await runChaosCommand(argv);
   } catch (error) {
     const isUsage = error instanceof UsageError;
-    const isKnown = isUsage || error instanceof ChaosError;
+    const isExpectedError = isUsage || error instanceof ChaosError;
     const stack = error instanceof Error ? error.stack : String(error);
-    const text = isKnown ? error.message : stack;
+    const text = isExpectedError ? error.message : stack;
     process.stderr.write(`chaos: ${text}\n${isUsage ? `${usage}\n` : ''}`);
     if (isUsage) return exitCodes.usage;
-    return isKnown ? exitCodes.unavailable : exitCodes.failure;
+    return isExpectedError ? exitCodes.unavailable : exitCodes.failure;
   }
 };
 
@@ -177,7 +177,7 @@ const showEvent =
     }
   };
 
-const countBy = (faults: readonly ChaosFault[]): readonly (readonly [string, number])[] => {
+const countByType = (faults: readonly ChaosFault[]): readonly (readonly [string, number])[] => {
   const counts = new Map<string, number>();
   for (const { type } of faults) counts.set(type, (counts.get(type) ?? 0) + 1);
   return [...counts].sort(([a], [b]) => a.localeCompare(b));
@@ -194,7 +194,7 @@ const countColumns = (name: string, count: string): readonly TableColumn<readonl
   { title: count, text: ([, times]) => String(times), align: 'right' },
 ];
 
-const showResult = (output: Output, result: ChaosResult, isKept: boolean): void => {
+const showResult = (output: Output, result: ChaosResult, shouldKeepFiles: boolean): void => {
   const { plan, violations, ...rest } = result;
   const { seed, durationMs, preset, validators, devices } = plan;
   const document = { type: 'summary', seed, durationMs, preset, validators, devices, ...rest, violations };
@@ -202,7 +202,7 @@ const showResult = (output: Output, result: ChaosResult, isKept: boolean): void 
     const restarts = Object.entries(result.restarts).map(([name, times]) => `${name} ${times}`);
     return [
       '',
-      ...tableLines(countColumns('FAULT', 'TIMES'), countBy(plan.faults), { paint }),
+      ...tableLines(countColumns('FAULT', 'TIMES'), countByType(plan.faults), { paint }),
       '',
       ...tableLines(countColumns('INVARIANT', 'VIOLATIONS'), violationCounts(result), { paint }),
       '',
@@ -212,7 +212,7 @@ const showResult = (output: Output, result: ChaosResult, isKept: boolean): void 
         : `All nodes were healthy and in agreement ${(result.backAfterMs / 1_000).toFixed(1)} s after the end of the plan.`,
       ...violations.map((violation) => paint('red', violationText(violation, seed))),
       violations.length === 0 ? paint('green', 'All invariants held.') : `Reproduce with: ${reproductionCommand(plan)}`,
-      ...(isKept || violations.length > 0 ? [`Logs: ${result.dir}/logs`] : []),
+      ...(shouldKeepFiles || violations.length > 0 ? [`Logs: ${result.dir}/logs`] : []),
     ].join('\n');
   });
 };

@@ -145,10 +145,10 @@ const readIndicator = async (site: Site, indicator: Indicator): Promise<string> 
     return (await firingAlerts(site)).filter((alert) => !alert.startsWith('LoopLate')).join('; ');
   if (indicator === 'doctor') {
     const { checks } = JSON.parse(await site.isochron(`doctor --json --dir ${site.dir}`));
-    const wrong = (checks as { name: string; status: string; detail: string }[]).filter(
+    const failedChecks = (checks as { name: string; status: string; detail: string }[]).filter(
       ({ status }) => status !== 'ok',
     );
-    return wrong.map(({ name, detail }) => `${name}: ${detail}`).join('; ');
+    return failedChecks.map(({ name, detail }) => `${name}: ${detail}`).join('; ');
   }
   const text = await site.fetch('readyz', indicator.slice('readyz '.length) as NodeName);
   if (text === '') return 'no answer';
@@ -219,7 +219,7 @@ const waitUntilHealthy = async (site: Site, clock: Clock): Promise<NodeName> => 
 export const runOutages = async (output: Output, clock: Clock, signal: AbortSignal): Promise<number> => {
   if (noHosts !== undefined) throw new ChaosError(`network namespaces cannot be created on this machine: ${noHosts}`);
   const site = new Site(mkdtempSync(join(tmpdir(), 'isochron-days-')));
-  let wrong = 0;
+  let wrongIndicatorCount = 0;
   try {
     await site.open();
     for (const outage of outages) {
@@ -230,7 +230,7 @@ export const runOutages = async (output: Output, clock: Clock, signal: AbortSign
       for (const indicator of Object.keys(outage.expected) as Indicator[]) {
         const result = await checkIndicator(site, clock, outage, leader, indicator);
         signal.throwIfAborted();
-        if (!result.right) wrong++;
+        if (!result.right) wrongIndicatorCount++;
         output.result(result, (paint) => formatIndicatorResult(result, paint));
       }
       end?.();
@@ -239,7 +239,7 @@ export const runOutages = async (output: Output, clock: Clock, signal: AbortSign
     await site.close();
     rmSync(site.root, { recursive: true, force: true, maxRetries: 5 });
   }
-  return wrong;
+  return wrongIndicatorCount;
 };
 
 const indicatorWidth = 20;

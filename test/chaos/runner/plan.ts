@@ -85,7 +85,8 @@ const faultDurationFractionMax = 0.15;
 const recoveryMs = 2_500;
 const commonActors = ['epoch', 'resync', 'keyRotation', 'membership'];
 const validatorActors = [...commonActors, 'election', 'beacon', 'mat', 'gossip'];
-const actorsOf = (node: string): readonly string[] => (node.startsWith('validator') ? validatorActors : commonActors);
+const killableActors = (node: string): readonly string[] =>
+  node.startsWith('validator') ? validatorActors : commonActors;
 
 /** Returns a random integer from 0 up to, but not including, `bound`. */
 const integerBelow = (random: SeededRandom, bound: number): number => Math.floor(random.fraction() * bound);
@@ -141,8 +142,8 @@ class Planner {
 
   #randomDuration(range: Range): number {
     const [min, max] = range;
-    const longest = this.#isShort ? faultDurationFractionMax * this.#options.durationMs : max;
-    return this.#randomInRange([Math.min(min, longest), Math.min(max, longest)]);
+    const longestMs = this.#isShort ? faultDurationFractionMax * this.#options.durationMs : max;
+    return this.#randomInRange([Math.min(min, longestMs), Math.min(max, longestMs)]);
   }
 
   #createFault(kind: FaultKind, atMs: number): ChaosFault | undefined {
@@ -176,7 +177,7 @@ class Planner {
     return this.#faultOnRandomNode('process', atMs, isFreeze ? forMs + recoveryMs : recoveryMs, (node) => {
       if (isFreeze) return { type: 'freezeNode', atMs, node, forMs };
       if (kind === 'killNode') return { type: kind, atMs, node };
-      const actors = actorsOf(node);
+      const actors = killableActors(node);
       return { type: kind, atMs, node, actor: actors[integerBelow(this.#random, actors.length)] ?? 'epoch' };
     });
   }
@@ -201,17 +202,17 @@ class Planner {
     part: string,
     atMs: number,
     busyMs: number,
-    make: (node: string) => ChaosFault,
+    createFault: (node: string) => ChaosFault,
   ): ChaosFault | undefined {
     const recoveredNodes = this.#nodes.filter((node) => (this.#recoveredAtMs.get(`${part} of ${node}`) ?? 0) <= atMs);
     const node = recoveredNodes[integerBelow(this.#random, Math.max(1, recoveredNodes.length))];
-    return node === undefined ? undefined : this.#reserve(`${part} of ${node}`, atMs, busyMs, () => make(node));
+    return node === undefined ? undefined : this.#reserve(`${part} of ${node}`, atMs, busyMs, () => createFault(node));
   }
 
-  #reserve(target: string, atMs: number, busyMs: number, make: () => ChaosFault): ChaosFault | undefined {
+  #reserve(target: string, atMs: number, busyMs: number, createFault: () => ChaosFault): ChaosFault | undefined {
     if ((this.#recoveredAtMs.get(target) ?? 0) > atMs) return undefined;
     this.#recoveredAtMs.set(target, atMs + busyMs);
-    return make();
+    return createFault();
   }
 }
 
@@ -221,7 +222,7 @@ export const endOf = (fault: ChaosFault): number => fault.atMs + ('forMs' in fau
 
 export const generatePlan = (options: PlanOptions): ChaosPlan => ({ ...options, faults: new Planner(options).draw() });
 
-/** Runs with the same hash had the same faults at the same times. */
+/** Hashes a plan. Runs with the same hash had the same faults at the same times. */
 export const hashOf = (plan: ChaosPlan): string => toHex(sha256(utf8(JSON.stringify(plan))));
 
 const formatSeconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`;

@@ -61,9 +61,9 @@ const progressEveryMs = 10_000;
 export const runChaos = async (plan: ChaosPlan, options: ChaosOptions): Promise<ChaosResult> => {
   const cleanups: (() => Promise<void> | void)[] = [];
   const monitors: ChaosMonitor[] = [];
-  const isKept = () => options.keep || monitors.some(({ violations }) => violations.length > 0);
+  const shouldKeepFiles = () => options.keep || monitors.some(({ violations }) => violations.length > 0);
   try {
-    const cluster = await startChaosCluster(plan, options.clock, (cleanup) => cleanups.push(cleanup), isKept);
+    const cluster = await startChaosCluster(plan, options.clock, (cleanup) => cleanups.push(cleanup), shouldKeepFiles);
     options.signal.throwIfAborted();
     options.onEvent({ type: 'started', dir: cluster.dir });
     const monitor = new ChaosMonitor(cluster, options.clock, (violation) =>
@@ -144,9 +144,9 @@ class ChaosRun {
     const gatherer = new Gatherer({ bus, clock });
     for (;;) {
       const problems = await gatherProblems(gatherer);
-      const tookMs = Math.round(clock.elapsed() - startMs);
-      if (problems.length === 0) return tookMs;
-      if (tookMs > limitMs) {
+      const elapsedMs = Math.round(clock.elapsed() - startMs);
+      if (problems.length === 0) return elapsedMs;
+      if (elapsedMs > limitMs) {
         this.#monitor.report('every node is healthy and in agreement soon after the last fault', problems.join('; '));
         return null;
       }
@@ -271,15 +271,15 @@ class ChaosMonitor {
   async run(signal: AbortSignal): Promise<void> {
     const { bus } = this.#cluster;
     const subscriptions = watchedTopics.map((topic) => bus.hear(topic, (message) => this.#onBroadcast(message)));
-    const repeatedly = async (everyMs: number, poll: () => Promise<void>): Promise<void> => {
+    const pollRepeatedly = async (everyMs: number, poll: () => Promise<void>): Promise<void> => {
       while (!signal.aborted) {
         await poll();
         await delay(this.#clock, everyMs, signal).catch(() => undefined);
       }
     };
     await Promise.all([
-      repeatedly(pollIntervalMs, () => this.#pollNodes()),
-      repeatedly(treePollIntervalMs, () => this.#pollTrees()),
+      pollRepeatedly(pollIntervalMs, () => this.#pollNodes()),
+      pollRepeatedly(treePollIntervalMs, () => this.#pollTrees()),
     ]);
     for (const stop of subscriptions) stop();
   }
@@ -300,13 +300,13 @@ class ChaosMonitor {
     for (const { node } of replies) this.#record({ atMs, node, type: 'silent' });
     for (const { node, epoch, election } of replies) {
       if (epoch !== undefined) {
-        const { epoch: number, synchronized, term, clusterHead: head, offsetMs: baseMs } = epoch;
-        this.seen.epoch = Math.max(this.seen.epoch, number);
+        const { epoch: epochNumber, synchronized, term, clusterHead: head, offsetMs: baseMs } = epoch;
+        this.seen.epoch = Math.max(this.seen.epoch, epochNumber);
         this.#record({
           atMs,
           node,
           type: 'clock',
-          value: { baseMs, epoch: number, synchronized, term, head, rttMs: 0 },
+          value: { baseMs, epoch: epochNumber, synchronized, term, head, rttMs: 0 },
         });
       }
       if (election?.clusterHead == null || !statesWithLeader.has(election.state)) continue;

@@ -29,7 +29,7 @@ interface Packet {
   readonly messages: (() => void)[];
 }
 
-/** These match the JetStream implementation. */
+/** These constants have the same values as in the JetStream implementation. */
 const requestTimeoutMs = 2_000;
 const openTimeoutMs = 30_000;
 
@@ -98,7 +98,7 @@ export class MemoryBroker implements Broker {
     const nowMs = clock.elapsed();
     const arrivalMs = Math.ceil(nowMs + faults.latencyMs * random.fraction());
     const last = this.#inFlight[direction];
-    // A message cannot overtake the previous one, so it shares that one's packet.
+    // A message cannot overtake the previous one, so it joins the previous message's packet.
     if (last !== undefined && last.arrivalMs >= arrivalMs) {
       last.messages.push(arrive);
       return;
@@ -120,7 +120,7 @@ export class MemoryBroker implements Broker {
     this.#transmit('down', () => this.#link !== 'down' && !this.#isClosed && this.clock.whenAwake(arrive));
   }
 
-  /** Starts an exchange with the server, and rejects if no verdict is back in time. */
+  /** Starts an exchange with the server, and rejects if neither a result nor an error arrives in time. */
   #exchange<T>(timeoutMs: number, start: Operation<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       let hasEnded = false;

@@ -1,4 +1,6 @@
-/** The server side of the in-memory broker: the streams, the subscriptions and the faults that all connections share. */
+/**
+ * The server side of the in-memory broker: the streams, the subscriptions and the faults that all connections share.
+ */
 
 import type { BusRandom } from '../../../bus/bus.ts';
 import { BrokerError, type IncomingMessage, type StreamConfig } from '../../../storage/broker.ts';
@@ -20,7 +22,9 @@ export interface BrokerFaults {
   followerLagMs: number;
   /** Every append fails with `full`. */
   isFull: boolean;
-  /** The account's storage limit. An append that would exceed it fails with `full`, so smaller ones may still succeed. */
+  /**
+   * The account's storage limit. An append that would exceed it fails with `full`, so smaller ones may still succeed.
+   */
   accountBytesMax: number;
   /** The server's `max_file_store`, which clients cannot see. Appends fail with `full` once it has been exceeded. */
   serverBytesMax: number;
@@ -75,12 +79,12 @@ export class MemoryBrokerServer implements StreamHost {
   readonly leaderless = new Set<string>();
   /** The outdated copies of leaders that have been replaced without knowing it yet. */
   readonly cutOffLeaders = new Map<string, StreamLog>();
-  /** Those of them that have returned, and answer reads again. */
+  /** The replaced leaders that are reachable again, and answer reads from their outdated copies. */
   readonly deposed = new Map<string, StreamLog>();
   deposedReplies = 0;
-  /** It is false for a nats-server before 2.12. */
+  /** Set this to false to emulate a nats-server before 2.12. */
   provesReads = true;
-  /** It must be set before any process starts. */
+  /** Tests must set this field before any simulated process starts. */
   shardCount: number | undefined;
   fileBytes: number | undefined;
   readonly #exactSubscribers = new Map<string, Set<Subscriber>>();
@@ -136,7 +140,7 @@ export class MemoryBrokerServer implements StreamHost {
     return bytes;
   }
 
-  /** Like nats-server, this gives no credit for the message that an append would replace. */
+  /** Like nats-server, this check does not subtract the size of the message that an append would replace. */
   hasSpace(log: StreamLog, bytes: number): boolean {
     const { isFull, accountBytesMax, serverBytesMax, streamBytesMax = Number.POSITIVE_INFINITY } = this.faults;
     if (isFull || log.bytes + bytes > streamBytesMax) return false;

@@ -29,7 +29,7 @@ interface Connection extends Pick<Broker, 'provesReads'> {
   call<T>(timeoutMs: number, operation: Operation<T>, published?: NewMessage): Promise<T>;
 }
 
-/** These match the JetStream implementation. */
+/** These constants have the same values as in the JetStream implementation. */
 const scanTimeoutMs = 10_000;
 export const maxPayload = 1_048_576;
 /** How often a consumer that cannot reach its stream tries again. */
@@ -111,9 +111,9 @@ export class MemoryStream implements Stream {
   async lastOfEach(subjects: readonly string[]): Promise<ReplicaView | undefined> {
     if (!this.#broker.provesReads) return undefined;
     return this.#read((log) => {
-      const found = subjects.flatMap((subject) => log.last(subject) ?? []);
-      const messages = new Map(found.map((message) => [message.subject, message]));
-      return { messages, lastSeq: found.length === 0 ? 0 : log.state().lastSeq };
+      const lastMessages = subjects.flatMap((subject) => log.last(subject) ?? []);
+      const messages = new Map(lastMessages.map((message) => [message.subject, message]));
+      return { messages, lastSeq: lastMessages.length === 0 ? 0 : log.state().lastSeq };
     });
   }
 
@@ -152,7 +152,7 @@ export class MemoryStream implements Stream {
   async *follow({ from, filter }: ScanOptions, signal: AbortSignal): AsyncGenerator<StoredMessage> {
     const broker = this.#broker;
     const { server, clock } = broker;
-    const log = await this.#query((found) => found);
+    const log = await this.#query((streamLog) => streamLog);
     for (let after = from - 1; !signal.aborted; ) {
       const message = log.next(after, filter);
       if (message === undefined) {

@@ -29,8 +29,9 @@ export const matchesFilter = (filter: string, subject: string): boolean => {
 };
 
 /** Returns whether some subject matches both filters. */
-export const overlaps = (one: string, other: string): boolean => {
-  const [left, right] = [one.split('.'), other.split('.')];
+export const overlaps = (leftFilter: string, rightFilter: string): boolean => {
+  const left = leftFilter.split('.');
+  const right = rightFilter.split('.');
   for (const [index, token] of left.entries()) {
     if (right[index] === undefined) return false;
     if (token === '>' || right[index] === '>') return true;
@@ -213,7 +214,7 @@ export class StreamLog {
     return [...this.#messages.values(), ...this.#removed].sort((a, b) => a.seq - b.seq);
   }
 
-  /** Returns a copy for reading, which later changes do not reach. */
+  /** Returns a copy for reading, which is unaffected by later changes to the stream. */
   snapshot(): StreamLog {
     const copy = new StreamLog(this.config, this.#host);
     for (const [seq, message] of this.#messages) copy.#messages.set(seq, message);

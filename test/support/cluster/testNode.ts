@@ -205,7 +205,9 @@ export class TestNode {
     });
   }
 
-  /** Like `load`, but also runs the statechart with its real actions. It provides no tasks, and its timers never fire. */
+  /**
+   * Like `load`, but also runs the statechart with its real actions. It provides no tasks, and its timers never fire.
+   */
   start<M extends AnyStateMachine>(definition: ActorDefinition<M>) {
     const send = (event: AnyEventObject): boolean => {
       actor.send(event);

@@ -11,7 +11,7 @@ export interface StorageSetting {
   readonly run: (body: () => Promise<void>) => Promise<void>;
 }
 
-/** Joins as the only owner. */
+/** Joins the storage as its only owner. */
 const joinAsOwner = async (storage: ActorStorage) => {
   const events: string[] = [];
   let acquired = deferred<void>();
@@ -42,17 +42,18 @@ const joinAsOwner = async (storage: ActorStorage) => {
     const data = text === undefined ? undefined : utf8(text);
     await Promise.all((await partitionOf(token)).commit([{ token, data, dueMs: undefined, ...overrides }]));
   };
-  const read = async (token: string) => textOf((await (await partitionOf(token)).get(token))?.data);
+  const read = async (token: string) => decodeText((await (await partitionOf(token)).get(token))?.data);
   return { placement, events, partitionOf, commit, read };
 };
 
-const textOf = (data: Uint8Array | undefined): string | undefined => data && fromUtf8(data);
+const decodeText = (data: Uint8Array | undefined): string | undefined => data && fromUtf8(data);
 
 export const actorStorageContract = (title: string, setUp: () => StorageSetting): void => {
   let count = 0;
   const it = (behaviour: string, body: (open: (suffix?: string) => Promise<ActorStorage>) => Promise<void>): void =>
     test(behaviour, () => {
-      const [{ open, run }, name] = [setUp(), `actor${++count}`];
+      const { open, run } = setUp();
+      const name = `actor${++count}`;
       return run(() => body((suffix = '') => open(name + suffix)));
     });
 
@@ -62,7 +63,7 @@ export const actorStorageContract = (title: string, setUp: () => StorageSetting)
       const index = new Map<string, string | undefined>();
       const scan = async () => {
         await placement.records.scan({
-          set: (token, data) => index.set(token, textOf(data)),
+          set: (token, data) => index.set(token, decodeText(data)),
           remove: (token) => index.delete(token),
         });
         return Object.fromEntries(index);
@@ -73,7 +74,7 @@ export const actorStorageContract = (title: string, setUp: () => StorageSetting)
       await commit('b=2E', '3');
       expect([await read('a'), await scan()]).toEqual(['2', { a: '2', 'b=2E': '3' }]);
       const changed = deferred<void>();
-      const stop = placement.records.watch('a', (data) => textOf(data) === '4' && changed.resolve());
+      const stop = placement.records.watch('a', (data) => decodeText(data) === '4' && changed.resolve());
       await commit('a', '4');
       await changed.promise;
       stop();
@@ -135,7 +136,7 @@ export const actorStorageContract = (title: string, setUp: () => StorageSetting)
       expect(await (await open('x')).deadLetters.count()).toBe(0);
       const { number = 0, data } = (await reopened.next(0)) ?? {};
       const later = [await reopened.next(number), await reopened.next(0, 'ab')];
-      expect([data, ...later.map((letter) => letter?.data)].map(textOf)).toEqual(['a1', 'a2', 'ab1']);
+      expect([data, ...later.map((letter) => letter?.data)].map(decodeText)).toEqual(['a1', 'a2', 'ab1']);
       expect([await reopened.remove(number), await reopened.remove(number)]).toEqual([true, false]);
       await reopened.removeAll('a');
       expect([await reopened.count('a'), await reopened.count()]).toEqual([0, 1]);
@@ -150,9 +151,9 @@ export const actorStorageContract = (title: string, setUp: () => StorageSetting)
         ['a', '3'],
       ] as const)
         await history.add(token, utf8(text));
-      expect((await (await open()).history.read('a')).map(textOf)).toEqual(['1', '3']);
+      expect((await (await open()).history.read('a')).map(decodeText)).toEqual(['1', '3']);
       await history.removeAll('a');
-      expect([await history.read('a'), (await history.read('ab')).map(textOf)]).toEqual([[], ['2']]);
+      expect([await history.read('a'), (await history.read('ab')).map(decodeText)]).toEqual([[], ['2']]);
     });
   });
 };

@@ -1,4 +1,6 @@
-/** The contract of the broker port. It runs on the in-memory broker and on a real server, so that they cannot diverge. */
+/**
+ * The contract of the broker port. It runs on the in-memory broker and on a real server, so that they cannot diverge.
+ */
 import { describe, expect, test } from 'vitest';
 import { fromUtf8, utf8 } from '../../../protocol/bytes.ts';
 import { type Broker, messageIdHeader, type StoredMessage, type StreamConfig } from '../../../storage/broker.ts';
@@ -10,12 +12,12 @@ export interface BrokerSetting {
   readonly run: (body: () => Promise<void>) => Promise<void>;
 }
 
-const failureOf = (work: Promise<unknown>): Promise<unknown> =>
+const captureFailure = (work: Promise<unknown>): Promise<unknown> =>
   work.then(
     () => 'no failure',
     (error: { readonly kind?: string }) => error.kind ?? error,
   );
-const textOf = (message: StoredMessage | undefined): string | undefined => message && fromUtf8(message.data);
+const decodeText = (message: StoredMessage | undefined): string | undefined => message && fromUtf8(message.data);
 
 export const brokerContract = (title: string, setUp: () => BrokerSetting): void => {
   let count = 0;
@@ -52,7 +54,7 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
       expect(await stream.append({ ...message('a', 'first'), headers: { Colour: 'red' } })).toBe(1);
       await appendAll('b.c', 'a');
       const first = await stream.get(1);
-      expect([textOf(first), first?.header('Colour'), first?.header('Size')]).toEqual(['first', 'red', undefined]);
+      expect([decodeText(first), first?.header('Colour'), first?.header('Size')]).toEqual(['first', 'red', undefined]);
       expect(first?.storedMs).toBeGreaterThan(0);
       expect((await stream.last(`${name}.a`))?.seq).toBe(3);
       expect((await stream.next(0, `${name}.*.c`))?.seq).toBe(2);
@@ -91,7 +93,9 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
       expect(await stream.append(message('a'), { lastSeq: 0 })).toBe(1);
       expect(await stream.append(message('b'), { lastSubjectSeq: 0 })).toBe(2);
       for (const condition of [{ lastSeq: 0 }, { lastSeq: 1 }, { lastSubjectSeq: 0 }, { lastSubjectSeq: 2 }])
-        expect(await failureOf(stream.append(message('a'), condition)), JSON.stringify(condition)).toBe('conflict');
+        expect(await captureFailure(stream.append(message('a'), condition)), JSON.stringify(condition)).toBe(
+          'conflict',
+        );
       expect(await stream.append(message('a'), { lastSubjectSeq: 1 })).toBe(3);
     });
 
@@ -118,7 +122,7 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
       'discards the oldest messages beyond its limits',
       async ({ stream, appendAll }) => {
         await appendAll('a', 'b', 'b');
-        expect([textOf(await stream.get(1)), await stream.get(2)]).toEqual(['a', undefined]);
+        expect([decodeText(await stream.get(1)), await stream.get(2)]).toEqual(['a', undefined]);
         await appendAll('c');
         expect(await stream.state()).toMatchObject({ firstSeq: 3, messages: 2 });
       },
@@ -130,7 +134,7 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
       async ({ broker, config, stream, message, appendAll }) => {
         await appendAll('a');
         await broker.createStream({ ...config, maxMessages: 2 });
-        expect(await failureOf(stream.append(message('b')))).toBe('overflow');
+        expect(await captureFailure(stream.append(message('b')))).toBe('overflow');
         await broker.createStream({ ...config, maxMessages: 2 }, true);
         expect(await stream.append(message('b'))).toBe(2);
       },
@@ -140,17 +144,17 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
     it('classifies a missing stream and an oversized message', async ({ broker, stream, message }) => {
       const missing = broker.stream('missing');
       const reads = [missing.state(), missing.get(1), missing.remove(1), missing.scan({ from: 1 }, () => {})];
-      expect(await Promise.all(reads.map(failureOf))).toEqual(['missing', 'missing', 'missing', 'missing']);
-      expect(await failureOf(missing.append({ subject: 'missing', data: utf8('a') }))).toBe('unavailable');
+      expect(await Promise.all(reads.map(captureFailure))).toEqual(['missing', 'missing', 'missing', 'missing']);
+      expect(await captureFailure(missing.append({ subject: 'missing', data: utf8('a') }))).toBe('unavailable');
       const data = new Uint8Array(broker.maxPayload + 1);
-      expect(await failureOf(stream.append({ ...message('a'), data }))).toBe('rejected');
+      expect(await captureFailure(stream.append({ ...message('a'), data }))).toBe('rejected');
     });
 
     it('scans from a sequence number, with a filter or without payloads', async ({ name, stream, appendAll }) => {
       await appendAll('a', 'b', 'a');
       const scan = async (options: Parameters<typeof stream.scan>[0]): Promise<readonly string[]> => {
         const received: string[] = [];
-        await stream.scan(options, (message) => received.push(`${message.seq}${textOf(message)}`));
+        await stream.scan(options, (message) => received.push(`${message.seq}${decodeText(message)}`));
         return received;
       };
       expect(await scan({ from: 2 })).toEqual(['2b', '3a']);
@@ -184,7 +188,7 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
         return broker.readAck(await ack);
       };
       expect(await appendAfter(0, 'a')).toBe(1);
-      expect(await failureOf(appendAfter(0, 'b'))).toBe('conflict');
+      expect(await captureFailure(appendAfter(0, 'b'))).toBe('conflict');
       expect(payloads).toEqual(['a', 'b']);
     });
 
@@ -192,7 +196,7 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
       await appendAll('a', 'b', 'a', 'a');
       for (const upTo of [0, 1, 3]) await stream.purge(`${name}.a`, upTo);
       const remaining = await Promise.all([1, 2, 3, 4].map((seq) => stream.get(seq)));
-      expect(remaining.map(textOf)).toEqual([undefined, 'b', undefined, 'a']);
+      expect(remaining.map(decodeText)).toEqual([undefined, 'b', undefined, 'a']);
     });
 
     it('keeps the subjects of streams apart', async ({ name, broker, stream, appendAll }) => {
@@ -200,11 +204,14 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
       const otherStream = { name: `${name}-other`, subject: `${name}-guard.0.>` };
       const guard = () => broker.editSubjects(name, () => [`${name}-guard.*.moved`]);
       await broker.createStream(otherStream);
-      expect(await failureOf(guard())).toBe('conflict');
+      expect(await captureFailure(guard())).toBe('conflict');
       for (const _ of ['once', 'twice']) await broker.deleteStream(otherStream.name);
       expect([await guard(), await guard()]).toEqual([true, false]);
-      expect(await failureOf(broker.createStream(otherStream))).toBe('conflict');
-      expect([await failureOf(appendAll('b')), textOf(await stream.next(0, '>'))]).toEqual(['unavailable', 'a']);
+      expect(await captureFailure(broker.createStream(otherStream))).toBe('conflict');
+      expect([await captureFailure(appendAll('b')), decodeText(await stream.next(0, '>'))]).toEqual([
+        'unavailable',
+        'a',
+      ]);
     });
 
     it('tells a missing responder from a silent one', async ({ name, broker, stream, connect }) => {
@@ -218,9 +225,9 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
       // A round trip ensures that the server knows the subscription.
       await stream.state();
       expect(fromUtf8(await ask('echo'))).toBe('echo');
-      expect(await failureOf(ask('', 50))).toBe('timeout');
+      expect(await captureFailure(ask('', 50))).toBe('timeout');
       await subscription.drain();
-      expect(await failureOf(ask('echo'))).toBe('unavailable');
+      expect(await captureFailure(ask('echo'))).toBe('unavailable');
     });
 
     it('echoes its own messages in order, and delivers those in flight during a drain', async ({ name, broker }) => {

@@ -108,7 +108,8 @@ export class DeliveryCluster {
   /** Creates the administrator's signed approval of a client's key. */
   async approval({ clientId, secret }: DeliveryKey, admin = this.cluster.material.admin.seed): Promise<Approval> {
     const { client } = await this.ask('delivery.list', { client_id: clientId });
-    const [replaced, challenge] = [client?.public_key ?? '', client?.challenge ?? ''].map((text) => fromBase64(text));
+    const replaced = fromBase64(client?.public_key ?? '');
+    const challenge = fromBase64(client?.challenge ?? '');
     const signed = approvalBytes('sim', clientId, openCurve().publicKey(secret), replaced!, challenge!);
     return { signature: toBase64(nkeySigner(admin).sign(signed)) };
   }

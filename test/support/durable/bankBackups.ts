@@ -1,4 +1,6 @@
-/** Backs up the three-server bank while it runs. Once restored and drained, every transfer has one credit and one audit. */
+/**
+ * Backs up the three-server bank while it runs. Once restored and drained, every transfer has one credit and one audit.
+ */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';

@@ -181,7 +181,10 @@ export class BankLoad {
     this.#expected.set(key, { ...totals, [type]: [count + 1, sum + id] });
   }
 
-  /** Repeats an operation until it returns true. It stays with one process, so that a process that is stuck shows. */
+  /**
+   * Repeats an operation until it returns true. Every attempt uses the same process, so that the test detects a stuck
+   * process.
+   */
   async #timed(kind: string, attempt: (app: BankApp) => Promise<boolean>): Promise<void> {
     const app = this.#pick(this.#apps);
     const startMs = clock.elapsed();

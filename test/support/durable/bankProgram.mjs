@@ -1,6 +1,7 @@
 /**
- * One process of the three-server bank test: `node --expose-gc bankProgram.mjs <name> <nats url or SQLite file>`. Actors keep counts and
- * sums of event ids instead of journals, so that their size, and with it the memory of the process, stays constant.
+ * One process of the three-server bank test: `node --expose-gc bankProgram.mjs <name> <nats url or SQLite file>`.
+ * Actors keep counts and sums of event ids instead of journals, so that their size, and with it the memory of the
+ * process, stays constant.
  */
 import { getHeapCodeStatistics } from 'node:v8';
 import { assign, raise, setup } from 'xstate';

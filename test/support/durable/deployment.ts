@@ -49,7 +49,9 @@ export const createDeployment = (kind: StorageKind = 'a broker') => {
     return result;
   };
 
-  /** Creates a process without waiting for its tree. On a local store, it continues from the last one that has ended. */
+  /**
+   * Creates a process without waiting for its tree. On a local store, it continues from the last one that has ended.
+   */
   const launch = (children: readonly ChildDefinition[], options: ProcessOptions = {}) => {
     const { name = 'one', tree: treeName = 'app', namespace, clockErrorMs = 0, tracing } = options;
     const lines: Line[] = [];

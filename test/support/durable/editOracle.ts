@@ -1,6 +1,6 @@
 /**
- * Stores a generated machine in the middle of a run, edits it, and deploys the edit. Either `check` reports the actor, the
- * runtime refuses it and a rollback resumes it from an untouched record, or it continues exactly like plain XState.
+ * Stores a generated machine in the middle of a run, edits it, and deploys the edit. Either `check` reports the actor,
+ * the runtime refuses it and a rollback resumes it from an untouched record, or it continues exactly like plain XState.
  */
 import { expect } from 'vitest';
 import type { AnyMachineSnapshot } from 'xstate';
@@ -52,12 +52,12 @@ const observe = async (runner: Runner, step: Step) => {
   return { status, effects: effects.splice(0), running, context: comparable({ log, last }) };
 };
 
-const activeIdsIn = (snapshot: AnyMachineSnapshot): readonly string[] => {
+const activeStateIds = (snapshot: AnyMachineSnapshot): readonly string[] => {
   if (snapshot.status !== 'active' || snapshot.machine === undefined) return [];
   const children = Object.values<AnyMachineSnapshot['children'][string]>(snapshot.children);
   return [
     ...activeStatesOf(snapshot).map(({ id }) => id),
-    ...children.flatMap((child) => activeIdsIn(child.getSnapshot())),
+    ...children.flatMap((child) => activeStateIds(child.getSnapshot())),
   ];
 };
 
@@ -76,7 +76,7 @@ const chooseEdit = (seed: number, activeIds: readonly string[]) => {
   return { name, edit, site: pick(sitesFor(edit)) };
 };
 
-const releaseOf = (edit: Edit = {}, site?: Site): Release => ({
+const buildRelease = (edit: Edit = {}, site?: Site): Release => ({
   durable: { unreadable: 'refuse', ...(site && edit.durable?.(site)) },
   revise: (draft) => {
     makeRealistic(draft);
@@ -86,7 +86,7 @@ const releaseOf = (edit: Edit = {}, site?: Site): Release => ({
   },
 });
 
-const recordsIn = (store: Store) =>
+const readRecords = (store: Store) =>
   [...store.keys('actor.'), ...store.keys('keyed')].map((key) => [key, store.get(key)]);
 
 /** Returns undefined if the machine finishes or fails before the edit. */
@@ -98,7 +98,7 @@ const compareAcrossEdit = async (seed: number): Promise<EditResult | undefined> 
   });
   if (plain.failsToStart) return undefined;
   const store = createMemoryStore();
-  const { runner, stop, deploy, definitionOf } = await isochronRunner(seed, kindOf(seed), store, releaseOf());
+  const { runner, stop, deploy, definitionOf } = await isochronRunner(seed, kindOf(seed), store, buildRelease());
   const compare = async (steps: readonly Step[], label: string): Promise<boolean> => {
     for (const step of steps) {
       const expected = await observe(plain, step);
@@ -114,10 +114,10 @@ const compareAcrossEdit = async (seed: number): Promise<EditResult | undefined> 
   if (!isActive) return undefined;
 
   const snapshot = (await plain.view()) as AnyMachineSnapshot;
-  const { name, edit, site } = chooseEdit(seed, activeIdsIn(snapshot));
-  const wasAffected = activeIdsIn(snapshot).includes(site.name);
-  const release = releaseOf(edit, site);
-  const before = recordsIn(store);
+  const { name, edit, site } = chooseEdit(seed, activeStateIds(snapshot));
+  const wasAffected = activeStateIds(snapshot).includes(site.name);
+  const release = buildRelease(edit, site);
+  const before = readRecords(store);
   const [checked] = (await checkStoredActors([definitionOf(release)], readLocalItems(store))).checked;
   const stuckReason = checked?.stuck[0]?.why;
   const label = `seed ${seed}, ${kindOf(seed)}, ${name} in ${site.name}: ${stuckReason ?? 'check passes'}`;
@@ -132,10 +132,10 @@ const compareAcrossEdit = async (seed: number): Promise<EditResult | undefined> 
     deployed.set(site.name, edit);
     const states = [...withChildMachines(snapshot.machine)].flatMap(({ root }) => stateNodesOf(root));
     edit.invokes?.(states.find(({ id }) => id === site.name)?.invoke ?? []);
-  } else expect(recordsIn(store), label).toEqual(before);
+  } else expect(readRecords(store), label).toEqual(before);
   // This is either the rollback, or a restart from the state that the edited machine has carried over.
   await stop();
-  expect(await deploy(stuckReason === undefined ? release : releaseOf()), label).toBeUndefined();
+  expect(await deploy(stuckReason === undefined ? release : buildRelease()), label).toBeUndefined();
   await plain.advance(3 * phaseMs);
   await compare([...steps.slice(7), ...finalSteps], label);
   await stop();
@@ -143,7 +143,7 @@ const compareAcrossEdit = async (seed: number): Promise<EditResult | undefined> 
   return { edit: name, outcome: stuckReason === undefined ? passed : 'reported', wasAffected };
 };
 
-/** These outlast every timer that was pending at the edit. */
+/** These steps wait longer than every timer that was pending at the edit. */
 const finalSteps: readonly Step[] = [0, 1, 2].flatMap((work) => [{ work, fails: false }, { waitMs: tickMs }]);
 
 /** Tries seeds from `first` on, until `count` of them have reached their edit. */

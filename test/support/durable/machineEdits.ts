@@ -1,6 +1,6 @@
 /**
- * Edits generated machines as a developer would. Each edit also says how an actor that is never interrupted behaves once
- * the edit is deployed, so that plain XState can serve as the reference.
+ * Edits generated machines as a developer would. Each edit also says how an actor that is never interrupted behaves
+ * once the edit is deployed, so that plain XState can serve as the reference.
  */
 import { fromPromise } from 'xstate';
 import type { DurableOptions } from '../../../runtime/durable/state/restore.ts';
@@ -20,10 +20,10 @@ export const sitesOf = (draft: Draft, state = draft.config, path: string[] = [],
   ...Object.entries(state.states ?? {}).flatMap(([key, child]) => sitesOf(draft, child, [...path, key], state)),
 ];
 
-const delaysOf = ({ state }: Site): number[] => Object.keys(state.after ?? {}).map(Number);
-const numberIn = (name: string): number => Number(name.replace(/\D/g, ''));
+const listDelays = ({ state }: Site): number[] => Object.keys(state.after ?? {}).map(Number);
+const extractNumber = (name: string): number => Number(name.replace(/\D/g, ''));
 
-const transitionsOf = ({ on = {}, after = {}, always, onDone, invoke = [] }: Untyped): Untyped[] =>
+const listTransitions = ({ on = {}, after = {}, always, onDone, invoke = [] }: Untyped): Untyped[] =>
   [
     ...Object.values(on),
     ...Object.values(after),
@@ -36,12 +36,12 @@ const transitionsOf = ({ on = {}, after = {}, always, onDone, invoke = [] }: Unt
 export const makeRealistic = (draft: Draft): void => {
   for (const site of sitesOf(draft)) {
     const { state, name } = site;
-    const [delay] = delaysOf(site);
-    if (delay !== undefined && numberIn(name) % 2 === 0)
+    const [delay] = listDelays(site);
+    if (delay !== undefined && extractNumber(name) % 2 === 0)
       state.after[(delay % (3 * tickMs)) + tickMs] = { actions: [() => draft.outside.effects.push(`${name} reminds`)] };
-    const addressed = transitionsOf(state).flatMap(({ actions = [] }) => actions.map(({ to }: Untyped) => to));
+    const addressed = listTransitions(state).flatMap(({ actions = [] }) => actions.map(({ to }: Untyped) => to));
     for (const invoke of state.invoke ?? []) if (!addressed.includes(invoke.id)) invoke.id = undefined;
-    for (const [index, transition] of transitionsOf(state).entries())
+    for (const [index, transition] of listTransitions(state).entries())
       transition.actions = [...(transition.actions ?? []), `${name} action ${index}`];
   }
 };
@@ -49,9 +49,9 @@ export const makeRealistic = (draft: Draft): void => {
 /** Replaces most explicit state ids with generated ones, which change with the state's name and the machine's id. */
 export const withGeneratedIds = (draft: Draft): void => {
   const sites = sitesOf(draft);
-  const generated = sites.filter(({ name, parent }) => parent !== undefined && numberIn(name) % 4 !== 0);
+  const generated = sites.filter(({ name, parent }) => parent !== undefined && extractNumber(name) % 4 !== 0);
   const targets = new Map(generated.map(({ name, path }) => [`#${name}`, `#${[draft.config.id, ...path].join('.')}`]));
-  for (const transition of sites.flatMap(({ state }) => transitionsOf(state)))
+  for (const transition of sites.flatMap(({ state }) => listTransitions(state)))
     transition.target = targets.get(transition.target) ?? transition.target;
   for (const { state } of generated) state.id = undefined;
 };
@@ -68,10 +68,10 @@ export interface Edit {
   readonly expected?: 'continues' | 'reported';
 }
 
-/** A timer with this delay is as good as removed. */
+/** A delay so long that its timer never fires during a test, which emulates removing the timer. */
 const neverMs = 1_000 * tickMs;
 const newName = (name: string): string => `${name}New`;
-const hasTimers = (count: number) => (site: Site) => delaysOf(site).length >= count;
+const hasTimers = (count: number) => (site: Site) => listDelays(site).length >= count;
 const hasInvokes = (count: number) => (site: Site) => site.state.invoke?.length >= count;
 const isRoot = ({ parent }: Site): boolean => parent === undefined;
 const isSubstate = (site: Site): boolean => !isRoot(site);
@@ -123,7 +123,7 @@ export const edits: Readonly<Record<string, Edit>> = {
   },
   'edit every action': {
     apply: ({ draft }) => {
-      for (const { state } of sitesOf(draft)) for (const { actions } of transitionsOf(state)) actions.push('audit');
+      for (const { state } of sitesOf(draft)) for (const { actions } of listTransitions(state)) actions.push('audit');
     },
     expected: 'continues',
   },
@@ -140,7 +140,7 @@ export const edits: Readonly<Record<string, Edit>> = {
   'name a delay': {
     appliesTo: hasTimers(1),
     apply: (site) => {
-      const delay = delaysOf(site)[0] as number;
+      const delay = listDelays(site)[0] as number;
       const { [delay]: named, ...others } = site.state.after;
       site.state.after = { ...others, named };
       site.draft.delays.named = delay;
@@ -195,7 +195,7 @@ export const edits: Readonly<Record<string, Edit>> = {
       const { context } = state;
       state.context = (args: Untyped) => ({ ...context(args), credit: 7 });
       const verify = (args: Untyped) => args.context.credit === 7 || draft.outside.effects.push('no credit');
-      for (const site of sitesOf(draft)) for (const { actions } of transitionsOf(site.state)) actions.push(verify);
+      for (const site of sitesOf(draft)) for (const { actions } of listTransitions(site.state)) actions.push(verify);
     },
     expected: 'continues',
   },
@@ -215,7 +215,7 @@ export const applyEdit = ({ apply, delays, invokes }: Edit, site: Site): void =>
   apply?.(site);
   invokes?.(state.invoke);
   if (delays === undefined) return;
-  const old = delaysOf(site);
+  const old = listDelays(site);
   const timers = delays(old).map((delay, index) => [delay, state.after[old[index] as number]]);
   state.after = Object.fromEntries(timers.filter(([delay]) => delay !== neverMs));
 };
@@ -224,7 +224,7 @@ export const applyEdit = ({ apply, delays, invokes }: Edit, site: Site): void =>
 export const withSwitchableDelays = (draft: Draft, deployed: (name: string) => Edit | undefined): void => {
   for (const site of sitesOf(draft)) {
     const { state, name } = site;
-    const old = delaysOf(site);
+    const old = listDelays(site);
     for (const [index, delay] of old.entries())
       draft.delays[`${name}-${delay}`] = () => deployed(name)?.delays?.(old)[index] ?? delay;
     state.after = Object.fromEntries(old.map((delay) => [`${name}-${delay}`, state.after[delay]]));

@@ -1,6 +1,6 @@
 /**
- * Generates XState machines from a seed, using only XState's own API: nested, parallel and history states, timers, eventless
- * transitions, every kind of child actor, messages between actors, and final output.
+ * Generates XState machines from a seed, using only XState's own API: nested, parallel and history states, timers,
+ * eventless transitions, every kind of child actor, messages between actors, and final output.
  */
 import {
   assign,
@@ -25,7 +25,7 @@ export type Untyped = any;
 /** Running work, by a name that is unique within a run. Calling an entry makes the work produce its next result. */
 export type RunningWork = Map<string, (fails: boolean) => void>;
 
-/** What a machine does to the outside. */
+/** Records the side effects and running tasks of a generated machine. */
 export interface Surroundings {
   readonly work: RunningWork;
   /** Every custom action that has run, in order. */
@@ -45,9 +45,12 @@ export interface Draft {
 export type Revise = (draft: Draft) => void;
 
 export const eventTypes = ['a', 'b', 'c', 'd'];
-/** All delays are multiples of this. */
+/** Every delay in a generated machine is a multiple of this duration. */
 export const tickMs = 1_000;
-/** Transitions that a machine triggers by itself are disabled after this many actions, so that no machine loops endlessly. */
+/**
+ * Transitions that a machine triggers by itself are disabled after this many actions, so that no machine loops
+ * endlessly.
+ */
 const actionsMax = 120;
 /** Each new child has its own count, so a few machines multiply their actions. They fail at this many in one step. */
 const effectsMax = 3_000;
@@ -96,7 +99,7 @@ const inputFor =
   });
 
 /** The manual lists one difference here: after `stopChild`, the last snapshot of a child is not stored. */
-const outputIn = (slot: string, { context, self }: Untyped): unknown => {
+const readChildOutput = (slot: string, { context, self }: Untyped): unknown => {
   const ref = context.refs[slot];
   return ref?.getSnapshot().status === 'done' && self.getSnapshot().children[ref.id] === ref
     ? ref.getSnapshot().output
@@ -265,7 +268,7 @@ class Generator {
       ],
       [ifFuel(({ context, enqueue }) => context.refs[slot] && enqueue.sendTo(context.refs[slot], event, later))],
       [ifFuel(({ context, enqueue }) => context.refs[slot] && enqueue.stopChild(context.refs[slot]))],
-      [assign((args: Untyped) => ({ last: outputIn(slot, args) }))],
+      [assign((args: Untyped) => ({ last: readChildOutput(slot, args) }))],
       [
         ifFuel(({ system, enqueue }) => {
           const [name] = Object.keys(system.getAll()).sort();

@@ -1,6 +1,6 @@
 /**
- * Runs a generated machine twice: on plain XState without interruption, and on Isochron with a restart after every step. Both
- * runs must show the same states, contexts, output, side effects and running work.
+ * Runs a generated machine twice: on plain XState without interruption, and on Isochron with a restart after every
+ * step. Both runs must show the same states, contexts, output, side effects and running work.
  */
 import { expect, vi } from 'vitest';
 import { type AnyEventObject, createActor } from 'xstate';
@@ -55,7 +55,7 @@ export interface Runner {
   readonly emitted: unknown[];
   advance(ms: number): Promise<unknown>;
   send(event: AnyEventObject): void;
-  /** Both runners let the same time pass in these two. */
+  /** The next two methods take the same virtual time in both runners, so that their timers stay aligned. */
   restart(): Promise<void>;
   view(): Promise<{ status: string; value: unknown; context: unknown; output?: unknown }>;
 }
@@ -102,7 +102,7 @@ export const isochronRunner = async (
   const world = { ...virtual.world, store: store ?? virtual.store };
   let system: ActorSystem;
   const ref = () => system.actor(kind === 'keyed' ? `node-1/m${seed}/key` : `m${seed}`);
-  const definitionOf = ({ revise, durable }: Release) => {
+  const defineRelease = ({ revise, durable }: Release) => {
     // A new process has new machine objects, so nothing can be found by identity.
     const { machine, hasOnError } = randomMachine(seed, outside, revise);
     const restore = hasOnError ? ({ idempotent: true } as const) : ({ delays: { '*': 'deadline' } } as const);
@@ -111,7 +111,7 @@ export const isochronRunner = async (
     );
   };
   const open = async (release = first): Promise<void> => {
-    const definition = definitionOf(release);
+    const definition = defineRelease(release);
     const options = { restart: 'transient', shutdown } as const;
     const child = { durable: actor, singleton, keyed: () => keyed(definition, { idleMs: tickMs / 2, shutdown }) }[kind](
       definition,
@@ -148,7 +148,7 @@ export const isochronRunner = async (
       ),
     );
   };
-  return { runner, deploy, definitionOf, stop: () => settled(system.stop()) };
+  return { runner, deploy, definitionOf: defineRelease, stop: () => settled(system.stop()) };
 };
 
 export const takeStep = async (runner: Runner, step: Step): Promise<void> => {
@@ -173,7 +173,10 @@ const observe = async (runner: Runner, step: Step, hasEmits: boolean) => {
   };
 };
 
-/** Generated machines send to stopped children, about which XState warns. Returns the clean-up function for `beforeEach`. */
+/**
+ * Generated machines send to stopped children, about which XState warns. Returns the clean-up function for
+ * `beforeEach`.
+ */
 export const muteWarnings = (): (() => void) => {
   const warn = vi.spyOn(console, 'warn').mockImplementation(() => {});
   return () => warn.mockRestore();

@@ -30,7 +30,7 @@ const storeMb = 40;
 const pageCount = 100;
 /** After this many process deaths, a job is treated as a poison message. */
 const poisonThreshold = 3;
-const pageOf = (number: number): string => `page ${number % pageCount}`;
+const pageKey = (number: number): string => `page ${number % pageCount}`;
 
 /** Runs processes and restarts them whenever they exit, as a service manager would. */
 const runPrograms = async (count: number, args: readonly string[], onReport: (report: OfficeReport) => void) => {
@@ -69,10 +69,10 @@ const runPrograms = async (count: number, args: readonly string[], onReport: (re
 
 /**
  * Starts the server, relay and processes.
- * @param whenOver pass `afterAll` to share them among all tests in a file
+ * @param registerCleanup pass `afterAll` to share them among all tests in a file
  */
-export const openOffices = async (count: number, whenOver: CleanupHook = onTestFinished) => {
-  const directory = temporaryDirectory(whenOver);
+export const openOffices = async (count: number, registerCleanup: CleanupHook = onTestFinished) => {
+  const directory = temporaryDirectory(registerCleanup);
   const server = await startJetStream(directory, storeMb);
   const relay = await relayTo(server.url);
   const file = join(directory, 'begun');
@@ -87,7 +87,7 @@ export const openOffices = async (count: number, whenOver: CleanupHook = onTestF
   const children = [keyed(page, { runsHere: false })];
   const tree = defineSupervisor({ name: 'visitor', strategy: 'one_for_one', children });
   const system = await createSystem({ tree, name: 'visitor', nats: { servers: relay.url, whenAway: 'wait' } });
-  whenOver(async () => {
+  registerCleanup(async () => {
     await system.stop();
     close();
     await relay.close();
@@ -116,9 +116,9 @@ export const openOffices = async (count: number, whenOver: CleanupHook = onTestF
     const before = acknowledged();
     answers.book = undefined;
     tell(0, { barrier });
-    const pages = await Promise.all(Array.from({ length: pageCount }, (_, number) => readNumbers(pageOf(number))));
-    const inBook = await until('the book', () => answers.book);
-    return acknowledged() === before ? { pages, inBook } : readSettled(barrier - 1);
+    const pages = await Promise.all(Array.from({ length: pageCount }, (_, number) => readNumbers(pageKey(number))));
+    const bookNumbers = await until('the book', () => answers.book);
+    return acknowledged() === before ? { pages, inBook: bookNumbers } : readSettled(barrier - 1);
   };
 
   return {
@@ -137,20 +137,20 @@ export const openOffices = async (count: number, whenOver: CleanupHook = onTestF
       });
       for (; !isEnding; await delay(clock, everyMs)) {
         sent++;
-        tell(sent, { letter: { number: sent }, number: sent, pageOf: pageOf(sent) });
+        tell(sent, { letter: { number: sent }, number: sent, pageOf: pageKey(sent) });
       }
       await ended;
     },
     /** Resolves when `more` further operations of each kind have been acknowledged. */
     haveWorked: async (more: number): Promise<void> => {
       const targetCount = answers.count + more;
-      await until('answers', () => answers.count >= targetCount || undefined);
+      await until('more acknowledgements', () => answers.count >= targetCount || undefined);
     },
     /** Returns the operation counts and every violated guarantee. */
     judge: async () => {
       const before = answers.letters.size;
       await resubmitAll();
-      const { pages, inBook } = await readSettled();
+      const { pages, inBook: bookNumbers } = await readSettled();
       const jobStarts = readFileSync(file, 'utf8')
         .trimEnd()
         .split('\n')
@@ -168,7 +168,7 @@ export const openOffices = async (count: number, whenOver: CleanupHook = onTestF
         faults: [
           ...answers.faultsOfLetters(jobStarts),
           ...(deaths() < poisonThreshold ? givenUp.map((number) => `letter ${number} was given up`) : []),
-          ...answers.faultsOf('book', inBook),
+          ...answers.faultsOf('book', bookNumbers),
           ...answers.faultsOf('page', pages.flat()),
         ],
       };

@@ -24,16 +24,16 @@ type Draw = (below: number) => number;
 const boundaryValues = [0, 1, 2, 3, 4, 0x0a, 0x2c, 0x2d, 0x5b, 0x5d, 0x7f, 0x80, 0xbb, 0xff];
 
 /** Picks a position to mutate. Half of all mutations hit the header, which holds the lengths. */
-const positionIn = (bytes: Uint8Array, draw: Draw): number =>
+const pickPosition = (bytes: Uint8Array, draw: Draw): number =>
   draw(draw(2) === 0 ? Math.min(bytes.length, 120) : bytes.length);
 
 const mutations: readonly ((bytes: Uint8Array, draw: Draw) => Uint8Array)[] = [
   (bytes, draw) => {
-    for (let i = draw(4); i >= 0; i--) bytes[positionIn(bytes, draw)] = draw(256);
+    for (let i = draw(4); i >= 0; i--) bytes[pickPosition(bytes, draw)] = draw(256);
     return bytes;
   },
   (bytes, draw) => {
-    bytes[positionIn(bytes, draw)] = boundaryValues[draw(boundaryValues.length)] ?? 0;
+    bytes[pickPosition(bytes, draw)] = boundaryValues[draw(boundaryValues.length)] ?? 0;
     return bytes;
   },
   (bytes, draw) => bytes.subarray(0, draw(bytes.length)),
@@ -86,7 +86,7 @@ const pair = { receivers: 1, transmitters: 1 };
 const twice = (record: Uint8Array | string): Uint8Array => Buffer.concat([Buffer.from(record), Buffer.from(record)]);
 const nexmon = (chip: number): Uint8Array => packet(nexmonDatagram({ chip, tones: 64 }));
 
-const tonesOf = (device: number): number => (device === 0x5300 ? 30 : 56);
+const toneCount = (device: number): number => (device === 0x5300 ? 30 : 56);
 
 /** Two-record captures in every variant of each format. They are small, so that most mutations hit parsed bytes. */
 export const parsers: readonly (readonly [name: string, examples: readonly Uint8Array[]])[] = [
@@ -97,11 +97,12 @@ export const parsers: readonly (readonly [name: string, examples: readonly Uint8
   ['FeitCSI', [feitRecord({ ...pair, tones: 56 }), feitRecord({ ...pair, receivers: 2, tones: 52 })].map(twice)],
   [
     'PicoScenes',
-    [0x9300, 0x5300, 0x2000, 0x1234].map((device) => twice(picoFrame(device, { ...pair, tones: tonesOf(device) }))),
+    [0x9300, 0x5300, 0x2000, 0x1234].map((device) => twice(picoFrame(device, { ...pair, tones: toneCount(device) }))),
   ],
 ];
 
-const messageOf = (error: unknown): string => (error instanceof Error ? (error.stack ?? error.message) : String(error));
+const describeError = (error: unknown): string =>
+  error instanceof Error ? (error.stack ?? error.message) : String(error);
 
 /** Reads `count` mutated captures. Returns the first failure with its bytes, or `undefined`. */
 export const fuzzCaptures = (examples: readonly Uint8Array[], count: number, seed: number): string | undefined => {
@@ -115,7 +116,7 @@ export const fuzzCaptures = (examples: readonly Uint8Array[], count: number, see
     try {
       fault = findFault(bytes, splitOffset);
     } catch (error) {
-      fault = messageOf(error);
+      fault = describeError(error);
     }
     if (fault !== undefined) return `case ${i}, cut at ${splitOffset}: ${fault}\n${Buffer.from(bytes).toString('hex')}`;
   }

@@ -123,13 +123,13 @@ const intelBits = ({ receivers, transmitters }: Omit<Shape, 'tones'>, antennas: 
   return packBits(fields);
 };
 
-const selectionOf = (antennas: readonly number[]): number =>
+const encodeAntennaSelection = (antennas: readonly number[]): number =>
   antennas.reduce((sum, antenna, chain) => sum | (antenna << (2 * chain)), 0);
 
 export const intelRecord = (shape: Omit<Shape, 'tones'>, antennas: readonly number[], rate = 0x101): Buffer => {
   const bits = intelBits(shape, antennas);
   const { receivers, transmitters } = shape;
-  const radio = Uint8Array.of(receivers, transmitters, 33, 37, 41, 0x81, 38, selectionOf(antennas));
+  const radio = Uint8Array.of(receivers, transmitters, 33, 37, 41, 0x81, 38, encodeAntennaSelection(antennas));
   const body = pack('IHHsHHs', 1_000_000, 7, 0, radio, bits.length, rate, bits);
   return pack('>HBs', body.length + 1, 0xbb, body);
 };
@@ -227,7 +227,7 @@ export interface Line {
 }
 
 /** Returns the values with the imaginary part first. */
-const numbersOf = ({ pairs, nulls = [] }: Line): number[] =>
+const csiValues = ({ pairs, nulls = [] }: Line): number[] =>
   Array.from({ length: pairs }, (_, i) =>
     nulls.includes(i) ? [0, 0] : [imaginaryAt(0, 0, i), realAt(0, 0, i)],
   ).flat();
@@ -237,13 +237,13 @@ const radioColumns = ({ secondary = 0, isWide = false }: Line): string =>
 
 /** Builds a line as ESP32-CSI-Tool prints it. */
 export const toolLine = (line: Line): string =>
-  `CSI_DATA,AP,00:16:EA:12:34:56,${radioColumns(line)},0,7.3,${2 * line.pairs},[${numbersOf(line).join(' ')} ]\n`;
+  `CSI_DATA,AP,00:16:EA:12:34:56,${radioColumns(line)},0,7.3,${2 * line.pairs},[${csiValues(line).join(' ')} ]\n`;
 /** Builds an esp-csi line for chips up to Wi-Fi 4. */
 export const espCsiLine = (line: Line): string =>
-  `CSI_DATA,3,00:16:ea:12:34:56,${radioColumns(line)},${2 * line.pairs},1,"[${numbersOf(line).join(',')}]"\r\n`;
+  `CSI_DATA,3,00:16:ea:12:34:56,${radioColumns(line)},${2 * line.pairs},1,"[${csiValues(line).join(',')}]"\r\n`;
 /** Builds an esp-csi line for the ESP32-C5 and -C6. */
 export const espCsi6Line = (line: Line): string =>
-  `CSI_DATA,3,00:16:ea:12:34:56,-52,11,-96,30,40,8,7313,101,0,${2 * line.pairs},0,"[${numbersOf(line).join(',')}]"\n`;
+  `CSI_DATA,3,00:16:ea:12:34:56,-52,11,-96,30,40,8,7313,101,0,${2 * line.pairs},0,"[${csiValues(line).join(',')}]"\n`;
 
 // ── One of each ─────────────────────────────────────────────────────────────
 

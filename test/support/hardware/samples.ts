@@ -18,7 +18,7 @@ export const joined = (parts: readonly Float32Array[]): Float32Array => {
 };
 
 /** Returns a source that yields the blocks in order, starting at sample 0. */
-const sourceOf = (parts: readonly (Float32Array | Partial<SampleBlock>)[]): SampleSource => ({
+const createReplaySource = (parts: readonly (Float32Array | Partial<SampleBlock>)[]): SampleSource => ({
   open: async () => ({ centerHz: 0, rateHz, gainDb: undefined }),
   tune: async () => ({ centerHz: 0, rateHz, gainDb: undefined }),
   async *stream() {
@@ -47,7 +47,7 @@ export const framesIn = async (
   parts: readonly (Float32Array | Partial<SampleBlock>)[],
   trainingPattern?: Uint8Array,
 ): Promise<{ frames: CsiFrame[]; counts: ReturnType<typeof iqCsi>['counts'] }> => {
-  const csi = iqCsi(sourceOf(parts), trainingPattern === undefined ? {} : { trainingPattern });
+  const csi = iqCsi(createReplaySource(parts), trainingPattern === undefined ? {} : { trainingPattern });
   return { frames: await collect(csi.frames(never)), counts: csi.counts };
 };
 

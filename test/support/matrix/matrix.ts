@@ -1,4 +1,6 @@
-/** The option matrix: kind of actor × store × isolation × interruption × the boundary values of each option and field. */
+/**
+ * The option matrix: kind of actor × store × isolation × interruption × the boundary values of each option and field.
+ */
 
 import { type AnyDefinition, defineActor } from '../../../runtime/core/definition/define.ts';
 import { action } from '../../../runtime/core/definition/placeholder.ts';
@@ -63,9 +65,9 @@ const optionRows: Rows = {
   runsHere: { works: [true, false], warns: [1] },
 };
 
-const pathsOf = (rules: OptionRules): string[] =>
+const listOptionPaths = (rules: OptionRules): string[] =>
   Object.entries(rules).flatMap(([name, { fields }]) =>
-    fields ? pathsOf(fields).map((path) => `${name}.${path}`) : name,
+    fields ? listOptionPaths(fields).map((path) => `${name}.${path}`) : name,
   );
 
 export const isJob = (kind: Kind): boolean => kind.endsWith('job');
@@ -84,7 +86,7 @@ export interface Factor {
 /** @throws if an option in the table has no row */
 export const factorsOf = (kind: Kind): Factor[] => {
   const toFactors = (group: Factor['group'], rules: OptionRules, rows: Rows): Factor[] =>
-    pathsOf(rules).map((path) => {
+    listOptionPaths(rules).map((path) => {
       const row = rows[path];
       if (row === undefined) throw new Error(`add the boundary values of ${path} to the option matrix`);
       return { group, path, row };
@@ -134,8 +136,8 @@ export const defineSubject = ({ kind, isolation, fields, options: choices }: Sub
 const dimensions = ['isolation', 'store', 'interruption'] as const;
 
 /**
- * Pairs the dimensions with each other, and each value that works with each dimension in `pairedWith`. The absence of an
- * option counts as a value.
+ * Pairs the dimensions with each other, and each value that works with each dimension in `pairedWith`. The absence of
+ * an option counts as a value.
  */
 export const combinationsOf = (
   kind: Kind,
@@ -143,14 +145,14 @@ export const combinationsOf = (
   pairedWith: readonly ((typeof dimensions)[number] | 'other options')[],
 ): Combination[] => {
   const factors = factorsOf(kind).filter(({ row }) => !row.isNotRun && !row.refusedBy?.includes(kind));
-  // The other kinds never use a broker.
+  // The other kinds of actor never use a broker.
   const stores = ['singleton', 'keyed', 'durable job'].includes(kind) ? storageKinds : storageKinds.slice(0, 1);
   const sizes = factors.map(({ row: { works = [], warns = [] } }) => 1 + works.length + warns.length);
   const isWanted = (first: number, second: number): boolean =>
     second < dimensions.length || pairedWith.includes(dimensions[first] ?? 'other options');
   return pairwise([isolations.length, stores.length, interruptions.length, ...sizes], isWanted).map(
     ([isolation, store, interruption, ...indexes]) => {
-      const choicesIn = (selectedGroup: Factor['group']): Choices =>
+      const choicesForGroup = (selectedGroup: Factor['group']): Choices =>
         Object.fromEntries(
           factors.flatMap(({ group, path }, i) =>
             group === selectedGroup && indexes[i] ? [[path, indexes[i] - 1]] : [],
@@ -161,8 +163,8 @@ export const combinationsOf = (
         isolation: isolations[isolation!]!,
         store: stores[store!]!,
         interruption: interruptions[interruption!]!,
-        fields: choicesIn('fields'),
-        options: choicesIn('options'),
+        fields: choicesForGroup('fields'),
+        options: choicesForGroup('options'),
       };
     },
   );

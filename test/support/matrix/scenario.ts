@@ -23,7 +23,7 @@ const witness = defineActor({
   }),
 });
 
-const itemOf = (label: string) => ({
+const createItem = (label: string) => ({
   label,
   amounts: [10n, -(10n ** 24n), -0],
   bytes: Buffer.from(label),
@@ -114,7 +114,7 @@ class Scenario {
   }
 
   #send(type: string, label = ''): Promise<boolean> {
-    return this.#settle(this.#ref.send({ type, item: itemOf(label) }));
+    return this.#settle(this.#ref.send({ type, item: createItem(label) }));
   }
 
   async #waitFor(condition: (view: View) => boolean): Promise<View> {
@@ -197,9 +197,9 @@ class Scenario {
     const { context } = await this.#waitFor(
       (view) => view.value === 'open' && view.context.items.length >= labels.length,
     );
-    deepStrictEqual(context.items, labels.map(itemOf));
+    deepStrictEqual(context.items, labels.map(createItem));
     deepStrictEqual(context.input, options.input ?? (definition.input && 'from the definition'));
-    deepStrictEqual(await this.#witnessed(), ['first', 'second'].map(itemOf));
+    deepStrictEqual(await this.#witnessed(), ['first', 'second'].map(createItem));
     if (kind === 'keyed') await this.#checkRetention(context.items);
   }
 
@@ -220,12 +220,12 @@ class Scenario {
     const job = this.#subject.definition as unknown as JobDefinition<unknown>;
     const run = (input: unknown, id: string) =>
       this.#settle(this.#system.pool(job, this.#name).run(input, kind === 'job' ? {} : { id }));
-    deepStrictEqual(await run(itemOf('first'), 'a job'), itemOf('first'));
+    deepStrictEqual(await run(createItem('first'), 'a job'), createItem('first'));
     if (interruption === 'crash') await expect(run('fail', 'another job')).rejects.toThrow('failed on purpose');
     await this.#replaceProcess();
     if (!this.#isRetained) await this.#deployment.clock.advance(takeoverMs);
     const isRemembered = kind === 'durable job' && this.#isRetained;
-    deepStrictEqual(await run(itemOf('second'), 'a job'), itemOf(isRemembered ? 'first' : 'second'));
+    deepStrictEqual(await run(createItem('second'), 'a job'), createItem(isRemembered ? 'first' : 'second'));
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * The actor and the job of the option matrix. Threads and processes load this file, so it is JavaScript, and the query of
- * its URL selects the values of the definition's fields.
+ * The actor and the job of the option matrix. Threads and processes load this file, so it is JavaScript, and the query
+ * of its URL selects the values of the definition's fields.
  */
 import { assign, setup } from 'xstate';
 import { action, defineJob, fact, hears } from '../../../dist/actor.js';

@@ -84,14 +84,14 @@ export const examples: readonly UnsignedMessage[] = [
   },
 ];
 
-const macsOf = (maxLength: number) =>
+const anyMacList = (maxLength: number) =>
   fc
-    .uniqueArray(bytesOf(6), { selector: (address) => address.join(), maxLength, size: 'max' })
+    .uniqueArray(anyBytes(6), { selector: (address) => address.join(), maxLength, size: 'max' })
     .map((macs) => macs.sort(compareBytes));
 const u16 = fc.integer({ min: 0, max: 0xffff });
 const u32 = fc.integer({ min: 0, max: 0xffff_ffff });
 const time = fc.maxSafeNat();
-const bytesOf = (length: number) => fc.uint8Array({ minLength: length, maxLength: length });
+const anyBytes = (length: number) => fc.uint8Array({ minLength: length, maxLength: length });
 
 const pilotPlan = fc.integer({ min: 0, max: 0xffff }).chain((slotsPerFrame) =>
   fc.record({
@@ -109,14 +109,14 @@ const pilotPlan = fc.integer({ min: 0, max: 0xffff }).chain((slotsPerFrame) =>
 
 export const anyFeatureConfig: fc.Arbitrary<FeatureConfig> = fc.record({
   version: u32,
-  configId: bytesOf(16),
+  configId: anyBytes(16),
   pilotPlan,
   measurementWindowMs: u32,
   sampleCount: u16,
-  subcarrierSeed: bytesOf(8),
+  subcarrierSeed: anyBytes(8),
   subcarrierCount: u16,
   quantizationAlpha: fc.double({ noNaN: true, noDefaultInfinity: true }),
-  digest: bytesOf(32),
+  digest: anyBytes(32),
 });
 
 const anyBeacon: fc.Arbitrary<BeaconFields> = fc.record({
@@ -124,69 +124,69 @@ const anyBeacon: fc.Arbitrary<BeaconFields> = fc.record({
   epoch: u32,
   timestampMs: time,
   deltaTMs: u32,
-  clusterHead: bytesOf(6),
+  clusterHead: anyBytes(6),
   beaconSeq: u32,
   featureConfig: anyFeatureConfig,
   term: u32,
   epochStartMs: time,
 });
 
-const candidacy = { from: bytesOf(6), term: u32, uptimeS: u32, rttMs: u16 };
+const candidacy = { from: anyBytes(6), term: u32, uptimeS: u32, rttMs: u16 };
 
 /** An arbitrary for any encodable message. */
 export const anyMessage: fc.Arbitrary<UnsignedMessage> = fc.oneof(
   anyBeacon,
   fc.record({ type: fc.constant('election' as const), ...candidacy }),
   fc.record({ type: fc.constant('answer' as const), ...candidacy }),
-  fc.record({ type: fc.constant('coordinator' as const), clusterHead: bytesOf(6), term: u32 }),
-  fc.record({ type: fc.constant('heartbeat' as const), from: bytesOf(6), term: u32, seq: u32, timestampMs: time }),
+  fc.record({ type: fc.constant('coordinator' as const), clusterHead: anyBytes(6), term: u32 }),
+  fc.record({ type: fc.constant('heartbeat' as const), from: anyBytes(6), term: u32, seq: u32, timestampMs: time }),
   fc.record({
     type: fc.constant('sync_request' as const),
-    from: bytesOf(6),
+    from: anyBytes(6),
     epoch: u32,
-    nonce: bytesOf(16),
+    nonce: anyBytes(16),
     timestampMs: time,
   }),
   fc.record({
     type: fc.constant('sync_reply' as const),
-    from: bytesOf(6),
-    nonce: bytesOf(16),
+    from: anyBytes(6),
+    nonce: anyBytes(16),
     requestTimestampMs: time,
     receiveTimeMs: time,
     beacon: anyBeacon.map((beacon) => signed(beacon)),
   }),
   fc.record({
     type: fc.constant('gossip' as const),
-    from: bytesOf(6),
+    from: anyBytes(6),
     version: u32,
-    revocations: fc.array(fc.record({ matId: bytesOf(16), epoch: u32 }), { maxLength: 256, size: 'max' }),
+    revocations: fc.array(fc.record({ matId: anyBytes(16), epoch: u32 }), { maxLength: 256, size: 'max' }),
     epoch: u32,
     matCount: u32,
   }),
   fc.record({
     type: fc.constant('gossip_digest' as const),
-    from: bytesOf(6),
+    from: anyBytes(6),
     version: u32,
     count: u32,
-    setHash: bytesOf(32),
+    setHash: anyBytes(32),
     epoch: u32,
   }),
   fc.record({
     type: fc.constant('mat' as const),
-    issuers: macsOf(255),
-    devicePseudonym: bytesOf(12),
+    issuers: anyMacList(255),
+    devicePseudonym: anyBytes(12),
     epoch: u32,
     ttlMs: u32,
     region: fc.string({ unit: 'binary', maxLength: 8 }),
-    matId: bytesOf(16),
+    matId: anyBytes(16),
     issuedAtMs: time,
   }),
   fc.record({
     type: fc.constant('presence' as const),
-    from: bytesOf(6),
+    from: anyBytes(6),
     count: time,
     timestampMs: time,
     lateMs: u32,
-    missing: macsOf(32),
+    missing: anyMacList(32),
   }),
 );

@@ -4,7 +4,7 @@ import { type ChangeEvent, contentlessMetadata, type FileMetadata } from '../../
 import type { VectorClock } from '../../../replication/messages/clocks.ts';
 import { hashOf } from '../../../replication/messages/content.ts';
 
-/** Without a text, the file has been deleted. */
+/** Builds a file's metadata. If `text` is undefined, the metadata describes a deleted file. */
 export const fileOf = (text: string | undefined, path = 'a.txt'): FileMetadata => {
   if (text === undefined) return contentlessMetadata(path, 'deleted');
   const data = utf8(text);

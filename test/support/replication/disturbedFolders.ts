@@ -43,16 +43,16 @@ export const disturb = async (
 ): Promise<{ written: number; lost: string[] }> => {
   const random = createSeededRandom(1);
   const work = new UserActions(random);
-  const rootOf = (region: string): string => folderOf(`disturbed/${region}`);
+  const replicaRoot = (region: string): string => folderOf(`disturbed/${region}`);
   const running = new Map<string, RunningCommand>();
   const begin = (region: string): void => {
     const args = ['--region', region, '--nats', server.url, '--share', 'disturbed', '--quiet'];
-    running.set(region, cli.start(['replicate', rootOf(region), ...args]));
+    running.set(region, cli.start(['replicate', replicaRoot(region), ...args]));
   };
   for (const region of regions) begin(region);
   for (let kill = 0; kill < kills; kill++) {
     for (let step = 0; step < stepsBetween; step++) {
-      work.step(rootOf(work.draw(regions)));
+      work.step(replicaRoot(work.draw(regions)));
       await delay(clock, random.fraction() * pauseMs);
     }
     const region = work.draw(regions);
@@ -61,8 +61,8 @@ export const disturb = async (
     begin(region);
   }
   let last = '';
-  await until('the folders to be equal, and to stay so', async () => {
-    const [first = '', ...others] = regions.map((region) => JSON.stringify(treeOf(rootOf(region))));
+  await until('the folders to converge and stay in sync', async () => {
+    const [first = '', ...others] = regions.map((region) => JSON.stringify(treeOf(replicaRoot(region))));
     const isStill = first === last && others.every((tree) => tree === first);
     last = first;
     if (!isStill) await delay(clock, stillMs);
@@ -70,7 +70,10 @@ export const disturb = async (
   });
   for (const replica of running.values()) replica.signal('SIGTERM');
   await Promise.all([...running.values()].map(({ ended }) => ended));
-  const survivingMarks = new Set([...work.replaced, ...regions.flatMap((region) => marksIn(rootOf(region)))]);
+  const survivingMarks = new Set([
+    ...work.replaced,
+    ...regions.flatMap((region) => collectMarkers(replicaRoot(region))),
+  ]);
   return { written: work.written.size, lost: [...work.written].filter((mark) => !survivingMarks.has(mark)) };
 };
 
@@ -128,24 +131,25 @@ class UserActions {
   #markReplaced(path: string): void {
     if (!existsSync(path)) return;
     if (statSync(path).isDirectory()) for (const name of readdirSync(path)) this.#markReplaced(join(path, name));
-    else this.replaced.add(markOf(readFileSync(path, 'utf8')));
+    else this.replaced.add(extractMarker(readFileSync(path, 'utf8')));
   }
 }
 
 /** Returns the marker at the start of a content, ignoring anything appended later. */
-const markOf = (text: string): string => text.slice(0, text.indexOf('>') + 1);
+const extractMarker = (text: string): string => text.slice(0, text.indexOf('>') + 1);
 
 /** Returns the markers in a folder's files, archive and conflicts. */
-const marksIn = (root: string): readonly string[] => {
+const collectMarkers = (root: string): readonly string[] => {
   const marks: string[] = [];
   for (const entry of readdirSync(root, { recursive: true, withFileTypes: true })) {
     if (entry.isFile() && !entry.name.includes('sqlite'))
-      marks.push(markOf(readFileSync(join(entry.parentPath, entry.name), 'utf8')));
+      marks.push(extractMarker(readFileSync(join(entry.parentPath, entry.name), 'utf8')));
   }
   const tables = new NodeTables((name) => join(root, '.isochron', `${name}.sqlite`), clock);
   const records = new ReplicaRecords(tables.open(regionDatabaseName, regionSchema));
   for (const { versions } of records.conflicts(-1))
-    for (const { file } of versions) if (file.data !== undefined) marks.push(markOf(Buffer.from(file.data).toString()));
+    for (const { file } of versions)
+      if (file.data !== undefined) marks.push(extractMarker(Buffer.from(file.data).toString()));
   tables.close();
   return marks;
 };

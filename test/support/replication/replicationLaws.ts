@@ -130,7 +130,7 @@ const time: fc.Arbitrary<HybridTime> = fc.record({
 
 const mirrored = { before: 'after', after: 'before', equal: 'equal', concurrent: 'concurrent' } as const;
 
-const textOf = (versions: Versions | undefined): readonly string[] =>
+const describeVersions = (versions: Versions | undefined): readonly string[] =>
   (versions ?? []).map(
     (version) =>
       `${changeIdOf(version)} ${version.file.path} ${version.file.kind} ${version.file.hash} ${version.updatedAt.ms}`,
@@ -172,13 +172,13 @@ export const laws: Readonly<Record<string, (runs: Runs) => void>> = {
     fc.assert(
       fc.property(choices, clocks, fc.infiniteStream(fc.nat()), (steps, skews, draws) => {
         const { sent, ends } = play(steps, skews);
-        const [first, ...others] = ends.map(textOf);
+        const [first, ...others] = ends.map(describeVersions);
         for (const versions of others) expect(versions).toEqual(first);
         const shuffled = [...sent, ...sent]
           .map((change) => ({ change, at: draws.next().value as number }))
           .sort((a, b) => a.at - b.at)
           .map(({ change }) => change);
-        expect(textOf(mergeVersions(shuffled))).toEqual(first ?? []);
+        expect(describeVersions(mergeVersions(shuffled))).toEqual(first ?? []);
       }),
       runs,
     ),

@@ -14,7 +14,7 @@ const isTest = (path: string): boolean => /(^|\/)test\//.test(relative(root, pat
 /** Vitest can mock a module only in code that it loads itself. */
 const replacesModules = (path: string): boolean => /^vi\.mock\(/m.test(readFileSync(path, 'utf8'));
 
-const builtFileOf = (id: string, importer: string): string | undefined => {
+const resolveBuiltFile = (id: string, importer: string): string | undefined => {
   // Tests pass connections and errors to the product, so they use the copy of nats.js that is compiled into it.
   if (/^(nats$|@nats-io\/)/.test(id)) return join(dist, 'test/packages', `${id}.js`);
   const source = join(dirname(importer), id);
@@ -28,7 +28,7 @@ export const productFromBuild = (): Plugin => ({
   config: () => ({ test: { server: { deps: { external: [/\/dist\/.*\.js$/] } } } }),
   resolveId(id, importer) {
     if (importer === undefined || !isTest(importer)) return undefined;
-    const built = builtFileOf(id, importer);
+    const built = resolveBuiltFile(id, importer);
     // The web UI is built only as a bundle, so its modules are loaded from source.
     return built !== undefined && existsSync(built) && !replacesModules(importer) ? built : undefined;
   },

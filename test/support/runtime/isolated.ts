@@ -123,7 +123,7 @@ export const start = (
     ...unitOptions,
   });
   const busy = (): Promise<Line> =>
-    until('what held it', async () => {
+    until('the watchdog to log the blocked event loop', async () => {
       unit.deliver({ type: 'do', what: 'busy' });
       await unit.look();
       return on.logged('loop_busy').find(({ fields }) => fields.event === 'do');
@@ -135,9 +135,9 @@ export const start = (
     kept,
     starts: () => starts,
     do: (command, params) => unit.deliver({ type: 'do', what: command, ...params }),
-    up: () => until('its start', () => (starts > 0 ? (true as const) : undefined)).then(() => undefined),
-    ignored: () => until('that it declined', () => ignored || undefined),
-    exited: () => until('its exit', () => exits[0]),
+    up: () => until('the actor to start', () => (starts > 0 ? (true as const) : undefined)).then(() => undefined),
+    ignored: () => until('the actor to decline to start', () => ignored || undefined),
+    exited: () => until('the actor to exit', () => exits[0]),
     logged: (action) => until(`a line '${action}'`, () => on.logged(action)[0]),
     lines: on.logged,
     busy,

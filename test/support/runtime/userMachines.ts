@@ -88,7 +88,7 @@ const session = setup({
 type Config = Readonly<Record<string, unknown>>;
 type Configs = Readonly<Record<string, Config>>;
 
-const listOf = (value: unknown): readonly unknown[] => {
+const toArray = (value: unknown): readonly unknown[] => {
   if (value === undefined) return [];
   return Array.isArray(value) ? value : [value];
 };
@@ -103,9 +103,9 @@ const withCrashPoints = (machine: AnyStateMachine): { machine: AnyStateMachine; 
     return { type: 'crashPoint', params: { id } };
   };
   const transitions = (value: unknown, id: string) =>
-    listOf(value).map((item, index) => {
+    toArray(value).map((item, index) => {
       const config = (typeof item === 'string' ? { target: item } : item) as Config;
-      return { ...config, actions: [...listOf(config.actions), point(`${id}[${index}]`)] };
+      return { ...config, actions: [...toArray(config.actions), point(`${id}[${index}]`)] };
     });
   const instrumentTransitions = (value: unknown, id: string) =>
     Object.fromEntries(
@@ -116,13 +116,13 @@ const withCrashPoints = (machine: AnyStateMachine): { machine: AnyStateMachine; 
     path !== machine.id || Object.values((states ?? {}) as Configs).some(({ type }) => type === 'final');
   const state = (config: Config, path: string): Config => ({
     ...config,
-    entry: [...listOf(config.entry), point(`${path} entry`)],
-    ...(canExit(config, path) ? { exit: [...listOf(config.exit), point(`${path} exit`)] } : {}),
+    entry: [...toArray(config.entry), point(`${path} entry`)],
+    ...(canExit(config, path) ? { exit: [...toArray(config.exit), point(`${path} exit`)] } : {}),
     on: instrumentTransitions(config.on, path),
     after: instrumentTransitions(config.after, `${path} after`),
     always: transitions(config.always, `${path} always`),
     ...(config.onDone === undefined ? {} : { onDone: transitions(config.onDone, `${path} done`) }),
-    invoke: listOf(config.invoke).map((item) => {
+    invoke: toArray(config.invoke).map((item) => {
       const invoke = item as Config;
       const instrumentHandler = (field: 'onDone' | 'onError') =>
         invoke[field] === undefined ? {} : { [field]: transitions(invoke[field], `${path} ${invoke.src} ${field}`) };
@@ -165,7 +165,7 @@ export interface UserMachine {
 const peerFact = fact<string>('session.peer');
 const lineFact = fact<string>('session.line');
 
-const effectsOf = (machine: AnyStateMachine, injection: Injection, running: Running) => (world: ActorWorld) => {
+const createEffects = (machine: AnyStateMachine, injection: Injection, running: Running) => (world: ActorWorld) => {
   const work = (name: string) => (_input: unknown, signal: AbortSignal) =>
     new Promise<string>((resolve, reject) => {
       running.set(name, { resolve, reject });
@@ -198,7 +198,7 @@ const userMachine = (name: string, plain: AnyStateMachine, events: readonly AnyE
           name,
           machine,
           input: () => undefined,
-          effects: effectsOf(machine, injection, running) as never,
+          effects: createEffects(machine, injection, running) as never,
           answers: () => ({ 'election.get': () => ({}) }) as never,
           hears: () => [hears(peerFact, () => undefined)],
           states: (state) => [state(lineFact, ({ value }) => JSON.stringify(value))],

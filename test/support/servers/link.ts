@@ -121,7 +121,7 @@ interface Run {
 }
 
 /** Guesses that adjacent subcarriers have equal bits, and that consecutive runs alternate. */
-const runsOf = (places: readonly number[], retainedMask: Uint8Array): readonly Run[] => {
+const guessRuns = (places: readonly number[], retainedMask: Uint8Array): readonly Run[] => {
   const runs: Run[] = [];
   for (const [i, place] of places.entries()) {
     const antenna = Math.floor(place / 52);
@@ -142,7 +142,7 @@ export const guessOf = (end: AgreementParty, { mask, usable }: PlacesAnswer): Ag
   const all = unpackBits(mask, places.length * end.windows.length);
   const values = end.windows.map((window) => new Float32Array(window.values.length).fill(1));
   const runs = values.flatMap((own, index) =>
-    runsOf(places, all.subarray(index * places.length, (index + 1) * places.length)).map((run) => ({ ...run, own })),
+    guessRuns(places, all.subarray(index * places.length, (index + 1) * places.length)).map((run) => ({ ...run, own })),
   );
   let remaining = Math.ceil(0.5 * runs.flatMap((run) => run.places).length);
   for (const run of runs.toSorted((a, b) => b.places.length - a.places.length))
@@ -169,13 +169,14 @@ const overhear = ({ answer, sketch }: Agreed, own: LinkVector) => {
     0,
   );
   const masks = [answer.mask, sketch.mask].map((mask) => unpackBits(mask, places.length));
-  const heard = applyMask(
+  const eavesdroppedBits = applyMask(
     bits,
     Uint8Array.from(places, (_, i) => (masks[0]?.[i] ?? 0) & (masks[1]?.[i] ?? 0)),
   );
-  const correctedBits = openSketch(unpackBits(sketch.helper, heard.length), heard) ?? heard;
+  const correctedBits =
+    openSketch(unpackBits(sketch.helper, eavesdroppedBits.length), eavesdroppedBits) ?? eavesdroppedBits;
   const packed = (all: Uint8Array): FeatureBits => ({ count: all.length, packed: packBits(all) });
-  return { heard: packed(heard), mended: packed(correctedBits) };
+  return { heard: packed(eavesdroppedBits), mended: packed(correctedBits) };
 };
 
 export interface Listener {
@@ -212,12 +213,12 @@ export const listen = (seed: number, windows: number, correlations: readonly num
     const bits = result.device;
     const deriveRealKey = () => deriveFeatureKeys(linkSecret, bits, { ...terms, counter: 0 }).featureKey;
     for (const { end, stats } of listeners) {
-      const { heard, mended: correctedBits } = overhear(
+      const { heard: eavesdroppedBits, mended: correctedBits } = overhear(
         result,
         linkVectorOf(measure(end, index * 1_000), 'validator', 1),
       );
       stats.leakBits = Math.max(stats.leakBits, leakedBitCount(result.device.count));
-      if (sameBits(heard, result.device)) stats.heard++;
+      if (sameBits(eavesdroppedBits, result.device)) stats.heard++;
       if (!sameBits(correctedBits, result.device)) continue;
       stats.corrected++;
       // The eavesdropper does not know the link secret, and has to use one of its own.
@@ -232,13 +233,13 @@ export const listen = (seed: number, windows: number, correlations: readonly num
 
 /** Formats an eavesdropper's success rates next to the bounds from the estimate. */
 export const lineOf = (
-  { correlation, statedBits, leakBits, heard, corrected: correctedBits, keys }: Listener,
+  { correlation, statedBits, leakBits, heard: eavesdroppedBits, corrected: correctedBits, keys }: Listener,
   agreed: number,
 ): string => {
   const allowed = (bits: number): string => Math.min(1, 2 ** -bits).toFixed(4);
   return [
     `correlation ${correlation}: stated ${statedBits.toFixed(2)} bits`,
-    `S measured directly ${(heard / agreed).toFixed(4)} (allowed ${allowed(statedBits)})`,
+    `S measured directly ${(eavesdroppedBits / agreed).toFixed(4)} (allowed ${allowed(statedBits)})`,
     `with the sketch, which gives ${leakBits} bits away, ${(correctedBits / agreed).toFixed(4)} (allowed ${allowed(statedBits - leakBits)})`,
     `K ${keys} times`,
   ].join('; ');

@@ -1,4 +1,6 @@
-/** Three JetStream servers whose routes pass through relays, so that one server can be cut off while its clients stay. */
+/**
+ * Three JetStream servers whose routes pass through relays, so that one server can be cut off while its clients stay.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';

@@ -27,7 +27,7 @@ const leafStates = (value: StateValue = ''): readonly string[] =>
     ? [value]
     : Object.entries(value).flatMap(([key, inner]) => leafStates(inner).map((leaf) => `${key}.${leaf}`));
 
-const actorsOf = (cluster: SimulatedCluster, node: string): readonly TreeNode[] =>
+const listActors = (cluster: SimulatedCluster, node: string): readonly TreeNode[] =>
   flattenTree(cluster.system(node).tree()).filter(
     ({ actor, children }) => children.length === 0 && actor !== 'recentDeliveries',
   );
@@ -36,7 +36,7 @@ const actorsOf = (cluster: SimulatedCluster, node: string): readonly TreeNode[] 
 const observeStates = (stage: Stage, visit: (point: CrashPoint) => void): void => {
   stage.onNode = (node) => {
     const system = stage.cluster.system(node);
-    for (const { id, actor } of actorsOf(stage.cluster, node)) {
+    for (const { id, actor } of listActors(stage.cluster, node)) {
       const report = (value: unknown): void => {
         if (!stage.isArmed || value === undefined) return;
         for (const state of leafStates(value as StateValue)) visit({ node, actor, state });
@@ -76,7 +76,7 @@ const expectWorkResumes = async (stage: Stage): Promise<void> => {
   watch.end();
   expect(watch.violations).toEqual([]);
   for (const node of cluster.nodes) {
-    const actors = actorsOf(cluster, node);
+    const actors = listActors(cluster, node);
     expect(actors.filter(({ status }) => status !== 'running')).toEqual([]);
     expect(cluster.facts(node).get(deliveringFact)).not.toBe(false);
     if (!actors.some(({ actor }) => actor === 'sampler')) continue;

@@ -1,4 +1,7 @@
-/** Takes a backup amid the faults. Restored onto an empty server, it must satisfy the same invariants as the bank itself. */
+/**
+ * Takes a backup amid the faults. Restored onto an empty server, it must satisfy the same invariants as the bank
+ * itself.
+ */
 
 import { withInlinePages } from '../../../../runtime/durable/activation/requests/inlinePages.ts';
 import { restoreItems } from '../../../../runtime/durable/admin/restoreRecords.ts';

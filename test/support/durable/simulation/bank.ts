@@ -1,4 +1,6 @@
-/** The simulated application: keyed accounts, a singleton auditor and durable jobs. Each actor journals what it applies. */
+/**
+ * The simulated application: keyed accounts, a singleton auditor and durable jobs. Each actor journals what it applies.
+ */
 import { assign, setup } from 'xstate';
 import { type AnyDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
 import { action } from '../../../../runtime/core/definition/placeholder.ts';
@@ -58,7 +60,7 @@ export const auditor = defineActor({
   }).createMachine({ context: { journal: [] }, on: { audit: { actions: 'book' } } }),
 });
 
-/** Only the name matters to callers. Each process runs its own copy, on its own clock. */
+/** Callers use this definition only for the job's name. Each process runs its own copy of the job, on its own clock. */
 export const statement = defineJob({ name: 'statement', run: async (id: string): Promise<string> => id });
 
 interface Payment {
@@ -67,7 +69,7 @@ interface Payment {
   readonly number: number;
 }
 
-/** The padding moves the replies to pages after a few requests. */
+/** Replies are padded, so that after a few requests they are moved from the actor's record to separate pages. */
 const position = ({ context }: { readonly context: Account }): string => String(context.entries).padEnd(130);
 
 export const account = defineActor({

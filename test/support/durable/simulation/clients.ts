@@ -15,7 +15,9 @@ export interface Sent {
   readonly replies?: number[];
 }
 
-/** `snapshot` is served from the owner's memory for this long after its last confirmed write, plus the reply's latency. */
+/**
+ * `snapshot` is served from the owner's memory for this long after its last confirmed write, plus the reply's latency.
+ */
 const snapshotStalenessMs = 1_500;
 const requestTimeoutMs = 3_000;
 const retryMs = 250;

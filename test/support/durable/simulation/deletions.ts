@@ -1,4 +1,7 @@
-/** Accounts that are opened before the faults begin, and are then deleted or left to expire. None of them may return. */
+/**
+ * Accounts that are opened before the faults begin, and are then deleted or left to expire. None of these accounts may
+ * reappear.
+ */
 import type { ActorSystem } from '../../../../runtime/system/actorSystem.ts';
 import { account } from './bank.ts';
 

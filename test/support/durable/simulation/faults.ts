@@ -70,8 +70,9 @@ const holdsUnloggedRecords = (stream: string, { streamBytesMax }: BrokerFaults):
   stream.includes('-keyed-') || (stream.includes('-records-') && streamBytesMax !== undefined);
 
 /**
- * One server is cut off and replaced as the leader of its streams. When it returns, it briefly answers reads again. A new
- * owner on an old server cannot recognise an outdated record that is no longer logged, so there a takeover ends that fault.
+ * One server is cut off and replaced as the leader of its streams. When it returns, it briefly answers reads again. A
+ * new owner on an old server cannot recognise an outdated record that is no longer logged, so there a takeover ends
+ * that fault.
  */
 const deposedLeader: Fault = (_target, forMs, { server, clock, random, onTakeover }) => {
   const { cutOffLeaders } = server;
@@ -111,12 +112,14 @@ const delayedCheckpoint: Fault = (target, forMs, { server, clock }) => {
 
 const freeBytesMax = 8_000;
 
-/** The account or the server is almost full, so the server refuses large writes, and accepts small ones such as claims. */
+/**
+ * The account or the server is almost full, so the server refuses large writes, and accepts small ones such as claims.
+ */
 const storageLimit =
   (limit: 'accountBytesMax' | 'serverBytesMax'): Fault =>
   (target, forMs, environment) => {
-    const limitOf = (fraction: number): number => environment.server.usedBytes + freeBytesMax * fraction ** 2;
-    onServer(limit, limitOf)(target, forMs, environment);
+    const storageLimitBytes = (fraction: number): number => environment.server.usedBytes + freeBytesMax * fraction ** 2;
+    onServer(limit, storageLimitBytes)(target, forMs, environment);
   };
 
 /** Returns the saved watermarks as pairs of a source and a sequence number. */

@@ -17,12 +17,13 @@ export interface FinalState {
 }
 
 function* journalViolations(name: string, journal: readonly string[]): Generator<string> {
-  const lastOf = new Map<string, number>();
+  const lastNumberBySender = new Map<string, number>();
   for (const [index, id] of journal.entries()) {
-    const [sender, number] = [id.slice(0, id.lastIndexOf(':')), Number(id.split(':').at(-1))];
+    const sender = id.slice(0, id.lastIndexOf(':'));
+    const number = Number(id.split(':').at(-1));
     if (journal.indexOf(id) < index) yield `${name} applied ${id} twice`;
-    else if (number < (lastOf.get(sender) ?? 0)) yield `${name} applied ${id} out of order`;
-    lastOf.set(sender, number);
+    else if (number < (lastNumberBySender.get(sender) ?? 0)) yield `${name} applied ${id} out of order`;
+    lastNumberBySender.set(sender, number);
   }
 }
 
@@ -63,14 +64,17 @@ export function* violationsOf({ accounts, audited, sent, quarantined }: FinalSta
   if (money !== 0) yield `money is not conserved: the difference is ${money}`;
 }
 
-/** If a log vouches for its due index, every checkpointed due time is in a page, or its record is still in the tail. */
+/**
+ * Checks each commit log that declares its due index complete: every checkpointed due time must be in an index page, or
+ * its record must still be in the log's tail.
+ */
 export function* dueIndexViolations(server: MemoryBrokerServer): Generator<string> {
   const messages = [...server.streams.values()].flatMap((log) => log.replicated(0, 1));
   for (const record of messages.filter((message) => message.header(indexHeader) && message.header(dueHeader))) {
     const [name = '', , , token = ''] = record.subject.split('.').slice(-4);
-    const namesOf = (shard: number) => shardNames({ cluster: 'local', name }, shard);
+    const namesForShard = (shard: number) => shardNames({ cluster: 'local', name }, shard);
     const readLog = (shard: number) =>
-      messages.filter(({ subject }) => subject === namesOf(shard).log).map(({ data }) => decodeEntry(data));
+      messages.filter(({ subject }) => subject === namesForShard(shard).log).map(({ data }) => decodeEntry(data));
     const shard = shardOf(token, { shardCount: readLog(0).at(-1)?.shardCount ?? server.shardCount });
     const entries = readLog(shard);
     const { dueIndex, savedIndex = 0 } = entries.at(-1) ?? {};
@@ -78,7 +82,8 @@ export function* dueIndexViolations(server: MemoryBrokerServer): Generator<strin
       ({ index, changes }) => index > savedIndex && changes.some(([changed]) => changed === token),
     );
     const isIndexed = messages.some(
-      ({ subject, data }) => subject.startsWith(namesOf(shard).duePagePrefix) && Buffer.from(data).includes(token),
+      ({ subject, data }) =>
+        subject.startsWith(namesForShard(shard).duePagePrefix) && Buffer.from(data).includes(token),
     );
     if (dueIndex !== undefined && !isLogged && !isIndexed) yield `${record.subject} is missing from the due index`;
   }

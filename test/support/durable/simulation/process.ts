@@ -28,7 +28,7 @@ export interface Incarnation {
   readonly name: string;
   readonly clock: NodeClock;
   readonly broker: MemoryBroker;
-  /** It is defined while the process accepts work. */
+  /** This field is set only while the process accepts work. */
   system?: ActorSystem | undefined;
   /** The last state of the watched account that this process's subscription has reported. */
   watched?: Account;

@@ -36,11 +36,14 @@ const faultsMax = 8;
 const faultMs = { short: 6_000, long: 22_000 };
 const pollMs = 500;
 /**
- * The share of runs that use all 32 shards. The others use two to four, which is several times faster because few
+ * The fraction of runs that use all 32 shards. The others use two to four, which is several times faster because few
  * empty shards are claimed, and makes actors share commits and checkpoints.
  */
 const allShardsShare = 1 / 20;
-/** The share of runs whose streams have a size limit. It shortens the commit logs, so checkpoints follow most commits. */
+/**
+ * The fraction of runs whose streams have a size limit. It shortens the commit logs, so checkpoints follow most
+ * commits.
+ */
 const sizeLimitShare = 1 / 3;
 const streamBytesMax = 256_000;
 const fileBytes = 32_000;
@@ -48,7 +51,9 @@ const shortIdleMs = 1_000;
 const reshardingLostAckRate = 0.01;
 const unknownKeys = { share: 1 / 4, count: 70 };
 const backupShare = 1 / 3;
-/** Some runs end with an outage that outlasts the server's deduplication, while many senders await an acknowledgement. */
+/**
+ * Some runs end with an outage that outlasts the server's deduplication, while many senders await an acknowledgement.
+ */
 const outage = { everySeeds: 23, senders: 100, phaseMs: 2_000, forMs: 125_000 };
 
 export interface SimulationResult {
@@ -195,7 +200,8 @@ class Simulation {
     const kinds = Array.from({ length: 2 + 4 * random.fraction() }, () => clients.pick(Object.entries(faults)));
     let endMs = workloadMs;
     for (let count = 1 + faultsMax * random.fraction(); count > 0; count--) {
-      const [[name, inject], target] = [clients.pick(kinds), clients.pick(this.#processes)];
+      const [name, inject] = clients.pick(kinds);
+      const target = clients.pick(this.#processes);
       // A fault begins within a few round trips of an operation, so that it often hits a write in flight.
       const atMs = clients.pick(operationTimes) + 4 * baseline.latencyMs * random.fraction();
       const forMs = random.fraction() * (random.fraction() < 0.2 ? faultMs.long : faultMs.short);
