@@ -1,13 +1,15 @@
 /** Runs the `doctor` checks that need a running cluster, and tests its servers' authentication and permissions. */
 import type { Bus } from '../../bus/bus.ts';
+import { BusDeniedError } from '../../bus/errors.ts';
 import { isLoopback } from '../../bus/nats/servers.ts';
 import { connectNats } from '../../bus/nats/transport.ts';
 import type { ClusterObserver, OperatorConnection } from '../../cluster/connect.ts';
-import { readClusterFiles, readClusterMembership } from '../../cluster/files/clusterFiles.ts';
+import { readClusterFiles, readClusterMembership, tlsOption } from '../../cluster/files/clusterFiles.ts';
 import { hostAndPort } from '../../cluster/files/servers/addresses.ts';
 import { commandFor } from '../../cluster/findCluster.ts';
 import { inspectServers } from '../../cluster/status/servers.ts';
 import { findDeniedMethods } from '../../cluster/status/singleServer.ts';
+import { errorText } from '../../protocol/errors.ts';
 import { deadline } from '../../timing/waiting.ts';
 import type { Context } from '../context.ts';
 import { formatCount } from '../render/text.ts';
@@ -109,13 +111,15 @@ const requestPermissionsCheck = async (
 /** Connects without a key, which the server must reject. */
 const anonymousAccessCheck = async (
   { clock, random }: Context,
-  { cluster, login }: OperatorConnection,
+  { cluster, dir, login }: OperatorConnection,
 ): Promise<CheckResult> => {
+  const tlsFiles = dir === '' ? undefined : readClusterFiles(dir).config.nats.tls;
+  const anonymous = { node: 'viewer', role: 'viewer', ...tlsOption(dir, tlsFiles) } as const;
   try {
-    const anonymous = { node: 'viewer', role: 'viewer' } as const;
     await (await connectNats({ servers: login.server, cluster, ...anonymous, clock, random })).drain();
     return warn('logins', 'the server accepts connections without a key; run it with the generated nats.conf');
-  } catch {
-    return ok('logins', 'the server rejects connections without a key');
+  } catch (error) {
+    if (error instanceof BusDeniedError) return ok('logins', 'the server rejects connections without a key');
+    return warn('logins', `could not test whether the server requires a key: ${errorText(error)}`);
   }
 };

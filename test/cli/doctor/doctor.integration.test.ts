@@ -1,14 +1,15 @@
 /** Tests the findings and exit codes of `isochron doctor`, and runs `init`, `keys` and `completion` as commands. */
 // @module-tag slow
 import { spawnSync } from 'node:child_process';
-import { chmodSync, closeSync, cpSync, existsSync, openSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, closeSync, cpSync, existsSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { openStore } from '../../../storage/sqlite/store.ts';
+import { writeCertificate } from '../../support/cluster/certificate.ts';
 import { type Cli, createCli, mainFile } from '../../support/cli.ts';
 import { initCluster } from '../../support/commandContext.ts';
 import { startClosingServer } from '../../support/servers/closingServer.ts';
-import { startJetStream } from '../../support/servers/jetStreamServer.ts';
+import { startConfigured, startJetStream } from '../../support/servers/jetStreamServer.ts';
 import { requireNatsServer } from '../../support/servers/natsServer.ts';
 
 let cli: Cli;
@@ -124,6 +125,19 @@ describe('doctor', () => {
     } finally {
       await server.down();
     }
+  });
+
+  it('warns about a server that requires TLS but no key', async () => {
+    const { caFile, certFile, keyFile } = writeCertificate(cli.root);
+    await initCluster(join(cli.root, 'lab'));
+    const configFile = join(cli.root, 'lab', 'isochron.json');
+    const config = JSON.parse(readFileSync(configFile, 'utf8'));
+    writeFileSync(configFile, JSON.stringify({ ...config, nats: { ...config.nats, tls: { caFile } } }));
+    const tlsBlock = `tls { cert_file: "${certFile}", key_file: "${keyFile}" }`;
+    const server = await startConfigured(join(cli.root, 'open'), tlsBlock);
+    onTestFinished(() => server.down());
+    const { checks } = await runDoctor('--dir', 'lab', '--nats', `tls://localhost:${new URL(server.url).port}`);
+    expect(checks.find(({ name }) => name === 'logins')?.detail).toContain('accepts connections without a key');
   });
 });
 
