@@ -71,6 +71,7 @@ export class SimulationPool {
   /** Terminates all threads immediately. The promises of pending runs never settle. */
   async close(): Promise<void> {
     this.#queue.length = 0;
+    this.#activeRuns.clear();
     await Promise.all([...this.#workers].map((worker) => worker.terminate()));
   }
 
@@ -90,12 +91,14 @@ export class SimulationPool {
     });
     this.#workers.add(worker);
     worker.on('message', (message: ThreadMessage) => this.#onMessage(worker, message));
-    worker.on('error', (error) => {
+    const discardThread = (error: unknown): void => {
       this.#workers.delete(worker);
       this.#idleWorkers = this.#idleWorkers.filter((idleWorker) => idleWorker !== worker);
       this.#takeActiveRun(worker)?.reject(error);
       this.#startNextRun();
-    });
+    };
+    worker.on('error', discardThread);
+    worker.on('exit', (code) => discardThread(new Error(`the simulation thread exited with code ${code}`)));
     return worker;
   }
 
