@@ -82,10 +82,16 @@ test('a snapshot that several nodes offer is fetched once, and again if the repl
 test('a snapshot that failed with an unexpected error is fetched again when it is offered again', async () => {
   let asked = 0;
   const ask = async () => ({ envelope: { number: ++asked } });
-  const take = () => {
+  const adoptSnapshot = () => {
     throw new TypeError('a mistake in this program');
   };
-  const follower = { bus: { ask }, log: recordingLog([]), present: () => undefined, take, holders: new Map() };
+  const follower = {
+    bus: { ask },
+    log: recordingLog([]),
+    getCurrentSnapshot: () => undefined,
+    adoptSnapshot,
+    sourcesByHash: new Map(),
+  };
   for (const count of [1, 2]) {
     const fetched = fetchOfferedSnapshot(follower as never, 'validator-1', { hash: 'a' } as never);
     await expect(fetched).rejects.toThrow('a mistake');
