@@ -77,9 +77,10 @@ export class Dealings {
   #listFiles(): readonly string[] {
     try {
       return readdirSync(this.#dir).filter((name) => /^[0-9a-f]{32}\.json$/.test(name));
-    } catch {
+    } catch (error) {
       // The directory does not exist until the first secret is shared.
-      return [];
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
+      throw error;
     }
   }
 
