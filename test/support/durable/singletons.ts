@@ -77,11 +77,12 @@ export const runSingletons = (servers: string) => {
     /** Returns the actor's context once it has handled every accepted event. */
     context: async (): Promise<Context> => {
       const child = [...running.values()].find(({ connected }) => connected);
-      const answer = new Promise<Context>((resolve) =>
+      const answer = new Promise<Context>((resolve, reject) => {
         child?.on('message', (report: Report) => {
           if ('context' in report) resolve(report.context);
-        }),
-      );
+        });
+        child?.once('exit', () => reject(new Error('the process exited before every accepted event was handled')));
+      });
       await until('all processes have sent an event', () => accepted.size > 0 || undefined);
       child?.send(Object.fromEntries(accepted));
       return answer;
