@@ -1,3 +1,5 @@
+/** Resolves an actor id to the node or host that runs the actor, and sends operator requests there. */
+
 import type { AskOptions } from '../bus/bus.ts';
 import { askVerb } from '../bus/requester.ts';
 import { IsochronError } from '../protocol/errors.ts';

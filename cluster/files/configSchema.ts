@@ -1,3 +1,5 @@
+/** The schemas of `isochron.json`, for a cluster directory and for a node directory. */
+
 import { isIP } from 'node:net';
 import { z } from 'zod';
 import { parseUdpAddress, udpAddressExpected } from '../../bus/udp.ts';

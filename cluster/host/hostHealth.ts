@@ -1,3 +1,5 @@
+/** Serves the health endpoints and metrics of `isochron up`. */
+
 import { nodeMetrics } from '../../actors/metricsTable.ts';
 import { coreComponentNames } from '../../protocol/health.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';

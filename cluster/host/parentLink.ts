@@ -1,3 +1,5 @@
+/** Connects a node process to the `isochron up` process that started it, through IPC and the watchdog's pipe. */
+
 import type { WatchdogOptions } from '../../runtime/watchdog/watchdog.ts';
 
 export type NodeMessage = { readonly type: 'ready' };

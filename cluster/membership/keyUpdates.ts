@@ -1,3 +1,5 @@
+/** Applies the token key and the certificates that arrive with a new membership snapshot. */
+
 import { membersFact } from '../../actors/facts.ts';
 import { currentSnapshot, type SignedSnapshot } from '../../actors/membership/currentSnapshot.ts';
 import type { NodeWorld } from '../../actors/world.ts';

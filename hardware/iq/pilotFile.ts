@@ -1,3 +1,5 @@
+/** Generates the pilot plan as IQ samples, which a transmitter can replay. */
+
 import type { PilotPlan } from '../../protocol/messages.ts';
 import { pilotTimes } from '../../protocol/time/featureConfig.ts';
 import { SourceError } from '../ports.ts';

@@ -1,3 +1,5 @@
+/** Parses the SigMF metadata that is needed to read a recording's samples (SigMF 1.2.5, sigmf-schema.json). */
+
 import { z } from 'zod';
 import { errorText } from '../../protocol/errors.ts';
 import { SourceError } from '../ports.ts';

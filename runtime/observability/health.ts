@@ -1,3 +1,8 @@
+/**
+ * The HTTP health server for Kubernetes probes and Prometheus: `/livez`, `/readyz` and `/metrics`. It is read-only and
+ * runs outside the supervision tree, so that it can report that the tree is down.
+ */
+
 import type { Bus } from '../../bus/bus.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';

@@ -1,3 +1,8 @@
+/**
+ * Checks the options of a call against their rules in table.ts. An invalid value is an error, unless a release ran
+ * with it unharmed. Such a value gets a warning, and so does an unknown name.
+ */
+
 import { warnAboutUnknownOptions } from '../../protocol/optionNames.ts';
 import { DefinitionError, type DefinitionFault } from '../core/errors.ts';
 import { isModuleLoading } from '../isolation/builtModule.ts';

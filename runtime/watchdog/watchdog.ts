@@ -1,3 +1,11 @@
+/**
+ * The watchdog detects a hung event loop from another thread. The main thread writes its heartbeat and current activity
+ * to shared memory (activityBoard.ts). If the loop is blocked for too long, the watchdog thread reports the responsible
+ * actor, state and event and kills the process, so that its supervisor restarts it. A loop that is only slow is logged.
+ *
+ * If the whole process is frozen, its parent notices that the watchdog's own heartbeats have stopped (liveness.ts).
+ */
+
 import type { Clock } from '../../timing/clock.ts';
 import { every } from '../../timing/waiting.ts';
 import { createBurstLog } from '../observability/log/logBurst.ts';

@@ -1,3 +1,5 @@
+/** Locates the columns of an ESP32 CSV capture, whose layout depends on the firmware. */
+
 import { splitCells } from './esp32Rows.ts';
 
 const radioColumns =

@@ -1,3 +1,5 @@
+/** Turns recorded steps into the messages and participants of a sequence diagram. */
+
 import { activePaths } from '../../../chart/activity.ts';
 import { flattenStates, type State, type Statechart } from '../../../chart/statechart.ts';
 import { eventText } from '../../text.ts';

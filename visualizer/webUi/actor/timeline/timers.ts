@@ -1,3 +1,5 @@
+/** Derives an actor's running timers from its recorded steps. */
+
 import type { ReportedTransition } from '../../../chart/activity.ts';
 import { activePaths, isInside } from '../../../chart/activity.ts';
 import { flattenStates, type State, type Statechart } from '../../../chart/statechart.ts';

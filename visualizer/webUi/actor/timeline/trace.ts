@@ -1,3 +1,5 @@
+/** Exports an actor's steps as a JSON Lines trace, and imports such traces. */
+
 import type { ActorInfo, InspectionEnvelope } from '../../source.ts';
 import type { Step } from './history.ts';
 
