@@ -211,7 +211,7 @@ export const generateProtoFile = (): string => {
   });
   return [
     '// Generated from protocol/delivery/proto.ts by `npm run docs`. The fields are described in docs/delivery.md and docs/wire.md.',
-    '// If your compiler rejects `optionalFields` (as the Python tools in Debian 12 do), use the output of:',
+    '// If your compiler rejects `optional` (as the Python tools in Debian 12 do), use the output of:',
     "//   sed -E 's/^  optional (\\w+) (\\w+) = (.*)/  oneof _\\2 { \\1 \\2 = \\3 }/' delivery.proto",
     'syntax = "proto3";\n',
     [`service ${grpcService} {`, ...methods, '}\n'].join('\n'),
