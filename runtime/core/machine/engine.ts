@@ -61,6 +61,7 @@ import {
   runningActorsOf,
   sendToParent,
   stopDescendants,
+  recordRejectedEvents,
   type TakenTransition,
   trackActors,
 } from './xstatePrivate.ts';
@@ -389,7 +390,9 @@ export const withBoundEffects = ({ machine, durable }: AnyDefinition): AnyStateM
   const copies = boundMachineCache.get(machine) ?? new Map<string | undefined, AnyStateMachine>();
   const cachedMachine = copies.get(cacheKey);
   if (cachedMachine !== undefined) return cachedMachine;
-  const boundMachine = withEventReporting(guardedCopyOf(machine, unstoredFields, bindPlaceholders));
+  const guardedMachine = guardedCopyOf(machine, unstoredFields, bindPlaceholders);
+  if (durable !== undefined) recordRejectedEvents(guardedMachine);
+  const boundMachine = withEventReporting(guardedMachine);
   boundMachineCache.set(machine, copies.set(cacheKey, boundMachine));
   return boundMachine;
 };

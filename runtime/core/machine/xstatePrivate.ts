@@ -161,9 +161,22 @@ export const createErrorEvent = (id: string, error: unknown) => ({
 export const hasUnguardedOnError = ({ _nodes }: AnyMachineSnapshot, id: string): boolean =>
   _nodes.some(({ transitions }) => transitions.get(`xstate.error.actor.${id}`)?.some(({ guard }) => !guard));
 
-/** Returns whether an active state has transitions for this event, and their guards all reject it. */
-export const failsAllGuardsIn = (snapshot: AnyMachineSnapshot, event: AnyEventObject): boolean =>
-  isEventHandled(snapshot, event.type) && snapshot.machine.getTransitionData(snapshot, event).length === 0;
+/** The event of the most recent transition selection, if no transition was selected for it. */
+let lastRejectedEvent: AnyEventObject | undefined;
+
+/** Makes a machine record its selections for `hasFailedAllGuards`, so that no guard has to run a second time. */
+export const recordRejectedEvents = (machine: AnyStateMachine): void => {
+  const selectTransitions = machine.getTransitionData.bind(machine);
+  machine.getTransitionData = (snapshot, event) => {
+    const transitions = selectTransitions(snapshot, event);
+    lastRejectedEvent = transitions.length === 0 ? event : undefined;
+    return transitions;
+  };
+};
+
+/** Returns whether an active state has transitions for the event just sent, and all their guards rejected it. */
+export const hasFailedAllGuards = (snapshot: AnyMachineSnapshot, event: AnyEventObject): boolean =>
+  event === lastRejectedEvent && isEventHandled(snapshot, event.type);
 
 /** Returns whether an error handler would handle this event now. A catch-all `*` transition does not count. */
 export const handlesErrorEvent = (snapshot: AnyMachineSnapshot, event: AnyEventObject): boolean =>

@@ -167,8 +167,8 @@ export class KeyedActor implements DrainableActor {
         if (isUnknownKey && machine.isRunningTask)
           warnOnce(
             'ISOCHRON_STARTED_BY_READ',
-            `Reading an unknown key of '${this.#host.definition.name}'`,
-            'started its machine and a task. Use `system.peek` to read a key without starting it.',
+            `Reading or waiting for an unknown key of '${this.#host.definition.name}'`,
+            'started its machine and a task. If you did not intend this, use `system.peek`.',
           );
         return machine.encodedView();
       });

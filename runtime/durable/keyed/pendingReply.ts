@@ -9,7 +9,7 @@ import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { Replying, RequestError } from '../../core/definition/replies.ts';
 import type { DeliveryListener } from '../../core/instance/instance.ts';
 import type { MachineView } from '../../core/machine/view.ts';
-import { failsAllGuardsIn } from '../../core/machine/xstatePrivate.ts';
+import { hasFailedAllGuards } from '../../core/machine/xstatePrivate.ts';
 import { warnOnce } from '../../options/warnings.ts';
 import { repliesBytesMax } from '../activation/outcomes.ts';
 import { valueToBytes } from '../state/valueBytes.ts';
@@ -23,7 +23,6 @@ export class PendingReply implements DeliveryListener {
   isRefused = false;
   readonly #definition: AnyDefinition;
   #event: AnyEventObject;
-  #viewBefore: MachineView | undefined;
 
   constructor(definition: AnyDefinition, event: AnyEventObject) {
     this.#definition = definition;
@@ -40,7 +39,6 @@ export class PendingReply implements DeliveryListener {
    */
   before(event: AnyEventObject, view: MachineView): void {
     this.#event = event;
-    this.#viewBefore = view;
     if (findEventFunction(this.#definition.errors, event) !== undefined)
       this.isRefused = !(view as AnyMachineSnapshot).can(event);
   }
@@ -51,15 +49,15 @@ export class PendingReply implements DeliveryListener {
     const event = this.#event;
     const { replies, errors } = this.#definition;
     this.isRefused ||= !isHandled;
-    if (!this.isRefused && view === this.#viewBefore) this.#warnIfGuardsFailed(view);
+    if (!this.isRefused) this.#warnIfGuardsFailed(view);
     const result = findEventFunction(this.isRefused ? errors : replies, event)?.({ value, context, output, event });
     if (isPromiseLike(result))
       throw new TypeError(`the reply to '${event.type}' is a promise: invoke a task instead, and wait with \`until\``);
     this.data = result === undefined ? undefined : encodeReply(result);
   }
 
-  #warnIfGuardsFailed(unchangedView: MachineView): void {
-    if (!failsAllGuardsIn(unchangedView as AnyMachineSnapshot, this.#event)) return;
+  #warnIfGuardsFailed(view: MachineView): void {
+    if (!hasFailedAllGuards(view as AnyMachineSnapshot, this.#event)) return;
     warnOnce(
       'ISOCHRON_GUARDS_FAILED',
       `A request to '${this.#definition.name}'`,

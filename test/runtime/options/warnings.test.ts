@@ -44,6 +44,7 @@ test.each([
   ['a failing guard', { guard: () => false }, {}, ['`errors`']],
   ['a failing guard and an error', { guard: () => false }, { errors: { go: () => ({ code: 'NO' }) } }, []],
   ['a passing guard', { guard: () => true }, {}, []],
+  ['a guard that passes only once', { guard: vi.fn(() => false).mockReturnValueOnce(true) }, {}, []],
   ['an empty transition', {}, {}, []],
 ])('a request with %s', async (_, go, options, expected) => {
   const warnings = captureWarnings();
