@@ -137,8 +137,8 @@ export class Run {
     this.send(name, { type: 'finish' });
   }
 
-  do(name: string, description: Behaviour): void {
-    this.send(name, { type: 'do', what: description });
+  do(name: string, behaviour: Behaviour): void {
+    this.send(name, { type: 'do', what: behaviour });
   }
 
   /** Kills a child over the bus, as an operator would. */

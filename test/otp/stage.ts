@@ -37,7 +37,7 @@ export interface Stage {
   /** Resolves once `condition` returns true, and rejects if it throws. */
   until(description: string, condition: () => boolean): Promise<void>;
   /** Waits for a promise that may need time to pass. */
-  settled<T>(what: string, promise: Promise<T>): Promise<T>;
+  settled<T>(description: string, promise: Promise<T>): Promise<T>;
   /** Lets `ms` milliseconds pass. */
   pass(ms: number): Promise<void>;
   /** Closes the bus. No timers may be left afterwards. */
