@@ -22,13 +22,13 @@ const longTimeoutMs = 10_800_000;
 const pollTimeoutMs = 40_000;
 
 /** In these modes, tests import the product from `dist/`. */
-const builtModes = ['quick', 'full', 'built'];
+const distModes = ['quick', 'full', 'built'];
 
 /** `XSTATE` selects another installation of XState to test against (test/long/newestXstate.test.ts). */
 const alias = process.env.XSTATE === undefined ? {} : { xstate: process.env.XSTATE };
 
 /** Small files that take long to run. Without recorded durations, Vitest orders files by size and starts these late. */
-const longFilePattern =
+const slowTestFilePattern =
   /\/(chaos|erasure|keyed|manual|members|quickStart|keyed\.takeover|servers|tour)\.integration\.|actors\.simulation\./;
 
 /** This test counts heap objects, which takes ten times as long after other files have run in the same worker. */
@@ -38,7 +38,7 @@ const heapTestPattern = /\/dynamicChildren\.test\.ts$/;
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const rank = ({ moduleId }: TestSpecification): number =>
-      longFilePattern.test(moduleId) || heapTestPattern.test(moduleId) ? 0 : 1;
+      slowTestFilePattern.test(moduleId) || heapTestPattern.test(moduleId) ? 0 : 1;
     // Keep each project's files together, because Vitest reuses a worker only within a project.
     return (await super.sort(files)).sort((a, b) => a.project.name.localeCompare(b.project.name) || rank(a) - rank(b));
   }
@@ -49,7 +49,7 @@ export default defineConfig(async ({ mode }) => {
   const tags = [slowTag, ...(await prerequisiteTags({ mayDownloadServer: mode === 'quick' }))];
   const tier = tierOptions(mode, root);
   const project = (name: string, include: string, timeoutMs: number, options: object) => ({
-    plugins: [embedScripts(), builtModes.includes(mode) && productFromBuild()],
+    plugins: [embedScripts(), distModes.includes(mode) && productFromBuild()],
     test: {
       name,
       include: [include],
@@ -63,18 +63,18 @@ export default defineConfig(async ({ mode }) => {
     },
   });
   // Even unit tests wait for the disk, so one extra worker keeps the cores busy.
-  const unitWorkers = { maxWorkers: availableParallelism() + 1 };
+  const unitWorkerOptions = { maxWorkers: availableParallelism() + 1 };
   // Integration tests mostly wait for other processes. The few in the quick tier share the unit tests' workers.
-  const integrationWorkers = mode === 'quick' ? unitWorkers : { maxWorkers: 4, sequence: { groupOrder: 1 } };
+  const integrationWorkerOptions = mode === 'quick' ? unitWorkerOptions : { maxWorkers: 4, sequence: { groupOrder: 1 } };
 
   return {
     test: {
       sequence: { sequencer: LongestFirst },
-      ...(builtModes.includes(mode) && { reporters: [new BriefReporter(mode)] }),
+      ...(distModes.includes(mode) && { reporters: [new BriefReporter(mode)] }),
       projects: [
         project('unit', 'test/**/*.test.ts', unitTimeoutMs, {
           ...tier,
-          ...unitWorkers,
+          ...unitWorkerOptions,
           exclude: ['test/{conventions,long}/**', '**/*.integration.test.ts', ...tier.exclude],
           setupFiles: ['test/support/seed.ts', 'test/support/runner/hangWatchdog.ts'],
           // Simulations allocate many short-lived objects, which a larger young generation collects more cheaply.
@@ -83,7 +83,7 @@ export default defineConfig(async ({ mode }) => {
         }),
         project('integration', 'test/**/*.integration.test.ts', integrationTimeoutMs, {
           ...tier,
-          ...integrationWorkers,
+          ...integrationWorkerOptions,
           // Concurrent tests start processes, which must not starve the leases and watchdogs of other files.
           maxConcurrency: 2,
           // Tests start hundreds of processes, and the compile cache of Node 22 and later saves a seventh of their time.

@@ -19,7 +19,7 @@ import type { NodeActorWorld } from './world.ts';
 export const membersFact = fact<Members | null>('membership.members');
 
 /** Whether another machine has taken over this node's name. */
-export const replacedFact = fact<boolean>('membership.replaced');
+export const isNodeReplacedFact = fact<boolean>('membership.replaced');
 
 /** The names of the other members that this node can currently reach. */
 interface PresenceFact {
@@ -62,7 +62,7 @@ export const holdoverEpochsFact = fact<number | null>('epoch.alone');
 export const skewFact = fact<number | null>('epoch.skew', { orphaned: () => null });
 
 /** Whether holdover has lasted longer than `maxLocalEpochs`. Every actor must delete its keys while this is true. */
-export const resyncFact = fact<boolean>('resync.isForced');
+export const isResyncForcedFact = fact<boolean>('resync.isForced');
 
 /** Sequence number of the current time request during a forced resync, or 0 at other times. */
 export const timeRequestFact = fact<number>('resync.question');
@@ -71,7 +71,7 @@ export const timeRequestFact = fact<number>('resync.question');
 export const configFact = fact<FeatureConfig | null>('epoch.config');
 
 /** The last beacon that this node broadcast as leader. It survives a restart of the actor. */
-export const ownBeaconFact = fact<Beacon>('beacon.own');
+export const lastSentBeaconFact = fact<Beacon>('beacon.own');
 
 /** The last beacon received over UDP, and the cluster time estimated from the last few. */
 export interface UdpBeaconFact {
@@ -93,7 +93,7 @@ export const udpBeaconFact = fact<UdpBeaconFact>('air.beacon');
  * The last measured window of each link, keyed by the peer's MAC in hex. `sampler` updates it after every window. Each
  * window is used for keys only once.
  */
-export const featuresFact = fact<Readonly<Record<string, MeasuredWindow>>>('sampler.features', {
+export const channelMeasurementsFact = fact<Readonly<Record<string, MeasuredWindow>>>('sampler.features', {
   orphaned: () => ({}),
 });
 
@@ -113,7 +113,7 @@ export const currentKeysFact = fact<CurrentKeysFact | null>('keyRotation.current
 export const revocationsStaleFact = fact<boolean>('gossip.stale', { orphaned: () => true });
 
 /** Whether this node delivers shares, directly or through another validator. It is false while the node is drained. */
-export const deliveringFact = fact<boolean>('deliveries.giving', { orphaned: () => false });
+export const isDeliveringSharesFact = fact<boolean>('deliveries.giving', { orphaned: () => false });
 
 // ── Derived values ──
 
@@ -158,9 +158,9 @@ export const epochTiming = ({ config }: Pick<NodeActorWorld, 'config'>) => ({
  * Returns the validity period of an epoch's keys in cluster time (Unix ms). It lasts as long as the epoch is accepted.
  */
 export const keyValidityPeriod = (world: Pick<NodeActorWorld, 'config'>, epoch: number) => {
-  const anchor = epochTiming(world);
-  const validFromMs = epochStart(epoch, anchor);
-  return { validFromMs, validUntilMs: epochStart(epoch + 1 + keyRetentionEpochs(world.config.parameters), anchor) };
+  const epochSchedule = epochTiming(world);
+  const validFromMs = epochStart(epoch, epochSchedule);
+  return { validFromMs, validUntilMs: epochStart(epoch + 1 + keyRetentionEpochs(world.config.parameters), epochSchedule) };
 };
 
 /** Returns the current epoch, or undefined while it is unknown. */

@@ -11,7 +11,7 @@ import { createApplicationBus } from './application/bus.ts';
 import { publishNodeFacts } from './application/publishFacts.ts';
 import { deliveries } from './delivery/deliveries.ts';
 import { LiveDeliveries, liveDeliveries } from './delivery/liveDeliveries.ts';
-import { clockFact, replacedFact } from './facts.ts';
+import { clockFact, isNodeReplacedFact } from './facts.ts';
 import { keyRotation } from './identity/keyRotation.ts';
 import { recordConnection } from './membership/duplicateNodes.ts';
 import { membership } from './membership/membership.ts';
@@ -163,7 +163,7 @@ const lastPathSegment = (id: string): string => id.slice(id.lastIndexOf('/') + 1
 /** Stops the other actors and the nats-server while another machine has taken over this node's name. */
 const stopWhenReplaced = (system: System, name: string): void => {
   let stoppedChildren: readonly string[] = [];
-  system.facts.hear(replacedFact, (isReplaced) => {
+  system.facts.hear(isNodeReplacedFact, (isReplaced) => {
     const node = system.supervisor(name);
     const runningChildren = system
       .tree()

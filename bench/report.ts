@@ -117,7 +117,7 @@ const formatTable = (rows: readonly (readonly string[])[]): string => {
   return rows.map((cells) => formatRow(cells, widths)).join('\n');
 };
 
-const limitCells = (check: ThresholdCheck | undefined): readonly string[] =>
+const thresholdColumns = (check: ThresholdCheck | undefined): readonly string[] =>
   check === undefined ? ['', ''] : [`${check.op} ${check.limit.toLocaleString('en-US')}`, check.ok ? 'ok' : 'MISSED'];
 
 /**
@@ -131,11 +131,11 @@ export const renderReport = ({ name, machine: machineInfo, figures, bars, notMea
     formatValue(middle),
     formatValue(max),
     unit,
-    ...limitCells(bars.find((check) => check.name === key)),
+    ...thresholdColumns(bars.find((check) => check.name === key)),
   ]);
   const thresholdRows = bars
     .filter((check) => !Object.hasOwn(figures, check.name))
-    .map((check) => [check.name, '', formatValue(check.value), '', check.unit, ...limitCells(check)]);
+    .map((check) => [check.name, '', formatValue(check.value), '', check.unit, ...thresholdColumns(check)]);
   const machineDetails = Object.entries(machineInfo).map(([key, value]) => `${key} ${value}`);
   return [
     `${name} on ${machineDetails.join(', ')}`,

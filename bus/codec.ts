@@ -19,12 +19,12 @@ export const contentTypes: Readonly<Record<Format, string>> = {
 };
 
 /** An encoded payload. `contentType` is undefined if the first byte identifies the format. */
-export interface Encoded {
+export interface EncodedPayload {
   readonly data: string | Uint8Array;
   readonly contentType: string | undefined;
 }
 
-const emptyMessage: Encoded = { data: '', contentType: undefined };
+const emptyMessage: EncodedPayload = { data: '', contentType: undefined };
 const openBraceByte = 0x7b;
 const openBracketByte = 0x5b;
 
@@ -33,12 +33,12 @@ const openBracketByte = 0x5b;
  * @throws `PAYLOAD_UNENCODABLE` if the format cannot represent the value, such as a cycle, a function, or a bigint in
  * JSON
  */
-export const encodePayload = (payload: unknown, format: 'json' | 'cbor' = 'json'): Encoded => {
+export const encodePayload = (payload: unknown, format: 'json' | 'cbor' = 'json'): EncodedPayload => {
   if (payload instanceof Uint8Array) return { data: payload, contentType: contentTypes.tlv };
   if (payload === undefined) return emptyMessage;
   try {
     if (format === 'cbor') return { data: encodeCbor(payload), contentType: contentTypes.cbor };
-    const text = JSON.stringify(containsBytes(payload) ? withHexBytes(payload) : payload);
+    const text = JSON.stringify(containsBytes(payload) ? convertBytesToHex(payload) : payload);
     if (text === undefined) throw new TypeError(`a ${typeof payload} cannot be represented in JSON`);
     const firstByte = text.charCodeAt(0);
     return {
@@ -133,12 +133,12 @@ const containsBytes = (value: unknown): boolean => {
   return false;
 };
 
-const withHexBytes = (value: unknown): unknown => {
+const convertBytesToHex = (value: unknown): unknown => {
   if (typeof value !== 'object' || value === null) return value;
   if (value instanceof Uint8Array) return toHex(value);
-  if (Array.isArray(value)) return value.map(withHexBytes);
+  if (Array.isArray(value)) return value.map(convertBytesToHex);
   if ('toJSON' in value) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, withHexBytes(item)]));
+  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, convertBytesToHex(item)]));
 };
 
 // ── Headers and size ────────────────────────────────────────────────────────
@@ -150,7 +150,7 @@ const traceparentPattern = /^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$/
 /**
  * Builds the headers, omitting a malformed `traceparent`. Returns undefined if there are none, which is faster to send.
  */
-export const headerList = (
+export const buildHeaders = (
   contentType: string | undefined,
   traceparent: string | undefined,
 ): HeaderList | undefined => {
@@ -225,21 +225,21 @@ export const encodeCborArray = (values: readonly Uint8Array[]): Uint8Array => {
  * @throws `PAYLOAD_MALFORMED` with the offset of the first invalid byte
  */
 export const decodeCbor = (bytes: Uint8Array): unknown => {
-  const value = decodeValidated(bytes, false);
-  return hasLongIntegers ? bigintsToNumbers(value) : value;
+  const value = validateAndDecodeCbor(bytes, false);
+  return has64BitIntegers ? bigintsToNumbers(value) : value;
 };
 
 /**
  * Like `decodeCbor`, for data that Isochron has encoded itself. Its encoders use 8-byte integers and bignums only for
  * bigints, so every bigint keeps its type.
  */
-export const decodeCborExactly = (bytes: Uint8Array): unknown => decodeValidated(bytes, true);
+export const decodeCborKeepingBigints = (bytes: Uint8Array): unknown => validateAndDecodeCbor(bytes, true);
 
-const decodeValidated = (bytes: Uint8Array, allowsBignums: boolean): unknown => {
+const validateAndDecodeCbor = (bytes: Uint8Array, allowsBignums: boolean): unknown => {
   // Use a plain view, because cbor-x returns byte strings in its input's class, and a Buffer does not equal a
   // Uint8Array.
   const plainBytes = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  hasLongIntegers = false;
+  has64BitIntegers = false;
   firstBignumOffset = undefined;
   const end = skipItem(plainBytes, 0, 0);
   if (firstBignumOffset !== undefined && !allowsBignums)
@@ -256,7 +256,7 @@ const decodeValidated = (bytes: Uint8Array, allowsBignums: boolean): unknown => 
  * Set by `skipItem` when it sees an 8-byte integer, which other encoders use for Unix times in milliseconds. cbor-x
  * decodes these to bigints, and its `int64AsNumber` option gives wrong results for negative values.
  */
-let hasLongIntegers = false;
+let has64BitIntegers = false;
 /** Set by `skipItem` to the offset of the first integer beyond 64 bits. */
 let firstBignumOffset: number | undefined;
 
@@ -302,7 +302,7 @@ export const skipItem = (bytes: Uint8Array, offset: number, depth = 0): number =
   const nextOffset = offset + 1 + width;
   if (nextOffset > bytes.length) throw invalidCborError('truncated', offset);
   if (majorType <= majorTypes.negativeInteger) {
-    if (width === 8) hasLongIntegers = true;
+    if (width === 8) has64BitIntegers = true;
     return nextOffset;
   }
   if (majorType === majorTypes.simple) return nextOffset;

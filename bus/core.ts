@@ -1,5 +1,5 @@
 /** Implements the bus on top of any `Transport`. `NatsBus` and `MemoryBus` are this class with different transports. */
-import type { Verbs } from '../protocol/declaration.ts';
+import type { RpcMethodTable } from '../protocol/declaration.ts';
 import type { Role } from '../protocol/roles.ts';
 import { verbs as verbTable } from '../protocol/verbs.ts';
 import type { Clock } from '../timing/clock.ts';
@@ -28,15 +28,15 @@ import {
   decodeFrame,
   encodePayload,
   frameFormat,
-  headerList,
+  buildHeaders,
   traceparentOf,
 } from './codec.ts';
 import { InboundQueue } from './inbound.ts';
 import { Requester, randomToken } from './requester.ts';
 import { Responder } from './responder.ts';
 import {
-  actorTokens,
-  anonymousSender,
+  actorPathToSubject,
+  createAnonymousSenderReader,
   checkCustomSubject,
   createSenderReader,
   type SenderReader,
@@ -48,10 +48,10 @@ import {
  * The default size of the inbound queue. It holds several seconds of work, after which messages are too stale to be
  * useful.
  */
-const pendingMaxDefault = 65_536;
+const defaultInboundQueueSize = 65_536;
 /** How long `drain` waits for request handlers that are still running. */
 const drainTimeoutMs = 5_000;
-const serviceIdChars = 22;
+const serviceIdLength = 22;
 
 /** The options that are common to all transports. */
 export interface BusOptions {
@@ -74,7 +74,7 @@ export interface BusOptions {
   /** The prefix of reply subjects. Default: `_INBOX`. */
   readonly inboxPrefix?: string;
   /** The verb table, which tests may replace. */
-  readonly verbs?: Verbs;
+  readonly verbs?: RpcMethodTable;
   /** The validators to which a request to `any` is hedged. Default: none, so the request is sent to `any` again. */
   readonly validators?: readonly string[];
 }
@@ -108,7 +108,7 @@ export class BusCore implements Bus {
     const commonOptions = { transport, subjects: this.#subjects, clock: options.clock };
     this.#inboundQueue = new InboundQueue({
       clock: options.clock,
-      pendingMax: options.pendingMax ?? pendingMaxDefault,
+      pendingMax: options.pendingMax ?? defaultInboundQueueSize,
       onOverflow: (pending) => this.#emitStatus({ type: 'slowConsumer', pending }),
       onDropped: ({ subject }) => this.#reportFailure({ reason: 'slowConsumer', subject }),
     });
@@ -156,7 +156,7 @@ export class BusCore implements Bus {
     // A custom subject does not contain the topic, and several topics may share it, so each handler fills in its own
     // topic.
     if (subject !== undefined)
-      return this.#listen(checkCustomSubject(subject), anonymousSender(''), (message) =>
+      return this.#listen(checkCustomSubject(subject), createAnonymousSenderReader(''), (message) =>
         handler({ ...message, topic }),
       );
     return this.#listen(
@@ -197,12 +197,12 @@ export class BusCore implements Bus {
   }
 
   live(actor: string, envelope: unknown): void {
-    this.#send(this.#subjects.live + actorTokens(actor), envelope, undefined);
+    this.#send(this.#subjects.live + actorPathToSubject(actor), envelope, undefined);
   }
 
   watch(node: string, actor: string, handler: (actor: string, envelope: unknown) => void): Unsubscribe {
     const root = this.#subjects.inspectionPrefixOf(node);
-    const subject = root + (actor === '*' ? '>' : actorTokens(actor));
+    const subject = root + (actor === '*' ? '>' : actorPathToSubject(actor));
     return this.#subscribe(subject, undefined, (frame) => {
       const message = this.#decode(frame, 'live', node);
       const path = frame.subject.slice(root.length).replaceAll('.', '/');
@@ -222,7 +222,7 @@ export class BusCore implements Bus {
   #send(subject: string, payload: unknown, options: SendOptions | undefined): void {
     if (this.#isSendingSuppressed) return;
     const { data, contentType } = encodePayload(payload, options?.format);
-    const headers = headerList(contentType, options?.traceparent);
+    const headers = buildHeaders(contentType, options?.traceparent);
     checkSize(this.#transport, subject, data, headers);
     if (this.#transport.connected) this.#transport.publish(subject, data, headers, undefined);
     else if (this.#drainPromise !== undefined) this.#reportFailure({ reason: 'closed', subject });
@@ -234,10 +234,10 @@ export class BusCore implements Bus {
   #listen(subject: string, readSender: SenderReader, handler: MessageHandler): Unsubscribe {
     const subscription = this.#subscriptions.get(subject) ?? this.#openSubscription(subject, readSender);
     // Wrap the handler in a new function, so that registering the same handler twice creates two independent entries.
-    const registration: MessageHandler = (message) => handler(message);
-    subscription.handlers.add(registration);
+    const wrappedHandler: MessageHandler = (message) => handler(message);
+    subscription.handlers.add(wrappedHandler);
     return () => {
-      if (!subscription.handlers.delete(registration) || subscription.handlers.size > 0) return;
+      if (!subscription.handlers.delete(wrappedHandler) || subscription.handlers.size > 0) return;
       this.#subscriptions.delete(subject);
       subscription.unsubscribe();
     };
@@ -318,7 +318,7 @@ export class BusCore implements Bus {
 }
 
 const serviceIdentity = ({ cluster, node, role, clock, random, service }: BusOptions) => ({
-  id: randomToken(random, serviceIdChars),
+  id: randomToken(random, serviceIdLength),
   version: service?.version ?? '0.0.0',
   description: service?.description ?? 'A node of an Isochron cluster.',
   // An application has no role, but must advertise `validator`, because discovery in versions 0.1 to 0.4 filters on it
@@ -330,9 +330,9 @@ const serviceIdentity = ({ cluster, node, role, clock, random, service }: BusOpt
 // ── Buffering while disconnected ────────────────────────────────────────────
 
 /** Maximum number of buffered messages. */
-export const outboxMessagesMax = 1_024;
+export const offlineMessagesMax = 1_024;
 /** Maximum total size of the buffered messages, in characters or bytes. */
-const outboxBytesMax = 4 * 1024 * 1024;
+const offlineBytesMax = 4 * 1024 * 1024;
 
 interface BufferedMessage {
   readonly subject: string;
@@ -347,7 +347,7 @@ class OfflineBuffer {
 
   /** Returns false if the buffer is full. Dropping the newest message keeps the others in order and without gaps. */
   add(subject: string, data: string | Uint8Array, headers: HeaderList | undefined): boolean {
-    if (this.#messages.length >= outboxMessagesMax || this.#bytes + data.length > outboxBytesMax) return false;
+    if (this.#messages.length >= offlineMessagesMax || this.#bytes + data.length > offlineBytesMax) return false;
     // Copy the data, because the caller may reuse its buffer before the connection is back.
     this.#messages.push({ subject, data: typeof data === 'string' ? data : new Uint8Array(data), headers });
     this.#bytes += data.length;

@@ -8,8 +8,8 @@ import { checkCustomSubject, type Subjects, senderTokenPosition } from './subjec
 /** Every node has one service with this name. */
 const serviceName = 'isochron';
 /** The queue group for requests to `any`. This is the default name in ADR-32. */
-export const anyQueueGroup = 'q';
-export const discoveryRoot = '$SRV.';
+export const validatorQueueGroup = 'q';
+export const discoveryPrefix = '$SRV.';
 
 export interface ServiceIdentity {
   readonly id: string;
@@ -32,7 +32,7 @@ interface EndpointStats {
 /**
  * How a request is addressed: to this node (`direct`), to any ready validator (`any`), or to a `custom` subject.
  */
-export type VerbRoute = 'direct' | 'any' | 'custom';
+export type RequestRoute = 'direct' | 'any' | 'custom';
 
 export interface Endpoint {
   readonly name: string;
@@ -48,7 +48,7 @@ type DiscoveryKind = (typeof discoveryKinds)[number];
 
 /** @throws BusNameError */
 export const createEndpoint = (
-  route: VerbRoute,
+  route: RequestRoute,
   subjects: Subjects,
   verb: string,
   customSubject: CustomSubject = {},
@@ -67,12 +67,12 @@ export const createEndpoint = (
       };
     case 'any': {
       const subject = `${subjects.anyRequestPrefix}*.${verb}`;
-      return { name: `${name}-any`, subject, queue: anyQueueGroup, metadata: senderMetadata, stats };
+      return { name: `${name}-any`, subject, queue: validatorQueueGroup, metadata: senderMetadata, stats };
     }
     case 'custom': {
       // The queue group load-balances requests across all processes that serve this subject.
       const subject = checkCustomSubject(customSubject.subject ?? '');
-      return { name: `${name}-own`, subject, queue: anyQueueGroup, metadata: summary, stats };
+      return { name: `${name}-own`, subject, queue: validatorQueueGroup, metadata: summary, stats };
     }
   }
 };
@@ -80,7 +80,7 @@ export const createEndpoint = (
 /** Parses `$SRV.<kind>[.<name>[.<id>]]`. Returns undefined if the subject is invalid or addresses another service. */
 export const parseDiscoveryKind = (subject: string, id: string): DiscoveryKind | undefined => {
   const [root, kind, name, instance, ...rest] = subject.split('.');
-  if (`${root}.` !== discoveryRoot || rest.length > 0) return undefined;
+  if (`${root}.` !== discoveryPrefix || rest.length > 0) return undefined;
   if (name !== undefined && name !== serviceName) return undefined;
   if (instance !== undefined && instance !== id) return undefined;
   return discoveryKinds.find((candidate) => candidate === kind);

@@ -19,9 +19,9 @@ export class AskTimeoutError extends IsochronError {
 /** The subject has no subscriber, because the node is down or no validator is ready. */
 export class NoRespondersError extends IsochronError {
   constructor(to: string, verb: string) {
-    const noResponder = to === '' ? 'no process answers' : `${to} is unreachable, or does not answer`;
-    const responderText = to === 'any' ? 'no validator is ready to answer' : noResponder;
-    super('NO_RESPONDERS', 503, `${responderText} ${verb}`, { details: { to, verb } });
+    const unreachableText = to === '' ? 'no process answers' : `${to} is unreachable, or does not answer`;
+    const reasonText = to === 'any' ? 'no validator is ready to answer' : unreachableText;
+    super('NO_RESPONDERS', 503, `${reasonText} ${verb}`, { details: { to, verb } });
   }
 }
 
@@ -180,13 +180,13 @@ export const errorReply = (error: unknown): ErrorReply => {
   const message = isIsochronError ? error.message.slice(0, messageCharsMax) : 'internal error';
   const headers = [
     [errorCodeHeader, String(isIsochronError ? error.status : internalErrorStatus)],
-    [errorHeader, headerText(message)],
+    [errorHeader, sanitizeHeaderValue(message)],
   ] as const;
   return { headers, body: { error: { code, message, details: isIsochronError ? error.details : {} } } };
 };
 
 /** Sanitises a header value, which must be one line of printable ASCII (NATS ADR-4). */
-const headerText = (text: string): string => text.replace(/[^\x20-\x7e]+/g, ' ').trim();
+const sanitizeHeaderValue = (text: string): string => text.replace(/[^\x20-\x7e]+/g, ' ').trim();
 
 type ErrorFields = { readonly [field in 'code' | 'message' | 'details']?: unknown };
 

@@ -17,7 +17,7 @@ import { isRetryable } from './hedgedRequests.ts';
 /** The header that tells a validator how long the caller will wait, in ms. */
 export const timeoutHeader = 'Isochron-Timeout';
 
-export const timeoutOf = (headers: FrameHeaders | undefined): number | undefined => {
+export const parseTimeoutHeader = (headers: FrameHeaders | undefined): number | undefined => {
   const timeoutMs = Number(headers?.get(timeoutHeader, 'insensitive'));
   return timeoutMs > 0 ? timeoutMs : undefined;
 };
@@ -62,7 +62,7 @@ export class FailoverRequests {
   ask(verb: string, timeoutMs: number, send: SendAttempt): Promise<unknown> {
     const { clock } = this.#options;
     const deadlineMs = clock.elapsed() + timeoutMs;
-    const targets = this.#nextTargets(verb);
+    const targets = this.#nextFailoverOrder(verb);
     return new Promise((resolve, reject) => {
       const attempts: Promise<void>[] = [];
       const errors: unknown[] = [];
@@ -98,7 +98,7 @@ export class FailoverRequests {
   }
 
   /** Returns each validator, and then `any`, because new validators may have joined. */
-  #nextTargets(verb: string): readonly string[] {
+  #nextFailoverOrder(verb: string): readonly string[] {
     const { clock, offset, validators } = this.#options;
     // With no known validators, try `any` twice, because an old nats-server may wrongly report "no responders" once
     // (hedgedRequests.ts).

@@ -13,11 +13,11 @@
  *
  * test/bus/permissions.integration.test.ts checks each rule against a real server.
  */
-import type { Verbs } from '../protocol/declaration.ts';
+import type { RpcMethodTable } from '../protocol/declaration.ts';
 import type { Role } from '../protocol/roles.ts';
 import { verbs as verbTable } from '../protocol/verbs.ts';
-import { anyQueueGroup, discoveryKinds, discoveryRoot } from './discovery.ts';
-import { applicationVerbPrefix, subjectsOf } from './subjects.ts';
+import { validatorQueueGroup, discoveryKinds, discoveryPrefix } from './discovery.ts';
+import { applicationMethodPrefix, subjectsOf } from './subjects.ts';
 
 export interface Permissions {
   readonly publish: readonly string[];
@@ -35,28 +35,28 @@ const nodeRoles: ReadonlySet<Role> = new Set(['validator', 'device', 'client', '
 const watcherRoles: ReadonlySet<Role> = new Set(['host', 'operator', 'viewer']);
 /** The roles of the nodes that run an application's actors, and may call their RPC methods. */
 const applicationRoles: ReadonlySet<Role> = new Set(['validator', 'device']);
-const discoverySubjects = discoveryKinds.flatMap((kind) => [`${discoveryRoot}${kind}`, `${discoveryRoot}${kind}.>`]);
+const discoverySubjects = discoveryKinds.flatMap((kind) => [`${discoveryPrefix}${kind}`, `${discoveryPrefix}${kind}.>`]);
 
 /**
  * Returns the permissions of one user. Operators and viewers use their role as their name.
  * @throws BusNameError if the cluster or node name cannot be used in a subject
  */
-export const permissionsFor = (cluster: string, node: string, role: Role, verbs: Verbs = verbTable): Permissions => {
+export const permissionsFor = (cluster: string, node: string, role: Role, verbs: RpcMethodTable = verbTable): Permissions => {
   const { prefix, live, unicastPrefix, requestPrefix, anyRequestPrefix, inbox } = subjectsOf(cluster, node);
   const isNode = nodeRoles.has(role);
   const isWatcher = watcherRoles.has(role);
-  const callableVerbs = Object.keys(verbs).filter((verb) => verbs[verb]?.askedBy.includes(role));
+  const callableMethods = Object.keys(verbs).filter((verb) => verbs[verb]?.askedBy.includes(role));
   return {
     publish: [
       ...(isNode ? [`${prefix}say.${node}.>`, `${prefix}tell.*.${node}.>`, `${live}>`] : []),
-      ...callableVerbs.map((verb) => `${prefix}ask.*.${node}.${verb}`),
-      ...(applicationRoles.has(role) ? [`${prefix}ask.*.${node}.${applicationVerbPrefix}*`] : []),
+      ...callableMethods.map((verb) => `${prefix}ask.*.${node}.${verb}`),
+      ...(applicationRoles.has(role) ? [`${prefix}ask.*.${node}.${applicationMethodPrefix}*`] : []),
       ...(isWatcher ? discoverySubjects : []),
     ],
     subscribe: [
       `${prefix}say.>`,
-      ...(isNode ? [`${unicastPrefix}>`, `${requestPrefix}>`, `${discoveryRoot}>`] : []),
-      ...(role === 'validator' ? [`${anyRequestPrefix}> ${anyQueueGroup}`] : []),
+      ...(isNode ? [`${unicastPrefix}>`, `${requestPrefix}>`, `${discoveryPrefix}>`] : []),
+      ...(role === 'validator' ? [`${anyRequestPrefix}> ${validatorQueueGroup}`] : []),
       ...(isWatcher ? [`${prefix}live.>`] : []),
       `${inbox}>`,
     ],

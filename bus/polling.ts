@@ -23,11 +23,11 @@ interface PollingOptions {
 export const startPolling = ({ bus, clock, hintTopic, intervalMs, poll }: PollingOptions): Unsubscribe => {
   const timer = new Timeout(clock);
   let isStopped = false;
-  let hasHint = false;
+  let isEarlyPollRequested = false;
 
-  const schedule = (): void => timer.start(hasHint ? hintDelayMs : intervalMs, runPoll);
+  const schedule = (): void => timer.start(isEarlyPollRequested ? hintDelayMs : intervalMs, runPoll);
   const runPoll = (): void => {
-    hasHint = false;
+    isEarlyPollRequested = false;
     void poll().finally(() => {
       if (!isStopped) schedule();
     });
@@ -35,8 +35,8 @@ export const startPolling = ({ bus, clock, hintTopic, intervalMs, poll }: Pollin
   schedule();
 
   const unsubscribeHints = bus.hear(hintTopic, () => {
-    if (hasHint) return;
-    hasHint = true;
+    if (isEarlyPollRequested) return;
+    isEarlyPollRequested = true;
     // Bring the next poll forward. If a poll is running, it may have missed the change, and will schedule the early
     // poll when it ends.
     if (timer.isPending) schedule();

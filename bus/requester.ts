@@ -2,11 +2,11 @@
  * The client side of request/reply. It uses plain publish and subscribe with one reply inbox per connection,
  * `_INBOX.<from>.<random>.<n>`, because the client library's `request()` takes four times as long under load.
  */
-import type { Verbs } from '../protocol/declaration.ts';
+import type { RpcMethodTable } from '../protocol/declaration.ts';
 import { type GivenRequest, type Verb, type VerbReply, verbs } from '../protocol/verbs.ts';
 import type { Clock } from '../timing/clock.ts';
 import type { AskOptions, Bus, BusRandom, Frame, HeaderList, Transport } from './bus.ts';
-import { checkSize, contentTypeHeader, decodeFrame, encodePayload, frameFormat, headerList } from './codec.ts';
+import { checkSize, contentTypeHeader, decodeFrame, encodePayload, frameFormat, buildHeaders } from './codec.ts';
 import { Deadlines, type Expirable } from './deadlines.ts';
 import {
   AskTimeoutError,
@@ -26,7 +26,7 @@ export const askTimeoutDefaultMs = 5_000;
 /** The maximum timeout stays below one minute, after which the permission to reply expires (`allow_responses`). */
 export const askTimeoutMaxMs = 55_000;
 /** The length of the random inbox token, which distinguishes two connections with the same node name. */
-const inboxRandomChars = 18;
+const inboxTokenLength = 18;
 const noRespondersStatus = 503;
 
 class PendingRequest implements Expirable {
@@ -70,7 +70,7 @@ interface RequesterOptions {
   readonly subjects: Subjects;
   readonly clock: Clock;
   readonly random: BusRandom;
-  readonly verbs: Verbs;
+  readonly verbs: RpcMethodTable;
   /** The validators to which a request to `any` may be hedged. */
   readonly validators: readonly string[];
 }
@@ -81,7 +81,7 @@ export class Requester {
   readonly #transport: Transport;
   readonly #subjects: Subjects;
   readonly #deadlines: Deadlines;
-  readonly #verbs: Verbs;
+  readonly #verbs: RpcMethodTable;
   /** The validators, starting with the one that most recently replied to a hedge. */
   #validators: readonly string[];
   readonly #inbox: string;
@@ -98,7 +98,7 @@ export class Requester {
     this.#verbs = verbs;
     this.#validators = validators;
     this.#deadlines = new Deadlines(clock);
-    const token = randomToken(random, inboxRandomChars);
+    const token = randomToken(random, inboxTokenLength);
     this.#inbox = `${subjects.inbox}${token}.`;
     this.#failover = new FailoverRequests({
       validators,
@@ -157,7 +157,7 @@ export class Requester {
     const timeoutMs = checkTimeout(options.timeoutMs);
     const { data, contentType } = encodePayload(request, options.format);
     const spec = this.#verbs[outgoing.verb];
-    let headers = headerList(contentType, options.traceparent);
+    let headers = buildHeaders(contentType, options.traceparent);
     // Add the timeout header only to requests that can wait in a validator's queue. The others are faster without
     // headers.
     if (spec?.any && !spec.reads)
@@ -174,8 +174,8 @@ export class Requester {
     if (options.signal !== undefined) this.#abortOn(pending, options.signal);
     const reply = this.#inbox + pending.id;
     // Hedge only small requests, because a hedge's extra header and longer subject could exceed the size limit.
-    const hasSpaceForHedge = data.length < this.#transport.maxPayload / 4;
-    if (outgoing.to === 'any' && hasSpaceForHedge && spec?.reads)
+    const isSmallEnoughToHedge = data.length < this.#transport.maxPayload / 4;
+    if (outgoing.to === 'any' && isSmallEnoughToHedge && spec?.reads)
       pending.hedge = new HedgedRequest({
         validators: this.#validators,
         timeoutMs,
@@ -285,14 +285,14 @@ export const randomToken = (random: BusRandom, length: number): string => {
 };
 
 /** The part of a bus that sends requests. */
-export type Asker = Pick<Bus, 'ask'>;
+export type RequestSender = Pick<Bus, 'ask'>;
 
 /**
  * Calls a built-in verb with a typed request and a validated reply.
  * @throws ReplyInvalidError and the errors of `Bus.ask`
  */
 export const askVerb = async <V extends Verb>(
-  bus: Asker,
+  bus: RequestSender,
   to: string,
   verb: V,
   request: GivenRequest<V>,

@@ -7,7 +7,7 @@
  * that the caller sends to a specific validator when the reply is late (hedgedRequests.ts).
  */
 import type { z } from 'zod';
-import type { VerbSpec, Verbs } from '../protocol/declaration.ts';
+import type { RpcMethodSpec, RpcMethodTable } from '../protocol/declaration.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import type { Clock } from '../timing/clock.ts';
 import { isPromiseLike } from '../timing/promises.ts';
@@ -28,26 +28,26 @@ import {
   decodeFrame,
   encodePayload,
   frameFormat,
-  headerList,
+  buildHeaders,
   traceparentOf,
   unsupportedFormatError,
 } from './codec.ts';
 import {
-  anyQueueGroup,
+  validatorQueueGroup,
   createEndpoint,
   discoveryReply,
-  discoveryRoot,
+  discoveryPrefix,
   type Endpoint,
   parseDiscoveryKind,
   type ServiceIdentity,
-  type VerbRoute,
+  type RequestRoute,
 } from './discovery.ts';
 import { BadRequestError, errorReply, UnknownVerbError } from './errors.ts';
-import { timeoutOf } from './failoverRequests.ts';
+import { parseTimeoutHeader } from './failoverRequests.ts';
 import { isHedge } from './hedgedRequests.ts';
 import {
-  anonymousSender,
-  applicationVerbPrefix,
+  createAnonymousSenderReader,
+  applicationMethodPrefix,
   checkDottedName,
   createSenderReader,
   type SenderReader,
@@ -62,12 +62,12 @@ import {
 export const requestsInFlightMax = 1_024;
 const nsPerMs = 1_000_000;
 
-type VerbKind = 'builtIn' | 'application';
+type MethodKind = 'builtIn' | 'application';
 
-interface ServedVerb extends Readonly<Record<VerbRoute, Endpoint | undefined>> {
+interface ServedMethod extends Readonly<Record<RequestRoute, Endpoint | undefined>> {
   readonly verb: string;
   /** The declaration of a built-in verb. An application-defined verb has none, and validates its own requests. */
-  readonly spec: VerbSpec | undefined;
+  readonly spec: RpcMethodSpec | undefined;
   readonly handler: RequestHandler;
 }
 
@@ -92,7 +92,7 @@ interface ResponderOptions {
   readonly subscribe: (subject: string, queue: string | undefined, handler: FrameHandler) => Unsubscribe;
   readonly subjects: Subjects;
   readonly clock: Clock;
-  readonly verbs: Verbs;
+  readonly verbs: RpcMethodTable;
   readonly service: ServiceIdentity;
   /** Whether this node serves requests to `any` when it is ready. */
   readonly canServeAny: boolean;
@@ -101,16 +101,16 @@ interface ResponderOptions {
 
 export class Responder {
   readonly #options: ResponderOptions;
-  readonly #servedVerbs = new Map<string, ServedVerb>();
+  readonly #servedMethods = new Map<string, ServedMethod>();
   /** Whether this node has registered as a service, which happens with its first verb. */
-  #isService = false;
+  #isServiceRegistered = false;
   /** Unsubscribes from `any`. It is set while this node serves those requests. */
-  #unsubscribeAny: Unsubscribe | undefined;
+  #leaveQueueGroup: Unsubscribe | undefined;
   /** The only verbs that are currently served, or undefined for all. */
-  #allowedVerbs: ReadonlySet<string> | undefined;
-  readonly #inFlight: Record<VerbKind, number> = { builtIn: 0, application: 0 };
+  #allowedMethods: ReadonlySet<string> | undefined;
+  readonly #inFlight: Record<MethodKind, number> = { builtIn: 0, application: 0 };
   /** The reply subjects of the requests in progress that may be hedged. */
-  readonly #hedgeableReplies = new Set<string>();
+  readonly #inFlightReplySubjects = new Set<string>();
   #idleWaiters: (() => void)[] = [];
 
   constructor(options: ResponderOptions) {
@@ -122,23 +122,23 @@ export class Responder {
     const spec = Object.hasOwn(verbs, verb) ? verbs[verb] : undefined;
     if (spec === undefined && (customSubject === undefined || hasBuiltInPrefix(verbs, verb)))
       throw new UnknownVerbError(verb);
-    if (this.#servedVerbs.has(verb))
+    if (this.#servedMethods.has(verb))
       throw new IsochronError('VERB_TAKEN', 409, `${verb} already has a handler`, { details: { verb } });
     checkDottedName('verb', verb);
-    const endpointFor = (route: VerbRoute): Endpoint => createEndpoint(route, subjects, verb, customSubject);
+    const endpointFor = (route: RequestRoute): Endpoint => createEndpoint(route, subjects, verb, customSubject);
     const customEndpoint = customSubject?.subject === undefined ? undefined : endpointFor('custom');
-    const allowsAny = spec?.any ?? verb.startsWith(applicationVerbPrefix);
-    const any = allowsAny && canServeAny ? endpointFor('any') : undefined;
-    this.#servedVerbs.set(verb, { verb, spec, handler, direct: endpointFor('direct'), any, custom: customEndpoint });
+    const isLoadBalanced = spec?.any ?? verb.startsWith(applicationMethodPrefix);
+    const any = isLoadBalanced && canServeAny ? endpointFor('any') : undefined;
+    this.#servedMethods.set(verb, { verb, spec, handler, direct: endpointFor('direct'), any, custom: customEndpoint });
     this.#startService();
     const unsubscribe =
       customEndpoint &&
-      subscribe(customEndpoint.subject, anyQueueGroup, (frame) =>
-        this.#onRequest(frame, anonymousSender(verb), 'custom'),
+      subscribe(customEndpoint.subject, validatorQueueGroup, (frame) =>
+        this.#onRequest(frame, createAnonymousSenderReader(verb), 'custom'),
       );
     return () => {
       unsubscribe?.();
-      this.#servedVerbs.delete(verb);
+      this.#servedMethods.delete(verb);
     };
   }
 
@@ -147,11 +147,11 @@ export class Responder {
    * @throws the errors of `BusCore.askOwn`
    */
   async askOwn(from: string, verb: string, request: unknown, timeoutMs?: number): Promise<unknown> {
-    const servedVerb = this.#servedVerbs.get(verb);
-    if (servedVerb === undefined) throw new UnknownVerbError(verb);
-    const payload = checkRequest(servedVerb.spec, request);
-    const any = servedVerb.spec?.any ? { any: true as const } : undefined;
-    return servedVerb.handler({
+    const servedMethod = this.#servedMethods.get(verb);
+    if (servedMethod === undefined) throw new UnknownVerbError(verb);
+    const payload = checkRequest(servedMethod.spec, request);
+    const any = servedMethod.spec?.any ? { any: true as const } : undefined;
+    return servedMethod.handler({
       from,
       verb,
       payload,
@@ -164,18 +164,18 @@ export class Responder {
   setReady(ready: boolean): void {
     const { canServeAny, subscribe, subjects } = this.#options;
     if (!ready) {
-      this.#unsubscribeAny?.();
-      this.#unsubscribeAny = undefined;
-    } else if (canServeAny && this.#unsubscribeAny === undefined) {
+      this.#leaveQueueGroup?.();
+      this.#leaveQueueGroup = undefined;
+    } else if (canServeAny && this.#leaveQueueGroup === undefined) {
       const readSender = createSenderReader(subjects.anyRequestPrefix.length);
-      this.#unsubscribeAny = subscribe(`${subjects.anyRequestPrefix}>`, anyQueueGroup, (frame) =>
+      this.#leaveQueueGroup = subscribe(`${subjects.anyRequestPrefix}>`, validatorQueueGroup, (frame) =>
         this.#onRequest(frame, readSender, 'any'),
       );
     }
   }
 
   answerOnly(verbs: readonly string[] | undefined): void {
-    this.#allowedVerbs = verbs && new Set(verbs);
+    this.#allowedMethods = verbs && new Set(verbs);
   }
 
   /** Resolves when all requests in progress have been replied to. */
@@ -190,15 +190,15 @@ export class Responder {
 
   /** Subscribes to direct requests and to service discovery. Only the first call has an effect. */
   #startService(): void {
-    if (this.#isService) return;
-    this.#isService = true;
+    if (this.#isServiceRegistered) return;
+    this.#isServiceRegistered = true;
     const { subscribe, subjects } = this.#options;
     const readSender = createSenderReader(subjects.requestPrefix.length);
     subscribe(`${subjects.requestPrefix}>`, undefined, (frame) => this.#onRequest(frame, readSender, 'direct'));
-    subscribe(`${discoveryRoot}>`, undefined, (frame) => this.#onDiscovery(frame));
+    subscribe(`${discoveryPrefix}>`, undefined, (frame) => this.#onDiscovery(frame));
   }
 
-  #onRequest(frame: Frame, readSender: SenderReader, route: VerbRoute): void {
+  #onRequest(frame: Frame, readSender: SenderReader, route: RequestRoute): void {
     const { headers, subject } = frame;
     const reply = this.#replySubjectOf(frame);
     if (reply === undefined) return;
@@ -208,45 +208,45 @@ export class Responder {
       return;
     }
     const { from, topic: verb } = sender;
-    if (this.#allowedVerbs?.has(verb) === false) return;
+    if (this.#allowedMethods?.has(verb) === false) return;
     // Drop a hedge of a request that is already running here. Both have the same reply subject, which permits only one
     // reply.
-    if (isHedge(headers) && this.#hedgeableReplies.has(reply)) return;
+    if (isHedge(headers) && this.#inFlightReplySubjects.has(reply)) return;
     const contentType = contentTypeOf(headers);
-    const servedVerb = this.#servedVerbs.get(verb);
+    const servedMethod = this.#servedMethods.get(verb);
     const context: ReplyContext = {
       subject,
       reply,
       format: 'json',
       hasContentType: contentType !== undefined && contentType !== '',
       traceparent: traceparentOf(headers),
-      endpoint: servedVerb?.[route],
+      endpoint: servedMethod?.[route],
       startedMs: this.#options.clock.elapsed(),
     };
     try {
       context.format = requestFormat(frame, contentType);
-      if (servedVerb === undefined || context.endpoint === undefined) throw new UnknownVerbError(verb);
+      if (servedMethod === undefined || context.endpoint === undefined) throw new UnknownVerbError(verb);
       context.endpoint.stats.requests++;
-      if (isHedge(headers) && this.#unsubscribeAny === undefined) throw notReadyError();
-      this.#invoke(servedVerb, context, from, frame);
+      if (isHedge(headers) && this.#leaveQueueGroup === undefined) throw notReadyError();
+      this.#invoke(servedMethod, context, from, frame);
     } catch (error) {
       this.#replyWithError(context, error);
     }
   }
 
-  #invoke(servedVerb: ServedVerb, context: ReplyContext, from: string, frame: Frame): void {
+  #invoke(servedMethod: ServedMethod, context: ReplyContext, from: string, frame: Frame): void {
     const { endpoint, format, traceparent } = context;
-    const payload = checkRequest(servedVerb.spec, decodeFrame(frame, format));
-    const kind = servedVerb.spec === undefined ? 'application' : 'builtIn';
+    const payload = checkRequest(servedMethod.spec, decodeFrame(frame, format));
+    const kind = servedMethod.spec === undefined ? 'application' : 'builtIn';
     if (this.#inFlight[kind] >= requestsInFlightMax) throw busyError();
-    const timeoutMs = timeoutOf(frame.headers);
-    const result = servedVerb.handler({
+    const timeoutMs = parseTimeoutHeader(frame.headers);
+    const result = servedMethod.handler({
       from,
-      verb: servedVerb.verb,
+      verb: servedMethod.verb,
       payload,
       format,
       ...(traceparent === undefined ? undefined : { traceparent }),
-      ...(endpoint === servedVerb.any || isHedge(frame.headers) ? { any: true } : undefined),
+      ...(endpoint === servedMethod.any || isHedge(frame.headers) ? { any: true } : undefined),
       ...(timeoutMs === undefined ? undefined : { timeoutMs }),
     });
     if (!isPromiseLike(result)) {
@@ -254,15 +254,15 @@ export class Responder {
       return;
     }
     this.#inFlight[kind]++;
-    if (servedVerb.any !== undefined) this.#hedgeableReplies.add(context.reply);
+    if (servedMethod.any !== undefined) this.#inFlightReplySubjects.add(context.reply);
     result.then(
       (value) => this.#finish(kind, context, () => this.#replyWithResult(context, value)),
       (error) => this.#finish(kind, context, () => this.#replyWithError(context, error)),
     );
   }
 
-  #finish(kind: VerbKind, context: ReplyContext, reply: () => void): void {
-    this.#hedgeableReplies.delete(context.reply);
+  #finish(kind: MethodKind, context: ReplyContext, reply: () => void): void {
+    this.#inFlightReplySubjects.delete(context.reply);
     this.#inFlight[kind]--;
     reply();
     if (!this.#isIdle()) return;
@@ -306,7 +306,7 @@ export class Responder {
   ): void {
     const { transport, reportFailure } = this.#options;
     const encoded = encodePayload(value, format === 'cbor' ? 'cbor' : 'json');
-    const standardHeaders = headerList(
+    const standardHeaders = buildHeaders(
       encoded.contentType ?? (hasContentType ? 'application/json' : undefined),
       traceparent,
     );
@@ -326,7 +326,7 @@ export class Responder {
   #onDiscovery(frame: Frame): void {
     const { service, transport } = this.#options;
     const kind = parseDiscoveryKind(frame.subject, service.id);
-    if (kind === undefined || !transport.connected || this.#allowedVerbs !== undefined) return;
+    if (kind === undefined || !transport.connected || this.#allowedMethods !== undefined) return;
     const reply = this.#replySubjectOf(frame);
     if (reply === undefined) return;
     const text = JSON.stringify(discoveryReply(kind, service, this.#endpoints()));
@@ -334,9 +334,9 @@ export class Responder {
   }
 
   #endpoints(): readonly Endpoint[] {
-    const servedVerbs = [...this.#servedVerbs.values()];
-    const anyEndpoints = this.#unsubscribeAny === undefined ? [] : servedVerbs.map(({ any }) => any);
-    return [...servedVerbs.flatMap(({ direct, custom }) => [direct, custom]), ...anyEndpoints].filter(
+    const servedMethods = [...this.#servedMethods.values()];
+    const queueGroupEndpoints = this.#leaveQueueGroup === undefined ? [] : servedMethods.map(({ any }) => any);
+    return [...servedMethods.flatMap(({ direct, custom }) => [direct, custom]), ...queueGroupEndpoints].filter(
       (endpoint) => endpoint !== undefined,
     );
   }
@@ -362,12 +362,12 @@ const requestFormat = (frame: Frame, contentType: string | undefined): Format =>
  * Returns whether a built-in verb has the same prefix (`<concern>.`). If so, an unknown name is probably a typo rather
  * than an application-defined verb.
  */
-const hasBuiltInPrefix = (verbs: Verbs, verb: string): boolean => {
-  const concern = verb.slice(0, verb.indexOf('.') + 1);
-  return Object.keys(verbs).some((builtInVerb) => builtInVerb.startsWith(concern));
+const hasBuiltInPrefix = (verbs: RpcMethodTable, verb: string): boolean => {
+  const methodPrefix = verb.slice(0, verb.indexOf('.') + 1);
+  return Object.keys(verbs).some((builtInMethod) => builtInMethod.startsWith(methodPrefix));
 };
 
-const checkRequest = (spec: VerbSpec | undefined, payload: unknown): unknown => {
+const checkRequest = (spec: RpcMethodSpec | undefined, payload: unknown): unknown => {
   if (spec === undefined) return payload;
   const parseResult = spec.request.safeParse(payload);
   if (parseResult.success) return parseResult.data;

@@ -3,20 +3,20 @@
  * lookup does not depend on the other subscriptions, so that a simulation can connect a thousand nodes.
  */
 
-class Branch<T> {
-  readonly children = new Map<string, Branch<T>>();
+class TrieNode<T> {
+  readonly children = new Map<string, TrieNode<T>>();
   /** The subscriptions whose pattern ends here, each with the sequence number of its addition. */
   readonly subscriptions = new Map<T, number>();
 }
 
 export class SubjectTree<T extends { readonly tokens: readonly string[] }> {
-  readonly #root = new Branch<T>();
+  readonly #root = new TrieNode<T>();
   #nextSequence = 0;
 
   add(subscription: T): void {
     let branch = this.#root;
     for (const token of subscription.tokens) {
-      const child = branch.children.get(token) ?? new Branch<T>();
+      const child = branch.children.get(token) ?? new TrieNode<T>();
       branch.children.set(token, child);
       branch = child;
     }
@@ -24,7 +24,7 @@ export class SubjectTree<T extends { readonly tokens: readonly string[] }> {
   }
 
   delete(subscription: T): void {
-    const deleteBelow = (branch: Branch<T>, depth: number): void => {
+    const deleteFromSubtree = (branch: TrieNode<T>, depth: number): void => {
       const token = subscription.tokens[depth];
       if (token === undefined) {
         branch.subscriptions.delete(subscription);
@@ -32,17 +32,17 @@ export class SubjectTree<T extends { readonly tokens: readonly string[] }> {
       }
       const child = branch.children.get(token);
       if (child === undefined) return;
-      deleteBelow(child, depth + 1);
+      deleteFromSubtree(child, depth + 1);
       if (child.children.size === 0 && child.subscriptions.size === 0) branch.children.delete(token);
     };
-    deleteBelow(this.#root, 0);
+    deleteFromSubtree(this.#root, 0);
   }
 
   /** Returns the subscriptions that match a subject, oldest first. */
   match(subject: string): readonly T[] {
     const tokens = subject.split('.');
     const matches = new Map<T, number>();
-    const visit = (branch: Branch<T> | undefined, depth: number): void => {
+    const visit = (branch: TrieNode<T> | undefined, depth: number): void => {
       if (branch === undefined) return;
       const token = tokens[depth];
       if (token === undefined) {

@@ -15,7 +15,7 @@ export const senderTokenPosition = 6;
  */
 export const inboxRoot = '_INBOX.';
 /** The prefix of the RPC methods that an application's actors may serve and call on the nodes of a cluster. */
-export const applicationVerbPrefix = 'app.';
+export const applicationMethodPrefix = 'app.';
 
 const dottedNamePattern = /^[\w:-]{1,128}\.[\w:-]{1,128}$/;
 const actorPattern = /^[\w:-]{1,128}(\/[\w:-]{1,128}){0,7}$/;
@@ -27,7 +27,7 @@ const checkName = (field: string, text: string): string => {
 };
 
 /** @throws BusNameError unless `text` is the name of a single node, which `any` is not */
-const checkNode = (field: string, text: string): string => {
+const checkNodeName = (field: string, text: string): string => {
   if (text === 'any') throw new BusNameError(field, text, 'the name of one node');
   return checkName(field, text);
 };
@@ -62,7 +62,7 @@ export const checkInboxPrefix = (prefix: string): string => {
 };
 
 /** Converts an actor path `a/b` to the tokens `a.b`. @throws BusNameError */
-export const actorTokens = (actor: string): string => {
+export const actorPathToSubject = (actor: string): string => {
   if (!actorPattern.test(actor))
     throw new BusNameError('actor', actor, 'an actor path such as election or ledger/sync');
   return actor.replaceAll('/', '.');
@@ -75,7 +75,7 @@ export const actorTokens = (actor: string): string => {
 export const subjectsOf = (cluster: string, node: string, inboxPrefix?: string) => {
   const ownInboxRoot = inboxPrefix === undefined ? inboxRoot : `${checkInboxPrefix(inboxPrefix)}.`;
   checkName('cluster', cluster);
-  checkNode('node', node);
+  checkNodeName('node', node);
   const prefix = `iso.v1.${cluster}.`;
   const broadcastSubject = memoizeSubjects((_, topic) => `${prefix}say.${node}.${checkDottedName('topic', topic)}`);
   return {
@@ -93,10 +93,10 @@ export const subjectsOf = (cluster: string, node: string, inboxPrefix?: string) 
       subject.startsWith(inboxRoot) || subject.startsWith(ownInboxRoot) || subject.startsWith('_INBOX_'),
     say: (topic: string) => broadcastSubject('', topic),
     tell: memoizeSubjects(
-      (to, topic) => `${prefix}tell.${checkNode('to', to)}.${node}.${checkDottedName('topic', topic)}`,
+      (to, topic) => `${prefix}tell.${checkNodeName('to', to)}.${node}.${checkDottedName('topic', topic)}`,
     ),
     ask: memoizeSubjects((to, verb) => `${prefix}ask.${checkName('to', to)}.${node}.${checkDottedName('verb', verb)}`),
-    inspectionPrefixOf: (watchedNode: string) => `${prefix}live.${checkNode('node', watchedNode)}.`,
+    inspectionPrefixOf: (watchedNode: string) => `${prefix}live.${checkNodeName('node', watchedNode)}.`,
     broadcastPattern: (topic: string) => `${prefix}say.*.${checkDottedName('topic', topic)}`,
     unicastPattern: (topic: string) => `${prefix}tell.${node}.*.${checkDottedName('topic', topic)}`,
   };
@@ -148,7 +148,7 @@ export const createSenderReader = (start: number): SenderReader => {
 };
 
 /** A sender reader for custom subjects, which do not identify the sender. */
-export const anonymousSender =
+export const createAnonymousSenderReader =
   (topic: string): SenderReader =>
   () => ({ from: '', topic });
 

@@ -49,7 +49,7 @@ class AirUnavailableError extends IsochronError {
   }
 }
 
-export const udpAddressExpected = 'expected an IPv4 address and a port, such as 192.168.1.255:4210';
+export const invalidUdpAddressMessage = 'expected an IPv4 address and a port, such as 192.168.1.255:4210';
 const portMax = 65_535;
 
 /** Parses an address such as `192.168.1.255:4210`. Returns undefined if it is invalid. */
@@ -197,7 +197,7 @@ class UdpTransport implements DatagramTransport {
    * @throws the system error
    */
   async #updateSockets(): Promise<void> {
-    const { address, leads: mayLead } = this.#options;
+    const { address, leads: canBecomeLeader } = this.#options;
     if (!this.#isMulticastOrBroadcast && isBroadcast(address)) {
       this.#isMulticastOrBroadcast = true;
       this.#receiveSocket?.close();
@@ -206,7 +206,7 @@ class UdpTransport implements DatagramTransport {
     const localAddresses = listLocalAddresses();
     for (const [localAddress, socket] of this.#sendSockets)
       if (localAddress !== '' && !localAddresses.includes(localAddress)) this.#dropSocket(localAddress, socket);
-    if (!this.#isMulticastOrBroadcast && mayLead) return;
+    if (!this.#isMulticastOrBroadcast && canBecomeLeader) return;
     this.#receiveSocket ??= await this.#listen();
     if (isMulticast(address))
       for (const localAddress of localAddresses) joinMulticastGroup(this.#receiveSocket, address, localAddress);

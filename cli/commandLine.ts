@@ -59,7 +59,7 @@ export const runCommandLine = async (argv: readonly string[], environment: Proce
 };
 
 /** Runs a command line without a terminal, and collects its output. */
-export const runCaptured = async (
+export const runAndCaptureOutput = async (
   argv: readonly string[],
   { env, cwd, signal }: Pick<ProcessEnvironment, 'env' | 'cwd' | 'signal'>,
 ): Promise<CommandOutput> => {
@@ -121,8 +121,8 @@ export const parseCommandLine = (argv: readonly string[]): Invocation => {
     });
   for (const option of globalOptions) program.addOption(buildOption(option));
   for (const spec of manifest) {
-    const command = buildCommand(spec, (parsedCall) => {
-      call = parsedCall;
+    const command = buildCommand(spec, (parsedCommand) => {
+      call = parsedCommand;
     });
     program.addCommand(command.copyInheritedSettings(program), { hidden: spec.hidden === true });
   }
@@ -184,7 +184,7 @@ const expandListAlias = (argv: readonly string[]): readonly string[] => {
     : argv;
 };
 
-const buildCommand = (spec: ManifestEntry, onCall: (call: ParsedCommand) => void): Command => {
+const buildCommand = (spec: ManifestEntry, onParsed: (call: ParsedCommand) => void): Command => {
   const { args = [] } = spec;
   const options = collectOptions(spec);
   const command = new Command(spec.name).summary(spec.summary).helpGroup(`${spec.group}:`);
@@ -201,7 +201,7 @@ const buildCommand = (spec: ManifestEntry, onCall: (call: ParsedCommand) => void
     const values = explicitOptionValues(options, command);
     for (const [index, { name }] of args.entries()) values[name] = command.processedArgs[index];
     if (takesOnlySubcommands(spec)) values.action = resolveSubcommand(spec, command.args[0], values);
-    onCall({ spec, args: withDefaults(spec, values) });
+    onParsed({ spec, args: withDefaults(spec, values) });
   });
 };
 
@@ -291,7 +291,7 @@ const executeCommand = async (
     stdin,
     signal,
     onExit: (cleanup) => void cleanups.push(cleanup),
-    runCommand: (argv) => runCaptured(argv, { env, cwd, signal }),
+    runCommand: (argv) => runAndCaptureOutput(argv, { env, cwd, signal }),
   };
   try {
     const completion = runHandler(spec.name, context, args).then((code) => code ?? exitCodes.ok);

@@ -7,7 +7,7 @@ import { commandGroups } from './manifest/groups.ts';
 import { type CommandSpec, type HelpTopic, type OptionSpec, takesOnlySubcommands } from './manifest/spec.ts';
 import { manifest } from './manifest.ts';
 
-const exitMeanings: Readonly<Record<keyof typeof exitCodes, string>> = {
+const exitCodeDescriptions: Readonly<Record<keyof typeof exitCodes, string>> = {
   ok: 'success',
   failure: 'the command failed, or you declined a confirmation; stderr gives the reason',
   usage: 'invalid argument or file; nothing was started',
@@ -64,7 +64,7 @@ const commandSection = (spec: CommandSpec): readonly string[] => [
   }),
 ];
 
-export const cliPage = (): string =>
+export const renderCliReference = (): string =>
   [
     '# CLI reference',
     '',
@@ -86,7 +86,7 @@ export const cliPage = (): string =>
     '',
     '| Code | Meaning |',
     '|---|---|',
-    ...Object.entries(exitCodes).map(([name, code]) => `| ${code} | ${exitMeanings[name as keyof typeof exitCodes]} |`),
+    ...Object.entries(exitCodes).map(([name, code]) => `| ${code} | ${exitCodeDescriptions[name as keyof typeof exitCodes]} |`),
     '',
     ...Object.keys(commandGroups).flatMap((group) => [
       `## ${group}`,

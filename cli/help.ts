@@ -14,17 +14,17 @@ import { manifest } from './manifest.ts';
 /** Replaces commander's `formatHelp`. */
 export const formatHelp = (command: Command, helper: Help): string => {
   const spec = manifest.find(({ name }) => name === command.name());
-  if (spec === undefined) return `${withBlockLast(formatDefaultHelp(command, helper), 'Options:')}\n`;
+  if (spec === undefined) return `${moveSectionToEnd(formatDefaultHelp(command, helper), 'Options:')}\n`;
   const subcommand = findSubcommand(spec, command.args[0]);
   const displayedCommand =
-    subcommand === undefined ? commandHelp(spec) : topicHelp(`${spec.name} ${subcommand.name}`, subcommand);
+    subcommand === undefined ? commandHelp(spec) : buildHelpCommand(`${spec.name} ${subcommand.name}`, subcommand);
   displayedCommand.parent = command.parent;
   const { examples = {}, json } = subcommand ?? spec;
   const exampleLines = Object.entries(examples).map(([line, purpose]) => `  ${line}\n      ${purpose}`);
   const jsonLines = json === undefined ? [] : helper.boxWrap(json, (helper.helpWidth ?? 80) - 2).split('\n');
   const hasSubcommandHelp = subcommand === undefined && spec.subcommands !== undefined;
   const sections = [
-    withBlockLast(formatDefaultHelp(displayedCommand, helper), 'Global Options:'),
+    moveSectionToEnd(formatDefaultHelp(displayedCommand, helper), 'Global Options:'),
     ...(json === undefined ? [] : [['JSON output (--json):', ...jsonLines].join('\n  ')]),
     ...(exampleLines.length === 0 ? [] : [['Examples:', ...exampleLines].join('\n')]),
     ...(hasSubcommandHelp ? [`For the options of a subcommand, run: isochron ${spec.name} <subcommand> --help`] : []),
@@ -36,14 +36,14 @@ const formatDefaultHelp = (command: Command, helper: Help): string =>
   Help.prototype.formatHelp.call(helper, command, helper);
 
 /** Moves the block with this heading to the end, so that global options appear below the list of commands. */
-const withBlockLast = (text: string, heading: string): string => {
+const moveSectionToEnd = (text: string, heading: string): string => {
   const blocks = text.trimEnd().split('\n\n');
-  const isMoved = (block: string): boolean => block.startsWith(heading);
-  return [...blocks.filter((block) => !isMoved(block)), ...blocks.filter(isMoved)].join('\n\n');
+  const isTargetSection = (block: string): boolean => block.startsWith(heading);
+  return [...blocks.filter((block) => !isTargetSection(block)), ...blocks.filter(isTargetSection)].join('\n\n');
 };
 
 /** Builds a commander command that is only displayed, never used for parsing. */
-const topicHelp = (name: string, { args = [], description, options = [] }: HelpTopic): Command => {
+const buildHelpCommand = (name: string, { args = [], description, options = [] }: HelpTopic): Command => {
   const command = new Command(name).description(description).helpCommand(false).helpOption(false);
   for (const spec of args) command.addArgument(new Argument(argumentText(spec), spec.summary));
   for (const spec of options) {
@@ -55,8 +55,8 @@ const topicHelp = (name: string, { args = [], description, options = [] }: HelpT
 
 const commandHelp = (spec: CommandSpec): Command => {
   const command = takesOnlySubcommands(spec)
-    ? topicHelp(spec.name, { ...spec, args: [] }).usage('<subcommand> [options]')
-    : topicHelp(spec.name, spec);
+    ? buildHelpCommand(spec.name, { ...spec, args: [] }).usage('<subcommand> [options]')
+    : buildHelpCommand(spec.name, spec);
   for (const { name, alias, summary } of spec.subcommands ?? []) {
     const entry = new Command(name).summary(summary).helpGroup('Subcommands:');
     command.addCommand(alias === undefined ? entry : entry.alias(alias));

@@ -1,21 +1,21 @@
 /** The global options for connecting to NATS servers that do not belong to an Isochron cluster. */
 import type { GlobalOptions } from '../cluster/findCluster.ts';
 
-const fileValue = { kind: 'text', placeholder: 'file', completes: 'file' } as const;
-const nameValue = { kind: 'text', placeholder: 'name' } as const;
+const fileValueSpec = { kind: 'text', placeholder: 'file', completes: 'file' } as const;
+const nameValueSpec = { kind: 'text', placeholder: 'name' } as const;
 
 export const loginOptions = [
-  { name: 'creds', field: 'creds', summary: 'NATS .creds file or nkey seed file (NATS_CREDS)', value: fileValue },
-  { name: 'tlsca', field: 'tlsca', summary: 'CA certificate of the NATS servers (NATS_CA)', value: fileValue },
-  { name: 'tlscert', field: 'tlscert', summary: 'NATS client certificate (NATS_CERT)', value: fileValue },
-  { name: 'tlskey', field: 'tlskey', summary: 'private key of that certificate (NATS_KEY)', value: fileValue },
+  { name: 'creds', field: 'creds', summary: 'NATS .creds file or nkey seed file (NATS_CREDS)', value: fileValueSpec },
+  { name: 'tlsca', field: 'tlsca', summary: 'CA certificate of the NATS servers (NATS_CA)', value: fileValueSpec },
+  { name: 'tlscert', field: 'tlscert', summary: 'NATS client certificate (NATS_CERT)', value: fileValueSpec },
+  { name: 'tlskey', field: 'tlskey', summary: 'private key of that certificate (NATS_KEY)', value: fileValueSpec },
   { name: 'insecure', field: 'insecure', summary: 'allow a remote NATS server without TLS' },
-  { name: 'js-domain', field: 'domain', summary: 'JetStream domain (NATS_JS_DOMAIN)', value: nameValue },
+  { name: 'js-domain', field: 'domain', summary: 'JetStream domain (NATS_JS_DOMAIN)', value: nameValueSpec },
   {
     name: 'inbox-prefix',
     field: 'inboxPrefix',
     summary: 'prefix of reply subjects (NATS_INBOX_PREFIX)',
-    value: nameValue,
+    value: nameValueSpec,
   },
 ] as const;
 

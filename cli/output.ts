@@ -30,13 +30,13 @@ export type Colour = keyof typeof colourCodes;
 /** Colours a text, or returns it unchanged when colours are off. */
 export type Paint = (colour: Colour, text: string) => string;
 
-const paintCodePattern = new RegExp(`(\u001b\\[(?:0|${Object.values(colourCodes).join('|')})m)`);
+const allowedColourCodePattern = new RegExp(`(\u001b\\[(?:0|${Object.values(colourCodes).join('|')})m)`);
 
 /** Escapes control characters but keeps the colour codes of `Paint`, none of which can hide or move text. */
 export const escapeKeepingColours = (line: string): string =>
   line
     // `split` puts the captured colour codes at the odd indices.
-    .split(paintCodePattern)
+    .split(allowedColourCodePattern)
     .map((part, i) => (i % 2 === 0 ? plain(part) : part))
     .join('');
 

@@ -51,10 +51,10 @@ export const pushBack = (fd: number, bytes: Buffer, random: Context['random']): 
       const writtenLength = trySystemCall(() => writeSync(writeFd, block));
       if (writtenLength === undefined) return unreadBytes;
       const isComplete = writtenLength === block.length;
-      const frontBytes = readAvailable(fd, marker.length) ?? noBytes;
-      if (isComplete && frontBytes.equals(marker)) return noBytes;
+      const firstPipeBytes = readAvailable(fd, marker.length) ?? noBytes;
+      if (isComplete && firstPipeBytes.equals(marker)) return noBytes;
 
-      const content = Buffer.concat([frontBytes, readAvailable(fd, pipeBytesMax) ?? noBytes]);
+      const content = Buffer.concat([firstPipeBytes, readAvailable(fd, pipeBytesMax) ?? noBytes]);
       const blockStart = content.indexOf(block.subarray(0, writtenLength));
       // The block is missing only if another process is reading the pipe at the same time.
       if (blockStart < 0) return Buffer.concat([unreadBytes, content]);

@@ -17,7 +17,7 @@ export interface StuckActors {
 }
 
 /** The timeout is long because a process reads all its records to answer its first query. */
-const scanTimeout = { timeoutMs: 15_000 };
+const scanRequestOptions = { timeoutMs: 15_000 };
 
 const findDurableChildren = (node: TreeNode): readonly TreeNode[] => [
   ...(node.status === 'running' && (node.hasKeys || node.isSingleton) ? [node] : []),
@@ -28,9 +28,9 @@ const queryCounts = async ({ bus }: Pick<Connection, 'bus'>, { id, hasKeys }: Tr
   const processName = id.slice(0, id.indexOf('/'));
   let deadLetters: number | null = null;
   try {
-    deadLetters = (await askVerb(bus, processName, 'actor.letters', { id, limit: 1 }, scanTimeout)).total;
+    deadLetters = (await askVerb(bus, processName, 'actor.letters', { id, limit: 1 }, scanRequestOptions)).total;
     if (!hasKeys) return { id, unreadable: 0, deadLetters };
-    const { statuses } = await askVerb(bus, processName, 'actor.keys', { id, limit: 1, details: true }, scanTimeout);
+    const { statuses } = await askVerb(bus, processName, 'actor.keys', { id, limit: 1, details: true }, scanRequestOptions);
     return { id, unreadable: statuses?.unreadable ?? null, deadLetters };
   } catch (error) {
     return { id, unreadable: null, deadLetters, error: errorText(error) };

@@ -33,8 +33,8 @@ const rowsDefault = 24;
 const controlSequenceIntroducer = '\u001b[';
 const hideCursor = `${controlSequenceIntroducer}?25l`;
 const showCursor = `${controlSequenceIntroducer}?25h`;
-const enterAlternate = `${controlSequenceIntroducer}?1049h`;
-const leaveAlternate = `${controlSequenceIntroducer}?1049l`;
+const enterAlternateScreen = `${controlSequenceIntroducer}?1049h`;
+const leaveAlternateScreen = `${controlSequenceIntroducer}?1049l`;
 const eraseLine = `${controlSequenceIntroducer}K`;
 const eraseBelow = `${controlSequenceIntroducer}J`;
 const cursorHome = `${controlSequenceIntroducer}H`;
@@ -52,7 +52,7 @@ class BlockScreen implements Screen {
   constructor(stream: TerminalStream, { isAlternateScreen }: { readonly isAlternateScreen: boolean }) {
     this.#stream = stream;
     this.#isAlternateScreen = isAlternateScreen;
-    stream.write((isAlternateScreen ? enterAlternate : '') + hideCursor);
+    stream.write((isAlternateScreen ? enterAlternateScreen : '') + hideCursor);
   }
 
   get width(): number {
@@ -87,7 +87,7 @@ class BlockScreen implements Screen {
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#stream.write(showCursor + (this.#isAlternateScreen ? leaveAlternate : ''));
+    this.#stream.write(showCursor + (this.#isAlternateScreen ? leaveAlternateScreen : ''));
   }
 
   /**

@@ -8,8 +8,8 @@ import type { Bus } from '../bus/bus.ts';
 import { RemoteError } from '../bus/errors.ts';
 import { connectNats } from '../bus/nats/transport.ts';
 import { fromBase64, fromHex, toBase64, toHex } from '../protocol/bytes.ts';
-import { createAgreer } from '../protocol/crypto.ts';
-import { type FeatureBits, matProof, pseudonymOf } from '../protocol/identity/featureKeys.ts';
+import { createKeyAgreement } from '../protocol/crypto.ts';
+import { type FeatureBits, computeTokenRequestProof, pseudonymOf } from '../protocol/identity/featureKeys.ts';
 import { MacError, parseMac } from '../protocol/identity/identity.ts';
 import { openKeys, type SealRecipient } from '../protocol/identity/seal.ts';
 import { type KeyRequest, measurementField } from '../protocol/identity/verbs.ts';
@@ -173,7 +173,7 @@ export class Client {
 
   /** Issues a token to the owner of these keys (`issue_mat_token`). Only a proof is sent, never the keys. */
   async issueToken({ featureKey, pseudonym, epoch, deviceMac }: ProvableKeys, options?: CallOptions): Promise<Token> {
-    const proof = toHex(matProof(asBytes(featureKey), epoch, asBytes(pseudonym)));
+    const proof = toHex(computeTokenRequestProof(asBytes(featureKey), epoch, asBytes(pseudonym)));
     const request = {
       devicePseudonym: asHex(pseudonym),
       epoch,
@@ -250,7 +250,7 @@ export class Client {
    * counter.
    */
   #decryptKeys(verb: Verb, reply: VerbReply<'keys.get'>): ClientKeys {
-    this.#decryptionKey ??= createAgreer(fromHex(this.#credentials.kexSecret ?? '', 32, 'kexSecret'));
+    this.#decryptionKey ??= createKeyAgreement(fromHex(this.#credentials.kexSecret ?? '', 32, 'kexSecret'));
     const { featureKey, sessionKey } = openKeys(fromBase64(reply.sealed), this.#decryptionKey);
     const { epoch, counter, validator, validFromMs, validUntilMs, channel } = reply;
     const pseudonym = pseudonymOf(featureKey, epoch, counter);

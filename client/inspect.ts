@@ -48,9 +48,9 @@ export const createInspect = (options: InspectOptions = {}): Inspect => {
 
 // ── Detecting the environment (Node.js or browser) ──
 
-const urlDefault = 'http://127.0.0.1:4290';
+const defaultUrl = 'http://127.0.0.1:4290';
 const nameLengthMax = 256;
-const urlExpected = `expected an HTTP address such as ${urlDefault}`;
+const expectedUrlMessage = `expected an HTTP address such as ${defaultUrl}`;
 
 /** The browser globals that this module reads. */
 interface BrowserGlobals {
@@ -68,15 +68,15 @@ const isNode = typeof process !== 'undefined' && typeof process.versions?.node =
 const resolveWebUiUrl = (explicitUrl: string | undefined): string | undefined => {
   if (explicitUrl !== undefined) {
     const url = parseHttpOrigin(explicitUrl);
-    if (url === undefined) throw new TypeError(`url: ${urlExpected}, got '${explicitUrl}'`);
+    if (url === undefined) throw new TypeError(`url: ${expectedUrlMessage}, got '${explicitUrl}'`);
     return url;
   }
   const fromEnv = isNode ? process.env.ISOCHRON_VIZ : undefined;
-  if (fromEnv === undefined || fromEnv === '') return urlDefault;
+  if (fromEnv === undefined || fromEnv === '') return defaultUrl;
   if (fromEnv === 'off') return undefined;
   const url = parseHttpOrigin(fromEnv);
   // Only warn, because an invalid environment variable must not crash the inspected application.
-  if (url === undefined) process.emitWarning(`ISOCHRON_VIZ: ${urlExpected}, or off; got '${fromEnv}'`);
+  if (url === undefined) process.emitWarning(`ISOCHRON_VIZ: ${expectedUrlMessage}, or off; got '${fromEnv}'`);
   return url;
 };
 

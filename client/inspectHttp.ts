@@ -1,5 +1,5 @@
 /** The inspector's HTTP transport, with one implementation for Node.js and one for browsers. */
-import { isOwnSocket, isOwnSocketInTables, socketFiles } from '../runtime/observability/inspect/socketUsers.ts';
+import { isOwnSocket, isOwnSocketInTables, socketTablePaths } from '../runtime/observability/inspect/socketUsers.ts';
 
 interface HttpTransport {
   /**
@@ -103,7 +103,7 @@ const createNodeHttp = (loadBuiltin: typeof process.getBuiltinModule): HttpTrans
     return isLoopback ? { port: Number(port || 80), remotePort: 0 } : undefined;
   };
   /** Checks whether another local user owns the web UI's port, and could therefore read the reports. */
-  const isOtherUsersPort = async (url: string): Promise<boolean> => {
+  const isPortOwnedByOtherUser = async (url: string): Promise<boolean> => {
     const endpoint = localEndpointOf(url);
     return endpoint !== undefined && (await isOwnSocket(promises.readFile, endpoint)) === false;
   };
@@ -122,7 +122,7 @@ const createNodeHttp = (loadBuiltin: typeof process.getBuiltinModule): HttpTrans
       const isTrustedEndpoint =
         endpoint === undefined ||
         process.platform !== 'linux' ||
-        isOwnSocketInTables(socketFiles.map(readOrEmpty), endpoint);
+        isOwnSocketInTables(socketTablePaths.map(readOrEmpty), endpoint);
       const bodies = isTrustedEndpoint ? finalReports(code, error) : [];
       if (bodies.length === 0) return;
       const done = new Int32Array(new SharedArrayBuffer(4));
@@ -164,7 +164,7 @@ const createNodeHttp = (loadBuiltin: typeof process.getBuiltinModule): HttpTrans
   return {
     retryMsMax: 3_000,
     listen: async (url, onOpen, onData) => {
-      if (await isOtherUsersPort(url)) throw new Error('the web UI belongs to another user');
+      if (await isPortOwnedByOtherUser(url)) throw new Error('the web UI belongs to another user');
       const response = await sendRequest(url, 'GET');
       if (!isEventStream(response.statusCode, response.headers['content-type'])) {
         response.destroy();

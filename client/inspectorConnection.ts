@@ -63,9 +63,9 @@ export class InspectorConnection {
       this.#retryCount = 0;
       this.#recorder.begin();
     };
-    const encodedProgram = encodeURIComponent(JSON.stringify(this.#processInfo));
+    const encodedProcessInfo = encodeURIComponent(JSON.stringify(this.#processInfo));
     try {
-      await http.listen(`${this.#url}/programs/inbox?program=${encodedProgram}`, onOpen, (text) => this.#receive(text));
+      await http.listen(`${this.#url}/programs/inbox?program=${encodedProcessInfo}`, onOpen, (text) => this.#receive(text));
     } catch {
       // The web UI server is not running; retry below.
     }

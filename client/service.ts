@@ -19,7 +19,7 @@ import { deadline } from '../timing/waiting.ts';
 import { NoServiceError, ReplyError } from './errors.ts';
 
 /** The default timeout exceeds the node's own deadline, so that the caller receives the node's more specific error. */
-const timeoutMsDefault = 15_000;
+const defaultTimeoutMs = 15_000;
 
 /** Lets byte fields be passed as `Uint8Array`, such as the keys that a `Client` returns. */
 type WithBytes<T> = { readonly [K in keyof T]: T[K] extends string | undefined ? T[K] | Uint8Array : T[K] };
@@ -57,7 +57,7 @@ export const askService = async <M extends ServiceMethodName>(
   options: ServiceOptions = {},
 ): Promise<ServiceReply<M>> => {
   warnAboutUnknownOptions('askService', options, serviceOptions);
-  const { timeoutMs = timeoutMsDefault, signal } = options;
+  const { timeoutMs = defaultTimeoutMs, signal } = options;
   const body = httpMethodOf(serviceMethods[method]) === 'GET' ? undefined : encodeRequest(request);
   const deadlineOptions = { what: method, ...(signal === undefined ? {} : { signal }) };
   const sendRequest = (deadlineSignal: AbortSignal) => send(directory, servicePath(method), body, deadlineSignal);

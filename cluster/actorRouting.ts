@@ -91,11 +91,11 @@ const explainError = async (
 };
 
 /** The tree is fetched only to explain an error, so the timeout is short. */
-const treeTimeout = { timeoutMs: 1_000 };
+const treeRequestOptions = { timeoutMs: 1_000 };
 
 /** Fetches a process's supervision tree. Returns undefined without a reply, for example when `up` is not running. */
 const fetchTree = (bus: Connection['bus'], to: string): Promise<TreeNode | undefined> =>
-  askVerb(bus, to, 'supervisor.tree', {}, treeTimeout).catch(() => undefined);
+  askVerb(bus, to, 'supervisor.tree', {}, treeRequestOptions).catch(() => undefined);
 
 /** Explains a NOT_FOUND error using the tree, which lists even the children of a stopped supervisor. */
 const explainNotFound = (tree: TreeNode | undefined, id: string): IsochronError | undefined => {

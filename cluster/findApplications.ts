@@ -9,37 +9,37 @@ import type { LocalApplications } from './localApplications.ts';
 
 const inspectionHint = 'to reach an application without NATS, start it with ISOCHRON_INSPECT=1';
 
-const selectsServer = ({ globals }: Caller): boolean => globals.dir !== undefined || globals.nats !== undefined;
+const hasExplicitTarget = ({ globals }: Caller): boolean => globals.dir !== undefined || globals.nats !== undefined;
 
 /** Whether a command may use applications after this error, because the user did not mean a particular cluster. */
-export const allowsApplications = (caller: Caller, error: ClusterUnavailableError): boolean =>
-  !selectsServer(caller) && !caller.env.ISOCHRON_DIR && !(error instanceof ClusterStoppedError);
+export const canFallBackToApplications = (caller: Caller, error: ClusterUnavailableError): boolean =>
+  !hasExplicitTarget(caller) && !caller.env.ISOCHRON_DIR && !(error instanceof ClusterStoppedError);
 
 /**
- * Calls `onApplications` if `ISOCHRON_INSPECT` is set, or if `onServer` finds neither a cluster nor a server.
- * `--dir` and `--nats` always select `onServer`.
+ * Calls `runAgainstApplications` if `ISOCHRON_INSPECT` is set, or if `runAgainstServer` finds neither a cluster nor a server.
+ * `--dir` and `--nats` always select `runAgainstServer`.
  * @throws the errors of both functions and of `connectLocalApplications`
  */
 export const withServerOrApplications = async <T>(
   caller: Caller,
-  onServer: () => Promise<T>,
-  onApplications: (applications: LocalApplications) => T | Promise<T>,
+  runAgainstServer: () => Promise<T>,
+  runAgainstApplications: (applications: LocalApplications) => T | Promise<T>,
 ): Promise<T> => {
-  if (selectsServer(caller)) return onServer();
+  if (hasExplicitTarget(caller)) return runAgainstServer();
   const connect = async () => (await import('./localApplications.ts')).connectLocalApplications(caller);
   const requestedApplications = isInspectionRequested(caller.env) ? await connect() : undefined;
-  if (requestedApplications !== undefined) return onApplications(requestedApplications);
+  if (requestedApplications !== undefined) return runAgainstApplications(requestedApplications);
   try {
-    return await onServer();
+    return await runAgainstServer();
   } catch (error) {
-    if (!(error instanceof ClusterUnavailableError) || !allowsApplications(caller, error)) throw error;
+    if (!(error instanceof ClusterUnavailableError) || !canFallBackToApplications(caller, error)) throw error;
     let hint = inspectionHint;
     const applications = await connect().catch((failure: unknown) => {
       // The user may be looking for a cluster, so an unusable socket directory must not hide the first error.
       if (failure instanceof UsageError) throw failure;
       hint = messageOf(failure);
     });
-    if (applications !== undefined) return onApplications(applications);
+    if (applications !== undefined) return runAgainstApplications(applications);
     error.message += ` (${hint})`;
     throw error;
   }

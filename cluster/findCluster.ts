@@ -12,7 +12,7 @@ import type { Clock } from '../timing/clock.ts';
 import { type ClusterRecord, ClusterRecords } from './clusterRecords.ts';
 import { commandText, shellQuote } from './commandText.ts';
 import { ClusterUnavailableError, UsageError } from './errors.ts';
-import { isClusterDir, readClusterFiles, readClusterName, realDir } from './files/clusterFiles.ts';
+import { isClusterDir, readClusterFiles, readClusterName, resolveRealDir } from './files/clusterFiles.ts';
 import type { Env } from './userDirectories.ts';
 
 export interface GlobalOptions {
@@ -79,7 +79,7 @@ export const locateCluster = (
 ): FoundCluster => {
   const url = globals.nats ?? env.ISOCHRON_NATS;
   const clusterAt = (dir: string): FoundCluster => {
-    const resolvedDir = realDir(dir);
+    const resolvedDir = resolveRealDir(dir);
     const record = records.recordOf(resolvedDir);
     return {
       dir: resolvedDir,

@@ -3,7 +3,7 @@
  * in-memory message hub takes the place of the NATS server, so the command uses the same subjects and RPC methods.
  */
 import type { Socket } from 'node:net';
-import { discoveryRoot } from '../bus/discovery.ts';
+import { discoveryPrefix } from '../bus/discovery.ts';
 import { standaloneClusterName } from '../bus/findProcesses.ts';
 import { linkHub } from '../bus/local/links.ts';
 import { type ApplicationSocket, connectSocket, listSockets, socketDirectory } from '../bus/local/sockets.ts';
@@ -54,7 +54,7 @@ export const connectLocalApplications = async (
       }
       links.set(name, { ...application, socket });
       socket.on('close', () => links.delete(name));
-      linkHub(hub, socket, [`${subjectsOf(standaloneClusterName, name).requestPrefix}>`, `${discoveryRoot}>`]);
+      linkHub(hub, socket, [`${subjectsOf(standaloneClusterName, name).requestPrefix}>`, `${discoveryPrefix}>`]);
     }
     return duplicates;
   };

@@ -71,7 +71,7 @@ const failuresMax = 3;
  * A peer's report that it cannot reach this node is trusted only if it arrives within this time, which includes the 2 s
  * that the peer waits for its ping. A later report may just mean that the peer is overloaded.
  */
-const negativeReplyWithinMs = 3_000;
+const unreachableReportTimeoutMs = 3_000;
 const probeTimeoutMs = 5_000;
 /** A failed probe is ignored if this node's event loop was blocked for this long, since it may have missed the ping. */
 const eventLoopLagMs = 1_000;
@@ -154,7 +154,7 @@ const probe = async ({ bus, clock }: Pick<ProbeContext, 'bus' | 'clock'>, name: 
     );
     if (wasPingAnswered === undefined) return 'unknown';
     if (wasPingAnswered) return 'reachable';
-    return clock.elapsed() - startMs > negativeReplyWithinMs ? 'unknown' : 'unreachable';
+    return clock.elapsed() - startMs > unreachableReportTimeoutMs ? 'unknown' : 'unreachable';
   } catch (error) {
     if (!(error instanceof IsochronError)) throw error;
     if (error.code === 'ASK_TIMEOUT') return 'timeout';
@@ -188,7 +188,7 @@ const pingTimeoutMs = 1_000;
  * that stayed on its cut-off server could hold the delivery lease while no other validator can reach it.
  * @param quorumServer the `host:port` of the server with the quorum
  */
-export const followQuorum = async (context: Omit<ProbeContext, 'random'>, quorumServer: string): Promise<void> => {
+export const reconnectToQuorumServer = async (context: Omit<ProbeContext, 'random'>, quorumServer: string): Promise<void> => {
   const { bus, log, peerNames, reconnect, servers } = context;
   const names = peerNames();
   const pings = names.map((name) => askVerb(bus, name, 'presence.ping', {}, { timeoutMs: pingTimeoutMs }));
@@ -242,6 +242,6 @@ export const maintainConnection = (connection: NodeConnection, signal: AbortSign
   const isServerUp = hasServer ? probeServer : undefined;
   void monitorReachability({ ...context, isServerUp, random, peerNames, servers: () => servers }, signal);
   onQuorumRegained(
-    (quorumServer) => void followQuorum({ ...context, peerNames, servers: () => servers }, quorumServer),
+    (quorumServer) => void reconnectToQuorumServer({ ...context, peerNames, servers: () => servers }, quorumServer),
   );
 };

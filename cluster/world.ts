@@ -15,7 +15,7 @@ import type { BusCore, BusOptions } from '../bus/core.ts';
 import { splitServerUrls } from '../bus/nats/servers.ts';
 import { connectNats, type NatsBus } from '../bus/nats/transport.ts';
 import { tracedBus } from '../bus/traced.ts';
-import { type DatagramTransport, openUdp, parseUdpAddress, udpAddressExpected } from '../bus/udp.ts';
+import { type DatagramTransport, openUdp, parseUdpAddress, invalidUdpAddressMessage } from '../bus/udp.ts';
 import { toHex } from '../protocol/bytes.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import { validatorNamesOf } from '../protocol/membership/types.ts';
@@ -45,7 +45,7 @@ import { jetStreamServers, readServerFile } from './files/servers/serverFile.ts'
 import { readLogLevel } from './logs/logLevel.ts';
 
 /** Rejections for the same reason within this window count as one burst, which produces two log lines. */
-const burstWindowMs = 5_000;
+const logThrottleWindowMs = 5_000;
 
 type Env = Readonly<Record<string, string | undefined>>;
 
@@ -89,7 +89,7 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
   const paths = nodePaths(files.dir);
   const recentLines = new RecentLines(clock.now());
   const log = createLog({ node: files.config.name, clock, level, onLine: (line) => recentLines.add(line) });
-  const rejectionLog = createBurstLog(log, clock, burstWindowMs);
+  const rejectionLog = createBurstLog(log, clock, logThrottleWindowMs);
   const udpTransport = await openUdpTransport(options.udp ?? files.config.udp, {
     files,
     clock,
@@ -204,7 +204,7 @@ const openUdpTransport = async (
 ): Promise<DatagramTransport | undefined> => {
   if (addressText === undefined) return undefined;
   const address = parseUdpAddress(addressText);
-  if (address === undefined) throw new UsageError(`--udp: ${udpAddressExpected}, got '${addressText}'`);
+  if (address === undefined) throw new UsageError(`--udp: ${invalidUdpAddressMessage}, got '${addressText}'`);
   const isValidator = files.config.role === 'validator';
   return openUdp({
     ...address,

@@ -5,7 +5,7 @@
  *
  * A *tone* is an OFDM subcarrier, and a *tap* is one delayed path of the signal.
  */
-import { fftIndex, symbolTones, usedTones } from './iq/preamble.ts';
+import { fftIndex, fftSize, usedTones } from './iq/preamble.ts';
 import { Noise } from './noise.ts';
 import { type CsiFrame, frameDefaults } from './ports.ts';
 
@@ -115,7 +115,7 @@ class SimulatedChannelEnd implements ChannelEnd {
     const { paths, eavesdropper, isDevice } = this.#options;
     const validator = isDevice ? transmitter : receiver;
     const device = isDevice ? receiver : transmitter;
-    const response = new Float64Array(2 * symbolTones);
+    const response = new Float64Array(2 * fftSize);
     const correlation = eavesdropper?.correlation ?? 1;
     paths[validator]?.[device]?.addAt(elapsedMs, correlation, response);
     eavesdropper?.paths[validator]?.[device]?.addAt(elapsedMs, Math.sqrt(1 - correlation ** 2), response);
@@ -152,8 +152,8 @@ class SimulatedChannelEnd implements ChannelEnd {
 
 // ── Fading ───────────────────────────────────────────────────────────────────
 
-const cosines = Float64Array.from({ length: symbolTones }, (_, i) => Math.cos((2 * Math.PI * i) / symbolTones));
-const sineAt = (i: number): number => cosines[(i + (3 * symbolTones) / 4) % symbolTones] ?? 0;
+const cosines = Float64Array.from({ length: fftSize }, (_, i) => Math.cos((2 * Math.PI * i) / fftSize));
+const sineAt = (i: number): number => cosines[(i + (3 * fftSize) / 4) % fftSize] ?? 0;
 
 /** The fading between two antennas. */
 class Fading {
@@ -189,8 +189,8 @@ class Fading {
 
 /** Adds one multipath tap to a frequency response. The tap's delay rotates the phase of each tone proportionally. */
 const addTap = (response: Float64Array, delay: number, re: number, im: number): void => {
-  for (let tone = 0; tone < symbolTones; tone++) {
-    const phaseIndex = (tone * delay) % symbolTones;
+  for (let tone = 0; tone < fftSize; tone++) {
+    const phaseIndex = (tone * delay) % fftSize;
     const cos = cosines[phaseIndex] ?? 0;
     const sin = -sineAt(phaseIndex);
     response[2 * tone] = (response[2 * tone] ?? 0) + re * cos - im * sin;

@@ -12,7 +12,7 @@
 import { existsSync } from 'node:fs';
 import { open, stat } from 'node:fs/promises';
 import { type ByteStream, isCapture, openCapture } from './csi/capture.ts';
-import { explainNonCapture } from './csi/firstBytes.ts';
+import { describeUnsupportedFile } from './csi/firstBytes.ts';
 import { openDevice } from './device.ts';
 import { iqCsi } from './iq/iqCsi.ts';
 import { detectSampleFileType, openSamples, type SourceWorld } from './iq/open.ts';
@@ -36,9 +36,9 @@ const extractCorrelationOption = (source: string): { readonly source: string; re
     throw new SourceError('OPTION_INVALID', `correlation: expected a number from 0 to 1, got ${text}`, {
       field: 'correlation',
     });
-  const remainingSource = source.replace(option, '');
+  const sourceWithoutOption = source.replace(option, '');
   return {
-    source: remainingSource.includes('?') ? remainingSource : remainingSource.replace('&', '?'),
+    source: sourceWithoutOption.includes('?') ? sourceWithoutOption : sourceWithoutOption.replace('&', '?'),
     correlationMin,
   };
 };
@@ -73,8 +73,8 @@ const isSigmf = (path: string): boolean => /\.sigmf-(meta|data)$/.test(path);
  * Returns an error if the file cannot be a sample recording. With `type=`, bytes that merely resemble a capture are
  * read as samples, but text and compressed files are still rejected.
  */
-const nonSampleError = (firstBytes: Buffer, path: string, options: string): SourceError | undefined => {
-  const reason = explainNonCapture(firstBytes);
+const checkSampleFileFormat = (firstBytes: Buffer, path: string, options: string): SourceError | undefined => {
+  const reason = describeUnsupportedFile(firstBytes);
   const isCaptureFile = (reason !== undefined || !/[?&]type=/.test(options)) && isCapture(firstBytes);
   const [, field = ''] = /^\?([^=&]*)/.exec(options) ?? [];
   if (isCaptureFile)
@@ -94,7 +94,7 @@ const openSampleSource = async (source: string, world: SourceWorld): Promise<Sam
   const firstBytes = isSigmf(path) ? undefined : await readFirstBytes(path);
   const fileType = firstBytes && detectSampleFileType(firstBytes);
   const formatError =
-    firstBytes === undefined || fileType !== undefined ? undefined : nonSampleError(firstBytes, path, options);
+    firstBytes === undefined || fileType !== undefined ? undefined : checkSampleFileFormat(firstBytes, path, options);
   if (formatError !== undefined) {
     if (options === '') return undefined;
     throw formatError;

@@ -58,7 +58,7 @@ const isNewerBeacon = ({ lastReceived }: UdpContext, { beacon }: ReceivedBeacon)
   (beacon.term === lastReceived.beacon.term && beacon.beaconSeq > lastReceived.beacon.beaconSeq);
 
 /** Checks that the beacon arrived about one interval or more after the previous one, matching their timestamps. */
-const matchesTiming = ({ lastReceived, timing }: UdpContext, received: ReceivedBeacon): boolean => {
+const hasPlausibleArrivalTime = ({ lastReceived, timing }: UdpContext, received: ReceivedBeacon): boolean => {
   if (lastReceived === null || lastReceived.beacon.term !== received.beacon.term) return false;
   const jitterMs = timing.beaconIntervalMs * jitterTolerance;
   const timestampGapMs = received.beacon.timestampMs - lastReceived.beacon.timestampMs;
@@ -103,7 +103,7 @@ const udpSetup = setup({
   },
   guards: {
     matchesTiming: ({ context, event }) =>
-      isNewerBeacon(context, receivedBeacon(event)) && matchesTiming(context, receivedBeacon(event)),
+      isNewerBeacon(context, receivedBeacon(event)) && hasPlausibleArrivalTime(context, receivedBeacon(event)),
     isNewerBeacon: ({ context, event }) => isNewerBeacon(context, receivedBeacon(event)),
   },
   delays: { beaconTimeout: ({ context }) => context.timing.beaconTimeoutMs },

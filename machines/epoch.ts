@@ -124,7 +124,7 @@ type ReplyParams = {
   readonly beacon: Beacon | null;
 };
 type ConfigParams = { readonly config: FeatureConfig | null };
-export type FetchInput = { readonly leader: string | null; readonly configId: Uint8Array | null };
+export type ConfigFetchInput = { readonly leader: string | null; readonly configId: Uint8Array | null };
 
 /** Number of recent measurements from which the clock filter chooses. */
 const samplesMax = 8;
@@ -193,8 +193,8 @@ const estimateDrift = (samples: readonly ClockSample[]): number => {
   const last = samples.at(-1);
   if (first === undefined || last === undefined || last.atMs <= first.atMs) return 0;
   const spanMs = last.atMs - first.atMs;
-  const likelyErrorMs = (first.rttMs + last.rttMs) / 4 + roundingErrorMs;
-  const weight = 1 / (1 + (likelyErrorMs / spanMs / driftMax) ** 2);
+  const expectedErrorMs = (first.rttMs + last.rttMs) / 4 + roundingErrorMs;
+  const weight = 1 / (1 + (expectedErrorMs / spanMs / driftMax) ** 2);
   const drift = (weight * (last.baseMs - first.baseMs)) / spanMs;
   // The two crystals can drift in opposite directions. Any higher rate is a measurement error.
   return Math.max(-2 * driftMax, Math.min(2 * driftMax, drift));
@@ -212,7 +212,7 @@ const epochSetup = setup({
   actors: {
     tick: activity<TickInput>(),
     requestTime: activity<TimeRequestInput>(),
-    fetchConfig: activity<FetchInput>(),
+    fetchConfig: activity<ConfigFetchInput>(),
   },
   actions: {
     storeRecord: action<RecordParams>(),

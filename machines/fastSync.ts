@@ -69,8 +69,8 @@ const initialProgress = {
  */
 const findUsableOffer = (context: FastSyncContext): Offer | undefined =>
   context.offers.find(({ id, height }) => {
-    const savesWork = height <= context.targetHeight && height - context.height > context.replayedBlocksMax;
-    return !context.failedOfferIds.includes(id) && (savesWork || context.isNextBlockPruned);
+    const skipsEnoughBlocks = height <= context.targetHeight && height - context.height > context.replayedBlocksMax;
+    return !context.failedOfferIds.includes(id) && (skipsEnoughBlocks || context.isNextBlockPruned);
   });
 
 const fastSync = setup({

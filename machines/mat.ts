@@ -99,12 +99,12 @@ export type MatEvent =
   | { readonly type: 'epoch.began'; readonly epoch: number };
 
 export type SignedToken = { readonly token: Uint8Array; readonly tookMs: number };
-export type DeliverParams = { readonly requestId: number; readonly token: Uint8Array };
+export type DeliverTokenParams = { readonly requestId: number; readonly token: Uint8Array };
 export type RejectTokensParams = { readonly requestIds: readonly number[]; readonly reason: string };
-export type SettleParams = { readonly requestId: number; readonly outcome: unknown };
+export type SignerResultParams = { readonly requestId: number; readonly outcome: unknown };
 type RequestParams = { readonly requestId: number };
-export type IncompleteParams = RequestParams & { readonly validators: readonly string[]; readonly reason: string };
-type ExcludeParams = Pick<RoundFailure, 'unresponsive' | 'faulty'>;
+export type IncompleteRevocationParams = RequestParams & { readonly validators: readonly string[]; readonly reason: string };
+type ExcludeSignersParams = Pick<RoundFailure, 'unresponsive' | 'faulty'>;
 
 /** The assumed time per token until it has been measured. */
 const initialSigningMs = 50;
@@ -112,12 +112,12 @@ const initialSigningMs = 50;
  * Weight of the latest sample in the moving average `signingMs`. It is low, so that one slow signature does not make
  * the queue refuse requests.
  */
-const latestTokenWeight = 1 / 8;
+const signingTimeSmoothingFactor = 1 / 8;
 /**
  * Maximum expected queueing time, as a fraction of the caller's timeout. The remainder allows for collecting
  * commitments and for errors in the estimate.
  */
-const timeoutFractionMax = 0.8;
+const queueWaitFractionMax = 0.8;
 
 /** Returns the validators that can sign now: this one first, then those with the most unused commitments. */
 export const availableSigners = ({ self, commitmentPool, excludedSigners }: MatContext): readonly ChosenSigner[] =>
@@ -152,15 +152,15 @@ const matSetup = setup({
     collectCommitments: task<CommitmentPool>(),
   },
   actions: {
-    deliverToken: action<DeliverParams>(),
+    deliverToken: action<DeliverTokenParams>(),
     rejectTokens: action<RejectTokensParams>(),
-    settleSignerTask: action<SettleParams>(),
+    settleSignerTask: action<SignerResultParams>(),
     signAlone: action<RequestParams>(),
     storeRevocation: action<RequestParams>(),
     refuseRevocation: action<RequestParams>(),
     checkUptimes: action<RequestParams>(),
     confirmRevocation: action<RequestParams>(),
-    reportIncomplete: action<IncompleteParams>(),
+    reportIncomplete: action<IncompleteRevocationParams>(),
     updateGroupKeys: action(),
     dropExpiredTokens: action(),
 
@@ -190,7 +190,7 @@ const matSetup = setup({
       ),
     })),
     recordDuration: assign(({ context }, { tookMs }: Pick<SignedToken, 'tookMs'>) => ({
-      signingMs: Math.round(context.signingMs + latestTokenWeight * (tookMs - context.signingMs)),
+      signingMs: Math.round(context.signingMs + signingTimeSmoothingFactor * (tookMs - context.signingMs)),
     })),
     clearQueue: assign({ queue: [], hasRequestedCommitments: false, round: null }),
     selectSigners: assign(({ context }) => {
@@ -205,7 +205,7 @@ const matSetup = setup({
       hasRequestedCommitments: true,
       round: null,
     })),
-    excludeSigners: assign(({ context }, { unresponsive, faulty }: ExcludeParams) => ({
+    excludeSigners: assign(({ context }, { unresponsive, faulty }: ExcludeSignersParams) => ({
       commitmentPool: withoutValidators(context.commitmentPool, [...unresponsive, ...faulty]),
       excludedSigners: [...context.excludedSigners, ...faulty],
     })),
@@ -246,8 +246,8 @@ const matSetup = setup({
     isQueueFull: ({ context }) => context.queue.length >= context.capacity,
     wouldTimeOut: ({ context, event }) =>
       (context.queue.length + 1) * context.signingMs >
-      timeoutFractionMax * narrowEvent(event, 'token.requested').timeoutMs,
-    hasFaultySigners: (_, { unresponsive, faulty }: ExcludeParams) => unresponsive.length + faulty.length > 0,
+      queueWaitFractionMax * narrowEvent(event, 'token.requested').timeoutMs,
+    hasFaultySigners: (_, { unresponsive, faulty }: ExcludeSignersParams) => unresponsive.length + faulty.length > 0,
   },
   delays: { burstWindow: 500 },
 });

@@ -76,7 +76,7 @@ const updateRange = ({ ranges }: ParallelSyncContext, from: number | undefined, 
 });
 
 /** Returns the downloaded ranges that follow the local chain without a gap. */
-const applicableRanges = ({ ranges }: ParallelSyncContext): readonly TrackedRange[] => {
+const rangesReadyToApply = ({ ranges }: ParallelSyncContext): readonly TrackedRange[] => {
   const gapIndex = ranges.findIndex(({ status }) => status !== 'downloaded');
   return gapIndex < 0 ? ranges : ranges.slice(0, gapIndex);
 };
@@ -167,10 +167,10 @@ const parallelSync = setup({
     },
     /** A batch is ready when it is full, or when no further range is about to join it. */
     isBatchReady: ({ context }) => {
-      const batchSize = applicableRanges(context).length;
+      const batchSize = rangesReadyToApply(context).length;
       const nextRange = context.ranges[batchSize];
-      const canGrow = nextRange !== undefined && nextRange.status !== 'unavailable';
-      return batchSize >= (canGrow ? context.rangesPerWrite : 1);
+      const canBatchGrow = nextRange !== undefined && nextRange.status !== 'unavailable';
+      return batchSize >= (canBatchGrow ? context.rangesPerWrite : 1);
     },
     isNextRangeUnavailable: ({ context }) => context.ranges[0]?.status === 'unavailable',
     isRejected: (_, { isNextBlockRejected }: ApplyResult) => isNextBlockRejected,
@@ -265,7 +265,7 @@ export const parallelSyncMachine = parallelSync.createMachine({
               invoke: {
                 id: 'apply',
                 src: 'applyRanges',
-                input: ({ context }) => ({ ranges: applicableRanges(context) }),
+                input: ({ context }) => ({ ranges: rangesReadyToApply(context) }),
                 onDone: [
                   { guard: isTargetReached, target: '#parallelSync.verifying', actions: advanceWindow },
                   {

@@ -44,7 +44,7 @@ export type SyncMachineContext = SyncInput & {
 };
 
 /** The result of asking the peers for their chain tips. `height` is the local height. */
-export type TipPoll = {
+export type ChainTipPollResult = {
   readonly height: number;
   readonly targetHeight: number;
   /** Whether enough peers have replied to determine the chain tip. */
@@ -70,7 +70,7 @@ export type SyncEvent =
  * `targetHeight` is the height to catch up to. Consensus pauses if the node is far behind it, or unconditionally if it
  * is null.
  */
-export type PauseParams = { readonly targetHeight: number | null };
+export type PauseConsensusParams = { readonly targetHeight: number | null };
 export type StrategyParams = { readonly strategy: StrategyName | null };
 type StoredPause = { readonly pause: SyncPause | null };
 type SyncPlan = { readonly targetHeight: number; readonly activeStrategy: StrategyName | null };
@@ -80,7 +80,7 @@ type StrategyOutcome = { readonly strategy: StrategyName; readonly code: string 
 /** Error code for two final blocks at the same height. Neither another peer nor a retry can repair that. */
 const conflictCode = 'LEDGER_CONFLICT';
 const tooFewPeersCode = 'TOO_FEW_PEERS';
-const noRequest = { requestedHeight: null, requestedStrategy: null };
+const clearedSyncRequest = { requestedHeight: null, requestedStrategy: null };
 
 const sync = setup({
   types: {
@@ -89,7 +89,7 @@ const sync = setup({
     events: {} as SyncEvent,
     tags: {} as 'paused' | 'inStep',
   },
-  actors: { pollPeers: task<TipPoll, Pick<SyncMachineContext, 'requestedHeight'>>() },
+  actors: { pollPeers: task<ChainTipPollResult, Pick<SyncMachineContext, 'requestedHeight'>>() },
   actions: {
     acceptRequest: assign((_, { to, strategy }: SyncRequest) => ({
       requestedHeight: to,
@@ -99,9 +99,9 @@ const sync = setup({
       initialPause: null,
     })),
     setTarget: assign((_, { targetHeight, activeStrategy }: SyncPlan) => ({ targetHeight, activeStrategy })),
-    recordInSync: assign({ ...noRequest, hasSnapshot: false, failures: 0, reason: null }),
+    recordInSync: assign({ ...clearedSyncRequest, hasSnapshot: false, failures: 0, reason: null }),
     recordSuccess: assign(({ context }) => ({
-      ...noRequest,
+      ...clearedSyncRequest,
       hasSnapshot: context.hasSnapshot || context.activeStrategy === 'fast',
       failures: 0,
       reason: null,
@@ -110,7 +110,7 @@ const sync = setup({
     clearRequestedStrategy: assign({ requestedStrategy: null }),
     startStrategy: action<StrategyParams>(),
     cancelStrategy: action<StrategyParams>(),
-    pauseConsensus: action<PauseParams>(),
+    pauseConsensus: action<PauseConsensusParams>(),
     resumeConsensus: action(),
     clearConflict: action(),
     storePause: action<StoredPause>(),
@@ -118,11 +118,11 @@ const sync = setup({
   },
   guards: {
     wasPaused: ({ context }, { pause }: StoredPause) => context.initialPause === pause,
-    hasAllBlocks: (_, { height, targetHeight }: TipPoll) => height >= targetHeight,
-    isConfirmedInSync: (_, { height, targetHeight, isCertain }: TipPoll) => height >= targetHeight && isCertain,
+    hasAllBlocks: (_, { height, targetHeight }: ChainTipPollResult) => height >= targetHeight,
+    isConfirmedInSync: (_, { height, targetHeight, isCertain }: ChainTipPollResult) => height >= targetHeight && isCertain,
     isStrategyRequested: ({ context }) => context.requestedStrategy !== null,
-    needsSnapshot: (_, { needsSnapshot }: TipPoll) => needsSnapshot,
-    isNearTip: (_, { isNearTip }: TipPoll) => isNearTip,
+    needsSnapshot: (_, { needsSnapshot }: ChainTipPollResult) => needsSnapshot,
+    isNearTip: (_, { isNearTip }: ChainTipPollResult) => isNearTip,
     hasSnapshot: ({ context }) => context.hasSnapshot,
     isConflict: (_, { code }: SyncFailure) => code === conflictCode,
     hasSucceeded: ({ context }, { strategy, code }: StrategyOutcome) =>
@@ -139,9 +139,9 @@ const sync = setup({
   },
 });
 
-type PollDoneArgs = { readonly context: SyncMachineContext; readonly event: { readonly output: TipPoll } };
+type PollDoneArgs = { readonly context: SyncMachineContext; readonly event: { readonly output: ChainTipPollResult } };
 
-const pollResult = ({ event }: PollDoneArgs): TipPoll => event.output;
+const pollResult = ({ event }: PollDoneArgs): ChainTipPollResult => event.output;
 const strategyResult = ({ event }: { readonly event: StrategyOutcome }): StrategyOutcome => ({
   strategy: event.strategy,
   code: event.code,
@@ -182,7 +182,7 @@ export const syncMachine = sync.createMachine({
     'Keeps the local ledger up to date. It polls the peers for a proven chain tip, chooses one of the three sync strategies if blocks are missing, and pauses voting until they have arrived.',
   context: ({ input }) => ({
     ...input,
-    ...noRequest,
+    ...clearedSyncRequest,
     targetHeight: 0,
     activeStrategy: null,
     hasSnapshot: false,

@@ -194,7 +194,7 @@ export const compareBytes = (a: Uint8Array, b: Uint8Array): number => {
 };
 
 /** Checks whether `bytes` may follow `previous` in a strictly ascending list. */
-export const isAfter = (bytes: Uint8Array, previous: Uint8Array | undefined): boolean =>
+export const sortsAfter = (bytes: Uint8Array, previous: Uint8Array | undefined): boolean =>
   previous === undefined || compareBytes(previous, bytes) < 0;
 
 // ── MAC address notation ──
@@ -213,7 +213,7 @@ export const readMac = (text: string): string | undefined => {
 export const macWithColons = (mac: string): string => mac.replace(/(..)(?=.)/g, '$1:');
 
 /** Returns why the address cannot be a sender's (IEEE 802 multicast, or all zeros), or undefined if it is valid. */
-export const senderMacProblem = (mac: string): string | undefined => {
+export const validateSenderMac = (mac: string): string | undefined => {
   if (/^0+$/.test(mac)) return 'only zeros';
   return (Number.parseInt(mac.slice(0, 2), 16) & 1) === 0 ? undefined : 'multicast';
 };

@@ -21,7 +21,7 @@ import {
   verify,
 } from 'node:crypto';
 import {
-  type Agreer,
+  type KeyAgreement,
   assertBytes,
   DecryptionError,
   type Hasher,
@@ -262,7 +262,7 @@ export const x25519Public = (secret: Uint8Array): Uint8Array =>
   rawPublicKey(privateKeyObject('X25519', assertBytes(secret, 32, 'secret')));
 
 /** Creates a reusable key agreement, because parsing the key takes longer than the agreement itself. */
-export const createAgreer = (secret: Uint8Array): Agreer => {
+export const createKeyAgreement = (secret: Uint8Array): KeyAgreement => {
   const privateKey = privateKeyObject('X25519', assertBytes(secret, 32, 'secret'));
   return {
     publicKey: rawPublicKey(privateKey),
@@ -278,11 +278,11 @@ export const createAgreer = (secret: Uint8Array): Agreer => {
 };
 
 /**
- * Computes the 32-byte X25519 shared secret. Use `createAgreer` for several peers.
+ * Computes the 32-byte X25519 shared secret. Use `createKeyAgreement` for several peers.
  * @throws KeyAgreementError if the peer's point has small order, which would make the secret public (RFC 7748 §6.1)
  */
 export const x25519Agree = (secret: Uint8Array, publicKey: Uint8Array): Uint8Array =>
-  createAgreer(secret).agree(publicKey);
+  createKeyAgreement(secret).agree(publicKey);
 
 /** Compares in constant time, but returns early if the lengths differ. */
 export const equalBytes = (a: Uint8Array, b: Uint8Array): boolean => a.length === b.length && timingSafeEqual(a, b);

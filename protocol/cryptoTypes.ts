@@ -18,7 +18,7 @@ export interface KeySigner extends Signer {
 }
 
 /** Computes shared secrets without exposing the private key. */
-export interface Agreer {
+export interface KeyAgreement {
   /** The 32-byte X25519 public key. */
   readonly publicKey: Uint8Array;
   /**

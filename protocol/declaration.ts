@@ -4,7 +4,7 @@ import type { MessageName } from './messages.ts';
 import type { Role } from './roles.ts';
 
 /** The declaration of an RPC method. */
-export interface VerbSpec {
+export interface RpcMethodSpec {
   readonly summary: string;
   readonly request: z.ZodType;
   readonly reply: z.ZodType;
@@ -23,7 +23,7 @@ export interface VerbSpec {
 }
 
 /** RPC methods keyed by `<concern>.<verb>`. */
-export type Verbs = Readonly<Record<string, VerbSpec>>;
+export type RpcMethodTable = Readonly<Record<string, RpcMethodSpec>>;
 
 /** The declaration of a one-way message. */
 export interface TopicSpec {
@@ -39,7 +39,7 @@ export type Topics = Readonly<Record<string, TopicSpec>>;
 
 // ── Common fields and role groups ──
 
-export const epochNumber = z.int().min(0).max(0xffff_ffff);
+export const epochSchema = z.int().min(0).max(0xffff_ffff);
 export const nodeName = z.string().regex(/^[a-z0-9-]{1,32}$/, 'expected a node name that matches [a-z0-9-]{1,32}');
 export const hex = (bytes: number) =>
   z
@@ -62,4 +62,4 @@ export const nodeRoles: readonly Role[] = ['validator', 'device'];
 /** The roles whose processes run a supervision tree. */
 export const supervisingRoles: readonly Role[] = ['validator', 'device', 'host'];
 /** Settings for a read-only method that any role may call on any member. */
-export const publicQuery = { askedBy: allRoles, answeredBy: nodeRoles, any: true, reads: true } as const;
+export const publicQueryOptions = { askedBy: allRoles, answeredBy: nodeRoles, any: true, reads: true } as const;

@@ -120,13 +120,13 @@ export const generateClusterMaterial = async (plan: ClusterPlan): Promise<Cluste
   const system = generateNkey(random);
   const admin = generateNkey(random);
   const { validators, threshold } = plan;
-  const groupKeyDealing = await dealGroupKey({ validators, random, ...(threshold === undefined ? {} : { threshold }) });
+  const dealtGroupKey = await dealGroupKey({ validators, random, ...(threshold === undefined ? {} : { threshold }) });
   const takenMacs = new Set([...(plan.macs?.values() ?? [])].map(toHex));
   const node = (role: MemberRole, index: number): NodeMaterial => {
     const name = `${role}-${index}`;
     const mac = plan.macs?.get(name) ?? generateLocalMac(role, index, takenMacs);
     const roleFields =
-      role === 'validator' ? { rank: index, groupShare: groupKeyDealing.shares[index - 1] } : nonValidatorFields;
+      role === 'validator' ? { rank: index, groupShare: dealtGroupKey.shares[index - 1] } : nonValidatorFields;
     return generateNodeMaterial({ name, role, mac, ...roleFields }, random);
   };
   const indexesUpTo = (count: number) => Array.from({ length: count }, (_, i) => i + 1);
@@ -143,7 +143,7 @@ export const generateClusterMaterial = async (plan: ClusterPlan): Promise<Cluste
       seq: 1,
       genesisMs,
       deltaTMs,
-      groupKey: groupKeyDealing.groupKey,
+      groupKey: dealtGroupKey.groupKey,
       settings: plan.settings,
       members: nodes.map((node, index) => ({ ...toPublicMember(node), addresses: plan.addresses?.[index] ?? [] })),
     },

@@ -5,7 +5,7 @@
  * Each message is a type-length-value (TLV) record. A layout lists its fields in wire order, and drives both encoding
  * and decoding. In this file, `macField` is a MAC address and `mat` is an admission token.
  */
-import { fromUtf8, isAfter, utf8 } from './bytes.ts';
+import { fromUtf8, sortsAfter, utf8 } from './bytes.ts';
 import { IsochronError } from './errors.ts';
 import { type WireReader, WireWriter } from './tlv.ts';
 
@@ -134,7 +134,7 @@ const listField = <T>(
 
 const macListField = (max: number): Field<readonly Uint8Array[]> =>
   listField(countField(u8, max), macField, (element, previous) =>
-    isAfter(element, previous) ? undefined : 'not ascending',
+    sortsAfter(element, previous) ? undefined : 'not ascending',
   );
 
 const pilotSlotsField = listField(countField(u16, pilotSlotsMax), u16, (slot, previous = -1, plan) => {
@@ -190,7 +190,7 @@ const pilotPlan = nestedField(nestedTypes.pilotPlan, {
 export type PilotPlan = ReturnType<typeof pilotPlan.read>;
 
 /** The fields covered by a feature configuration's digest. */
-export const digestedFields = {
+export const digestInputFields = {
   version: ['version', u32],
   configId: ['config_id', bytesField(16)],
   pilotPlan: ['pilot_plan', pilotPlan],
@@ -202,7 +202,7 @@ export const digestedFields = {
 } as const satisfies Layout;
 export const featureConfigFieldName = 'feature_config';
 export const featureConfig = nestedField(nestedTypes.featureConfig, {
-  ...digestedFields,
+  ...digestInputFields,
   /** The SHA-256 of the fields above (`featureConfigDigest`). */
   digest: ['digest', bytesField(32)],
 });

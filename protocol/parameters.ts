@@ -22,7 +22,7 @@ const durationMsMax = 86_400_000;
 /** Factors by which elections compare validators. */
 export const electionFactors = ['id', 'uptime', 'latency'] as const;
 export type ElectionFactor = (typeof electionFactors)[number];
-const factorsExpected = `expected a list of ${electionFactors.join(', ')}`;
+const expectedFactorsMessage = `expected a list of ${electionFactors.join(', ')}`;
 
 const pilotPlanSchema = z.strictObject({
   frameDurationMs: durationSchema('Length of a TDD frame. Higher values give fewer pilots per epoch.'),
@@ -77,7 +77,7 @@ export const parametersSchema = z.strictObject({
     'How long a newly started validator waits before it replaces a live leader. Higher values prevent flapping when a node keeps restarting.',
   ),
   electionPriority: z
-    .array(z.enum(electionFactors, factorsExpected), factorsExpected)
+    .array(z.enum(electionFactors, expectedFactorsMessage), expectedFactorsMessage)
     .min(1)
     .max(3)
     .describe(

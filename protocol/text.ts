@@ -73,7 +73,7 @@ export const parseJson = (text: string, onDuplicate?: (description: string) => v
   try {
     value = JSON.parse(text);
   } catch (cause) {
-    value = parseWithPlainSpaces(text, cause);
+    value = parseWithAsciiSpaces(text, cause);
   }
   const duplicate = findDuplicateKey(text);
   if (duplicate !== undefined && onDuplicate === undefined) throw new SyntaxError(`expected ${duplicate}`);
@@ -81,7 +81,7 @@ export const parseJson = (text: string, onDuplicate?: (description: string) => v
   return value;
 };
 
-const parseWithPlainSpaces = (text: string, cause: unknown): unknown => {
+const parseWithAsciiSpaces = (text: string, cause: unknown): unknown => {
   try {
     return JSON.parse(text.replace(stringOrUnicodeSpacePattern, (part) => (part.startsWith('"') ? part : ' ')));
   } catch {
@@ -110,13 +110,13 @@ const findDuplicateKey = (json: string): string | undefined => {
 // ── Pasted text ──
 
 /** Removes the invisible characters that web pages and chat applications insert. */
-export const withoutInvisible = (text: string): string => text.replace(/[\u00ad\u200b-\u200f\u2060\ufeff]+/g, '');
+export const stripInvisibleCharacters = (text: string): string => text.replace(/[\u00ad\u200b-\u200f\u2060\ufeff]+/g, '');
 
 /**
  * Splits a line from a list or table into words, dropping separators, quotes, full stops and email quote marks (`>`).
  */
-export const wordsOf = (line: string): readonly string[] =>
-  withoutInvisible(line)
+export const splitWords = (line: string): readonly string[] =>
+  stripInvisibleCharacters(line)
     .split(/\.?(?:[\s,;|>"'`“”„«»]+|$)/)
     .filter((word) => word !== '');
 
@@ -124,7 +124,7 @@ export const wordsOf = (line: string): readonly string[] =>
  * Rejoins a long token (a key, share or invitation) that an email client, chat or terminal has wrapped or quoted. All
  * whitespace is removed.
  */
-export const unwrapPastedText = (text: string): string => withoutInvisible(text).replace(/[\s>|]+/g, '');
+export const unwrapPastedText = (text: string): string => stripInvisibleCharacters(text).replace(/[\s>|]+/g, '');
 
 /**
  * Converts internationalised domain names, even inside a URL, to their ASCII form (RFC 5891). For example,
@@ -156,7 +156,7 @@ const ipv4Pattern = /(?<![\w.-])\d{1,4}(?:\.\d{1,4}){3}(?![\w-]|\.\w|[^,]*@)/g;
  * Describes the expected form if `text` contains an IPv4 address that differs in octal and decimal, and otherwise
  * returns undefined. The parts `001` to `007` are accepted, because they have the same value in both.
  */
-export const octalAddressProblem = (text: string): string | undefined => {
+export const checkForOctalAddress = (text: string): string | undefined => {
   const isAmbiguous = (part: string): boolean => part.startsWith('0') && Number(part) > 7;
   const address = text.match(ipv4Pattern)?.find((candidate) => candidate.split('.').some(isAmbiguous));
   if (address === undefined) return undefined;

@@ -75,7 +75,7 @@ export class WireReader {
   /** Leaves the outermost value, which must end with the input. */
   closeMessage(): void {
     this.#requireEnd();
-    this.requireNothingAfter();
+    this.requireNoTrailingBytes();
   }
 
   /** Enters a nested TLV of this type. Returns the end of the outer value, for `close`. */
@@ -105,7 +105,7 @@ export class WireReader {
   }
 
   /** @throws WireError `WIRE_TRAILING` if bytes follow the last value. */
-  requireNothingAfter(): void {
+  requireNoTrailingBytes(): void {
     const trailingBytes = this.#bytes.length - this.#offset;
     if (trailingBytes > 0)
       throw this.error('WIRE_TRAILING', '', this.#offset, `${trailingBytes} bytes after the message`);

@@ -3,27 +3,27 @@
  * request and reply validation are all derived from it.
  */
 import type { z } from 'zod';
-import { deliveryVerbs } from './delivery/verbs.ts';
-import { identityVerbs } from './identity/verbs.ts';
-import { ledgerVerbs } from './ledger/verbs.ts';
-import { membershipVerbs, presenceVerbs } from './membership/verbs.ts';
-import { metricsVerbs } from './metrics/verbs.ts';
-import { radioVerbs } from './radio/verbs.ts';
-import { supervisorVerbs } from './supervisor/verbs.ts';
-import { timeVerbs } from './time/verbs.ts';
-import { tokenVerbs } from './tokens/verbs.ts';
+import { deliveryMethods } from './delivery/verbs.ts';
+import { identityMethods } from './identity/verbs.ts';
+import { ledgerMethods } from './ledger/verbs.ts';
+import { membershipMethods, presenceMethods } from './membership/verbs.ts';
+import { metricsMethods } from './metrics/verbs.ts';
+import { radioMethods } from './radio/verbs.ts';
+import { supervisorMethods } from './supervisor/verbs.ts';
+import { timeMethods } from './time/verbs.ts';
+import { tokenMethods } from './tokens/verbs.ts';
 
 export const verbs = {
-  ...timeVerbs,
-  ...membershipVerbs,
-  ...presenceVerbs,
-  ...supervisorVerbs,
-  ...metricsVerbs,
-  ...identityVerbs,
-  ...tokenVerbs,
-  ...radioVerbs,
-  ...deliveryVerbs,
-  ...ledgerVerbs,
+  ...timeMethods,
+  ...membershipMethods,
+  ...presenceMethods,
+  ...supervisorMethods,
+  ...metricsMethods,
+  ...identityMethods,
+  ...tokenMethods,
+  ...radioMethods,
+  ...deliveryMethods,
+  ...ledgerMethods,
 } as const;
 
 export type Verb = keyof typeof verbs;

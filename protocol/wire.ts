@@ -5,7 +5,7 @@
 import { concatBytes, utf8 } from './bytes.ts';
 import { ed25519Verify, equalBytes } from './crypto.ts';
 import {
-  digestedFields,
+  digestInputFields,
   type FeatureConfig,
   featureConfig,
   featureConfigFieldName,
@@ -54,7 +54,7 @@ export const encodeFeatureConfig = (config: FeatureConfig): Uint8Array => {
 export const encodeDigestInput = (config: Omit<FeatureConfig, 'digest'>): Uint8Array => {
   writer.reset();
   writer.open(nestedTypes.featureConfig, featureConfigFieldName);
-  writeFields(config, digestedFields);
+  writeFields(config, digestInputFields);
   return writer.written(tlvHeaderBytes);
 };
 
@@ -86,7 +86,7 @@ export const decodeMessage = (encoded: Uint8Array): RadioMessage => {
 export const decodeFeatureConfig = (encoded: Uint8Array): FeatureConfig => {
   const reader = new WireReader(encoded);
   const config = featureConfig.read(reader, featureConfigFieldName, {});
-  reader.requireNothingAfter();
+  reader.requireNoTrailingBytes();
   return config;
 };
 

@@ -1,6 +1,6 @@
 /** Entry point of the replication module. Large dependencies are loaded lazily. */
 import type { NodeFolderOptions } from './process/nodeFolder.ts';
-import type { FolderHub, FolderOptions } from './process/webBackend.ts';
+import type { FolderApiBackend, FolderOptions } from './process/webBackend.ts';
 
 export type { ControlReplies as RegionAnswers, ControlRequest as RegionQuestion } from './process/controlApi.ts';
 export type { FolderActivity } from './replica/history/activity.ts';
@@ -11,8 +11,8 @@ export type { Conflict, ConflictVersion, RegionStatus, VersionView } from './rep
  * Creates the backend for the folder view of `isochron viz`.
  * @throws FileError if one of the folders is not replicated
  */
-export const openFolderHub = async (options: FolderOptions): Promise<FolderHub> =>
-  (await import('./process/webBackend.ts')).createFolderHub(options);
+export const openFolderHub = async (options: FolderOptions): Promise<FolderApiBackend> =>
+  (await import('./process/webBackend.ts')).createFolderApiBackend(options);
 
 /** Syncs a folder with actors in the supervision tree of a validator. @throws FileError, UsageError, StoreError */
 export const openNodeFolder = async (options: NodeFolderOptions): Promise<{ stop(): Promise<void> }> =>

@@ -1,7 +1,7 @@
 /** `npm run docs`: writes the generated pages of docs/, and the layouts of the built-in statecharts. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { cliPage } from '../cli/docs.ts';
+import { renderCliReference } from '../cli/docs.ts';
 import { generateProtoFile } from '../protocol/delivery/proto.ts';
 import { apiPage } from './reference/api.ts';
 import { asyncApiYaml } from './reference/asyncapi.ts';
@@ -16,7 +16,7 @@ import { openApiYaml } from './reference/openapi.ts';
 const pages: Readonly<Record<string, () => string>> = {
   'api.md': apiPage,
   'asyncapi.yaml': asyncApiYaml,
-  'cli.md': cliPage,
+  'cli.md': renderCliReference,
   'configuration.md': configurationPage,
   'delivery.proto': generateProtoFile,
   'delivery.yaml': deliveryOpenApiYaml,
@@ -27,13 +27,13 @@ const pages: Readonly<Record<string, () => string>> = {
 };
 
 /** Relative to dist/scripts/, where this script runs. */
-const docs = fileURLToPath(new URL('../../docs/', import.meta.url));
+const docsDirectory = fileURLToPath(new URL('../../docs/', import.meta.url));
 const write = (name: string, text: string): void => {
-  writeFileSync(docs + name, text);
+  writeFileSync(docsDirectory + name, text);
   process.stdout.write(`docs/${name}\n`);
 };
 for (const [name, generate] of Object.entries(pages)) write(name, generate());
-mkdirSync(`${docs}machines`, { recursive: true });
+mkdirSync(`${docsDirectory}machines`, { recursive: true });
 const layouts = await machineLayouts();
 for (const [name, text] of machineDrawings(layouts)) write(`machines/${name}`, text);
 write('../visualizer/chart/savedLayouts.json', savedLayoutsJson(layouts));

@@ -23,8 +23,8 @@ const withoutIsolation = (child: ChildDefinition): ChildDefinition => {
     return { ...child, options: { ...options, isolation: 'inline' } };
   }
   const { children, template } = child.definition;
-  const inlineParts = { children: children.map(withoutIsolation), template: template && withoutIsolation(template) };
-  return { ...child, definition: { ...child.definition, ...inlineParts } };
+  const inlinedChildren = { children: children.map(withoutIsolation), template: template && withoutIsolation(template) };
+  return { ...child, definition: { ...child.definition, ...inlinedChildren } };
 };
 
 /**

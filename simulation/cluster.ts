@@ -149,7 +149,7 @@ export class SimulatedCluster {
       link: this.network.link,
       alter: (message) => this.#interceptor.interceptMessage(message),
       tap: (message, delaysMs) => this.#interceptor.notifyListeners(message, delaysMs),
-      door: (node, deliver) => this.#deliverWhenAwake(node, deliver),
+      door: (node, deliver) => this.#deliverWhenResumed(node, deliver),
     });
     const randomOffset = (limit: number) => (random.fraction() * 2 - 1) * limit;
     for (const { name } of material.nodes) {
@@ -477,7 +477,7 @@ export class SimulatedCluster {
     return this.#options.diskBytes?.(name) ?? Number.POSITIVE_INFINITY;
   }
 
-  #deliverWhenAwake(node: string, deliver: () => void): void {
+  #deliverWhenResumed(node: string, deliver: () => void): void {
     const clock = this.#runningNodes.get(node)?.clock;
     if (clock === undefined) deliver();
     else clock.whenAwake(deliver);

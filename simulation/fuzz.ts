@@ -89,9 +89,9 @@ export const drawScenario = (seed: number, options: FuzzOptions = {}): Scenario 
   const random = new RandomPicker(seed);
   const { durationMs = usualMs, preset = 'field', faults: faultTypes = weightedFaultTypes, count } = options;
   // These values are always drawn, so that setting an option does not change the rest of the scenario.
-  const randomValidators = random.pick([2, 2, 3, 4, 5]);
-  const randomDevices = random.integer(0, 2);
-  const { validators = randomValidators, devices = randomDevices } = options;
+  const randomValidatorCount = random.pick([2, 2, 3, 4, 5]);
+  const randomDeviceCount = random.integer(0, 2);
+  const { validators = randomValidatorCount, devices = randomDeviceCount } = options;
   const hasLossyNetwork = random.chance(0.7);
   const scenario = parseScenario({
     name: `fuzz-${seed}`,
@@ -111,7 +111,7 @@ export const drawScenario = (seed: number, options: FuzzOptions = {}): Scenario 
   const faultPhaseEndMs = durationMs * faultPhaseFraction;
   const faults = Array.from({ length: count ?? random.integer(1, faultsMax) }, () => {
     const atMs = Math.round(random.upTo(faultPhaseEndMs));
-    const fault = drawFault(random, random.pick(faultTypes), nodes, atMs);
+    const fault = randomFault(random, random.pick(faultTypes), nodes, atMs);
     return 'forMs' in fault ? { ...fault, forMs: Math.max(1, Math.min(fault.forMs, faultPhaseEndMs - atMs)) } : fault;
   });
   return withoutUnrecoverableFaults({ ...scenario, faults: faults.sort((a, b) => a.atMs - b.atMs) });
@@ -130,8 +130,8 @@ const withoutUnrecoverableFaults = (scenario: Scenario): Scenario => {
   const firstKeyLoss = faults.find(({ type }) => type === 'keyLoss');
   const limitDiskLoss = (fault: Fault): Fault => {
     if (fault.type !== 'crash' && fault.type !== 'keyLoss') return fault;
-    const mayHoldLastCopy = fault.type === 'keyLoss' && (fault !== firstKeyLoss || scenario.validators === 1);
-    return hasWrongClocks || mayHoldLastCopy ? { ...fault, disk: 'keep' } : fault;
+    const mayDestroyLastReplica = fault.type === 'keyLoss' && (fault !== firstKeyLoss || scenario.validators === 1);
+    return hasWrongClocks || mayDestroyLastReplica ? { ...fault, disk: 'keep' } : fault;
   };
   return { ...scenario, faults: faults.map(limitDiskLoss) };
 };
@@ -147,7 +147,7 @@ const weightedFaultTypes: readonly FaultType[] = [
   ...Array.from({ length: 12 }, () => 'interrupt' as const),
 ];
 
-const drawFault = (random: RandomPicker, type: FaultType, nodes: readonly string[], atMs: number): Fault => {
+const randomFault = (random: RandomPicker, type: FaultType, nodes: readonly string[], atMs: number): Fault => {
   const node = random.pick(nodes);
   const forMs = random.faultDurationMs();
   switch (type) {
@@ -159,7 +159,7 @@ const drawFault = (random: RandomPicker, type: FaultType, nodes: readonly string
       return { type, atMs, node, actor: random.pick(unitsOfNodes) };
     case 'partition':
     case 'oneWay':
-      return drawPartition(random, type, nodes, atMs);
+      return randomPartitionFault(random, type, nodes, atMs);
     case 'network':
       return { type, atMs, forMs, loss: random.upTo(0.6), delayMs: random.upTo(1_500), jitterMs: random.upTo(3_000) };
     case 'slowLink':
@@ -171,7 +171,7 @@ const drawFault = (random: RandomPicker, type: FaultType, nodes: readonly string
     case 'traitor':
       return { type, atMs, node, forMs, deed: random.pick<ByzantineBehaviour>(deeds) };
     case 'interrupt':
-      return drawInterrupt(random, atMs, forMs);
+      return randomInterruptFault(random, atMs, forMs);
     default:
       return { type, atMs, node, forMs };
   }
@@ -183,7 +183,7 @@ const drawFault = (random: RandomPicker, type: FaultType, nodes: readonly string
  */
 const interruptDurationMs = 90_000;
 
-const drawInterrupt = (random: RandomPicker, atMs: number, outageMs: number): Fault => ({
+const randomInterruptFault = (random: RandomPicker, atMs: number, outageMs: number): Fault => ({
   type: 'interrupt',
   atMs,
   forMs: interruptDurationMs,
@@ -193,7 +193,7 @@ const drawInterrupt = (random: RandomPicker, atMs: number, outageMs: number): Fa
   outageMs,
 });
 
-const drawPartition = (
+const randomPartitionFault = (
   random: RandomPicker,
   type: 'partition' | 'oneWay',
   nodes: readonly string[],
@@ -218,7 +218,7 @@ export type FailurePredicate = (scenario: Scenario) => Promise<boolean>;
  */
 const shrinkRunsMax = 400;
 /** Faults of this duration or less are not shortened further. */
-const shrunkFaultMsMin = 500;
+const minFaultDurationMs = 500;
 
 /**
  * Shrinks a failing scenario until no simpler version fails.
@@ -247,14 +247,14 @@ export const shrink = async (
 
 /** Yields simpler versions of a scenario, the most promising first. */
 const shrinkCandidates = function* (scenario: Scenario): Generator<Scenario> {
-  yield* withoutSomeFaults(scenario);
+  yield* withFewerFaults(scenario);
   yield* withFewerNodes(scenario);
   yield* withBetterConditions(scenario);
   yield* withShorterFaults(scenario);
 };
 
 /** Removes halves, then quarters, and finally single faults (delta debugging, Zeller & Hildebrandt 2002). */
-const withoutSomeFaults = function* (scenario: Scenario): Generator<Scenario> {
+const withFewerFaults = function* (scenario: Scenario): Generator<Scenario> {
   const { faults } = scenario;
   for (let size = Math.ceil(faults.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
     for (let start = 0; start < faults.length; start += size)
@@ -286,7 +286,7 @@ const withBetterConditions = function* (scenario: Scenario): Generator<Scenario>
 
 const withShorterFaults = function* (scenario: Scenario): Generator<Scenario> {
   for (const [i, fault] of scenario.faults.entries()) {
-    if (!('forMs' in fault) || fault.forMs <= shrunkFaultMsMin) continue;
+    if (!('forMs' in fault) || fault.forMs <= minFaultDurationMs) continue;
     yield { ...scenario, faults: scenario.faults.with(i, { ...fault, forMs: Math.ceil(fault.forMs / 2) } as Fault) };
   }
 };

@@ -54,8 +54,8 @@ export class VirtualNetwork {
   /** Splits nodes into groups that cannot reach each other. Unlisted nodes can still reach every node. */
   partition(...groups: readonly (readonly string[])[]): EndFault {
     const sets = groups.map((group) => new Set(group));
-    const cuts = sets.flatMap((from) => sets.filter((to) => to !== from).map((to) => ({ from, to })));
-    return addWithUndo(this.#blockedLinks, cuts);
+    const blockedLinks = sets.flatMap((from) => sets.filter((to) => to !== from).map((to) => ({ from, to })));
+    return addWithUndo(this.#blockedLinks, blockedLinks);
   }
 
   /** Blocks messages in one direction, from `from` to `to`. */

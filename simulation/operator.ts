@@ -11,7 +11,7 @@ import type { Bus } from '../bus/bus.ts';
 import { askVerb } from '../bus/requester.ts';
 import { toHex } from '../protocol/bytes.ts';
 import { ignoreIsochronError } from '../protocol/errors.ts';
-import { matProof } from '../protocol/identity/featureKeys.ts';
+import { computeTokenRequestProof } from '../protocol/identity/featureKeys.ts';
 import { needsSystemKey, signRecovery } from '../protocol/ledger/recovery.ts';
 import { generateLocalMac, generateNodeMaterial, toPublicMember } from '../protocol/material.ts';
 import { signSnapshot } from '../protocol/membership/sign.ts';
@@ -41,7 +41,7 @@ const pseudonymBytes = 12;
  * Minimum number of validators at which the spare member is a validator too. With fewer, the ledger would need a vote
  * from the spare, which never starts.
  */
-const validatorsForSpareMin = 3;
+const minValidatorsForSpare = 3;
 const spareName = 'spare';
 
 const hasSpare = ({ members }: Snapshot): boolean => members.some(({ name }) => name === spareName);
@@ -82,7 +82,7 @@ export class SimulatedOperator {
       const epoch = cluster.epochNow(device);
       const keys = keyring.of(cluster.world(device)).findReceivedKeys(epoch, toHex(cluster.member(device).mac));
       if (keys === undefined) continue;
-      const proof = toHex(matProof(keys.featureKey, epoch, keys.pseudonym));
+      const proof = toHex(computeTokenRequestProof(keys.featureKey, epoch, keys.pseudonym));
       const claim = { devicePseudonym: toHex(keys.pseudonym), epoch, proof };
       return (await cluster.ask(validator, 'mat.issue', claim, device)) as VerbReply<'mat.issue'>;
     }
@@ -171,7 +171,7 @@ export class SimulatedOperator {
 
   #createSpareMember(): Member {
     const count = this.validators.length;
-    const role = count >= validatorsForSpareMin && !this.#hasLostKeys ? 'validator' : 'device';
+    const role = count >= minValidatorsForSpare && !this.#hasLostKeys ? 'validator' : 'device';
     const rank = role === 'validator' ? count + 1 : undefined;
     const node = {
       name: spareName,

@@ -52,9 +52,9 @@ export const runScenario = async (input: Scenario, options: RunOptions = {}): Pr
   if (scenario.liveness) {
     await faults.play(lastFaultEndMs);
     // Disable packet loss during the recovery, because no deadline can be guaranteed while any message may be lost.
-    const restoreLoss = cluster.network.makeReliable();
+    const restorePacketLoss = cluster.network.makeReliable();
     await monitor.awaitRecovery();
-    restoreLoss();
+    restorePacketLoss();
     untilMs = Math.max(scenario.durationMs, Math.round(monitor.trace.nowMs()));
     await cluster.clock.advance(Math.max(0, untilMs - monitor.trace.nowMs()));
   } else await faults.play(untilMs);

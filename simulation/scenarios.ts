@@ -71,7 +71,7 @@ const disconnectionMs = 4 * minuteMs;
 const downtimeMs = 30 * secondMs;
 
 /** Builds a fault that affects each node in turn. */
-const onEachNodeInTurn =
+const rollingFaults =
   (type: 'suspend' | 'stall' | 'fullDisk', intervalMs: number, forMs: number): NamedScenario['happens'] =>
   (size) => ({
     faults: faultStartTimes(size, intervalMs, forMs).map((atMs, i) => ({
@@ -82,15 +82,15 @@ const onEachNodeInTurn =
     })),
   });
 
-const attackMs = 45 * secondMs;
+const attackDurationMs = 45 * secondMs;
 
 const byzantineFaults = (size: ScenarioSize, node: string): Pick<ScenarioInput, 'faults'> => ({
-  faults: faultStartTimes(size, minuteMs, attackMs).map((atMs, i) => ({
+  faults: faultStartTimes(size, minuteMs, attackDurationMs).map((atMs, i) => ({
     type: 'traitor',
     atMs,
     node,
     deed: deeds[i % deeds.length] ?? 'silence',
-    forMs: attackMs,
+    forMs: attackDurationMs,
   })),
 });
 
@@ -153,19 +153,19 @@ export const namedScenarios: readonly NamedScenario[] = [
     name: 'sleepy',
     shows: 'Each node in turn is suspended for 45 s, like a laptop: it wakes up, requests the time and continues.',
     usual: defaultSize,
-    happens: onEachNodeInTurn('suspend', 2 * minuteMs, 45 * secondMs),
+    happens: rollingFaults('suspend', 2 * minuteMs, 45 * secondMs),
   },
   {
     name: 'stalls',
     shows: 'Every 10 s a different node stalls for 2 s: the others do not treat it as failed.',
     usual: defaultSize,
-    happens: onEachNodeInTurn('stall', 10 * secondMs, 2 * secondMs),
+    happens: rollingFaults('stall', 10 * secondMs, 2 * secondMs),
   },
   {
     name: 'full-disk',
     shows: 'Each node in turn has a full disk for a minute: all nodes keep running, and epochs never decrease.',
     usual: defaultSize,
-    happens: onEachNodeInTurn('fullDisk', 2 * minuteMs, minuteMs),
+    happens: rollingFaults('fullDisk', 2 * minuteMs, minuteMs),
   },
   {
     name: 'traitor-device',

@@ -20,9 +20,9 @@ const attackIntervalMs = 1_000;
 /** Number of received messages that are retained for replay. */
 const capturedMessagesMax = 64;
 /** Offsets for falsified timestamps, both within the freshness limit and far beyond it. */
-const falseOffsetsMs = [-90_000, -4_000, -500, 500, 4_000, 90_000] as const;
+const forgedClockOffsetsMs = [-90_000, -4_000, -500, 500, 4_000, 90_000] as const;
 /** Maximum number of election rounds by which a falsified term is ahead. Each round spans `termsPerRound` terms. */
-const falseTermRoundsMax = 40;
+const forgedTermRoundsMax = 40;
 const termsPerRound = 256;
 
 export interface ByzantineNodeOptions {
@@ -76,10 +76,10 @@ export class ByzantineNode {
       case 'lie':
         return parseTopic(subject) === undefined
           ? falsifyTermInJson(data, this.#options.random)
-          : this.#alterAndSign(data, this.#createFalsifier());
+          : this.#alterAndSign(data, this.#createMessageMutator());
       case 'equivocate':
         return parseTopic(subject) !== undefined && isOddNumberedNode(to)
-          ? this.#alterAndSign(data, this.#createFalsifier())
+          ? this.#alterAndSign(data, this.#createMessageMutator())
           : data;
       default:
         return data;
@@ -112,10 +112,10 @@ export class ByzantineNode {
     }
   }
 
-  #createFalsifier(): (message: RadioMessage) => object {
+  #createMessageMutator(): (message: RadioMessage) => object {
     const { random } = this.#options;
-    const offsetMs = falseOffsetsMs[Math.floor(random.fraction() * falseOffsetsMs.length)] ?? 0;
-    const rounds = Math.floor(random.fraction() * falseTermRoundsMax);
+    const offsetMs = forgedClockOffsetsMs[Math.floor(random.fraction() * forgedClockOffsetsMs.length)] ?? 0;
+    const rounds = Math.floor(random.fraction() * forgedTermRoundsMax);
     return (message) => ({
       ...('timestampMs' in message ? { timestampMs: message.timestampMs + offsetMs } : {}),
       ...('receiveTimeMs' in message ? { receiveTimeMs: message.receiveTimeMs + offsetMs } : {}),
@@ -146,7 +146,7 @@ const falsifyTermInJson = (data: Uint8Array, random: SeededRandom): Uint8Array =
     if (typeof reply.term !== 'number') return data;
     const falsifiedReply = {
       ...reply,
-      term: reply.term + termsPerRound * Math.floor(random.fraction() * falseTermRoundsMax),
+      term: reply.term + termsPerRound * Math.floor(random.fraction() * forgedTermRoundsMax),
     };
     return Buffer.from(JSON.stringify(falsifiedReply));
   } catch {

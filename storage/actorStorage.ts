@@ -176,7 +176,7 @@ export interface PartitionOwner extends Pick<Liveness, 'processId'> {
  * The settings with which a watchdog thread stands in for a process whose event loop is blocked. The thread records a
  * hung dispatch in `verdictFile` (local store), or connects to NATS to send heartbeats and record it there.
  */
-export type StandIn =
+export type WatchdogReportSettings =
   | { readonly kind: 'local'; readonly verdictFile: string }
   | {
       readonly kind: 'shared';
@@ -189,13 +189,13 @@ export type StandIn =
       readonly hungSubjects: readonly string[];
     };
 
-export type SharedStandIn = Extract<StandIn, { kind: 'shared' }>;
+export type BrokerWatchdogSettings = Extract<WatchdogReportSettings, { kind: 'shared' }>;
 
 /**
  * A stored flag which says that the retention period `JoinOptions.keepMs` has been applied to all finished actors.
  * While the flag is set, a new owner need not scan all records to shorten their retention.
  */
-export interface AppliedRetention {
+export interface RetentionMarker {
   readonly isApplied: boolean;
   markApplied(): void;
 }
@@ -203,8 +203,8 @@ export interface AppliedRetention {
 /** Decides which process owns which partition, and carries requests to the owner. */
 export interface Placement extends Liveness, PartitionOwner {
   readonly records: RecordSource;
-  readonly standIn: StandIn | undefined;
-  readonly retention?: AppliedRetention;
+  readonly standIn: WatchdogReportSettings | undefined;
+  readonly retention?: RetentionMarker;
   /** Returns the name of a record's partition, even if another process owns it. */
   partitionOf(token: string): string;
   /** Sends a request to the owner of a record. @throws if there is no owner, or it does not respond */

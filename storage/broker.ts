@@ -83,7 +83,7 @@ export interface Stream {
    * Reads the last message of each subject from any one replica. Returns undefined if the server or the stream does not
    * support such reads (see `provesReads` and `allowsProvenReads`).
    */
-  lastOfEach(subjects: readonly string[]): Promise<ReplicaView | undefined>;
+  lastPerSubject(subjects: readonly string[]): Promise<ReplicaView | undefined>;
   /** Returns the first message after a sequence number whose subject matches the filter. */
   next(after: number, filter: string): Promise<StoredMessage | undefined>;
   state(filter?: string): Promise<StreamState>;
@@ -112,7 +112,7 @@ export interface StreamConfig {
   readonly name: string;
   readonly subject: string;
   readonly maxPerSubject?: number;
-  /** Enables `lastOfEach`, also for an existing stream. */
+  /** Enables `lastPerSubject`, also for an existing stream. */
   readonly allowsProvenReads?: boolean;
   readonly maxMessages?: number;
   readonly maxBytes?: number;

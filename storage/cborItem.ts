@@ -3,19 +3,19 @@
  * values.
  */
 
-import { argumentWidth, decodeCborExactly, readArgument, skipItem } from '../bus/codec.ts';
+import { argumentWidth, decodeCborKeepingBigints, readArgument, skipItem } from '../bus/codec.ts';
 import { utf8 } from '../protocol/bytes.ts';
 
 // An item's first byte has its major type in the upper three bits, and additional information in the lower five.
-const numberMajor = 0;
-const bytesMajor = 2;
-const textMajor = 3;
-const mapMajor = 5;
-const listMajor = 4;
+const unsignedMajorType = 0;
+const bytesMajorType = 2;
+const textMajorType = 3;
+const mapMajorType = 5;
+const listMajorType = 4;
 const additionalInfoMask = 0x1f;
 /** A number or length below this limit is stored in the item's first byte. */
 const inlineValueLimit = 24;
-const floatByte = 0xfb;
+const float64Marker = 0xfb;
 const floatBytes = 8;
 /** Maximum length of a string that is decoded here. The full decoder is faster for longer strings. */
 const shortStringBytesMax = 24;
@@ -43,7 +43,7 @@ export class CborItem {
     const length = name.length + suffix.length;
     let nextOffset = contentOffset(bytes, this.#offset);
     for (
-      let remaining = this.#hasMajorType(mapMajor) ? readLength(bytes, this.#offset) : 0;
+      let remaining = this.#hasMajorType(mapMajorType) ? readLength(bytes, this.#offset) : 0;
       remaining > 0;
       remaining--
     ) {
@@ -65,7 +65,7 @@ export class CborItem {
     const children: CborItem[] = [];
     let nextOffset = contentOffset(this.#bytes, this.#offset);
     for (
-      let remaining = this.#hasMajorType(mapMajor) ? readLength(this.#bytes, this.#offset) : 0;
+      let remaining = this.#hasMajorType(mapMajorType) ? readLength(this.#bytes, this.#offset) : 0;
       remaining > 0;
       remaining--
     ) {
@@ -81,7 +81,7 @@ export class CborItem {
     const children: CborItem[] = [];
     let nextOffset = contentOffset(this.#bytes, this.#offset);
     for (
-      let remaining = this.#hasMajorType(listMajor) ? readLength(this.#bytes, this.#offset) : 0;
+      let remaining = this.#hasMajorType(listMajorType) ? readLength(this.#bytes, this.#offset) : 0;
       remaining > 0;
       remaining--
     ) {
@@ -93,7 +93,7 @@ export class CborItem {
 
   /** Returns the item embedded in a byte string, after its first `skippedBytes` bytes. */
   within(skippedBytes: number): CborItem | undefined {
-    return this.#hasMajorType(bytesMajor)
+    return this.#hasMajorType(bytesMajorType)
       ? new CborItem(this.#bytes, contentOffset(this.#bytes, this.#offset) + skippedBytes)
       : undefined;
   }
@@ -111,12 +111,12 @@ export class CborItem {
   decode(): unknown {
     const bytes = this.#bytes;
     const offset = this.#offset;
-    if (this.#hasMajorType(numberMajor) && readLength(bytes, offset) < inlineValueLimit) return bytes[offset];
-    if (bytes[offset] === floatByte) {
+    if (this.#hasMajorType(unsignedMajorType) && readLength(bytes, offset) < inlineValueLimit) return bytes[offset];
+    if (bytes[offset] === float64Marker) {
       for (let i = 0; i < floatBytes; i++) floatBuffer[i] = bytes[offset + 1 + i] ?? 0;
       return floatView.getFloat64(0);
     }
-    return this.#decodeShortText() ?? decodeCborExactly(this.encoded);
+    return this.#decodeShortText() ?? decodeCborKeepingBigints(this.encoded);
   }
 
   #hasMajorType(major: number): boolean {
@@ -125,7 +125,7 @@ export class CborItem {
 
   #decodeShortText(): string | undefined {
     const bytes = this.#bytes;
-    if (!this.#hasMajorType(textMajor)) return undefined;
+    if (!this.#hasMajorType(textMajorType)) return undefined;
     const length = readLength(bytes, this.#offset);
     if (length > shortStringBytesMax) return undefined;
     const start = contentOffset(bytes, this.#offset);

@@ -10,16 +10,16 @@ import { encodeCbor } from '../bus/codec.ts';
 import { CborItem } from './cborItem.ts';
 import { longLivedSlabs, type SlabAllocator } from './slabs.ts';
 
-const negativeMajor = 0x20;
-const bytesMajor = 0x40;
-const textMajor = 0x60;
-const listMajor = 0x80;
-const mapMajor = 0xa0;
+const negativeMajorType = 0x20;
+const bytesMajorType = 0x40;
+const textMajorType = 0x60;
+const listMajorType = 0x80;
+const mapMajorType = 0xa0;
 const falseByte = 0xf4;
 const trueByte = 0xf5;
 const nullByte = 0xf6;
 const undefinedByte = 0xf7;
-const floatByte = 0xfb;
+const float64Marker = 0xfb;
 /** A count below this limit fits into an item's first byte. Larger counts follow that byte. */
 const inlineCountLimit = 24;
 const headBytesMax = 9;
@@ -36,7 +36,7 @@ const loneSurrogatePattern = /[\ud800-\udfff]/u;
  */
 const strictDepthMax = 24;
 /** In strict mode, a `write…` function returns this instead of an offset if its value is not plain. */
-const notPlain = -1;
+const notPlainSentinel = -1;
 
 let buffer = Buffer.allocUnsafeSlow(initialBufferBytes);
 let isStrict = false;
@@ -47,9 +47,9 @@ let isStrict = false;
 let encodingCount = 0;
 
 const grow = (length: number): void => {
-  const larger = Buffer.allocUnsafeSlow(2 * length);
-  larger.set(buffer);
-  buffer = larger;
+  const grownBuffer = Buffer.allocUnsafeSlow(2 * length);
+  grownBuffer.set(buffer);
+  buffer = grownBuffer;
 };
 
 const reserve = (end: number): void => {
@@ -78,23 +78,23 @@ const writeText = (offset: number, text: string): number => {
   const { length } = text;
   reserve(offset + headBytesMax + shortTextMax);
   if (length >= shortTextMax) return writeUtf8(offset, text);
-  const start = writeHead(offset, textMajor, length);
+  const start = writeHead(offset, textMajorType, length);
   const target = buffer;
-  let allBits = 0;
+  let combinedCharBits = 0;
   for (let i = 0; i < length; i++) {
     const code = text.charCodeAt(i);
-    allBits |= code;
+    combinedCharBits |= code;
     target[start + i] = code;
   }
-  return allBits > asciiMax ? writeUtf8(offset, text) : start + length;
+  return combinedCharBits > asciiMax ? writeUtf8(offset, text) : start + length;
 };
 
 const writeUtf8 = (offset: number, text: string): number => {
   const length = Buffer.byteLength(text);
   // UTF-8 has no encoding for a lone surrogate.
   if (length > text.length && loneSurrogatePattern.test(text))
-    return isStrict ? notPlain : writeRaw(offset, encodeCbor(text));
-  const start = writeHead(offset, textMajor, length);
+    return isStrict ? notPlainSentinel : writeRaw(offset, encodeCbor(text));
+  const start = writeHead(offset, textMajorType, length);
   reserve(start + length);
   return start + buffer.write(text, start, length, length === text.length ? 'latin1' : 'utf8');
 };
@@ -102,15 +102,15 @@ const writeUtf8 = (offset: number, text: string): number => {
 const isUint32 = (value: number): boolean => value >>> 0 === value;
 
 const writeNumber = (offset: number, value: number): number => {
-  if (isUint32(value)) return isStrict && Object.is(value, -0) ? notPlain : writeHead(offset, 0, value);
-  if (Number.isInteger(value) && isUint32(-1 - value)) return writeHead(offset, negativeMajor, -1 - value);
-  return buffer.writeDoubleBE(value, writeByte(offset, floatByte));
+  if (isUint32(value)) return isStrict && Object.is(value, -0) ? notPlainSentinel : writeHead(offset, 0, value);
+  if (Number.isInteger(value) && isUint32(-1 - value)) return writeHead(offset, negativeMajorType, -1 - value);
+  return buffer.writeDoubleBE(value, writeByte(offset, float64Marker));
 };
 
 const writeList = (offset: number, list: readonly unknown[], depth: number): number => {
   const { length } = list;
-  let end = writeHead(offset, listMajor, length);
-  for (let index = 0; index < length && end !== notPlain; index++) end = write(end, list[index], depth);
+  let end = writeHead(offset, listMajorType, length);
+  for (let index = 0; index < length && end !== notPlainSentinel; index++) end = write(end, list[index], depth);
   return end;
 };
 
@@ -124,39 +124,39 @@ const writeFields = (offset: number, fields: Readonly<Record<string, unknown>>, 
   let count = 0;
   for (const name in fields) {
     if (!hasOwnField.call(fields, name)) continue;
-    if (isStrict && (name === '__proto__' || name === '$isochron')) return notPlain;
+    if (isStrict && (name === '__proto__' || name === '$isochron')) return notPlainSentinel;
     end = writeText(end, name);
-    if (end !== notPlain) end = write(end, fields[name], depth);
-    if (end === notPlain) return notPlain;
+    if (end !== notPlainSentinel) end = write(end, fields[name], depth);
+    if (end === notPlainSentinel) return notPlainSentinel;
     count++;
   }
-  if (count >= inlineCountLimit) end = widenHead(offset, end, count);
-  writeHead(offset, mapMajor, count);
+  if (count >= inlineCountLimit) end = growMapHeader(offset, end, count);
+  writeHead(offset, mapMajorType, count);
   return end;
 };
 
 /** Moves the fields of a map back, because their count needs more than the one byte that was left for its head. */
-const widenHead = (offset: number, end: number, count: number): number => {
+const growMapHeader = (offset: number, end: number, count: number): number => {
   reserve(end + headBytesMax);
-  const headBytes = writeHead(end, mapMajor, count) - end;
+  const headBytes = writeHead(end, mapMajorType, count) - end;
   buffer.copyWithin(offset + headBytes, offset + 1, end);
   return end + headBytes - 1;
 };
 
 const writeMap = (offset: number, map: ReadonlyMap<string, unknown>, depth: number): number => {
-  let end = writeHead(offset, mapMajor, map.size);
+  let end = writeHead(offset, mapMajorType, map.size);
   for (const [name, value] of map) end = write(writeText(end, name), value, depth);
   return end;
 };
 
 const writeObject = (offset: number, value: object, depth: number): number => {
-  if (isStrict && depth > strictDepthMax) return notPlain;
+  if (isStrict && depth > strictDepthMax) return notPlainSentinel;
   if (Array.isArray(value)) return writeList(offset, value, depth);
   if (value instanceof Uint8Array)
-    return isStrict && Buffer.isBuffer(value) ? notPlain : writeRaw(writeHead(offset, bytesMajor, value.length), value);
+    return isStrict && Buffer.isBuffer(value) ? notPlainSentinel : writeRaw(writeHead(offset, bytesMajorType, value.length), value);
   if (isStrict) {
     const prototype: unknown = Object.getPrototypeOf(value);
-    if (prototype !== Object.prototype && prototype !== null) return notPlain;
+    if (prototype !== Object.prototype && prototype !== null) return notPlainSentinel;
   } else if (value instanceof Map) return writeMap(offset, value, depth);
   else if (value instanceof CborItem) return writeRaw(offset, value.encoded);
   return writeFields(offset, value as Record<string, unknown>, depth);
@@ -169,11 +169,11 @@ const write = (offset: number, value: unknown, depth: number): number => {
   if (typeof value === 'boolean') return writeByte(offset, value ? trueByte : falseByte);
   if (value === null) return writeByte(offset, nullByte);
   if (typeof value === 'object') return writeObject(offset, value, depth + 1);
-  if (isStrict) return notPlain;
+  if (isStrict) return notPlainSentinel;
   return value === undefined ? writeByte(offset, undefinedByte) : writeRaw(offset, encodeCbor(value));
 };
 
-const takeResult = (result: Uint8Array, headerBytes: number): Uint8Array => {
+const copyOutResult = (result: Uint8Array, headerBytes: number): Uint8Array => {
   for (let i = 0; i < headerBytes; i++) buffer[i] = 0;
   buffer.copy(result, 0, 0, result.length);
   if (buffer.length > retainedBytesMax) buffer = Buffer.allocUnsafeSlow(initialBufferBytes);
@@ -188,7 +188,7 @@ const takeResult = (result: Uint8Array, headerBytes: number): Uint8Array => {
 export const encodePlain = (value: unknown, headerBytes = 0, slabs: SlabAllocator = longLivedSlabs): Uint8Array => {
   encodingCount++;
   isStrict = false;
-  return takeResult(slabs.allocate(write(headerBytes, value, 0)), headerBytes);
+  return copyOutResult(slabs.allocate(write(headerBytes, value, 0)), headerBytes);
 };
 
 /**
@@ -199,6 +199,6 @@ export const encodeIfPlain = (value: unknown, headerBytes = 0): Uint8Array | und
   const encoding = ++encodingCount;
   isStrict = true;
   const length = write(headerBytes, value, 0);
-  if (length === notPlain || encoding !== encodingCount) return undefined;
-  return takeResult(longLivedSlabs.allocate(length), headerBytes);
+  if (length === notPlainSentinel || encoding !== encodingCount) return undefined;
+  return copyOutResult(longLivedSlabs.allocate(length), headerBytes);
 };

@@ -8,7 +8,7 @@
 import type { Partition, RecordChange } from './actorStorage.ts';
 
 /** Splits text that ends with a token at its dots, but not at those within the token. */
-export const splitWithToken = (text: string): string[] => {
+export const splitKeepingTokenIntact = (text: string): string[] => {
   const separatorIndex = text.indexOf('.==');
   return separatorIndex < 0
     ? text.split('.')
@@ -24,7 +24,7 @@ const pageTokenPrefix = '=p';
 /** Returns the token under which one of an actor's pages is stored like a record. The slot is one digit. */
 export const pageToken = (token: string, slot: number): string => `${pageTokenPrefix}${slot}${token}`;
 
-/** A token with dots gets no pages, because `splitWithToken` would split their tokens at those dots. */
+/** A token with dots gets no pages, because `splitKeepingTokenIntact` would split their tokens at those dots. */
 export const canHavePages = ({ hasPages }: Partition, token: string): boolean =>
   hasPages === true && !token.includes('.');
 
@@ -35,7 +35,7 @@ export const recordTokenOf = (token: string): string =>
   isPageToken(token) ? token.slice(pageTokenPrefix.length + 1) : token;
 
 /** Returns a change for each page, followed by the change of the record. */
-export const withPages = (change: RecordChange): readonly RecordChange[] => {
+export const expandPageChanges = (change: RecordChange): readonly RecordChange[] => {
   if (change.pages === undefined) return [change];
   const pages = Array.from(change.pages, ([slot, data]) => ({
     token: pageToken(change.token, slot),

@@ -33,7 +33,7 @@ export const nodeFacts = {
 } as const;
 
 /** Requests with this prefix go to the node's local service, and never reach the network. */
-export const serviceVerbPrefix = 'service.';
+export const serviceMethodPrefix = 'service.';
 
 /**
  * Calls a method of the local API (docs/client.md) on the node that runs this actor, such as `get_key_material` or
@@ -44,4 +44,4 @@ export const askNode = <M extends Exclude<ServiceMethodName, 'get_health'>>(
   bus: Pick<SendingBus, 'node' | 'ask'>,
   method: M,
   request: z.input<(typeof serviceMethods)[M]['request']>,
-): Promise<ServiceReply<M>> => bus.ask(bus.node, serviceVerbPrefix + method, request) as Promise<ServiceReply<M>>;
+): Promise<ServiceReply<M>> => bus.ask(bus.node, serviceMethodPrefix + method, request) as Promise<ServiceReply<M>>;

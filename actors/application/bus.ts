@@ -7,7 +7,7 @@ import { decodeFrame, encodePayload } from '../../bus/codec.ts';
 import { decorateBus } from '../../bus/decorate.ts';
 import { BusNameError, UnknownVerbError } from '../../bus/errors.ts';
 import { askTimeoutDefaultMs } from '../../bus/requester.ts';
-import { applicationVerbPrefix } from '../../bus/subjects.ts';
+import { applicationMethodPrefix } from '../../bus/subjects.ts';
 import { utf8 } from '../../protocol/bytes.ts';
 import { serviceMethods, serviceTimeoutMs } from '../../protocol/service/methods.ts';
 import { verbs } from '../../protocol/verbs.ts';
@@ -16,30 +16,30 @@ import { validateBySchema } from '../../runtime/system/userVerbs.ts';
 import { deadline } from '../../timing/waiting.ts';
 import { createServiceMethods, type ServedNode } from '../service/methods.ts';
 import type { NodeWorld } from '../world.ts';
-import { serviceVerbPrefix } from './api.ts';
+import { serviceMethodPrefix } from './api.ts';
 
 /** @param getNode returns the node, which is created after its bus */
 export const createApplicationBus = ({ bus, clock }: NodeWorld, getNode: () => ServedNode): Bus => {
-  const askOwnActor = async (verb: string, request: unknown, options: AskOptions = {}): Promise<unknown> => {
+  const askLocalActor = async (verb: string, request: unknown, options: AskOptions = {}): Promise<unknown> => {
     const { format = 'json', signal, timeoutMs = askTimeoutDefaultMs } = options;
-    const call = () => getNode().askOwn(verb, copyAsIfSent(request, format), timeoutMs);
+    const call = () => getNode().askOwn(verb, roundTripPayload(request, format), timeoutMs);
     const reply = await deadline(clock, timeoutMs, call, { what: verb, ...(signal && { signal }) });
-    return copyAsIfSent(reply ?? {}, format);
+    return roundTripPayload(reply ?? {}, format);
   };
   return decorateBus(bus, {
     ask: async (to, verb, request, options) => {
-      if (to === bus.node && verb.startsWith(serviceVerbPrefix)) {
-        const method = verb.slice(serviceVerbPrefix.length);
+      if (to === bus.node && verb.startsWith(serviceMethodPrefix)) {
+        const method = verb.slice(serviceMethodPrefix.length);
         const call = () => runUnattributed(() => callService(getNode(), method, request));
         return deadline(clock, serviceTimeoutMs, call, { what: method });
       }
-      checkVerbName(verb);
+      checkMethodName(verb);
       rejectCustomSubject(options?.subject);
-      const isLocal = to === bus.node && verb.startsWith(applicationVerbPrefix);
-      return isLocal ? askOwnActor(verb, request, options) : bus.ask(to, verb, request, options);
+      const isLocal = to === bus.node && verb.startsWith(applicationMethodPrefix);
+      return isLocal ? askLocalActor(verb, request, options) : bus.ask(to, verb, request, options);
     },
     answer: (verb, handler, customSubject) => {
-      checkVerbName(verb);
+      checkMethodName(verb);
       rejectCustomSubject(customSubject?.subject);
       return bus.answer(verb, handler, customSubject);
     },
@@ -58,9 +58,9 @@ export const createApplicationBus = ({ bus, clock }: NodeWorld, getNode: () => S
  * Rejects an RPC method name that is neither built in nor has the application prefix. The NATS permissions would deny
  * it too, but without an explanation, and not in a simulation.
  */
-const checkVerbName = (verb: string): void => {
-  if (!Object.hasOwn(verbs, verb) && !verb.startsWith(applicationVerbPrefix))
-    throw new BusNameError('verb', verb, `a name that starts with '${applicationVerbPrefix}' on a cluster node`);
+const checkMethodName = (verb: string): void => {
+  if (!Object.hasOwn(verbs, verb) && !verb.startsWith(applicationMethodPrefix))
+    throw new BusNameError('verb', verb, `a name that starts with '${applicationMethodPrefix}' on a cluster node`);
 };
 
 /** The NATS permissions deny custom subjects, so a one-way message would be lost without an error. */
@@ -69,7 +69,7 @@ const rejectCustomSubject = (subject: string | undefined): void => {
 };
 
 /** Encodes and decodes a payload, so that local and remote receivers get the same value. */
-const copyAsIfSent = (payload: unknown, format: 'json' | 'cbor'): unknown => {
+const roundTripPayload = (payload: unknown, format: 'json' | 'cbor'): unknown => {
   if (payload instanceof Uint8Array) return new Uint8Array(payload);
   const { data } = encodePayload(payload, format);
   return decodeFrame({ data: typeof data === 'string' ? utf8(data) : data }, format);

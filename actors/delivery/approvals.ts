@@ -5,7 +5,7 @@
 import { fromBase64, fromUtf8, toBase64 } from '../../protocol/bytes.ts';
 import { ed25519Verify } from '../../protocol/crypto.ts';
 import { DeliveryError } from '../../protocol/delivery/limits.ts';
-import { approvalBytes } from '../../protocol/delivery/seal.ts';
+import { approvalSigningInput } from '../../protocol/delivery/seal.ts';
 import type { Approval } from '../../protocol/delivery/verbs.ts';
 import { envelopeSchema } from '../../protocol/membership/envelope.ts';
 import type { AdminProof, SnapshotJson } from '../../protocol/membership/types.ts';
@@ -51,7 +51,7 @@ export class ApprovalVerifier {
     const { identity, random } = this.#world;
     const { generation = 0, peerId } = this.#requireValidAdminProof(admin_proof);
     const challenge = this.#challenge;
-    const signedBytes = approvalBytes(identity.cluster, clientId, publicKey, previousKey, challenge);
+    const signedBytes = approvalSigningInput(identity.cluster, clientId, publicKey, previousKey, challenge);
     if (
       this.#usedSignatures.has(signature) ||
       !ed25519Verify(decodeNkeyPublic(peerId), signedBytes, fromBase64(signature))

@@ -3,7 +3,7 @@
  * for years. It contains no secrets, a restore never removes entries from it, and `isochron delivery log` can read it
  * even while the cluster is stopped.
  */
-import { type DeliveryEvent, deliveriesListedMax } from '../../protocol/delivery/verbs.ts';
+import { type DeliveryEvent, deliveriesPerReplyMax } from '../../protocol/delivery/verbs.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import type { Tables } from '../../storage/store.ts';
 import { runCommand } from './storage/commands.ts';
@@ -30,7 +30,7 @@ const eventDetailCharsMax = 1_000;
 /** Lists events, oldest first. */
 export const listEvents = (
   tables: Pick<Tables, 'rows'>,
-  { after, client_id = '', backup_id = '', limit = deliveriesListedMax }: VerbRequest<'delivery.log'>,
+  { after, client_id = '', backup_id = '', limit = deliveriesPerReplyMax }: VerbRequest<'delivery.log'>,
 ): VerbReply<'delivery.log'> => {
   const sql = `SELECT at, did, client_id, backup_id, who, more FROM event
     WHERE (at, did, client_id, backup_id) > (?, ?, ?, ?) AND ? IN ('', client_id) AND ? IN ('', backup_id)
@@ -50,7 +50,7 @@ export const listEvents = (
       afterBackupId,
       client_id,
       backup_id,
-      Math.min(limit, deliveriesListedMax),
+      Math.min(limit, deliveriesPerReplyMax),
     )
     .map(
       ([at, did, client_id, backup_id, who, more]) => ({ at, did, client_id, backup_id, who, more }) as DeliveryEvent,

@@ -52,18 +52,18 @@ export const registerClient = async (
   }
   const signedKey =
     approval && server.approvals.verify(approval, clientId, publicKey, existingClient?.publicKey ?? new Uint8Array());
-  const isConfirmed =
+  const hasCurrentApproval =
     existingClient?.isApproved === true &&
     !isSignedByFormerAdmin(server, existingClient) &&
     records.hasKeySignature(existingClient);
-  if (isSameKey && (signedKey === undefined || isConfirmed)) return { client_id: clientId };
+  if (isSameKey && (signedKey === undefined || hasCurrentApproval)) return { client_id: clientId };
   const keyAction = isSameKey ? 'key confirmed' : 'key replaced';
   const action = existingClient === undefined ? 'registered' : keyAction;
   // Each transaction marks one batch of unconfirmed deliveries as failed, and the last one also stores the key.
   for (;;) {
     const failedDeliveries: Delivery[] = [];
     const outcome = await tables.write(() => {
-      if (!isUnchanged(records.findClient(clientId), existingClient)) return 'conflict';
+      if (!isKeyUnchanged(records.findClient(clientId), existingClient)) return 'conflict';
       const keyOwner = records.findOtherClientWithKey(publicKey, clientId);
       if (keyOwner !== undefined)
         throw new DeliveryError(
@@ -75,14 +75,14 @@ export const registerClient = async (
         );
       const unconfirmedDeliveries = isSameKey
         ? []
-        : records.list({ clientId, status: 'DELIVERED' }, failuresPerTransactionMax);
+        : records.list({ clientId, status: 'DELIVERED' }, deliveriesPerTransactionMax);
       const reason = 'the client has another key now';
       failedDeliveries.push(
         ...unconfirmedDeliveries.map((delivery) =>
           transitionDelivery(server, delivery, { type: 'share.rejected', reason }),
         ),
       );
-      if (unconfirmedDeliveries.length === failuresPerTransactionMax) return 'unfinished';
+      if (unconfirmedDeliveries.length === deliveriesPerTransactionMax) return 'unfinished';
       records.putClient({ clientId, publicKey, isApproved: signedKey !== undefined }, server.now());
       if (signedKey !== undefined) records.putSignedKey(signedKey);
       recordEvent(server, {
@@ -132,9 +132,9 @@ const assertReplaceable = (
   existingClient: RegisteredClient,
 ): void => {
   const { approval, client_id: clientId, replace = false } = request;
-  const isUnclaimed =
+  const canReplaceWithoutFlag =
     approval !== undefined && !existingClient.isApproved && records.list({ clientId }, 1).length === 0;
-  if (!replace && !isUnclaimed)
+  if (!replace && !canReplaceWithoutFlag)
     throw new DeliveryError(
       'CLIENT_EXISTS',
       `'${clientId}' is registered with another key; use --replace to change the key`,
@@ -146,7 +146,7 @@ const assertReplaceable = (
     );
 };
 
-const isUnchanged = (
+const isKeyUnchanged = (
   currentClient: RegisteredClient | undefined,
   existingClient: RegisteredClient | undefined,
 ): boolean =>
@@ -156,7 +156,7 @@ const isUnchanged = (
     equalBytes(currentClient.publicKey, existingClient.publicKey));
 
 /** Maximum number of deliveries marked as failed in one transaction. The limit keeps the node responsive. */
-const failuresPerTransactionMax = 200;
+const deliveriesPerTransactionMax = 200;
 
 // ── Removing and listing clients ──
 
@@ -178,12 +178,12 @@ export const removeClient = async (
     // Cancel any outstanding proof requests to this client.
     runCommand(tables, 'proof.unask', clientId);
     const heldBackupIds = listClientBackups(server, clientId, 'CONFIRMED');
-    const undelivered = listClientBackups(server, clientId, 'FAILED');
+    const undeliveredBackupIds = listClientBackups(server, clientId, 'FAILED');
     return {
       client_id: clientId,
       held: heldBackupIds,
-      waiting: undelivered,
-      ...records.displayNames([...heldBackupIds, ...undelivered]),
+      waiting: undeliveredBackupIds,
+      ...records.displayNames([...heldBackupIds, ...undeliveredBackupIds]),
     };
   });
   // A resharing may have been waiting only for this client.
@@ -195,11 +195,11 @@ export const removeClient = async (
 const toHolderState = (
   keyLength: number,
   registeredAt: number,
-  hasFormerSigner: boolean,
+  isApprovedByFormerAdmin: boolean,
 ): Pick<Holder, 'state' | 'is_former'> => {
   if (keyLength === 0) return { state: 'removed' };
   if (registeredAt < 0) return { state: 'registered' };
-  return hasFormerSigner ? { state: 'registered', is_former: true } : { state: 'approved' };
+  return isApprovedByFormerAdmin ? { state: 'registered', is_former: true } : { state: 'approved' };
 };
 
 const pageSize = 500;
@@ -221,16 +221,16 @@ export const listHolders = (
   const holders = tables
     .rows(holdersSql, now() - proofOverdueMs, after)
     .map(([name, registeredAt, keyLength, admin, generation, ...counts]): Holder => {
-      const [heldBackupIds = 0, undelivered = 0, overdue = 0, seenAt] = counts.map(Number);
+      const [heldShareCount = 0, undeliveredCount = 0, overdueProofCount = 0, lastSeenAtMs] = counts.map(Number);
       return {
         client_id: String(name),
         since: Math.abs(Number(registeredAt)),
-        held: heldBackupIds,
-        waiting: undelivered,
-        overdue,
+        held: heldShareCount,
+        waiting: undeliveredCount,
+        overdue: overdueProofCount,
         ...toHolderState(Number(keyLength), Number(registeredAt), Number(generation) < approvals.generation),
         ...(typeof admin === 'string' ? { admin } : {}),
-        ...(seenAt ? { seen_at: seenAt } : {}),
+        ...(lastSeenAtMs ? { seen_at: lastSeenAtMs } : {}),
       };
     });
   const lastClientId = holders.length === pageSize ? holders.at(-1)?.client_id : undefined;

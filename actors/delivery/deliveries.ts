@@ -5,12 +5,12 @@
 import type { BusRequest } from '../../bus/bus.ts';
 import { deliveriesMachine } from '../../machines/deliveries.ts';
 import { DeliveryError } from '../../protocol/delivery/limits.ts';
-import { deliveryVerbs } from '../../protocol/delivery/verbs.ts';
+import { deliveryMethods } from '../../protocol/delivery/verbs.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import type { AnswersOf, RequestHandler } from '../../runtime/core/definition/define.ts';
 import { audit } from '../../runtime/observability/audit.ts';
 import { memo } from '../../runtime/world/memory.ts';
-import { deliveringFact } from '../facts.ts';
+import { isDeliveringSharesFact } from '../facts.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { liveDeliveries } from './liveDeliveries.ts';
 import { ReadWriteLock } from './readWriteLock.ts';
@@ -27,7 +27,7 @@ const isDrained = memo('delivery.drained', () => false);
 
 type Machine = typeof deliveriesMachine;
 type Service = typeof import('./service.ts');
-type DeliveryVerb = keyof Service['handlers'];
+type DeliveryMethod = keyof Service['handlers'];
 
 interface LoadedService {
   readonly service: Service;
@@ -40,7 +40,7 @@ const loadedServices = new WeakMap<NodeActorWorld, LoadedService>();
 
 const loadService = async (world: NodeActorWorld): Promise<LoadedService> => {
   const service = await import('./service.ts');
-  const onUsed = (): void => {
+  const markDeliveryUsed = (): void => {
     if (world.store.get(deliveryUsedStoreKey) !== true) world.store.put(deliveryUsedStoreKey, true);
     world.self.send({ type: 'delivery.used' });
   };
@@ -48,7 +48,7 @@ const loadService = async (world: NodeActorWorld): Promise<LoadedService> => {
   const loadedService = loadedServices.get(world) ?? {
     service,
     lock,
-    primary: service.openPrimary(world, onUsed, (work) => lock.withWriteLock(work)),
+    primary: service.openPrimary(world, markDeliveryUsed, (work) => lock.withWriteLock(work)),
   };
   loadedServices.set(world, loadedService);
   return loadedService;
@@ -138,7 +138,7 @@ export const deliveries = defineNodeActor({
       return { ...(position === undefined ? {} : { position }), commands: true };
     },
   }),
-  states: (state) => [state(deliveringFact, ({ value }) => value !== 'draining')],
+  states: (state) => [state(isDeliveringSharesFact, ({ value }) => value !== 'draining')],
   operable: ['operator.drain', 'operator.resume', 'operator.rotate'],
 });
 
@@ -151,15 +151,15 @@ const ignoreNotPrimary = (error: unknown): undefined => {
 
 /** Wraps a handler from `service.ts`, counting rejections by error code and measuring the duration. */
 const instrumentedHandler =
-  <V extends DeliveryVerb>(world: NodeActorWorld, verb: V): RequestHandler<Machine, V> =>
+  <V extends DeliveryMethod>(world: NodeActorWorld, verb: V): RequestHandler<Machine, V> =>
   async (snapshot, request) => {
     const { clock, log, metrics } = world;
     const payload = request.payload as { readonly client_id?: string };
-    if ('audited' in deliveryVerbs[verb])
+    if ('audited' in deliveryMethods[verb])
       audit(log, request as BusRequest<{ by?: string }>, { about: describeAuditSubject(request) });
     const startMs = clock.elapsed();
     try {
-      if (snapshot.value === 'draining' && !methodsWhileDraining.has(verb)) throw drainingError();
+      if (snapshot.value === 'draining' && !methodsAllowedWhileDraining.has(verb)) throw drainingError();
       const { primary, service, lock } = loadedServices.get(world) ?? (await loadService(world));
       if (verb === 'delivery.restore')
         return await lock.withWriteLock(async () => {
@@ -199,7 +199,7 @@ const drainingError = (): DeliveryError =>
   new DeliveryError('DELIVERY_AWAY', 'this node is draining before it is replaced, and no longer delivers shares');
 
 /** The RPC methods that are served while this node is draining. Holders can still confirm, and reads still work. */
-const methodsWhileDraining: ReadonlySet<string> = new Set([
+const methodsAllowedWhileDraining: ReadonlySet<string> = new Set([
   'delivery.confirm',
   'delivery.status',
   'delivery.list',

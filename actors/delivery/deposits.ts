@@ -17,7 +17,7 @@ import type { Tables } from '../../storage/store.ts';
 import { recordEvent } from './auditLog.ts';
 import { readHolderSet } from './holderSets.ts';
 import { startLiveDeliveries } from './liveProgress.ts';
-import { queryReshares, readDealing, readThreshold } from './resharing.ts';
+import { queryReshares, readResharableSecret, readThreshold } from './resharing.ts';
 import { requiresSealing, type ServerContext, stateTimeoutMs, validateRecipients } from './serverContext.ts';
 import { runCommand } from './storage/commands.ts';
 import type { Delivery } from './storage/records.ts';
@@ -46,11 +46,11 @@ export const putSealMetadata = (
   { tables }: ServerContext,
   share: Pick<SealedShare, 'deliveryId' | keyof SealMetadata>,
 ): void => {
-  const cells = [share.deliveryId, share.publicKey, share.digest, share.origin];
-  runCommand(tables, 'sealing.put', ...cells);
+  const sqlValues = [share.deliveryId, share.publicKey, share.digest, share.origin];
+  runCommand(tables, 'sealing.put', ...sqlValues);
 };
 
-interface DealingOrigin {
+interface SecretProvenance {
   /** The manifest exactly as it was signed. It is empty if a validator split the secret itself. */
   readonly manifest: string;
   /** The user who shared the secret. */
@@ -58,19 +58,19 @@ interface DealingOrigin {
 }
 
 /** Stores a secret whose shares are sealed for its holders. Call it inside `tables.write`. */
-export const storeDealing = (
+export const storeSplitSecret = (
   server: ServerContext,
-  dealing: Omit<DealtSecret, 'shares'>,
-  { by: operator, manifest }: DealingOrigin,
+  splitSecret: Omit<DealtSecret, 'shares'>,
+  { by: operator, manifest }: SecretProvenance,
 ): void => {
   const { now, records, tables } = server;
-  const { backupId, deliveries, points, sealed, threshold } = dealing;
+  const { backupId, deliveries, points: commitments, sealed: encryptedSecret, threshold } = splitSecret;
   records.addBackup(backupId, threshold, deliveries.length, now());
   for (const [index, share] of deliveries.entries()) {
     records.addSealed({ ...share, backupId, share: index + 1 }, now(), now() + stateTimeoutMs('PENDING'));
     putSealMetadata(server, share);
   }
-  runCommand(tables, 'dealing.add', backupId, points, sealed);
+  runCommand(tables, 'dealing.add', backupId, commitments, encryptedSecret);
   runCommand(tables, 'manifest.add', backupId, manifest);
   const names = deliveries.map(({ clientId }) => clientId).join(', ');
   recordEvent(server, { did: 'shared', backup_id: backupId, who: operator, more: `any ${threshold} of ${names}` });
@@ -98,7 +98,7 @@ export const handleSecretRequest = (
   { backup_id: backupId }: VerbRequest<'delivery.secret'>,
 ): VerbReply<'delivery.secret'> => {
   if (!records.hasBackup(backupId)) throw new DeliveryError('BACKUP_UNKNOWN', `there is no backup ${backupId}`);
-  const dealing = readDealing(tables, backupId);
+  const dealing = readResharableSecret(tables, backupId);
   const manifest = String(tables.row('SELECT envelope FROM manifest WHERE backup_id = ?', backupId)?.[0] ?? '');
   const holderSet = readHolderSet(tables, 'next_id', backupId);
   const [activeReshare] = queryReshares(tables, 'WHERE backup_id = ?', backupId);
@@ -172,8 +172,8 @@ export const handleDeposit = async (
 
 const verifyManifest = ({ world }: ServerContext, backupId: string, text: string): VerifiedDocument<Manifest> => {
   const { config, identity } = world;
-  const trust = { cluster: identity.cluster, systemKey: config.systemKey };
-  const verifiedManifest = verifyDocument('manifest', JSON.parse(text), trust);
+  const trustAnchor = { cluster: identity.cluster, systemKey: config.systemKey };
+  const verifiedManifest = verifyDocument('manifest', JSON.parse(text), trustAnchor);
   if (verifiedManifest.document.backup_id !== backupId)
     throw new ShareError('manifest', 'it belongs to another secret');
   return verifiedManifest;
@@ -205,7 +205,7 @@ const readUploadedParts = (tables: Tables, backupId: string): readonly (readonly
 const completeDeposit = (
   server: ServerContext,
   manifest: Manifest,
-  origin: DealingOrigin,
+  origin: SecretProvenance,
   uploadedParts: ReadonlyMap<number, Uint8Array>,
 ): Manifest => {
   const { backup_id: backupId, points, sealed, shares, threshold } = manifest;
@@ -214,7 +214,7 @@ const completeDeposit = (
     shares.map((_, index) => uploadedParts.get(index) ?? emptyBytes),
   );
   const dealing = { backupId, deliveries, threshold, points: fromBase64(points), sealed: fromBase64(sealed) };
-  storeDealing(server, dealing, origin);
+  storeSplitSecret(server, dealing, origin);
   runCommand(server.tables, 'arriving.end', backupId);
   return manifest;
 };
@@ -233,9 +233,9 @@ export const listClientKeys = ({ records, tables }: ServerContext, { clients }: 
     const client = records.findClient(clientId);
     if (client === undefined) return [];
     const { isApproved, publicKey } = client;
-    const signed = readKeySignature(tables, clientId, publicKey);
+    const keySignature = readKeySignature(tables, clientId, publicKey);
     const clientKey = { client_id: clientId, public_key: toBase64(publicKey), approved: isApproved };
-    return [{ ...clientKey, ...(signed === undefined ? {} : { signed }) }];
+    return [{ ...clientKey, ...(keySignature === undefined ? {} : { signed: keySignature }) }];
   });
   return { clients: keys };
 };
@@ -246,9 +246,9 @@ const readKeySignature = (tables: Tables, clientId: string, publicKey: Uint8Arra
     'SELECT replaced, challenge, signature, admin_proof FROM signed_key WHERE client_id = ? AND public_key = ?';
   const row = tables.row(sql, clientId, publicKey);
   if (row === undefined) return undefined;
-  const [replaced = '', challenge = '', signature = ''] = row.slice(0, 3).map((cell) => toBase64(cell as Uint8Array));
+  const [previousKey = '', challenge = '', signature = ''] = row.slice(0, 3).map((columnValue) => toBase64(columnValue as Uint8Array));
   const proof = row[3];
-  return { replaced, challenge, signature, ...(typeof proof === 'string' ? { admin_proof: JSON.parse(proof) } : {}) };
+  return { replaced: previousKey, challenge, signature, ...(typeof proof === 'string' ? { admin_proof: JSON.parse(proof) } : {}) };
 };
 
 /** Stores a share that the secret's owner has sealed again because its holder has a new key. */

@@ -5,10 +5,10 @@
  * member key.
  */
 import { concatBytes, fromHex, fromUtf8, toHex, utf8 } from '../../protocol/bytes.ts';
-import { aesGcmOpen, aesGcmSeal, createAgreer, createSigner, hkdfSha256 } from '../../protocol/crypto.ts';
-import type { Agreer, KeySigner } from '../../protocol/cryptoTypes.ts';
+import { aesGcmOpen, aesGcmSeal, createKeyAgreement, createSigner, hkdfSha256 } from '../../protocol/crypto.ts';
+import type { KeyAgreement, KeySigner } from '../../protocol/cryptoTypes.ts';
 import { DeliveryError } from '../../protocol/delivery/limits.ts';
-import { serverKeyBytes } from '../../protocol/delivery/seal.ts';
+import { serverKeySigningInput } from '../../protocol/delivery/seal.ts';
 import { openSealed, sealFor } from '../../protocol/identity/seal.ts';
 import type { Member } from '../../protocol/membership/types.ts';
 import { StoreError } from '../../storage/errors.ts';
@@ -92,7 +92,7 @@ export class ServerKeys {
     const oldKey = this.#diskKey;
     const newKey = this.#world.random.bytes(32);
     const sealedKeyRows = kexKeys.map((kexKey) => this.#sealDiskKey(kexKey, newKey));
-    const encryptedPreviousKey = this.#sealWith(newKey, oldKey, previousDiskKeyEntry);
+    const encryptedPreviousKey = this.#encryptWithKey(newKey, oldKey, previousDiskKeyEntry);
     await this.#tables.write(() => {
       for (const name of names) runCommand(this.#tables, 'meta.remove', name);
       for (const row of [...sealedKeyRows, [previousDiskKeyEntry, encryptedPreviousKey] as const])
@@ -134,10 +134,10 @@ export class ServerKeys {
 
   /** Encrypts data for storage. `location` is authenticated, so that the ciphertext cannot be moved elsewhere. */
   encrypt(plaintext: Uint8Array, location: string): Uint8Array {
-    return this.#sealWith(this.#diskKey, plaintext, location);
+    return this.#encryptWithKey(this.#diskKey, plaintext, location);
   }
 
-  #sealWith(key: Uint8Array, plaintext: Uint8Array, location: string): Uint8Array {
+  #encryptWithKey(key: Uint8Array, plaintext: Uint8Array, location: string): Uint8Array {
     const nonce = this.#world.random.bytes(nonceBytes);
     return concatBytes(nonce, aesGcmSeal(key, nonce, plaintext, utf8(location)));
   }
@@ -176,12 +176,12 @@ export class ServerKeys {
    */
   createBackupDecryptor(
     backup: Tables,
-    extraKeys: readonly Agreer[],
+    extraKeys: readonly KeyAgreement[],
   ): ((ciphertext: Uint8Array, location: string) => Uint8Array) | undefined {
     const candidates = [ownKeyExchange(this.#world), ...extraKeys].map(
       (exchangeKey) => () => unsealDiskKey(backup, exchangeKey),
     );
-    const key = firstWorkingKey(backup, [() => this.#diskKey, ...candidates]);
+    const key = findDecryptingKey(backup, [() => this.#diskKey, ...candidates]);
     return key && ((ciphertext, location) => decrypt(key, ciphertext, location));
   }
 
@@ -226,7 +226,7 @@ export class ServerKeys {
       publicKey,
       signAside,
       untilMs,
-      proof: identity.sign(serverKeyBytes(identity.cluster, publicKey, untilMs)),
+      proof: identity.sign(serverKeySigningInput(identity.cluster, publicKey, untilMs)),
     };
   }
 }
@@ -267,18 +267,18 @@ const canDecrypt = (key: Uint8Array, ciphertext: Uint8Array, location: string): 
  * Returns the first candidate key that decrypts at least one sample row. Some rows may be corrupt, so one match is
  * enough.
  */
-const firstWorkingKey = (
+const findDecryptingKey = (
   tables: Tables,
   candidates: readonly (() => Uint8Array | undefined)[],
 ): Uint8Array | undefined => {
   const samplesSql = `SELECT seed, 'server_key' FROM server_key UNION ALL
     SELECT * FROM (SELECT kept_share, delivery_id FROM delivery WHERE kept_share IS NOT NULL LIMIT 1)`;
-  const samples = tables.rows(samplesSql) as unknown as readonly (readonly [Uint8Array, string])[];
+  const sampleRows = tables.rows(samplesSql) as unknown as readonly (readonly [Uint8Array, string])[];
   for (const unseal of candidates) {
     try {
       const key = unseal();
       if (key === undefined) continue;
-      if (samples.length === 0 || samples.some(([ciphertext, location]) => canDecrypt(key, ciphertext, location)))
+      if (sampleRows.length === 0 || sampleRows.some(([ciphertext, location]) => canDecrypt(key, ciphertext, location)))
         return key;
     } catch {
       // This candidate was sealed for another key, so try the next one.
@@ -292,9 +292,9 @@ const firstWorkingKey = (
  */
 const findDiskKey = async (world: KeyWorld, tables: Tables) => {
   if (readMeta(tables, 'disk_key') === undefined) await createDiskKey(world, tables);
-  const unsealWith = (exchangeKey: Agreer) => () => unsealDiskKey(tables, exchangeKey);
-  const keyFromOwnSecret = firstWorkingKey(tables, [unsealWith(ownKeyExchange(world))]);
-  const diskKey = keyFromOwnSecret ?? firstWorkingKey(tables, (await readKeyFiles(world.backups)).map(unsealWith));
+  const unsealWith = (exchangeKey: KeyAgreement) => () => unsealDiskKey(tables, exchangeKey);
+  const diskKeyFromCurrentKexKey = findDecryptingKey(tables, [unsealWith(ownKeyExchange(world))]);
+  const diskKey = diskKeyFromCurrentKexKey ?? findDecryptingKey(tables, (await readKeyFiles(world.backups)).map(unsealWith));
   if (diskKey === undefined && isDiskKeyShared(tables))
     throw new DeliveryError(
       'DELIVERY_AWAY',
@@ -305,17 +305,17 @@ const findDiskKey = async (world: KeyWorld, tables: Tables) => {
       'KEY_MISMATCH',
       `${deliveryTablesName}.sqlite was encrypted for another kex.key; copy that key file into backups/`,
     );
-  if (world.store.get(hasDiskKeyStoreKey) !== true) world.store.put(hasDiskKeyStoreKey, true);
-  return { diskKey, usedFormerKexKey: keyFromOwnSecret === undefined };
+  if (world.store.get(diskKeyMarkerStoreKey) !== true) world.store.put(diskKeyMarkerStoreKey, true);
+  return { diskKey, usedFormerKexKey: diskKeyFromCurrentKexKey === undefined };
 };
 
 /** Reads the `*.key` files next to the backups, which are keys of other validators or previous keys of this one. */
-export const readKeyFiles = async (backups: Backups | undefined): Promise<readonly Agreer[]> => {
-  const keys: Agreer[] = [];
+export const readKeyFiles = async (backups: Backups | undefined): Promise<readonly KeyAgreement[]> => {
+  const keys: KeyAgreement[] = [];
   for (const file of backups?.names().filter((name) => name.endsWith('.key')) ?? []) {
     const chunks: Uint8Array[] = [];
     for await (const chunk of backups?.read(file) ?? []) chunks.push(chunk);
-    keys.push(createAgreer(fromHex(fromUtf8(concatBytes(...chunks)).trim(), 32, file)));
+    keys.push(createKeyAgreement(fromHex(fromUtf8(concatBytes(...chunks)).trim(), 32, file)));
   }
   return keys;
 };
@@ -323,14 +323,14 @@ export const readKeyFiles = async (backups: Backups | undefined): Promise<readon
 const createDiskKey = async ({ backups, random, store }: KeyWorld, tables: Tables): Promise<void> => {
   // The first disk key is derived from an X25519 exchange between this ephemeral key and the node's `kex.key`. The
   // ephemeral private key is discarded, so only this node can repeat the derivation.
-  const { publicKey } = createAgreer(random.bytes(32));
+  const { publicKey } = createKeyAgreement(random.bytes(32));
   // A marker in the store or an existing backup shows that this node had a database before, which must have been lost.
-  const isLost =
-    store.get(hasDiskKeyStoreKey) === true ||
+  const wasDatabaseLost =
+    store.get(diskKeyMarkerStoreKey) === true ||
     backups?.names().some((name) => name.startsWith(deliveryTablesName)) === true;
   await tables.write(() => {
     runCommand(tables, 'meta.diskKey', publicKey);
-    if (isLost) runCommand(tables, 'meta.add', dataLostEntry, emptyBytes);
+    if (wasDatabaseLost) runCommand(tables, 'meta.add', dataLostEntry, emptyBytes);
   });
 };
 
@@ -338,7 +338,7 @@ const createDiskKey = async ({ backups, random, store }: KeyWorld, tables: Table
  * Recovers the disk key of these tables with the given key-exchange key. Returns undefined if the disk key was not
  * shared with it.
  */
-const unsealDiskKey = (tables: Tables, { publicKey, agree }: Agreer): Uint8Array | undefined => {
+const unsealDiskKey = (tables: Tables, { publicKey, agree }: KeyAgreement): Uint8Array | undefined => {
   const sealedKey = readMeta(tables, sealedDiskKeyEntry(publicKey));
   if (sealedKey !== undefined) return openSealed(sealedKey, { publicKey, agree }, { info: diskKeyContext });
   const ephemeralPublicKey = isDiskKeyShared(tables) ? undefined : readMeta(tables, 'disk_key');
@@ -348,7 +348,7 @@ const unsealDiskKey = (tables: Tables, { publicKey, agree }: Agreer): Uint8Array
 const isDiskKeyShared = (tables: Tables): boolean =>
   tables.rows(`SELECT 1 FROM meta WHERE name LIKE '${sealedDiskKeyPrefix}%' LIMIT 1`).length > 0;
 
-const ownKeyExchange = ({ facts, identity }: KeyWorld): Agreer => ({
+const ownKeyExchange = ({ facts, identity }: KeyWorld): KeyAgreement => ({
   publicKey: facts.get(membersFact)?.byName(identity.name)?.kexKey ?? emptyBytes,
   agree: (key) => identity.agree(key),
 });
@@ -367,6 +367,6 @@ const previousDiskKeyEntry = 'former_disk_key';
 const sealedDiskKeyEntry = (kexKey: Uint8Array): string => `${sealedDiskKeyPrefix}${toHex(kexKey)}`;
 
 /** Store key of the flag that is set once this node has created or received a disk key. */
-const hasDiskKeyStoreKey = 'delivery.kept';
+const diskKeyMarkerStoreKey = 'delivery.kept';
 /** The meta entry that marks tables created in place of lost ones. */
 const dataLostEntry = 'lost';

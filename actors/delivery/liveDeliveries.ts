@@ -32,7 +32,7 @@ const machineWithoutTimers = deliveryMachine.provide({
   delays: { requestTimeout: Number.MAX_SAFE_INTEGER, confirmationTimeout: Number.MAX_SAFE_INTEGER },
 });
 
-const recentDeliveries = defineSupervisor({
+const recentDeliveriesSupervisor = defineSupervisor({
   name: 'recentDeliveries',
   strategy: 'dynamic',
   template: actor(defineActor({ name: 'delivery', machine: machineWithoutTimers })),
@@ -126,8 +126,8 @@ export class LiveDeliveries {
     if (!this.canAdd()) return false;
     if (this.#entries.size < liveDeliveriesMax) return true;
     const evictableEntries = [...this.#entries.values()].filter((entry) => this.#isEvictable(entry));
-    const victim = evictableEntries.find(isFinished) ?? evictableEntries[0];
-    if (victim !== undefined) this.remove(victim.deliveryId);
+    const entryToEvict = evictableEntries.find(isFinished) ?? evictableEntries[0];
+    if (entryToEvict !== undefined) this.remove(entryToEvict.deliveryId);
     return true;
   }
 
@@ -143,8 +143,8 @@ export class LiveDeliveries {
     const system = this.#system;
     const root = system.supervisor(this.#node);
     // The supervisor is added with the first delivery, because most clusters never have one.
-    if (!system.has(system.idOf(recentDeliveries.name)) && root.state.phase === 'running')
-      root.add(supervisor(recentDeliveries));
+    if (!system.has(system.idOf(recentDeliveriesSupervisor.name)) && root.state.phase === 'running')
+      root.add(supervisor(recentDeliveriesSupervisor));
     const parent = this.#runningSupervisor();
     if (parent === undefined) return;
     const id = system.idOf(name);
@@ -161,7 +161,7 @@ export class LiveDeliveries {
 
   /** Returns the supervisor, or undefined if an operator has stopped it or the node is shutting down. */
   #runningSupervisor() {
-    const id = this.#system.idOf(recentDeliveries.name);
+    const id = this.#system.idOf(recentDeliveriesSupervisor.name);
     if (!this.#system.has(id) || this.#system.child(id).current?.unit === undefined) return undefined;
     const parent = this.#system.supervisor(id);
     return ['running', 'restarting'].includes(parent.state.phase) ? parent : undefined;

@@ -11,7 +11,7 @@ interface ProgressSource {
 }
 
 /** Finds an event that leads from one stored step to the next. The history stores only the states. */
-const eventBetween = (previousStep: DeliveryStep, { status, error }: DeliveryStep): ShareEvent => {
+const inferTransitionEvent = (previousStep: DeliveryStep, { status, error }: DeliveryStep): ShareEvent => {
   const timer = timerForStatus(previousStep.status);
   const candidates: readonly ShareEvent[] = [
     ...(timer === undefined ? [] : [timer.event]),
@@ -21,7 +21,7 @@ const eventBetween = (previousStep: DeliveryStep, { status, error }: DeliverySte
     { type: 'retry.requested' },
     { type: 'retry.forced' },
   ];
-  const leadsToStep = (event: ShareEvent): boolean => {
+  const producesStoredState = (event: ShareEvent): boolean => {
     const nextState = applyDeliveryEvent(
       previousStep.status,
       { retryCount: previousStep.retry_count, lastError: '' },
@@ -29,11 +29,11 @@ const eventBetween = (previousStep: DeliveryStep, { status, error }: DeliverySte
     );
     return nextState.value === status && nextState.context.lastError === error;
   };
-  return candidates.find(leadsToStep) ?? { type: 'delivery.cancelled', reason: error };
+  return candidates.find(producesStoredState) ?? { type: 'delivery.cancelled', reason: error };
 };
 
 const reconstructEvents = (history: readonly DeliveryStep[]): readonly ShareEvent[] =>
-  history.slice(1).map((step, index) => eventBetween(history[index] ?? step, step));
+  history.slice(1).map((step, index) => inferTransitionEvent(history[index] ?? step, step));
 
 /** Updates the delivery's live actor. Call it after the change has been committed. */
 export const updateLiveDelivery = ({ world, records }: ProgressSource, delivery: Delivery): void => {

@@ -30,10 +30,10 @@ export const requestProofs = async (
   const { now, records, tables } = server;
   if (backupId !== '' && !records.hasBackup(backupId))
     throw new DeliveryError('BACKUP_UNKNOWN', `there is no backup ${backupId}`);
-  const isActiveSql = `? IN ('', backup_id) AND backup_id NOT IN (SELECT backup_id FROM retired)
+  const activeDeliveryCondition = `? IN ('', backup_id) AND backup_id NOT IN (SELECT backup_id FROM retired)
     AND client_id IN (SELECT client_id FROM client WHERE public_key <> x'')`;
   const countDeliveries = (statusCondition: string): number =>
-    Number(tables.row(`SELECT count(*) FROM delivery WHERE ${statusCondition} AND ${isActiveSql}`, backupId)?.[0]);
+    Number(tables.row(`SELECT count(*) FROM delivery WHERE ${statusCondition} AND ${activeDeliveryCondition}`, backupId)?.[0]);
   await tables.write(() => {
     runCommand(tables, 'proof.ask', now(), backupId);
     recordEvent(server, { did: 'proofs asked', backup_id: backupId, who: operator });
@@ -58,11 +58,11 @@ export const countOverdueProofs = ({ now, tables }: ServerContext): number =>
 /** Returns the operator's view of a delivery. */
 export const toListEntry = (server: ServerContext, delivery: Delivery): DeliveryRecord => {
   const { tables } = server;
-  const [askedAt, provenAt] =
+  const [proofRequestedAt, provenAt] =
     tables.row('SELECT asked_at, proven_at FROM proof WHERE delivery = ?', delivery.number) ?? [];
   return {
     ...toDeliveryRecord(delivery),
-    ...(typeof askedAt === 'number' ? { asked_at: askedAt } : {}),
+    ...(typeof proofRequestedAt === 'number' ? { asked_at: proofRequestedAt } : {}),
     ...(typeof provenAt === 'number' ? { proven_at: provenAt } : {}),
     ...(retirementReason(server, delivery.backupId) === undefined ? {} : { is_replaced: true }),
   };

@@ -10,7 +10,7 @@
 
 import { concatBytes, fromBase64 } from '../../protocol/bytes.ts';
 import { encodeInvitation, systemKeyMacBytes } from '../../protocol/delivery/holderSet.ts';
-import { DeliveryError, resharePartBytes, ShareError, sharesMin } from '../../protocol/delivery/limits.ts';
+import { DeliveryError, sealedSubShareBytes, ShareError, sharesMin } from '../../protocol/delivery/limits.ts';
 import {
   areValidCommitments,
   combineCommitments,
@@ -172,7 +172,7 @@ const beginReshare = async (
   await tables.write(() => {
     const retiredReason = retirementReason(server, backupId);
     if (retiredReason !== undefined) throw new DeliveryError('WRONG_STATE', retiredReason);
-    const dealing = readDealing(tables, backupId);
+    const dealing = readResharableSecret(tables, backupId);
     if (dealing === undefined)
       throw new DeliveryError(
         'WRONG_STATE',
@@ -205,7 +205,7 @@ const beginReshare = async (
   });
 };
 
-export const readDealing = (tables: Tables, backupId: string): ResharableSecret | undefined => {
+export const readResharableSecret = (tables: Tables, backupId: string): ResharableSecret | undefined => {
   const row = tables.row('SELECT points, sealed FROM dealing WHERE backup_id = ?', backupId);
   return row && { points: row[0] as Uint8Array, sealed: row[1] as Uint8Array };
 };
@@ -248,7 +248,7 @@ const retireBackup = ({ now, tables }: ServerContext, backupId: string, nextId: 
  * because the holder fetches it like a share. Returns undefined if there is no such resharing.
  * @throws DeliveryError if this holder's contribution is not needed
  */
-export const inviteHolder = (
+export const createReshareInvitation = (
   server: ServerContext,
   client: RegisteredClient,
   reshareId: string,
@@ -293,7 +293,7 @@ const requireContributorShare = (
   if (heldDelivery?.status !== 'CONFIRMED')
     throw new DeliveryError('DELIVERY_UNKNOWN', `'${clientId}' has no share of backup ${backupId} to split`);
   if (nextId !== null) throw new DeliveryError('WRONG_STATE', 'enough holders have already contributed');
-  return { heldDelivery, points: readDealing(tables, backupId)?.points ?? new Uint8Array() };
+  return { heldDelivery, points: readResharableSecret(tables, backupId)?.points ?? new Uint8Array() };
 };
 
 /** @throws DeliveryError if the parts were not derived from this client's share */
@@ -360,8 +360,8 @@ export const advanceReshares = async (server: ServerContext): Promise<void> => {
 
 const createNewShares = async (server: ServerContext, resharing: Reshare): Promise<void> => {
   const { keys, now, records, tables, world } = server;
-  const parts = readValidParts(tables, resharing);
-  const dealing = readDealing(tables, resharing.backupId);
+  const parts = readValidContributions(tables, resharing);
+  const dealing = readResharableSecret(tables, resharing.backupId);
   if (dealing === undefined || parts.length < readThreshold(tables, resharing.backupId)) return;
   const points = await sumCommitments(server, resharing, parts);
   if (points === undefined) return;
@@ -371,7 +371,7 @@ const createNewShares = async (server: ServerContext, resharing: Reshare): Promi
   const systemKeyMacs = new Map(
     tables
       .rows('SELECT place, marks FROM mark WHERE reshare_id = ?', resharing.reshareId)
-      .map(([place, bytes]) => [Number(place), bytes as Uint8Array]),
+      .map(([shareIndex, bytes]) => [Number(shareIndex), bytes as Uint8Array]),
   );
   const backupId = resharedBackupId(resharing.threshold, shareCount, newSecret);
   const newDeliveries = resharing.clients.map((clientId, index) => {
@@ -384,11 +384,11 @@ const createNewShares = async (server: ServerContext, resharing: Reshare): Promi
       sealed: dealing.sealed,
     };
     const signatureFields = holderSet === undefined ? {} : { circle: holderSet, system_key: world.config.systemKey };
-    const holderParts = parts.map(({ sealed, ...part }) => {
+    const holderSubShares = parts.map(({ sealed, ...part }) => {
       const systemKeyMac = systemKeyMacs
         .get(part.place)
         ?.subarray(index * systemKeyMacBytes, (index + 1) * systemKeyMacBytes);
-      return { ...part, sealed: partAt(sealed, index), ...(systemKeyMac && { mark: systemKeyMac }) };
+      return { ...part, sealed: sealedSubShareAt(sealed, index), ...(systemKeyMac && { mark: systemKeyMac }) };
     });
     return {
       deliveryId,
@@ -396,7 +396,7 @@ const createNewShares = async (server: ServerContext, resharing: Reshare): Promi
       backupId,
       share: index + 1,
       shareUnderDiskKey: keys.encrypt(
-        encodeSubShareBundle({ ...header, ...signatureFields, parts: holderParts }),
+        encodeSubShareBundle({ ...header, ...signatureFields, parts: holderSubShares }),
         deliveryId,
       ),
     };
@@ -444,7 +444,7 @@ const sumCommitments = async ({ tables, world }: ServerContext, resharing: Resha
 };
 
 /** Returns the first `threshold` valid contributions, because every new holder must combine the same ones. */
-const readValidParts = (tables: Tables, { backupId, reshareId }: Reshare): readonly SubShare[] =>
+const readValidContributions = (tables: Tables, { backupId, reshareId }: Reshare): readonly SubShare[] =>
   tables
     .rows(
       'SELECT place, client_id, points, sealed FROM part WHERE reshare_id = ? AND sealed IS NOT NULL ORDER BY rowid LIMIT ?',
@@ -453,8 +453,8 @@ const readValidParts = (tables: Tables, { backupId, reshareId }: Reshare): reado
     )
     .map(([place, client_id, points, sealed]) => ({ place, client_id, points, sealed }) as SubShare);
 
-const partAt = (sealed: Uint8Array, index: number): Uint8Array =>
-  sealed.subarray(index * resharePartBytes, (index + 1) * resharePartBytes);
+const sealedSubShareAt = (sealed: Uint8Array, index: number): Uint8Array =>
+  sealed.subarray(index * sealedSubShareBytes, (index + 1) * sealedSubShareBytes);
 
 const retireIfConfirmed = async (server: ServerContext, resharing: Reshare, nextId: string): Promise<void> => {
   const { tables, world } = server;

@@ -6,7 +6,7 @@
 import { timerForStatus } from '../../machines/delivery.ts';
 import { toBase64 } from '../../protocol/bytes.ts';
 import { DeliveryError } from '../../protocol/delivery/limits.ts';
-import { type DeliveryRecord, deliveriesListedMax, type deliveryVerbs } from '../../protocol/delivery/verbs.ts';
+import { type DeliveryRecord, deliveriesPerReplyMax, type deliveryMethods } from '../../protocol/delivery/verbs.ts';
 import type { GivenReply, VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import type { HistogramSeries } from '../../runtime/world/world.ts';
 import { listEvents, recordEvent, trimEvents } from './auditLog.ts';
@@ -22,10 +22,10 @@ import { type Delivery, type DeliveryFilter, toDeliveryRecord } from './storage/
 import { repair } from './storage/repair.ts';
 import { listExposedSecrets } from './storage/upgrade.ts';
 
-type ServedVerb = Exclude<keyof typeof deliveryVerbs, 'delivery.follow' | 'delivery.ready' | 'delivery.upgrade'>;
+type ServedMethod = Exclude<keyof typeof deliveryMethods, 'delivery.follow' | 'delivery.ready' | 'delivery.upgrade'>;
 
 export const handlers: {
-  readonly [V in ServedVerb]: (
+  readonly [V in ServedMethod]: (
     server: ServerContext,
     request: VerbRequest<V>,
   ) => GivenReply<V> | Promise<GivenReply<V>>;
@@ -67,11 +67,11 @@ const listDeliveries = (server: ServerContext, request: VerbRequest<'delivery.li
   const toEntry = (delivery: Delivery): DeliveryRecord => toListEntry(server, delivery);
   const requestedDelivery = id === undefined ? undefined : records.findDelivery(id);
   if (requestedDelivery !== undefined) {
-    const nameFields = records.displayNames([requestedDelivery.backupId]);
+    const displayNameFields = records.displayNames([requestedDelivery.backupId]);
     return {
       counts,
       deliveries: [toEntry(requestedDelivery)],
-      ...nameFields,
+      ...displayNameFields,
       history: [...records.history(requestedDelivery)],
     };
   }
@@ -81,7 +81,7 @@ const listDeliveries = (server: ServerContext, request: VerbRequest<'delivery.li
   const overdueCutoff = request.overdue ? server.now() - proofOverdueMs : undefined;
   const deliveries = records.list(
     { ...filter, proofRequestedBefore: overdueCutoff },
-    Math.min(limit, deliveriesListedMax),
+    Math.min(limit, deliveriesPerReplyMax),
   );
   const nextCursor = deliveries.length === limit ? deliveries.at(-1)?.number : undefined;
   const page = {
@@ -128,17 +128,17 @@ const nameBackup = async (server: ServerContext, { backup_id, by: operator, name
 // ── Profile ─────────────────────────────────────────────────────────────────
 
 const buildProfile = ({ curve, records, tables, world }: ServerContext): VerbReply<'delivery.profile'> => {
-  const pages = Number(tables.rows('PRAGMA page_count')[0]?.[0]);
+  const pageCount = Number(tables.rows('PRAGMA page_count')[0]?.[0]);
   const pageBytes = Number(tables.rows('PRAGMA page_size')[0]?.[0]);
-  const family = world.metrics.families().find(({ name }) => name === 'delivery_work_seconds');
-  const series = family?.kind === 'histogram' ? family.series : [];
-  const decryptableShares = Number(tables.row('SELECT count(*) FROM delivery WHERE kept_share IS NOT NULL')?.[0]);
+  const metricFamily = world.metrics.families().find(({ name }) => name === 'delivery_work_seconds');
+  const series = metricFamily?.kind === 'histogram' ? metricFamily.series : [];
+  const decryptableShareCount = Number(tables.row('SELECT count(*) FROM delivery WHERE kept_share IS NOT NULL')?.[0]);
   return {
     seen: listExposedSecrets({ tables }),
-    kept: decryptableShares,
+    kept: decryptableShareCount,
     curve: curve.name,
     counts: records.counts(),
-    bytes: pages * pageBytes,
+    bytes: pageCount * pageBytes,
     steps: series.map((histogram) => ({
       step: histogram.labels.work ?? '',
       count: histogram.count,

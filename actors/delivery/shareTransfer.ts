@@ -10,9 +10,9 @@ import { verifyShareEvidence } from '../../protocol/delivery/holderSet.ts';
 import { DeliveryError, sealAlgorithm } from '../../protocol/delivery/limits.ts';
 import { commitmentAt, isSubShareBundle } from '../../protocol/delivery/reshare.ts';
 import {
-  backupInfo,
+  backupHpkeInfo,
   confirmationProof,
-  replyBytes,
+  replySigningInput,
   type ShareContext,
   sealShare,
 } from '../../protocol/delivery/seal.ts';
@@ -29,9 +29,9 @@ import type {
 import { openSealed } from '../../protocol/identity/seal.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { membersFact } from '../facts.ts';
-import { readSealedShare, readSealMetadata, reportSecretShared, storeDealing, systemKeyFields } from './deposits.ts';
+import { readSealedShare, readSealMetadata, reportSecretShared, storeSplitSecret, systemKeyFields } from './deposits.ts';
 import { recordProof } from './proofs.ts';
-import { advanceReshares, findOpenReshareId, inviteHolder, readDealing, retirementReason } from './resharing.ts';
+import { advanceReshares, findOpenReshareId, createReshareInvitation, readResharableSecret, retirementReason } from './resharing.ts';
 import {
   assertNotSignedByFormerAdmin,
   reportDelivery,
@@ -70,7 +70,7 @@ export const createBackup = async (
   const options = { systemKey: world.config.systemKey, now: now(), random };
   const dealing = await dealSecret(plaintext, threshold, recipients, options).finally(() => plaintext.fill(0));
   const { backupId, deliveries } = dealing;
-  await tables.write(() => storeDealing(server, dealing, { by: operator, manifest: '' }));
+  await tables.write(() => storeSplitSecret(server, dealing, { by: operator, manifest: '' }));
   world.log.info('audit', { verb: 'delivery.create', by: operator, about: backupId, did: 'new backup' });
   reportSecretShared(server, backupId, threshold, holderNames);
   return {
@@ -84,7 +84,7 @@ export const createBackup = async (
 const decryptSecret = ({ world }: ServerContext, ciphertext: Uint8Array): Uint8Array => {
   const { facts, identity } = world;
   const publicKey = facts.get(membersFact)?.byName(identity.name)?.kexKey ?? new Uint8Array();
-  return openSealed(ciphertext, { publicKey, agree: (key) => identity.agree(key) }, { info: backupInfo });
+  return openSealed(ciphertext, { publicKey, agree: (key) => identity.agree(key) }, { info: backupHpkeInfo });
 };
 
 // ── Sending a share ──
@@ -190,7 +190,7 @@ const prepareShareForClient = (
 ): { delivery: Delivery; isNew: boolean } => {
   const storedDelivery = server.records.findDeliveryForClient(client.clientId, backupId);
   if (storedDelivery === undefined) {
-    const delivery = inviteHolder(server, client, backupId);
+    const delivery = createReshareInvitation(server, client, backupId);
     if (delivery === undefined) throw unknownDeliveryError(server, client, backupId);
     return { delivery, isNew: false };
   }
@@ -245,7 +245,7 @@ const signReply = async (server: ServerContext, delivery: Delivery, nonce: strin
   const ciphertext = encryptedShare ?? new Uint8Array();
   const context = toShareContext(delivery);
   const { publicKey, untilMs, proof, signAside } = keys.signingKey;
-  const signature = await signAside(replyBytes(world.identity.cluster, context, nonce, ciphertext));
+  const signature = await signAside(replySigningInput(world.identity.cluster, context, nonce, ciphertext));
   return {
     delivery_id: deliveryId,
     encrypted_share: toBase64(ciphertext),
@@ -316,7 +316,7 @@ const isValidEvidence = (
   { backupId, deliveryId, share }: Delivery,
   evidence: string,
 ): boolean => {
-  const points = readDealing(tables, backupId)?.points;
+  const points = readResharableSecret(tables, backupId)?.points;
   return points !== undefined && verifyShareEvidence(commitmentAt(points, share), deliveryId, fromBase64(evidence));
 };
 

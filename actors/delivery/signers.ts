@@ -3,20 +3,20 @@ import { fromBase64 } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import type { Curve } from '../../protocol/delivery/curve.ts';
 import { DeliveryError } from '../../protocol/delivery/limits.ts';
-import { requestBytes, type SignedFields, type SignedKind } from '../../protocol/delivery/seal.ts';
+import { requestSigningInput, type SignedFields, type SignedRequestKind } from '../../protocol/delivery/seal.ts';
 import type { Clock } from '../../timing/clock.ts';
 import type { RegisteredClient } from './storage/records.ts';
 
 export class RequestVerifier {
   readonly #options: RequestVerifierOptions;
-  readonly #openedMs: number;
+  readonly #startedAtMs: number;
   #windowIndex = 0;
   #currentWindow = emptyWindow();
   #previousWindow = emptyWindow();
 
   constructor(options: RequestVerifierOptions) {
     this.#options = options;
-    this.#openedMs = options.clock.elapsed();
+    this.#startedAtMs = options.clock.elapsed();
   }
 
   /**
@@ -25,7 +25,7 @@ export class RequestVerifier {
    * @throws DeliveryError
    */
   authenticate(
-    kind: SignedKind,
+    kind: SignedRequestKind,
     request: SignedRequest,
     signedValues: readonly (string | Uint8Array)[],
     publicKey?: Uint8Array,
@@ -33,9 +33,9 @@ export class RequestVerifier {
     const { client_id, nonce, timestamp, signature } = request;
     const { clock, cluster, curve, findClient } = this.#options;
     const now = Math.floor(clock.now());
-    const openForMs = clock.elapsed() - this.#openedMs;
+    const uptimeMs = clock.elapsed() - this.#startedAtMs;
     // Reject requests signed before this process started. They could be replays, because nonces are not persisted.
-    if (Math.abs(now - timestamp) > clockToleranceMs || timestamp < Math.floor(now - openForMs)) {
+    if (Math.abs(now - timestamp) > clockToleranceMs || timestamp < Math.floor(now - uptimeMs)) {
       const reason = "the request signature has expired or the signer's clock is wrong; sign it again";
       throw new DeliveryError('REQUEST_EXPIRED', reason, { now });
     }
@@ -43,7 +43,7 @@ export class RequestVerifier {
     if (client === undefined) throw new DeliveryError('CLIENT_UNKNOWN', `no client is registered as '${client_id}'`);
     if (publicKey !== undefined && !equalBytes(publicKey, client.publicKey))
       throw new DeliveryError('KEY_MISMATCH', `'${client_id}' is registered with another key`);
-    if (!curve.verify(client.publicKey, requestBytes(cluster, kind, request, signedValues), fromBase64(signature)))
+    if (!curve.verify(client.publicKey, requestSigningInput(cluster, kind, request, signedValues), fromBase64(signature)))
       throw new DeliveryError(
         'SIGNATURE_INVALID',
         `this request was not signed with the key registered for '${client_id}'`,

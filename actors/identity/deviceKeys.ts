@@ -24,9 +24,9 @@ import type { Member } from '../../protocol/membership/types.ts';
 import {
   type AgreementParty,
   agreementToJson,
-  answerFromJson,
-  offerPlaces,
-  sketchBits,
+  replyFromJson,
+  createSubcarrierOffer,
+  createSketchMessage,
 } from '../../protocol/radio/agreement.ts';
 import { type AgreementEntropy, summariseEntropy } from '../../protocol/radio/entropy.ts';
 import { AgreementError } from '../../protocol/radio/quantise.ts';
@@ -84,10 +84,10 @@ const verifyKeys = (world: NodeActorWorld, homeValidator: Member, epoch: number,
     validatorMac: homeValidator.mac,
     planDigest: fromHex(reply.planDigest),
   };
-  const bits = findChannelBits(world, context, reply);
-  if (bits === undefined) return;
+  const channelBits = findChannelBits(world, context, reply);
+  if (channelBits === undefined) return;
   const { deriveKeys = deriveFeatureKeys } = world;
-  const keys = deriveKeys(linkSecret(world, homeValidator), bits, context);
+  const keys = deriveKeys(linkSecret(world, homeValidator), channelBits, context);
   if (toHex(keys.digest) !== reply.digest) throw new KeysDifferError(homeValidator.name, 'digest');
   const validatorKeys = unsealOwnKeys(world, reply.sealed);
   if (!equalBytes(validatorKeys.featureKey, keys.featureKey) || !equalBytes(validatorKeys.sessionKey, keys.sessionKey))
@@ -134,7 +134,7 @@ const buildAgreementInput = (
   // and use up its measurement windows.
   if (config.version < configVersionAt(epoch, world.config.parameters)) throw new AgreementError('CONFIG_DIFFERS');
   const { identity, random } = world;
-  const terms = {
+  const agreementParams = {
     domain: identity.cluster,
     epoch,
     nonce: random.bytes(nonceBytes),
@@ -142,8 +142,8 @@ const buildAgreementInput = (
     validatorMac: homeValidator.mac,
     planDigest: config.digest,
   };
-  const windows = links.of(world).historyFor(homeValidator.mac).unspent(epoch);
-  return { terms, config, windows, linkSecret: linkSecret(world, homeValidator), planDigest: config.digest };
+  const unusedWindows = links.of(world).historyFor(homeValidator.mac).unusedWindows(epoch);
+  return { terms: agreementParams, config, windows: unusedWindows, linkSecret: linkSecret(world, homeValidator), planDigest: config.digest };
 };
 
 /**
@@ -157,8 +157,8 @@ export const agreeDeviceKeys = async (
 ): Promise<AgreementEntropy> => {
   const homeValidator = requireHomeValidator(world, input.home);
   const radioLinks = links.of(world);
-  const party = buildAgreementInput(world, homeValidator, input.epoch);
-  const { nonce, deviceMac, planDigest } = party.terms;
+  const agreementInput = buildAgreementInput(world, homeValidator, input.epoch);
+  const { nonce, deviceMac, planDigest } = agreementInput.terms;
   const terms = {
     deviceMac: toHex(deviceMac),
     epoch: input.epoch,
@@ -168,13 +168,13 @@ export const agreeDeviceKeys = async (
   } as const;
   const options = { timeoutMs: world.config.parameters.answerTimeoutMs, signal };
 
-  const offer = offerPlaces(party);
+  const offer = createSubcarrierOffer(agreementInput);
   const request = { ...terms, ...agreementToJson(offer) };
-  const answer = answerFromJson(await askVerb(world.bus, homeValidator.name, 'keys.agree', request, options));
-  const { sketch, bits } = sketchBits(party, offer, answer, (length) => world.random.bytes(length));
-  const estimate = radioLinks.historyFor(homeValidator.mac).requireFresh(party.config, answer.usable);
+  const answer = replyFromJson(await askVerb(world.bus, homeValidator.name, 'keys.agree', request, options));
+  const { sketch, bits } = createSketchMessage(agreementInput, offer, answer, (length) => world.random.bytes(length));
+  const estimate = radioLinks.historyFor(homeValidator.mac).requireMinEntropy(agreementInput.config, answer.usable);
 
-  radioLinks.historyFor(homeValidator.mac).spend(answer.windows);
+  radioLinks.historyFor(homeValidator.mac).markUsed(answer.windows);
   radioLinks.cacheBits(terms.nonce, bits);
   try {
     const confirmation = await askVerb(

@@ -82,8 +82,8 @@ const fleet = memo('fleet', ({ store }: Pick<NodeActorWorld, 'store'>): Fleet =>
  */
 const publicKeysForShard = (shard: Uint8Array, storedValue: StoreValue | undefined): Uint8Array => {
   const { of: shardCrc, keys } = (storedValue ?? {}) as { readonly of?: StoreValue; readonly keys?: StoreValue };
-  const matches = shardCrc === crcOf(shard) && keys instanceof Uint8Array && keys.length === shard.length;
-  return matches ? new Uint8Array(keys) : new Uint8Array(shard.length);
+  const matchesShard = shardCrc === crcOf(shard) && keys instanceof Uint8Array && keys.length === shard.length;
+  return matchesShard ? new Uint8Array(keys) : new Uint8Array(shard.length);
 };
 
 /** Lists corrupt fleet entries. Their devices are unknown until another validator or an operator enrols them again. */
@@ -218,7 +218,7 @@ const devicesPerReply = 1_024;
  * Returns the next batch of devices from buckets whose checksums differ from another validator's. The scan starts at
  * `firstBucket`, and `next` is the bucket at which to continue.
  */
-export const differingBuckets = (
+export const listDevicesInDifferingBuckets = (
   world: StoreWorld,
   peerChecksums: Uint8Array,
   firstBucket: number,

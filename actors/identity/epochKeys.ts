@@ -144,7 +144,7 @@ export class EpochKeys {
 
   /** Returns how often keys were derived for a device in this epoch, which is the counter of its next keys. */
   derivationCount(mac: string): number {
-    return this.#derivationsAt(this.#slotsByMac.get(mac));
+    return this.#derivationCountAt(this.#slotsByMac.get(mac));
   }
 
   /** Whether an application may have received a device's current keys. */
@@ -217,7 +217,7 @@ export class EpochKeys {
     }
   }
 
-  #derivationsAt(slot: number | undefined): number {
+  #derivationCountAt(slot: number | undefined): number {
     const record = this.#record(slot);
     return record === undefined ? 0 : readU32(record, offsets.derivations);
   }
@@ -237,7 +237,7 @@ export class EpochKeys {
       return;
     }
     const slots = [...new Set([...this.#listDeviceSlots(mac), slot])];
-    slots.sort((a, b) => this.#derivationsAt(a) - this.#derivationsAt(b));
+    slots.sort((a, b) => this.#derivationCountAt(a) - this.#derivationCountAt(b));
     this.#slotsByMac.set(mac, slots.pop() ?? slot);
     this.#supersededSlots.set(mac, slots);
   }

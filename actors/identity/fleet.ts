@@ -43,11 +43,11 @@ export function* allDeviceMacs(world: DeviceWorld): Generator<string> {
   yield* enrolledMacs(world);
 }
 
-interface FleetLink {
+interface CachedLinkSecret {
   readonly kexKey: Uint8Array;
   readonly secret: Uint8Array;
 }
-const linkSecretCache = memo('links', () => new Map<string, FleetLink>(), { isCopied: true });
+const linkSecretCache = memo('links', () => new Map<string, CachedLinkSecret>(), { isCopied: true });
 
 /** Returns the secret that this node shares with another member. */
 export const linkSecret = (
@@ -102,25 +102,25 @@ const msPerDeviceMin = 0.001;
 /** Minimum number of devices for a meaningful measurement. */
 const measuredDevicesMin = 1_000;
 /** Maximum fraction of an epoch for which devices may be without keys on an otherwise idle machine. */
-const keylessFractionWhenIdleMax = 0.15;
+const idleDerivationBudgetFraction = 0.15;
 /** Maximum fraction of an epoch for which devices may be without keys on a busy machine. */
-const keylessFractionWhenBusyMax = 0.5;
+const busyDerivationBudgetFraction = 0.5;
 
 /** Number of recent epochs used to estimate the derivation time per device. */
-const derivationTimesMax = 31;
+const derivationSamplesMax = 31;
 const derivationTimes = memo('keys.paces', (): readonly number[] => []);
 /** Number of recent epochs used to estimate the elapsed time per device, including other load on the machine. */
 const recentEpochsMax = 5;
 /** Minimum number of epochs before the machine is reported as busy, so that a brief spike is ignored. */
 const recentEpochsMin = 3;
-const elapsedTimes = memo('keys.lately', (): readonly number[] => []);
+const elapsedMsPerDevice = memo('keys.lately', (): readonly number[] => []);
 
 const quantile = (values: readonly number[], fraction: number): number | undefined =>
   values.toSorted((a, b) => a - b)[Math.floor(values.length * fraction)];
 
 /** The reason why devices are getting their keys late, or undefined if they are not. */
-const lateReason = memo('keys.late', (): string | undefined => undefined);
-export const lateKeysReason = (system: Pick<NodeActorWorld, 'memory'>): string | undefined => lateReason.of(system);
+const keyDelayReason = memo('keys.late', (): string | undefined => undefined);
+export const getKeyDelayReason = (system: Pick<NodeActorWorld, 'memory'>): string | undefined => keyDelayReason.of(system);
 
 /** Returns the number of devices, the number that fit in an epoch, and the shortest epoch that would fit them all. */
 export const estimateFleetCapacity = (world: CapacityWorld): VerbReply<'keys.fleet'> => {
@@ -129,9 +129,9 @@ export const estimateFleetCapacity = (world: CapacityWorld): VerbReply<'keys.fle
   const devices = [...allDeviceMacs(world)].length;
   return {
     devices,
-    devicesMax: Math.floor((epochDurationMs * keylessFractionWhenIdleMax) / msPerDevice),
+    devicesMax: Math.floor((epochDurationMs * idleDerivationBudgetFraction) / msPerDevice),
     epochDurationMs,
-    epochDurationMsMin: Math.ceil((devices * msPerDevice) / keylessFractionWhenIdleMax),
+    epochDurationMsMin: Math.ceil((devices * msPerDevice) / idleDerivationBudgetFraction),
   };
 };
 
@@ -166,14 +166,14 @@ export const recordRotationTime = (
     const msPerDeviceMeasured = (quantile(batchTimes, 0.25) ?? 0) + (quantile(commitTimes, 0.25) ?? 0);
     derivationTimes.set(
       world,
-      [...derivationTimes.of(world), Math.max(msPerDeviceMin, msPerDeviceMeasured)].slice(-derivationTimesMax),
+      [...derivationTimes.of(world), Math.max(msPerDeviceMin, msPerDeviceMeasured)].slice(-derivationSamplesMax),
     );
-    elapsedTimes.set(world, [...elapsedTimes.of(world), tookMs / derivedCount].slice(-recentEpochsMax));
+    elapsedMsPerDevice.set(world, [...elapsedMsPerDevice.of(world), tookMs / derivedCount].slice(-recentEpochsMax));
   }
   const fleet = estimateFleetCapacity(world);
-  const problem = describeCapacityProblem(fleet) ?? describeOverload(fleet, elapsedTimes.of(world));
-  if (problem !== undefined && lateReason.of(world) === undefined) world.log.warn('fleet_too_large', { ...fleet });
-  lateReason.set(world, problem);
+  const problem = describeCapacityProblem(fleet) ?? describeOverload(fleet, elapsedMsPerDevice.of(world));
+  if (problem !== undefined && keyDelayReason.of(world) === undefined) world.log.warn('fleet_too_large', { ...fleet });
+  keyDelayReason.set(world, problem);
 };
 
 /** Describes the problem if epochs are long enough, but most recent rotations were slow because of other load. */
@@ -182,7 +182,7 @@ const describeOverload = (
   recentTimes: readonly number[],
 ): string | undefined => {
   const tookMs = devices * (quantile(recentTimes, 0.5) ?? 0);
-  return recentTimes.length < recentEpochsMin || tookMs <= keylessFractionWhenBusyMax * epochDurationMs
+  return recentTimes.length < recentEpochsMin || tookMs <= busyDerivationBudgetFraction * epochDurationMs
     ? undefined
     : `key derivation for ${devices} devices is running late because this machine is busy; reduce its load or use longer epochs`;
 };

@@ -25,7 +25,7 @@ import { estimateFleetCapacity, toEnrolledDevice } from './fleet.ts';
 import { type KeyMaterial, keyring } from './keyring.ts';
 import { assertAgreementAllowed, assertChannelAllowed, awaitAgreement, needsNewKeys } from './keyUse.ts';
 import { announceKeys, fetchCurrentKeys, fetchKeysByPseudonym } from './peerKeys.ts';
-import { handleFleetComparison, type KeyVerb } from './sharedFleet.ts';
+import { handleFleetComparison, type KeyMethod } from './sharedFleet.ts';
 import { deriveAndReplaceKeys, isDerivedFrom, type KeySpec, parseChannelBits } from './validatorKeys.ts';
 
 /**
@@ -85,7 +85,7 @@ const checkNonce = (
   });
 };
 
-const deriveAndCount = (world: NodeActorWorld, spec: KeySpec): void => {
+const deriveKeysWithMetrics = (world: NodeActorWorld, spec: KeySpec): void => {
   deriveAndReplaceKeys(world, spec);
   world.metrics.count('keys_made_total');
 };
@@ -112,7 +112,7 @@ const requireOwnKeys = (world: NodeActorWorld, { deviceMac, epoch }: KeyRequest)
 };
 
 /** Records that an application receives these keys, and copies them to the other validators the first time. */
-const releaseToApplication = async (world: NodeActorWorld, keys: KeyMaterial): Promise<void> => {
+const markInUseAndAnnounce = async (world: NodeActorWorld, keys: KeyMaterial): Promise<void> => {
   assertChannelAllowed(world, keys);
   const epochKeys = keyring.of(world).keysForEpoch(keys.epoch);
   const mac = toHex(keys.deviceMac);
@@ -130,7 +130,7 @@ const deriveIfNeeded = (world: NodeActorWorld, request: BusRequest<DeriveRequest
   if (!needsNewKeys(world, request.payload)) return;
   if (!request.payload.prefetch && bits === undefined) assertChannelAllowed(world, { channel: 'test', epoch });
   checkNonce(world, request);
-  deriveAndCount(world, {
+  deriveKeysWithMetrics(world, {
     epoch,
     mac: deviceMac,
     nonce: nonce === undefined ? undefined : fromHex(nonce, 16, 'nonce'),
@@ -141,7 +141,7 @@ const deriveIfNeeded = (world: NodeActorWorld, request: BusRequest<DeriveRequest
 /** Replies with a device's current keys. Only `keys.derive` creates or replaces keys. */
 const serveCurrentKeys = async (
   world: NodeActorWorld,
-  verb: KeyVerb,
+  verb: KeyMethod,
   request: BusRequest<DeriveRequest>,
   member: Member,
 ): Promise<KeyMaterialReply> => {
@@ -159,7 +159,7 @@ const serveCurrentKeys = async (
   if (verb === 'keys.derive') deriveIfNeeded(world, request, bits);
   const keys = requireOwnKeys(world, payload);
   if (payload.prefetch) keyring.of(world).keysForEpoch(keys.epoch).prefetchedMacs.add(payload.deviceMac);
-  else await releaseToApplication(world, keys);
+  else await markInUseAndAnnounce(world, keys);
   const reply = buildKeyReply(world, keys, member);
   if (bits === undefined) return reply;
   return { ...reply, measurement: isDerivedFrom(world, keys, bits) ? 'used' : 'ignored' };
@@ -177,7 +177,7 @@ const validKeyEpochs = (world: NodeActorWorld): readonly number[] => {
 };
 
 /** Replies with the keys of a pseudonym, whichever validator derived them. A device finds only its own keys. */
-const serveKeysOfPseudonym = async (
+const serveKeysByPseudonym = async (
   world: NodeActorWorld,
   pseudonym: string,
   request: GetRequest,
@@ -220,7 +220,7 @@ export const keyHandlers = (world: NodeActorWorld): AnswersOf<typeof keyRotation
   'keys.get': ({ context }, request) => {
     const member = authorize(world, context.epoch, request);
     const { pseudonym, ...selector } = request.payload;
-    if (pseudonym !== undefined) return serveKeysOfPseudonym(world, pseudonym, selector, member);
+    if (pseudonym !== undefined) return serveKeysByPseudonym(world, pseudonym, selector, member);
     // Without a pseudonym, the schema requires the device and the epoch.
     return serveCurrentKeys(world, 'keys.get', { ...request, payload: selector as KeyRequest }, member);
   },
@@ -242,7 +242,7 @@ export const keyHandlers = (world: NodeActorWorld): AnswersOf<typeof keyRotation
     const { epoch, deviceMac, nonce } = request.payload;
     assertAgreementAllowed(world, request.payload);
     const { bits, entropy } = confirmAgreedBits(world, request.payload);
-    deriveAndCount(world, { epoch, mac: deviceMac, nonce: fromHex(nonce), features: { ...bits, channel: 'sampler' } });
+    deriveKeysWithMetrics(world, { epoch, mac: deviceMac, nonce: fromHex(nonce), features: { ...bits, channel: 'sampler' } });
     // A device up to 0.5 sets no `prefetch` and passes the keys straight to its applications, so they count as in use.
     if (!request.payload.prefetch) keyring.of(world).keysForEpoch(epoch).markInUse(deviceMac);
     world.metrics.count('keys_agreed_total');

@@ -7,7 +7,7 @@ import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { keyRetentionEpochs } from '../../protocol/parameters.ts';
 import { hears } from '../../runtime/core/definition/define.ts';
 import { createBurstLog } from '../../runtime/observability/log/logBurst.ts';
-import { type ClockFact, clockFact, currentKeysFact, featuresFact, resyncFact } from '../facts.ts';
+import { type ClockFact, clockFact, currentKeysFact, channelMeasurementsFact, isResyncForcedFact } from '../facts.ts';
 import { recordWindows } from '../radio/links.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { agreeDeviceKeys, deriveDeviceKeys } from './deviceKeys.ts';
@@ -18,7 +18,7 @@ import { replicateFleet } from './sharedFleet.ts';
 import { persistKeys, rotateKeys } from './validatorKeys.ts';
 
 /** Repeated failures are logged only once. Logging resumes after this long without a failure. */
-const logBurstMs = 60_000;
+const logSuppressionMs = 60_000;
 
 /** Maps clock updates to events. Only a change of epoch, leader or synchronisation matters, not a clock correction. */
 const createClockEventMapper = (isValidator: boolean) => {
@@ -52,7 +52,7 @@ export const keyRotation = defineNodeActor({
   effects: (world) => {
     const { clock, identity, log, metrics } = world;
     const nodeKeyring = keyring.of(world);
-    const failureLog = createBurstLog(log, clock, logBurstMs);
+    const failureLog = createBurstLog(log, clock, logSuppressionMs);
     return {
       deleteExpiredKeys: ({ before }) => {
         nodeKeyring.deleteBefore(before);
@@ -84,10 +84,10 @@ export const keyRotation = defineNodeActor({
   hears: (world) => {
     const isValidator = world.identity.role === 'validator';
     return [
-      hears(resyncFact, (isForced) => (isForced ? { type: 'resync.forced' } : undefined)),
+      hears(isResyncForcedFact, (isForced) => (isForced ? { type: 'resync.forced' } : undefined)),
       hears(clockFact, createClockEventMapper(isValidator)),
       // The device initiates a key agreement. A validator only records its windows.
-      hears(featuresFact, (measurements) => {
+      hears(channelMeasurementsFact, (measurements) => {
         recordWindows(world, measurements);
         return isValidator ? undefined : { type: 'channel.measured' };
       }),

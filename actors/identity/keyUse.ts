@@ -68,14 +68,14 @@ export const assertAgreementAllowed = (world: NodeActorWorld, request: DeriveReq
 const agreementWaitMs = 2_000;
 const agreementPollMs = 10;
 /** A device's epoch may begin this much earlier than the leader's. */
-const epochLeadMs = 500;
+const epochStartToleranceMs = 500;
 
 /** Checks whether this node is the leader and the device is about to run its first key agreement of the epoch. */
 const isAgreementExpected = (world: NodeActorWorld, request: KeyRequest): boolean => {
   const { deviceMac, epoch } = request;
   const clusterClock = world.facts.get(clockFact);
   if (clusterClock?.head !== world.identity.name || !links.of(world).isMeasured(deviceMac, epoch)) return false;
-  if (epoch < clusterClock.epoch || keyValidityPeriod(world, epoch).validFromMs > clusterNow(world) + epochLeadMs)
+  if (epoch < clusterClock.epoch || keyValidityPeriod(world, epoch).validFromMs > clusterNow(world) + epochStartToleranceMs)
     return false;
   const epochKeys = keyring.of(world).keysForEpoch(epoch);
   const channel = epochKeys.findByDevice(deviceMac)?.channel ?? 'test';
@@ -88,13 +88,13 @@ const isAgreementExpected = (world: NodeActorWorld, request: KeyRequest): boolea
  */
 export const awaitAgreement = async (
   world: NodeActorWorld,
-  { any: anyTarget, payload }: BusRequest<DeriveRequest>,
+  { any: isAnycast, payload }: BusRequest<DeriveRequest>,
   sender: Member,
 ): Promise<void> => {
   // A device up to 0.5 fetches its keys with a direct request that has a nonce, and starts its agreement only after the
   // reply. Delaying that request would only delay the agreement.
-  const isOlderNode = sender.role === 'device' && anyTarget === undefined && payload.nonce !== undefined;
-  if (payload.prefetch || isOlderNode || hasMeasurement(payload)) return;
+  const isLegacyDevice = sender.role === 'device' && isAnycast === undefined && payload.nonce !== undefined;
+  if (payload.prefetch || isLegacyDevice || hasMeasurement(payload)) return;
   await pollUntil(world.clock, () => !isAgreementExpected(world, payload), {
     intervalMs: agreementPollMs,
     timeoutMs: agreementWaitMs,

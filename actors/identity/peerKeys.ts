@@ -17,7 +17,7 @@ import { decryptKeyReply, fetchKeysFromPeers, type KeyLookup } from '../tokens/k
 import type { NodeActorWorld } from '../world.ts';
 import { type KeyMaterial, keyring } from './keyring.ts';
 import { replacesKeysInUse } from './keyUse.ts';
-import { forwardKeyRequest, type KeyVerb } from './sharedFleet.ts';
+import { forwardKeyRequest, type KeyMethod } from './sharedFleet.ts';
 
 interface FetchedKeys extends Pick<KeyMaterialReply, 'measurement'> {
   readonly keys: KeyMaterial;
@@ -49,7 +49,7 @@ export const cacheKeys = (
  */
 export const fetchCurrentKeys = async (
   world: NodeActorWorld,
-  verb: KeyVerb,
+  verb: KeyMethod,
   request: BusRequest<DeriveRequest>,
 ): Promise<FetchedKeys | undefined> => {
   const leaderKeys = request.any && (await askLeader(world, verb, request.payload));
@@ -61,7 +61,7 @@ export const fetchCurrentKeys = async (
 /** Returns the leader's keys, from the cache if the leader is unavailable. */
 const askLeader = async (
   world: NodeActorWorld,
-  verb: KeyVerb,
+  verb: KeyMethod,
   request: DeriveRequest,
 ): Promise<FetchedKeys | undefined> => {
   const { bus, facts, identity } = world;
@@ -71,16 +71,16 @@ const askLeader = async (
     if (leader === identity.name) return undefined;
     const leaderMac = facts.get(membersFact)?.byName(leader)?.mac;
     cachedKeys = keyring.of(world).findReceivedKeys(request.epoch, request.deviceMac, leaderMac);
-    const isCacheEnough = cachedKeys !== undefined && !hasMeasurement(request);
+    const canUseCachedKeys = cachedKeys !== undefined && !hasMeasurement(request);
     try {
-      const options = { timeoutMs: isCacheEnough ? optionalRequestTimeoutMs : timeoutMs };
+      const options = { timeoutMs: canUseCachedKeys ? optionalRequestTimeoutMs : timeoutMs };
       return cacheKeys(world, await askVerb(bus, leader, verb, request, options));
     } catch (error) {
       // Pass on a definite rejection, except `DEVICE_UNKNOWN`: a leader up to 0.2 reports that for a device that is
       // enrolled only with other validators.
       if (error instanceof IsochronError && !isRetryable(error) && error.code !== 'DEVICE_UNKNOWN') throw error;
-      const mayBeBusy = error instanceof AskTimeoutError && facts.get(clockFact)?.synchronized === true;
-      if (isCacheEnough || !mayBeBusy) break;
+      const leaderMayBeBusy = error instanceof AskTimeoutError && facts.get(clockFact)?.synchronized === true;
+      if (canUseCachedKeys || !leaderMayBeBusy) break;
     }
   }
   return cachedKeys === undefined || replacesKeysInUse(request, cachedKeys) ? undefined : { keys: cachedKeys };

@@ -23,7 +23,7 @@ import { tryStore } from '../tryStore.ts';
 import type { NodeActorWorld, NodeIdentity } from '../world.ts';
 import {
   bucketChecksums,
-  differingBuckets,
+  listDevicesInDifferingBuckets,
   type EnrolledDevice,
   enrol,
   enrolledDevices,
@@ -39,13 +39,13 @@ class FleetUnreachableError extends IsochronError {
   }
 }
 
-interface FleetProgress {
+interface FleetSyncState {
   /** Whether this node has tried to compare with every other validator since it connected. */
   isCurrent: boolean;
   /** Whether any other validator has replied since this node started. */
   hasCompared: boolean;
 }
-const fleetProgress = memo('fleet.shared', (): FleetProgress => ({ isCurrent: false, hasCompared: false }));
+const fleetSyncState = memo('fleet.shared', (): FleetSyncState => ({ isCurrent: false, hasCompared: false }));
 
 /** Returns the other validators, with the leader first. */
 const otherValidators = ({ facts, identity }: NodeActorWorld): readonly string[] => {
@@ -77,7 +77,7 @@ export const replicateFleet = async (world: NodeActorWorld, signal: AbortSignal)
   let isComparing = false;
   const compareIfDue = async (): Promise<void> => {
     if (bus.status().type !== 'connected') {
-      fleetProgress.of(world).isCurrent = false;
+      fleetSyncState.of(world).isCurrent = false;
       nextComparisonMs.clear();
     }
     if (isComparing || bus.status().type !== 'connected' || !world.facts.get(membersFact)) return;
@@ -86,7 +86,7 @@ export const replicateFleet = async (world: NodeActorWorld, signal: AbortSignal)
       if (signal.aborted || clock.elapsed() < (nextComparisonMs.get(name) ?? 0)) continue;
       nextComparisonMs.set(name, clock.elapsed() + (await syncFleetWith(world, name, signal)));
     }
-    fleetProgress.of(world).isCurrent = !signal.aborted;
+    fleetSyncState.of(world).isCurrent = !signal.aborted;
     isComparing = false;
   };
   void compareIfDue();
@@ -97,7 +97,7 @@ export const replicateFleet = async (world: NodeActorWorld, signal: AbortSignal)
 const syncFleetWith = async (world: NodeActorWorld, name: string, signal: AbortSignal): Promise<number> => {
   try {
     const { differing: differingCount, merged: mergedCount } = await pullDevicesFrom(world, name, signal);
-    fleetProgress.of(world).hasCompared = true;
+    fleetSyncState.of(world).hasCompared = true;
     if (mergedCount > 0) world.log.info('fleet_learned', { from: name, devices: mergedCount });
     return differingCount > 0 && mergedCount === 0 ? stalledRetryMs : comparisonIntervalMs;
   } catch (error) {
@@ -158,7 +158,7 @@ export const handleFleetComparison = (
   world: NodeActorWorld,
   { sums: checksums, from: firstBucket }: VerbRequest<'keys.enrolled'>,
 ): VerbReply<'keys.enrolled'> => {
-  const { devices, next: nextBucket } = differingBuckets(world, fromBase64(checksums), firstBucket);
+  const { devices, next: nextBucket } = listDevicesInDifferingBuckets(world, fromBase64(checksums), firstBucket);
   const remoteDevices = devices.flatMap(({ mac, kexKey, enrolledAtMs = 0 }) =>
     kexKey === undefined ? [] : [{ deviceMac: toHex(mac), kexKey: toHex(kexKey), enrolledAtMs }],
   );
@@ -200,7 +200,7 @@ const recomputeLinkSecret = (identity: NodeIdentity, device: EnrolledDevice): En
 
 // ── Forwarding key requests ──
 
-export type KeyVerb = 'keys.get' | 'keys.derive';
+export type KeyMethod = 'keys.get' | 'keys.derive';
 
 /** Timeout for each other validator. It may have to derive the keys, and the caller waits for each one in turn. */
 const forwardTimeoutMs = 1_500;
@@ -213,11 +213,11 @@ const forwardTimeoutMs = 1_500;
  */
 export const forwardKeyRequest = async (
   world: NodeActorWorld,
-  verb: KeyVerb,
+  verb: KeyMethod,
   { payload }: BusRequest<DeriveRequest>,
 ): Promise<KeyMaterialReply | undefined> => {
   const { deviceMac, own: isLocalOnly } = payload;
-  const { hasCompared, isCurrent } = fleetProgress.of(world);
+  const { hasCompared, isCurrent } = fleetSyncState.of(world);
   const isMember = world.facts.get(membersFact)?.byMac(deviceMac) !== undefined;
   const isKnown = isMember || findEnrolled(world, deviceMac) !== undefined;
   if (isMember || (isKnown && (isCurrent || isLocalOnly))) return undefined;

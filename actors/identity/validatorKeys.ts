@@ -53,12 +53,12 @@ export const rotateKeys = async (world: NodeActorWorld, epoch: number, signal: A
   const startedMs = world.clock.elapsed();
   const batchTimes: number[] = [];
   const commitTimes: number[] = [];
-  let lapStartMs = startedMs;
+  let batchStartMs = startedMs;
   /** Returns the time per device since the previous call, in ms. */
-  const measureLap = (deviceCount: number): number => {
-    const previousStartMs = lapStartMs;
-    lapStartMs = world.clock.elapsed();
-    return (lapStartMs - previousStartMs) / deviceCount;
+  const takeElapsedMsPerDevice = (deviceCount: number): number => {
+    const previousStartMs = batchStartMs;
+    batchStartMs = world.clock.elapsed();
+    return (batchStartMs - previousStartMs) / deviceCount;
   };
   try {
     for (const mac of allDeviceMacs(world)) {
@@ -67,14 +67,14 @@ export const rotateKeys = async (world: NodeActorWorld, epoch: number, signal: A
       deriveAndReplaceKeys(world, { epoch, mac, nonce });
       derivedCount++;
       if (derivedCount % devicesPerBatch !== 0) continue;
-      batchTimes.push(measureLap(devicesPerBatch));
+      batchTimes.push(takeElapsedMsPerDevice(devicesPerBatch));
       if (derivedCount % devicesPerCommit === 0) {
         persistKeys(world);
-        commitTimes.push(measureLap(devicesPerCommit));
+        commitTimes.push(takeElapsedMsPerDevice(devicesPerCommit));
       }
       if (derivedCount % devicesPerYield === 0) await delay(world.clock, 0, signal);
       // Restart the lap, so that the time spent yielding is not counted.
-      measureLap(1);
+      takeElapsedMsPerDevice(1);
     }
     persistKeys(world);
   } finally {

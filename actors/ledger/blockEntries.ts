@@ -47,7 +47,7 @@ const isBulkLocation = (value: StoreValue | undefined): value is BulkLocation =>
   typeof value === 'object' && value !== null && 'at' in value && 'crc' in value;
 
 /** Returns the height after the last block of an entry. */
-const heightAfter = (start: number, headers: Uint8Array): number => start + headers.length / blockHeaderBytes;
+const endHeightExclusive = (start: number, headers: Uint8Array): number => start + headers.length / blockHeaderBytes;
 
 export class BlockEntries {
   readonly #store: Store;
@@ -58,17 +58,17 @@ export class BlockEntries {
   /** The offset in the bulk file for the next large range. */
   #bulkEnd: number;
   /** Whether all entries have been read since startup, and none has been found missing or corrupt. */
-  areChecked: boolean;
+  isIntegrityChecked: boolean;
 
   /** @param lowestHeight the lowest valid height. Entries below it are left over from a crash. */
   constructor(store: Store, prefix: string, lowestHeight: number) {
     this.#store = store;
     this.#prefix = prefix;
-    const starts = store.keys(`${prefix}.blocks.`).map((key) => Number(key.slice(-heightDigits)));
-    this.#startHeights = starts.filter((start) => start >= lowestHeight);
-    for (const start of starts) if (start < lowestHeight) store.delete(this.#entryKey(start));
+    const storedStartHeights = store.keys(`${prefix}.blocks.`).map((key) => Number(key.slice(-heightDigits)));
+    this.#startHeights = storedStartHeights.filter((start) => start >= lowestHeight);
+    for (const start of storedStartHeights) if (start < lowestHeight) store.delete(this.#entryKey(start));
     this.#bulkEnd = Number(store.get(`${prefix}.bulk`) ?? 0);
-    this.areChecked = starts.length === 0;
+    this.isIntegrityChecked = storedStartHeights.length === 0;
   }
 
   /** Height of the lowest stored block. */
@@ -91,7 +91,7 @@ export class BlockEntries {
           ? { start, segment }
           : { ...mergeTarget, segment: joinSegments(mergeTarget.segment, segment) },
       );
-      start = heightAfter(start, segment.headers);
+      start = endHeightExclusive(start, segment.headers);
     }
     return { entries, ...this.#encode(entries) };
   }
@@ -101,7 +101,7 @@ export class BlockEntries {
     const start = this.#startHeights.at(-1);
     if (start === undefined || bytes > mergedEntryBytesMax) return undefined;
     const segment = this.#cache.get(start) ?? this.#read(start);
-    if (segment === undefined || heightAfter(start, segment.headers) !== from) return undefined;
+    if (segment === undefined || endHeightExclusive(start, segment.headers) !== from) return undefined;
     return segmentBytes(segment) + bytes <= mergedEntryBytesMax ? { start, segment } : undefined;
   }
 
@@ -156,8 +156,8 @@ export class BlockEntries {
   find(height: number): BlockEntry | undefined {
     const start = this.#findEntryStart(height);
     const segment = this.#cache.get(start) ?? this.#read(start);
-    if (segment === undefined || height >= heightAfter(start, segment.headers)) {
-      this.areChecked = false;
+    if (segment === undefined || height >= endHeightExclusive(start, segment.headers)) {
+      this.isIntegrityChecked = false;
       return undefined;
     }
     this.#cache.set(start, segment);
@@ -170,11 +170,11 @@ export class BlockEntries {
    */
   findHeaders(height: number): { readonly start: number; readonly headers: Uint8Array } | undefined {
     const start = this.#findEntryStart(height);
-    const storedValue = this.areChecked && !this.#cache.has(start) ? this.#store.get(this.#entryKey(start)) : undefined;
+    const storedValue = this.isIntegrityChecked && !this.#cache.has(start) ? this.#store.get(this.#entryKey(start)) : undefined;
     const headers = isBulkLocation(storedValue)
       ? this.#store.bulk?.read(storedValue.at, storedValue.headerBytes)
       : undefined;
-    if (headers !== undefined && height < heightAfter(start, headers)) return { start, headers };
+    if (headers !== undefined && height < endHeightExclusive(start, headers)) return { start, headers };
     const entry = this.find(height);
     return entry && { start, headers: entry.segment.headers };
   }
@@ -186,7 +186,7 @@ export class BlockEntries {
   *findLost({ from: lowestHeight, to }: BlockRange): Generator<BlockRange | undefined> {
     let end = to;
     for (const start of this.#startHeights.toReversed()) {
-      const from = heightAfter(start, this.#read(start)?.headers ?? new Uint8Array());
+      const from = endHeightExclusive(start, this.#read(start)?.headers ?? new Uint8Array());
       yield from <= end ? { from, to: end } : undefined;
       end = start - 1;
     }

@@ -56,7 +56,7 @@ export class BlockStore {
     if (lastHeader instanceof Uint8Array) this.#lastHeader = headerAt(lastHeader);
     // If the chain should have blocks, require a corruption check even if no entries were found, because that means
     // that all blocks were lost.
-    if (this.height >= this.#lowestExpectedHeight) this.#entries.areChecked = false;
+    if (this.height >= this.#lowestExpectedHeight) this.#entries.isIntegrityChecked = false;
     const provenHeader = store.get(`${prefix}.proven`);
     if (provenHeader instanceof Uint8Array) this.#provenHeader = decodeProven(provenHeader);
   }
@@ -140,7 +140,7 @@ export class BlockStore {
   skipTo(header: BlockHeader): void {
     this.#store.put(`${this.#prefix}.last`, encodeHeader(header));
     this.#lastHeader = header;
-    this.#entries.areChecked = false;
+    this.#entries.isIntegrityChecked = false;
   }
 
   // ── Reading ───────────────────────────────────────────────────────────────
@@ -215,12 +215,12 @@ export class BlockStore {
 
   /** Whether all stored blocks have been read since startup, and none has been found missing. */
   get isChecked(): boolean {
-    return this.#entries.areChecked;
+    return this.#entries.isIntegrityChecked;
   }
 
   /** Marks the store as checked. Call it after `findLost` has finished and its findings are repaired. */
   noteChecked(): void {
-    this.#entries.areChecked = true;
+    this.#entries.isIntegrityChecked = true;
   }
 
   /** Checks whether a block should be stored but is missing. */

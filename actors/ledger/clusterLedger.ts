@@ -22,14 +22,14 @@ import {
   hasBlockInEpoch,
   nextValidatorSet,
   validateBlock,
-  validatorsInEntries,
+  readValidatorsEntry,
   verifyReceivedMembership,
 } from './content.ts';
 import { UselessReplyError } from './errors.ts';
 import { KeyValueMachine } from './keyValue.ts';
 import { activeRecovery } from './recovery.ts';
 import { type Elector, Proposer } from './rounds.ts';
-import { applyAnnounced } from './sync/apply.ts';
+import { applyAnnouncedBlock } from './sync/apply.ts';
 import type { SyncContext } from './sync/context.ts';
 import { createContext } from './sync/context.ts';
 import { SyncRun } from './sync/syncRun.ts';
@@ -38,8 +38,8 @@ import { Voter } from './voter.ts';
 /** Timeout for a vote. It covers sending the block and two disk writes on each validator. */
 const voteTimeoutMs = 3_000;
 /** How long a sync attempt waits for the peers to send the origin. A later reply is used by the next attempt. */
-const originWaitMs = 1_000;
-const originKey = 'ledger.origin';
+const genesisMembershipWaitMs = 1_000;
+const genesisMembershipKey = 'ledger.origin';
 
 /** Sends an event to one of the ledger's actors. */
 export type NotifyActor = (actor: 'ledger' | 'sync', event: 'validator.ready' | 'block.announced') => void;
@@ -53,9 +53,9 @@ export class ClusterLedger {
   readonly #world: NodeActorWorld;
   readonly #proposer: Proposer;
   /** The origin that each validator has sent, by validator name. */
-  readonly #receivedOrigins = new Map<string, SignedSnapshot>();
+  readonly #genesisMembershipByPeer = new Map<string, SignedSnapshot>();
   /** The validators whose origins were considered when the first validator set was chosen. */
-  readonly #originSources = new Set<string>();
+  readonly #genesisSourcePeers = new Set<string>();
 
   constructor(world: NodeActorWorld, notify: NotifyActor) {
     this.#world = world;
@@ -66,7 +66,7 @@ export class ClusterLedger {
       ask: async (peer, request, options) => {
         // Do not sync from a peer until its origin has been considered. With the wrong first validator set, its valid
         // proofs would fail verification and it would be banned.
-        if (this.context.blocks.height === 0 && !this.#originSources.has(peer))
+        if (this.context.blocks.height === 0 && !this.#genesisSourcePeers.has(peer))
           throw new UselessReplyError("it has not sent the cluster's first membership");
         return askVerb(world.bus, peer, 'ledger.fetch', request, { ...options, format: 'cbor' });
       },
@@ -109,8 +109,8 @@ export class ClusterLedger {
       },
       validate: (block, set) => validateBlock(world, this.state, set, block),
       applyDecided: (decision) =>
-        applyAnnounced(this.context, decision, (proven, payload) =>
-          this.#learnSet(proven, validatorsInEntries(decodeDelta(payload))),
+        applyAnnouncedBlock(this.context, decision, (proven, payload) =>
+          this.#recordNextValidatorSet(proven, readValidatorsEntry(decodeDelta(payload))),
         ),
       onFellBehind,
     });
@@ -174,7 +174,7 @@ export class ClusterLedger {
   }
 
   /** Learns the validator set of the next block, if this block lists one. */
-  #learnSet(proven: ProvenHeader, validators: readonly LedgerValidator[] | undefined): void {
+  #recordNextValidatorSet(proven: ProvenHeader, validators: readonly LedgerValidator[] | undefined): void {
     const { sets, chain } = this.context;
     const set = sets.lookup(proven.header.set);
     if (set === undefined || validators === undefined || sets.following(proven.header) !== undefined) return;
@@ -185,7 +185,7 @@ export class ClusterLedger {
   async #findValidators(signal: AbortSignal): Promise<void> {
     const { height, proven } = this.context.blocks;
     if (height === 0) await this.#fetchFirstMembership(signal);
-    else if (proven?.header.height === height) this.#learnSet(proven, validatorsInEntries(this.state));
+    else if (proven?.header.height === height) this.#recordNextValidatorSet(proven, readValidatorsEntry(this.state));
     this.#liftInheritedBans();
   }
 
@@ -204,7 +204,7 @@ export class ClusterLedger {
 
   /** The membership whose validators sign the first block. */
   get origin(): SignedSnapshot {
-    const storedEnvelope = this.#world.store.get(originKey);
+    const storedEnvelope = this.#world.store.get(genesisMembershipKey);
     return storedEnvelope === undefined
       ? currentMembership(this.#world)
       : verifyReceivedMembership(this.#world, storedEnvelope);
@@ -219,15 +219,15 @@ export class ClusterLedger {
     const { bus, clock, store } = this.#world;
     const ask = async (name: string): Promise<void> => {
       const { envelope } = await askVerb(bus, name, 'ledger.origin', {}, { timeoutMs: config.peerTimeoutMs });
-      this.#receivedOrigins.set(name, verifyReceivedMembership(this.#world, envelope));
+      this.#genesisMembershipByPeer.set(name, verifyReceivedMembership(this.#world, envelope));
     };
-    await Promise.race([Promise.allSettled(this.otherValidators().map(ask)), delay(clock, originWaitMs, signal)]);
-    const receivedOrigins = [...this.#receivedOrigins.values()];
+    await Promise.race([Promise.allSettled(this.otherValidators().map(ask)), delay(clock, genesisMembershipWaitMs, signal)]);
+    const receivedOrigins = [...this.#genesisMembershipByPeer.values()];
     const { origin } = this;
-    const oldestOrigin = receivedOrigins.reduce((a, b) => (b.snapshot.seq < a.snapshot.seq ? b : a), origin);
-    if (oldestOrigin !== origin || store.get(originKey) === undefined)
-      store.put(originKey, oldestOrigin.envelope as StoreValue);
-    sets.begin(ledgerValidatorsOf(oldestOrigin.snapshot));
-    for (const name of this.#receivedOrigins.keys()) this.#originSources.add(name);
+    const oldestMembership = receivedOrigins.reduce((a, b) => (b.snapshot.seq < a.snapshot.seq ? b : a), origin);
+    if (oldestMembership !== origin || store.get(genesisMembershipKey) === undefined)
+      store.put(genesisMembershipKey, oldestMembership.envelope as StoreValue);
+    sets.begin(ledgerValidatorsOf(oldestMembership.snapshot));
+    for (const name of this.#genesisMembershipByPeer.keys()) this.#genesisSourcePeers.add(name);
   }
 }

@@ -122,7 +122,7 @@ export const hasBlockInEpoch = (world: NodeActorWorld, state: KeyValueMachine): 
 const validatorsSchema = z.array(z.object({ name: z.string(), key: z.string() }));
 
 /** Reads the `validators` entry of a block or of the state. Returns undefined if there is none. */
-export const validatorsInEntries = (entries: {
+export const readValidatorsEntry = (entries: {
   get(key: string): Uint8Array | null | undefined;
 }): readonly LedgerValidator[] | undefined => {
   const entry = entries.get('validators');
@@ -148,14 +148,14 @@ export const validateBlock = (
     if (Math.abs(header.timeMs - clusterNow(world)) > clockSkewMaxMs) return 'wrong_time';
     const delta = decodeDelta(payload);
     if (!equalBytes(state.rootAfter(payload), header.stateRoot)) return 'wrong_state';
-    const fault = findContentFault(world, state, delta);
+    const fault = findContentMismatch(world, state, delta);
     if (fault !== undefined) return fault;
-    // The next set can be computed from the local membership, because `findContentFault` has compared it with the
+    // The next set can be computed from the local membership, because `findContentMismatch` has compared it with the
     // leader's.
     const nextSet = nextValidatorSet(set, ledgerValidatorsOf(currentMembership(world).snapshot));
     // Validators learn a new set from the block's entries, so the block must list it.
-    const isListed = nextSet === set || delta.has('validators');
-    return isListed && equalBytes(nextSet.hash, header.nextSet) ? undefined : 'wrong_validators';
+    const isNextSetListed = nextSet === set || delta.has('validators');
+    return isNextSetListed && equalBytes(nextSet.hash, header.nextSet) ? undefined : 'wrong_validators';
   } catch (error) {
     if (error instanceof IsochronError) return 'malformed';
     throw error;
@@ -166,7 +166,7 @@ export const validateBlock = (
  * Compares a block's entries with this validator's own view, and returns the reason if they differ. Rejecting the block
  * is harmless if this validator is merely out of date, because it catches up within an epoch.
  */
-const findContentFault = (world: NodeActorWorld, state: KeyValueMachine, delta: StateDelta): string | undefined => {
+const findContentMismatch = (world: NodeActorWorld, state: KeyValueMachine, delta: StateDelta): string | undefined => {
   const changes = computeChangedEntries(world, state, currentMembership(world));
   const { inMemory: revocationList } = revocations.of(world);
   for (const [key, value] of delta) {

@@ -201,11 +201,11 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
       try {
         this.apply(blocks);
       } catch (error) {
-        const isUnsigned = error instanceof PeerFaultError && error.reason === 'bad_proof';
-        const canSkip = isUnsigned && feed === undefined && state === undefined;
-        if (canSkip) this.#skipTo(target.header);
+        const hasInvalidProof = error instanceof PeerFaultError && error.reason === 'bad_proof';
+        const canSkipToTip = hasInvalidProof && feed === undefined && state === undefined;
+        if (canSkipToTip) this.#skipTo(target.header);
         else handlePeerError(this.#context, peer, error);
-        return canSkip;
+        return canSkipToTip;
       }
     }
     return true;
@@ -246,7 +246,7 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
       const range = { from: Math.max(from, end - config.blockBatchSize + 1), to: end };
       const [childBlock] = end < blocks.height ? blocks.read(end + 1, end + 1) : [];
       const hash = childBlock === undefined ? blocks.last?.payloadRoot : this.format.read(childBlock.payload).parent;
-      for (const { from: start, headers, blocks: rawBlocks } of await this.#fetchRangeEndingIn(range, hash, signal)) {
+      for (const { from: start, headers, blocks: rawBlocks } of await this.#fetchRangeByLastHash(range, hash, signal)) {
         blocks.repair(start, buildSegment(headers, rawBlocks, noStateRoot));
       }
       end = range.from - 1;
@@ -257,7 +257,7 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
    * Fetches a range of blocks whose last block has the given hash.
    * @throws NoPeerError
    */
-  async #fetchRangeEndingIn(range: BlockRange, hash: Uint8Array | undefined, signal: AbortSignal) {
+  async #fetchRangeByLastHash(range: BlockRange, hash: Uint8Array | undefined, signal: AbortSignal) {
     for (;;) {
       const replies = await this.#fetchWholeRange(range, signal);
       let expectedHash = hash;

@@ -21,9 +21,9 @@ import { LocalFaultError } from './errors.ts';
 import { ByteCache } from './sync/byteCache.ts';
 
 /** A state up to this size is stored as one entry per bucket, which version 0.2 can read. */
-const smallStateBytes = 4_194_304;
+const smallStateBytesMax = 4_194_304;
 /** A bucket up to this size is stored as one entry, whatever the size of the state. */
-const smallBucketBytes = 16_384;
+const smallBucketBytesMax = 16_384;
 const cachedBytesMax = 67_108_864;
 const indexDigits = 4;
 
@@ -132,7 +132,7 @@ export class KeyValueMachine implements StateMachine {
       const pieces = this.#state.piecesOf(index);
       const previousPieces = largeBuckets.get(index);
       for (const piece of previousPieces ?? []) if (!pieces.includes(piece)) retainedPieces.push({ index, piece });
-      if (previousPieces === undefined && this.#isSmall(pieces)) {
+      if (previousPieces === undefined && this.#fitsInOneEntry(pieces)) {
         entries[this.#bucketKey(index)] = this.#state.encoded(index);
         continue;
       }
@@ -178,10 +178,10 @@ export class KeyValueMachine implements StateMachine {
     try {
       for (const { entries } of chunks) {
         state.change(entries);
-        if (state.bytes <= smallStateBytes) continue;
+        if (state.bytes <= smallStateBytesMax) continue;
         const largeBuckets = [...groupByBucket(entries).keys()]
           .map((i) => state.piecesOf(i))
-          .filter((pieces) => !this.#isSmall(pieces));
+          .filter((pieces) => !this.#fitsInOneEntry(pieces));
         this.#writtenPieces = largeBuckets.flat().filter(({ id }) => id === undefined);
         this.#store.putAll(this.#allocate(this.#writtenPieces));
         this.#releaseWrittenPieces();
@@ -197,12 +197,12 @@ export class KeyValueMachine implements StateMachine {
     this.#undoRestore = () => {};
   }
 
-  #isSmall(pieces: readonly Piece[]): boolean {
+  #fitsInOneEntry(pieces: readonly Piece[]): boolean {
     const bytes = pieces.reduce((sum, { length }) => sum + length, 0);
     const isInMemory = pieces.every(({ id }) => id === undefined);
     return (
       isInMemory &&
-      (bytes <= smallBucketBytes || (this.#state.bytes <= smallStateBytes && bytes <= singleEntryBytesMax))
+      (bytes <= smallBucketBytesMax || (this.#state.bytes <= smallStateBytesMax && bytes <= singleEntryBytesMax))
     );
   }
 
@@ -236,8 +236,8 @@ export class KeyValueMachine implements StateMachine {
     const retainedPieces: DiskLayout['retainedPieces'][number][] = [];
     const freeIds = [...this.#diskLayout.freeIds];
     for (const { index, piece } of oldPieces) {
-      const isNeeded = [...this.#frozenStates].some((frozenState) => frozenState.piecesOf(index).includes(piece));
-      if (isNeeded) retainedPieces.push({ index, piece });
+      const isUsedBySnapshot = [...this.#frozenStates].some((frozenState) => frozenState.piecesOf(index).includes(piece));
+      if (isUsedBySnapshot) retainedPieces.push({ index, piece });
       else if (piece.id !== undefined) freeIds.push(piece.id);
     }
     return { retainedPieces, freeIds };

@@ -15,7 +15,7 @@ import { defineNodeActor, type NodeActorWorld, type NodeWorld } from '../world.t
 import { ClusterLedger, type NotifyActor } from './clusterLedger.ts';
 import { ledgerPause, storePause, tryStorePause } from './pause.ts';
 import { acceptRecovery, describeNextSet } from './recovery.ts';
-import { dropLedger, findLedgerDamage } from './sync/context.ts';
+import { dropLedger, findLedgerCorruption } from './sync/context.ts';
 import { type SyncHandlers, syncActors } from './sync/sync.ts';
 
 /**
@@ -79,7 +79,7 @@ const syncHandlers =
  * Returns one block with its entries as text.
  * @throws BlockNotFoundError
  */
-const showBlock = (world: NodeActorWorld, { context }: ClusterLedger, height: number | undefined): BlockSummary => {
+const summarizeBlock = (world: NodeActorWorld, { context }: ClusterLedger, height: number | undefined): BlockSummary => {
   const { blocks, sets } = context;
   const blockHeight = height ?? blocks.height;
   const header = blocks.headerAt(blockHeight);
@@ -147,7 +147,7 @@ const defineLedger = (getLedger: GetLedger) =>
         return {};
       },
       'ledger.origin': () => ({ envelope: getLedger(world).origin.envelope }),
-      'ledger.show': (_snapshot, { payload }) => showBlock(world, getLedger(world), payload.height),
+      'ledger.show': (_snapshot, { payload }) => summarizeBlock(world, getLedger(world), payload.height),
     }),
   });
 
@@ -160,7 +160,7 @@ const openLedger = (world: NodeActorWorld, notify: NotifyActor): ClusterLedger =
   let reason: string | undefined;
   try {
     const ledger = new ClusterLedger(world, notify);
-    reason = findLedgerDamage(ledger.context);
+    reason = findLedgerCorruption(ledger.context);
     if (reason === undefined) return ledger;
   } catch (error) {
     if (!(error instanceof IsochronError) || error instanceof StoreError) throw error;
@@ -174,7 +174,7 @@ const openLedger = (world: NodeActorWorld, notify: NotifyActor): ClusterLedger =
  * Restart backoff of the ledger. It is long enough that a failing ledger never exhausts the node's restart limit, so
  * timekeeping and key rotation keep running.
  */
-const chainBackoff = { minMs: 15_000, maxMs: 60_000, resetAfterMs: 60_000 };
+const ledgerRestartBackoff = { minMs: 15_000, maxMs: 60_000, resetAfterMs: 60_000 };
 
 /**
  * Builds the ledger's supervision tree.
@@ -203,5 +203,5 @@ export const ledgerChildren = (node: Pick<NodeWorld, 'clock' | 'log' | 'config'>
     anyDefinition(defineLedger(getLedger)),
   ];
   const children = definitions.map((definition) => actor(definition));
-  return [supervisor(defineRestartGroup('chain', 'one_for_all', children), { backoff: chainBackoff })];
+  return [supervisor(defineRestartGroup('chain', 'one_for_all', children), { backoff: ledgerRestartBackoff })];
 };

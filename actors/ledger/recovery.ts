@@ -29,7 +29,7 @@ const nsPerMs = 1_000_000n;
 type Chain = Pick<SyncContext, 'chain' | 'blocks' | 'sets'>;
 
 /** Returns the reason why an authorisation does not apply under this membership, or undefined if it does. */
-const findMismatch = (voters: RecoveryVoters, set: ValidatorSet, membership: Snapshot): string | undefined => {
+const findAuthorisationMismatch = (voters: RecoveryVoters, set: ValidatorSet, membership: Snapshot): string | undefined => {
   const currentValidators = ledgerValidatorsOf(membership);
   if (!needsRecovery(set, currentValidators)) return 'its validators still have a quorum';
   if (!equalBytes(voters.hash, new ValidatorSet(set.number, currentValidators).hash))
@@ -49,7 +49,7 @@ export const acceptRecovery = (world: NodeActorWorld, { chain, blocks, sets }: C
   const voters = verifyRecovery(encodeRecovery(envelope), set, { chain, systemKey: world.config.systemKey });
   if (Number(voters.adminProof.validToNs / nsPerMs) < clusterNow(world))
     throw new RecoveryError("the administrator's authorisation has expired");
-  const mismatch = findMismatch(voters, set, currentMembership(world).snapshot);
+  const mismatch = findAuthorisationMismatch(voters, set, currentMembership(world).snapshot);
   if (mismatch !== undefined) throw new RecoveryError(mismatch);
   world.store.put(recoveryKey, voters.authorisation);
 };
@@ -63,7 +63,7 @@ export const activeRecovery = (
   const authorisation = world.store.get(recoveryKey);
   if (!(authorisation instanceof Uint8Array)) return undefined;
   const voters = sets.recoveryVoters(authorisation, set, blocks.height + 1);
-  return voters && findMismatch(voters, set, currentMembership(world).snapshot) === undefined ? voters : undefined;
+  return voters && findAuthorisationMismatch(voters, set, currentMembership(world).snapshot) === undefined ? voters : undefined;
 };
 
 /** Describes the set that votes on the next block, or returns null until it is known. */

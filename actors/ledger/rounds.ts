@@ -34,7 +34,7 @@ import type { RoundReply, RoundRequest } from '../../protocol/ledger/verbs.ts';
 import { WireError } from '../../protocol/tlv.ts';
 import type { BlockStore } from './blockStore.ts';
 import type { KnownSets } from './validatorSets.ts';
-import { decodeCertificate, isPrepared } from './voter.ts';
+import { decodeCertificate, hasPrepareQuorum } from './voter.ts';
 
 export interface BlockDraft {
   readonly payload: Uint8Array;
@@ -66,13 +66,13 @@ interface ProposerOptions {
   readonly onFellBehind: () => void;
 }
 
-type BlockFailure = 'NO_QUORUM' | 'BEHIND';
+type RoundErrorCode = 'NO_QUORUM' | 'BEHIND';
 
 /** A round did not finalise a block. Nothing is lost, and the next round retries. */
 class RoundError extends IsochronError {
-  declare readonly code: BlockFailure;
+  declare readonly code: RoundErrorCode;
 
-  constructor(code: BlockFailure, message: string) {
+  constructor(code: RoundErrorCode, message: string) {
     super(code, 503, message);
   }
 }
@@ -103,9 +103,9 @@ export class Proposer {
     if (set === undefined) throw new RoundError('BEHIND', 'the validator set for the next block is not known yet');
     const voters = recovery?.(set) ?? set;
     const roundElectors = listElectors(voters);
-    const locks = await collectReplies(roundElectors, { step: 'lock', view });
-    this.#requireLocks(voters, height, locks);
-    const proposal = this.#findUndecided(locks, set) ?? this.#draftProposal(view, set);
+    const lockReplies = await collectReplies(roundElectors, { step: 'lock', view });
+    this.#requireLockQuorum(voters, height, lockReplies);
+    const proposal = this.#findLockedProposal(lockReplies, set) ?? this.#draftProposal(view, set);
     if (proposal === undefined) return undefined;
     const { block, bytes, justify } = proposal;
     const { header } = block;
@@ -132,7 +132,7 @@ export class Proposer {
    * block every round.
    * @throws RoundError
    */
-  #requireLocks(set: ValidatorSet, height: number, replies: readonly ElectorReply[]): void {
+  #requireLockQuorum(set: ValidatorSet, height: number, replies: readonly ElectorReply[]): void {
     const { blocks, onFellBehind } = this.#options;
     if (blocks.height !== height) throw new RoundError('BEHIND', 'a block arrived during the round');
     const upToDateReplies = replies.filter(({ reply }) => reply.height <= height);
@@ -144,7 +144,7 @@ export class Proposer {
   }
 
   /** Returns the undecided block with the latest certificate, because other validators may have seen it committed. */
-  #findUndecided(replies: readonly ElectorReply[], set: ValidatorSet): Proposal | undefined {
+  #findLockedProposal(replies: readonly ElectorReply[], set: ValidatorSet): Proposal | undefined {
     const locks = replies.flatMap(({ reply }) => this.#readLock(reply, set) ?? []);
     return locks.toSorted((a, b) => b.view - a.view)[0];
   }
@@ -161,7 +161,7 @@ export class Proposer {
       const certificate = decodeCertificate(justify);
       const block = decodeBlock(bytes);
       const isValid =
-        block.header.height === blocks.height + 1 && isPrepared(this.#options, certificate, block.header, set);
+        block.header.height === blocks.height + 1 && hasPrepareQuorum(this.#options, certificate, block.header, set);
       return isValid ? { block, bytes, justify, view: certificate.view } : undefined;
     } catch (error) {
       if (error instanceof WireError) return undefined;

@@ -23,7 +23,7 @@ import {
 import type { Store } from '../../storage/store.ts';
 
 /** Maximum number of set changes in one reply. With 1,000 validators, each takes up to 170 KB. */
-const changesMax = 3;
+const setChangesPerReplyMax = 3;
 const proofCacheMax = 16;
 
 /** The verified validator sets of a chain, persisted in the store. */
@@ -113,7 +113,7 @@ export class KnownSets {
 
   /** Encodes the set changes that follow a set number, as many as fit in a reply. */
   after(number: number): Uint8Array {
-    return encodeSetChanges(this.#changes.slice(number, number + changesMax));
+    return encodeSetChanges(this.#changes.slice(number, number + setChangesPerReplyMax));
   }
 
   /**

@@ -50,7 +50,7 @@ export const votesKey = 'ledger.votes';
 const initialVotingState: VotingState = { view: 0, voted: 0, lock: null };
 
 /** Checks that a quorum of this set has cast prepare votes for this block. */
-export const isPrepared = (
+export const hasPrepareQuorum = (
   { chain, sets }: Pick<VoterOptions, 'chain' | 'sets'>,
   certificate: Certificate,
   header: BlockHeader,
@@ -66,7 +66,7 @@ export const isPrepared = (
 export const decodeCertificate = (bytes: Uint8Array): Certificate => {
   const reader = new WireReader(bytes);
   const certificate = readCertificate(reader);
-  reader.requireNothingAfter();
+  reader.requireNoTrailingBytes();
   return certificate;
 };
 
@@ -136,7 +136,7 @@ export class Voter {
     if (!isLeader(from, view)) return this.#reject('not_the_head');
     if (view < this.#votingState.view || view <= this.#votingState.voted) return this.#reject('old_view');
     const block = decodeBlock(bytes);
-    const fault = this.#findFault(block, view, justify);
+    const fault = this.#findRejectionReason(block, view, justify);
     if (fault !== undefined) return this.#reject(fault);
     this.#persist({ ...this.#votingState, view, voted: view });
     this.#votedBlock = { block, bytes };
@@ -149,7 +149,7 @@ export class Voter {
     });
   }
 
-  #findFault(block: Block, view: number, justify: Uint8Array | undefined): string | undefined {
+  #findRejectionReason(block: Block, view: number, justify: Uint8Array | undefined): string | undefined {
     const { blocks, sets, validate: validateContent, onFellBehind } = this.#options;
     const { header } = block;
     const parent = blocks.link;
@@ -168,7 +168,7 @@ export class Voter {
       return this.#mayVoteFor(header, -1) ? validateContent(block, set) : 'locked';
     }
     const priorCertificate = decodeCertificate(justify);
-    if (priorCertificate.view >= view || !isPrepared(this.#options, priorCertificate, header, set))
+    if (priorCertificate.view >= view || !hasPrepareQuorum(this.#options, priorCertificate, header, set))
       return 'bad_certificate';
     return this.#mayVoteFor(header, priorCertificate.view) ? undefined : 'locked';
   }
@@ -194,7 +194,7 @@ export class Voter {
       return this.#reject('unknown_block');
     if (height !== blocks.height + 1) return this.#reject('old_height');
     const set = sets.following(blocks.last);
-    if (set === undefined || !isPrepared(this.#options, certificate, votedBlock.block.header, set))
+    if (set === undefined || !hasPrepareQuorum(this.#options, certificate, votedBlock.block.header, set))
       return this.#reject('bad_certificate');
     this.#persist({
       ...this.#votingState,

@@ -7,7 +7,7 @@
  * `generation`, `logins`, `token_shares` (later with `routes`) and `settings`.
  */
 import { type Envelope, envelopeSchema } from '../../protocol/membership/envelope.ts';
-import { assertBuiltOn, compareSnapshots, isSuccessor } from '../../protocol/membership/successor.ts';
+import { assertExtendsSnapshot, compareSnapshots, isSuccessor } from '../../protocol/membership/successor.ts';
 import { Members, MembershipError, type Snapshot } from '../../protocol/membership/types.ts';
 import { verifySnapshot, verifySuccessor } from '../../protocol/membership/verify.ts';
 import { memo } from '../../runtime/world/memory.ts';
@@ -98,7 +98,7 @@ export const adoptSnapshot = (
   const previousSnapshot = currentSnapshotMemo.of(world)?.snapshot;
   const snapshot = verifySuccessor(envelope, { ...trustOptions(world), nowMs: clusterNow(world) }, previousSnapshot);
   if (previousSnapshot !== undefined) {
-    if (from === 'admin') assertBuiltOn(snapshot, previousSnapshot);
+    if (from === 'admin') assertExtendsSnapshot(snapshot, previousSnapshot);
     if (!isSuccessor(snapshot, previousSnapshot)) return undefined;
   }
   const parsedEnvelope: Envelope = envelopeSchema.parse(envelope);

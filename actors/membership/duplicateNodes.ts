@@ -74,7 +74,7 @@ export class DuplicateDetector {
   }
 
   /** Returns the names to ping again, to learn whether there are still two machines and which one has stopped. */
-  unresolvedNames(): readonly string[] {
+  namesToPingAgain(): readonly string[] {
     const names: string[] = [];
     for (const [name, { responders, recentPings }] of this.#pingedMembers) {
       if (responders.size < 2) continue;
@@ -103,7 +103,7 @@ export class DuplicateDetector {
     const ranConcurrently = (a: Responder, b: Responder): boolean =>
       a !== b && Math.max(a.knownSincePing, b.knownSincePing) < Math.min(a.lastAnsweredPing, b.lastAnsweredPing);
     return responders
-      .filter((responder) => responders.some((rival) => ranConcurrently(responder, rival)))
+      .filter((responder) => responders.some((otherResponder) => ranConcurrently(responder, otherResponder)))
       .map(({ machine }) => machine)
       .sort((a, b) => (a.start < b.start ? -1 : 1));
   }
@@ -196,7 +196,7 @@ interface StopState {
 const stopState = memo('presence.stopped', (): StopState | undefined => undefined);
 
 /** The RPC methods that a stopped machine still serves. */
-const methodsWhileStopped = ['presence.ping'];
+const methodsAllowedWhileStopped = ['presence.ping'];
 
 type DuplicateWorld = Pick<NodeActorWorld, 'bus' | 'clock' | 'config' | 'facts' | 'identity' | 'memory'>;
 
@@ -206,7 +206,7 @@ const lastReportedStopReason = memo('presence.told', (): string | undefined => u
 /**
  * Reports a change since the last call: the reason if this machine has stopped, null if it has resumed, or undefined.
  */
-export const takeStopChange = (world: Pick<NodeActorWorld, 'memory'>): string | null | undefined => {
+export const takeStopReasonChange = (world: Pick<NodeActorWorld, 'memory'>): string | null | undefined => {
   const reason = duplicateStopReason(world);
   if (reason === lastReportedStopReason.of(world)) return undefined;
   lastReportedStopReason.set(world, reason);
@@ -227,15 +227,15 @@ export const recordConnection = (world: Pick<NodeActorWorld, 'clock' | 'memory'>
   connectedAtMs.set(world, world.clock.elapsed());
 
 /** Returns this machine's description for a ping reply. */
-export const ownMachine = (world: DuplicateWorld): DuplicateMachine | undefined => {
+export const describeLocalMachine = (world: DuplicateWorld): DuplicateMachine | undefined => {
   const { clock, config } = world;
   if (config.start === undefined) return undefined;
   const { number: startId, place: location } = config.start;
-  const upMs = Math.round(clock.elapsed() - (connectedAtMs.of(world) ?? config.startedAtMs));
+  const connectedForMs = Math.round(clock.elapsed() - (connectedAtMs.of(world) ?? config.startedAtMs));
   return {
     start: startId,
     place: location,
-    upMs,
+    upMs: connectedForMs,
     isMeant: matchesMembership(world),
     isStopped: duplicateStopReason(world) !== undefined,
   };
@@ -257,7 +257,7 @@ const matchesMembership = (world: DuplicateWorld): boolean => {
 /** Decides whether this machine continues, given a member's report of the machines that use its name. */
 export const resolveDuplicate = (world: DuplicateWorld, from: string, machines: readonly DuplicateMachine[]): void => {
   const { bus, clock } = world;
-  const thisMachine = ownMachine(world);
+  const thisMachine = describeLocalMachine(world);
   if (thisMachine === undefined) return;
   if (machines.length === 0) duplicateReports.of(world).delete(from);
   else duplicateReports.of(world).set(from, { machines, atMs: clock.elapsed() });
@@ -281,7 +281,7 @@ export const resolveDuplicate = (world: DuplicateWorld, from: string, machines: 
     world,
     reason === undefined ? undefined : { reason, sinceMs: previousStop?.sinceMs ?? lastReportedMs, lastReportedMs },
   );
-  bus.answerOnly(reason === undefined ? undefined : methodsWhileStopped);
+  bus.answerOnly(reason === undefined ? undefined : methodsAllowedWhileStopped);
 };
 
 const duplicateDisconnectedHint =

@@ -15,7 +15,7 @@ const silenceTimeoutMs = 2.5 * heartbeatIntervalMs;
 /** Timeout for a ping. */
 const pingTimeoutMs = 3_000;
 /** Timeout for pinging back a caller that is waiting for the result. */
-const pingBackTimeoutMs = 2_000;
+const reversePingTimeoutMs = 2_000;
 const pingReplySchema = verbs['presence.ping'].reply;
 /** Maximum number of suspected members pinged in one round, so that a large cluster does not ping all at once. */
 const suspectsMax = 16;
@@ -108,16 +108,16 @@ export class FailureDetector {
     if (this.#isDisconnected) peers.markAllUnknown(clocks);
     else {
       if (wasDisconnected) this.#sendHeartbeat();
-      if (this.#canPing) this.#pingSuspectsAndNext(clocks);
+      if (this.#canPing) this.#pingRoundTargets(clocks);
       else for (const name of peers.silentMembers(silenceTimeoutMs, clocks)) peers.markGone(name, clocks);
     }
     this.publishConnected();
   }
 
   /** Pings the suspected members, and the next member in turn. */
-  #pingSuspectsAndNext(clocks: ClockReadings): void {
+  #pingRoundTargets(clocks: ClockReadings): void {
     const peers = peerTable.of(this.#world);
-    const unresolvedNames = duplicateDetector.of(this.#world).unresolvedNames();
+    const unresolvedNames = duplicateDetector.of(this.#world).namesToPingAgain();
     const suspects = [
       ...new Set([
         ...this.#reportedMissing,
@@ -239,7 +239,7 @@ export class FailureDetector {
 /** Checks whether a member replies to a ping. Returns undefined if that cannot be determined. */
 export const isReachable = async ({ bus }: NodeActorWorld, name: string): Promise<boolean | undefined> => {
   try {
-    await askVerb(bus, name, 'presence.ping', {}, { timeoutMs: pingBackTimeoutMs });
+    await askVerb(bus, name, 'presence.ping', {}, { timeoutMs: reversePingTimeoutMs });
     return true;
   } catch (error) {
     if (!(error instanceof IsochronError)) throw error;

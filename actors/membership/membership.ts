@@ -32,7 +32,7 @@ import type { VerbReply } from '../../protocol/verbs.ts';
 import type { AnswersOf } from '../../runtime/core/definition/define.ts';
 import { memo } from '../../runtime/world/memory.ts';
 import { every } from '../../timing/waiting.ts';
-import { clusterNow, membersFact, presenceFact, replacedFact } from '../facts.ts';
+import { clusterNow, membersFact, presenceFact, isNodeReplacedFact } from '../facts.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import {
   adoptSnapshot,
@@ -41,7 +41,7 @@ import {
   loadSnapshot,
   type SignedSnapshot,
 } from './currentSnapshot.ts';
-import { takeStopChange, tryResume } from './duplicateNodes.ts';
+import { takeStopReasonChange, tryResume } from './duplicateNodes.ts';
 import { fetchOfferedSnapshot, handleOffer, handlePush, type SnapshotReceiver } from './snapshotUpdates.ts';
 
 /** @throws MembershipError if the snapshot does not list this node with its current key */
@@ -78,7 +78,7 @@ export const membership = defineNodeActor({
 
   states: (state) => [
     state(membersFact, ({ context: { snapshot } }) => snapshot && indexedMembers(snapshot)),
-    state(replacedFact, (snapshot) => snapshot.matches('replaced')),
+    state(isNodeReplacedFact, (snapshot) => snapshot.matches('replaced')),
   ],
 
   answers: (world): AnswersOf<typeof membershipMachine> => ({
@@ -126,7 +126,7 @@ const announceSnapshot = (
     (name) => name !== world.identity.name && indexedMembers(snapshot).byName(name) === undefined,
   );
   for (const name of [...removedNames, ...gossipTargets(world, nonClientNames(snapshot)), 'host'])
-    offerTo(world, name, newSnapshot);
+    offerSnapshotTo(world, name, newSnapshot);
   log.info('membership_changed', { seq: snapshot.seq, members: snapshot.members.length, removed: removedNames.length });
   self.send({ type: 'snapshot.accepted', snapshot, isMember: isListed(world, newSnapshot) });
 };
@@ -151,7 +151,7 @@ const syncWithMembers = (world: NodeActorWorld, signal: AbortSignal): void => {
   const { bus, clock } = world;
   let nextComparisonMs = 0;
   const compareIfDue = (): void => {
-    const reason = takeStopChange(world);
+    const reason = takeStopReasonChange(world);
     if (reason === null) world.self.send({ type: 'operator.verify' });
     else if (reason !== undefined) world.self.send({ type: 'name.taken', reason });
     const localSnapshot = currentSnapshot(world);
@@ -167,7 +167,7 @@ const syncWithMembers = (world: NodeActorWorld, signal: AbortSignal): void => {
     const validators = localSnapshot.snapshot.members.filter(({ role }) => role === 'validator');
     for (const name of gossipTargets(world, nonClientNames({ members: validators })))
       void syncSnapshotWith(world, name).catch(ignoreIsochronError);
-    offerTo(world, 'host', localSnapshot);
+    offerSnapshotTo(world, 'host', localSnapshot);
   };
   clock.after(0, () => signal.aborted || compareIfDue());
   every(clock, checkIntervalMs, compareIfDue, signal);
@@ -192,7 +192,7 @@ const nonClientNames = ({ members }: Pick<Snapshot, 'members'>): readonly string
 const gossipTargets = ({ identity, random }: NodeActorWorld, names: readonly string[]): readonly string[] => {
   const ownIndex = names.indexOf(identity.name);
   const start = ownIndex < 0 ? Math.floor(random.fraction() * names.length) : ownIndex;
-  const distances = names.flatMap((_, power) => (2 ** power < names.length ? [2 ** power] : []));
+  const distances = names.flatMap((_, exponent) => (2 ** exponent < names.length ? [2 ** exponent] : []));
   return [0, ...distances]
     .flatMap((distance) => names[(start + distance) % names.length] ?? [])
     .filter((name) => name !== identity.name);
@@ -202,7 +202,7 @@ const gossipTargets = ({ identity, random }: NodeActorWorld, names: readonly str
  * Offers a snapshot to a node. A missing reply is harmless: the node is down, or runs version 0.1, which lacks the
  * request.
  */
-const offerTo = (world: NodeActorWorld, name: string, { snapshot }: SignedSnapshot): void =>
+const offerSnapshotTo = (world: NodeActorWorld, name: string, { snapshot }: SignedSnapshot): void =>
   void askVerb(world.bus, name, 'membership.offer', snapshotSummaryOf(snapshot)).catch(ignoreIsochronError);
 
 // ── Status ───────────────────────────────────────────────────────────────────
@@ -214,7 +214,7 @@ type StatusWorld = Pick<NodeActorWorld, 'clock' | 'facts' | 'identity' | 'memory
 const absentNamesMax = 100;
 const nsPerMs = 1_000_000n;
 
-const hasPassed = (timeNs: bigint | undefined, world: StatusWorld): boolean =>
+const isInPast = (timeNs: bigint | undefined, world: StatusWorld): boolean =>
   timeNs !== undefined && BigInt(Math.floor(clusterNow(world))) * nsPerMs >= timeNs;
 
 const membershipHealth = (
@@ -222,7 +222,7 @@ const membershipHealth = (
   { expiresAtNs, members }: Snapshot,
   onlineCount: number,
 ): Pick<Status, 'state' | 'reason'> => {
-  if (hasPassed(expiresAtNs, world)) return { state: 'degraded', reason: 'the membership has expired; sign a new one' };
+  if (isInPast(expiresAtNs, world)) return { state: 'degraded', reason: 'the membership has expired; sign a new one' };
   if (onlineCount * 2 > members.length) return { state: 'healthy', reason: null };
   return {
     state: 'degraded',

@@ -9,7 +9,7 @@ import type { Store, StoreValue } from '../../storage/store.ts';
 /** Interval between ping rounds. Each member pings the others round-robin. */
 export const pingIntervalMs = 2_000;
 /** A member whose event loop lags by more than this is busy. The `loop_busy` log event uses the same threshold. */
-const busyLagMs = 200;
+const busyLagThresholdMs = 200;
 /** A member is considered hung after this many consecutive unanswered pings. A single ping may simply be lost. */
 const missedPingsMax = 2;
 const peerTableKey = 'presence.seen';
@@ -92,7 +92,7 @@ class PeerTable {
     peer.lastResponseAtMs = clocks.elapsedMs;
     peer.missedPings = 0;
     if (heartbeatSeq !== undefined) peer.heartbeatSeq = heartbeatSeq;
-    this.#setState(peer, lateMs > busyLagMs ? 'busy' : 'here', clocks);
+    this.#setState(peer, lateMs > busyLagThresholdMs ? 'busy' : 'here', clocks);
   }
 
   /**

@@ -15,7 +15,7 @@ import { clusterNow, membersFact, presenceFact } from '../facts.ts';
 import { verifyBusMessage } from '../signedMessages.ts';
 import { tryStore } from '../tryStore.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
-import { duplicateDetector, ownMachine, resolveDuplicate } from './duplicateNodes.ts';
+import { duplicateDetector, describeLocalMachine, resolveDuplicate } from './duplicateNodes.ts';
 import { FailureDetector, heartbeatIntervalMs, isReachable, type MemberNames, readClocks } from './failureDetector.ts';
 import { peerTable, pingIntervalMs } from './peerTable.ts';
 
@@ -140,7 +140,7 @@ export const presence = defineNodeActor({
   answers: (world): AnswersOf<typeof presenceMachine> => ({
     'presence.ping': async (_, { from, payload }) => {
       resolveDuplicate(world, from, payload.machines ?? []);
-      const machine = ownMachine(world);
+      const machine = describeLocalMachine(world);
       const isCallerReachable = payload.back === true ? await isReachable(world, from) : undefined;
       return {
         lateMs: peerTable.of(world).lateMs,

@@ -4,7 +4,7 @@
  */
 
 import type { BusRequest } from '../../bus/bus.ts';
-import { type Asker, askVerb } from '../../bus/requester.ts';
+import { type RequestSender, askVerb } from '../../bus/requester.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { mayBeNewer, type SnapshotSummary } from '../../protocol/membership/successor.ts';
 import { extensionFields, type Snapshot } from '../../protocol/membership/types.ts';
@@ -13,7 +13,7 @@ import { audit } from '../../runtime/observability/audit.ts';
 import type { Log } from '../../runtime/world/world.ts';
 
 export interface SnapshotReceiver {
-  readonly bus: Asker;
+  readonly bus: RequestSender;
   readonly log: Log;
   /** Returns the current snapshot. */
   readonly getCurrentSnapshot: () => Snapshot | undefined;

@@ -14,8 +14,8 @@ import {
   type AgreementParty,
   type AgreeRequest,
   agreementToJson,
-  answerPlaces,
-  type BitsSketch,
+  replyToSubcarrierOffer,
+  type SketchMessage,
   type ConfirmRequest,
   offerFromJson,
   recoverBits,
@@ -33,7 +33,7 @@ import type { NodeActorWorld } from '../world.ts';
 export type ChannelName = (typeof channelSources)[number];
 
 const testChannelLabel = utf8('isochron/test-channel');
-const testBits = 64;
+const testChannelBitCount = 64;
 
 /**
  * Public bits that both ends compute without a radio (docs/wire.md). Keys derived from them are protected only by the
@@ -49,7 +49,7 @@ export const testChannel = {
     validatorMac,
   }: Pick<KeyContext, 'domain' | 'epoch' | 'deviceMac' | 'validatorMac'>): FeatureBits => {
     const bytes = sha256(concatBytes(testChannelLabel, u32Bytes(epoch), deviceMac, validatorMac, utf8(domain)));
-    return { count: testBits, packed: bytes.subarray(0, testBits / 8) };
+    return { count: testChannelBitCount, packed: bytes.subarray(0, testChannelBitCount / 8) };
   },
 } as const;
 
@@ -58,7 +58,7 @@ export const testChannel = {
 /** Number of key agreements whose bits are cached, so that a device can verify its keys when it fetches them again. */
 const cachedAgreementsMax = 8;
 
-class Links {
+class RadioLinks {
   /** Link histories, keyed by the peer's MAC in hex. */
   readonly #histories = new Map<string, LinkHistory>();
   /** Agreed bits, keyed by nonce in hex. */
@@ -94,7 +94,7 @@ class Links {
 
 export const links = memo(
   'radio.links',
-  ({ identity }: Pick<NodeActorWorld, 'identity'>) => new Links(identity.role === 'validator' ? 'validator' : 'device'),
+  ({ identity }: Pick<NodeActorWorld, 'identity'>) => new RadioLinks(identity.role === 'validator' ? 'validator' : 'device'),
 );
 
 /** Adds the windows that the sampler has measured. */
@@ -136,7 +136,7 @@ const buildAgreementInput = (
     terms,
     config,
     linkSecret: device.linkSecret,
-    windows: links.of(world).historyFor(deviceMac).unspent(epoch),
+    windows: links.of(world).historyFor(deviceMac).unusedWindows(epoch),
   };
 };
 
@@ -145,8 +145,8 @@ const buildAgreementInput = (
  * @throws AgreementError
  */
 export const handleAgree = (world: NodeActorWorld, request: AgreeRequest) => {
-  const answer = answerPlaces(buildAgreementInput(world, request), offerFromJson(request));
-  links.of(world).historyFor(request.deviceMac).revealOnce(answer.windows, answer.usable);
+  const answer = replyToSubcarrierOffer(buildAgreementInput(world, request), offerFromJson(request));
+  links.of(world).historyFor(request.deviceMac).recordMaskDisclosure(answer.windows, answer.usable);
   return agreementToJson(answer);
 };
 
@@ -154,12 +154,12 @@ export const handleAgree = (world: NodeActorWorld, request: AgreeRequest) => {
  * Recovers the agreed bits. The windows are consumed even if the bits are wrong, because otherwise an attacker could
  * try every combination.
  */
-const recoverAgreedBits = (history: LinkHistory, party: AgreementParty, sketch: BitsSketch): FeatureBits => {
+const recoverAgreedBits = (history: LinkHistory, party: AgreementParty, sketch: SketchMessage): FeatureBits => {
   try {
     return recoverBits(party, sketch);
   } catch (error) {
     const isForged = error instanceof AgreementError && error.code === 'HELPER_FORGED';
-    if (!isForged) history.spend(sketch.windows);
+    if (!isForged) history.markUsed(sketch.windows);
     throw error;
   }
 };
@@ -173,8 +173,8 @@ export const confirmAgreedBits = (world: NodeActorWorld, request: ConfirmRequest
   const sketch = sketchFromJson(request);
   const history = links.of(world).historyFor(request.deviceMac);
   const bits = recoverAgreedBits(history, party, sketch);
-  history.spend(sketch.windows);
-  history.revealOnce(sketch.windows, sketch.usable);
-  const estimate = history.requireFresh(party.config, sketch.usable);
+  history.markUsed(sketch.windows);
+  history.recordMaskDisclosure(sketch.windows, sketch.usable);
+  const estimate = history.requireMinEntropy(party.config, sketch.usable);
   return { bits, entropy: summariseEntropy(estimate, sketch.windows.length, bits.count) };
 };

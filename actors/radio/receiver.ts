@@ -50,7 +50,7 @@ export class RadioReceiver {
   }
 
   /** Returns the number of corrupt records since the last call. */
-  takeDropped(): number {
+  takeDroppedCount(): number {
     const totalDrops = countDamaged(this.counts);
     const newlyDropped = totalDrops - this.#reportedDrops;
     this.#reportedDrops = totalDrops;

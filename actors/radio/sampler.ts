@@ -12,10 +12,10 @@ import { IsochronError } from '../../protocol/errors.ts';
 import type { CaptureRequest, HardwareCapture, HardwareStatus } from '../../protocol/radio/verbs.ts';
 import { type ActorDefinition, type AnswersOf, type EffectsOf, hears } from '../../runtime/core/definition/define.ts';
 import { delay } from '../../timing/waiting.ts';
-import { clockFact, configFact, featuresFact, holdoverEpochsFact, membersFact, resyncFact } from '../facts.ts';
+import { clockFact, configFact, channelMeasurementsFact, holdoverEpochsFact, membersFact, isResyncForcedFact } from '../facts.ts';
 import { perIncarnation } from '../perIncarnation.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
-import { measurementsForEstimate, type OpenRadio, Sampling } from './sampling.ts';
+import { measurementsForEstimate, type OpenRadio, SamplingSession } from './sampling.ts';
 import { FrameCollection, meanSnrDb } from './window.ts';
 
 /** A device that takes longer than this to open is considered hung. Even a remote server replies within a second. */
@@ -25,7 +25,7 @@ const openTimeoutMs = 10_000;
 const isDeviceError = (error: unknown): error is Error =>
   error instanceof IsochronError || (error instanceof Error && typeof (error as { code?: unknown }).code === 'string');
 
-const samplerEffects = (world: NodeActorWorld, sampling: Sampling): EffectsOf<typeof samplerMachine> => {
+const samplerEffects = (world: NodeActorWorld, sampling: SamplingSession): EffectsOf<typeof samplerMachine> => {
   const { log, metrics } = world;
   return {
     receive: async (_input, signal, send) => {
@@ -45,7 +45,7 @@ const samplerEffects = (world: NodeActorWorld, sampling: Sampling): EffectsOf<ty
     capture: async (window, signal) => {
       const capture = await sampling.capture(window, signal);
       metrics.count('sampler_frames_total', {}, capture.frames);
-      metrics.count('sampler_dropped_total', {}, sampling.receiver.takeDropped());
+      metrics.count('sampler_dropped_total', {}, sampling.receiver.takeDroppedCount());
       return capture;
     },
     estimate: async (window) => {
@@ -71,7 +71,7 @@ const createPlanEventMapper = ({ facts }: NodeActorWorld) => {
   return () => {
     const isInHoldover = (facts.get(holdoverEpochsFact) ?? null) !== null;
     isTimeKnown ||= facts.get(clockFact)?.synchronized === true || isInHoldover;
-    if (facts.get(resyncFact) === true) isTimeKnown = false;
+    if (facts.get(isResyncForcedFact) === true) isTimeKnown = false;
     const version = isTimeKnown ? (facts.get(configFact)?.version ?? null) : null;
     if (version === lastVersion) return undefined;
     lastVersion = version;
@@ -101,7 +101,7 @@ const stateText = (value: unknown): string =>
         .join(' ')
     : String(value);
 
-const hardwareHandlers = (world: NodeActorWorld, sampling: Sampling): AnswersOf<typeof samplerMachine> => {
+const hardwareHandlers = (world: NodeActorWorld, sampling: SamplingSession): AnswersOf<typeof samplerMachine> => {
   const memberName = (mac: string): string =>
     world.facts.get(membersFact)?.all.find((member) => toHex(member.mac) === mac)?.name ?? mac;
 
@@ -172,7 +172,7 @@ const hardwareHandlers = (world: NodeActorWorld, sampling: Sampling): AnswersOf<
 
 /** @param open opens a real (not simulated) radio */
 export const defineSampler = (open: OpenRadio): ActorDefinition<typeof samplerMachine> => {
-  const getSampling = perIncarnation((world) => new Sampling(world, open));
+  const getSampling = perIncarnation((world) => new SamplingSession(world, open));
   return defineNodeActor({
     name: 'sampler',
     module: import.meta.url,
@@ -186,9 +186,9 @@ export const defineSampler = (open: OpenRadio): ActorDefinition<typeof samplerMa
     effects: (world) => samplerEffects(world, getSampling(world)),
     hears: (world) => {
       const onChange = createPlanEventMapper(world);
-      return [hears(configFact, onChange), hears(clockFact, onChange), hears(resyncFact, onChange)];
+      return [hears(configFact, onChange), hears(clockFact, onChange), hears(isResyncForcedFact, onChange)];
     },
-    states: (state) => [state(featuresFact, ({ context }) => measurementsForEstimate(context.estimate))],
+    states: (state) => [state(channelMeasurementsFact, ({ context }) => measurementsForEstimate(context.estimate))],
     answers: (world) => hardwareHandlers(world, getSampling(world)),
     operable: ['operator.reopen'],
   });

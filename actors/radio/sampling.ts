@@ -34,7 +34,7 @@ const timerToleranceMs = 1;
 const noMembers: readonly Member[] = [];
 
 /** Formats whose capture tools inject packets with the tool's own address instead of the node's. */
-const injectingFormats: readonly CsiFrame['format'][] = ['intel5300', 'atheros'];
+const packetInjectionFormats: readonly CsiFrame['format'][] = ['intel5300', 'atheros'];
 
 const measurementsByEstimate = new WeakMap<Estimate, Measurements>();
 
@@ -60,7 +60,7 @@ const createHeaderStore = (world: NodeActorWorld, source: string): HeaderStore =
   save: (header) => void tryStore(world, () => world.store.put(headerKey, { source, header })),
 });
 
-export class Sampling {
+export class SamplingSession {
   readonly #world: NodeActorWorld;
   readonly #openRadio: OpenRadio;
   readonly receiver: RadioReceiver;
@@ -102,7 +102,7 @@ export class Sampling {
 
   async capture({ endMs, startMs }: MeasurementWindow, signal: AbortSignal): Promise<Capture> {
     const collection = new FrameCollection(this.#config().sampleCount);
-    const gapsBefore = this.#gapCount();
+    const initialGapCount = this.#gapCount();
     const stopCollecting = this.receiver.collect(collection);
     try {
       await delay(this.#world.clock, Math.max(0, endMs - this.#now()), signal);
@@ -118,8 +118,8 @@ export class Sampling {
     });
     // If the timer fired more than a window's length late, the collected frames may belong to another window.
     if (lateMs > endMs - startMs) return toCapture('overrun', `the window was read ${Math.round(lateMs)} ms too late`);
-    if (this.#gapCount() > gapsBefore) return toCapture('gap', 'samples are missing within the window');
-    if (collection.completeGroups().length === 0) return toCapture('tooFewFrames', this.#describeShortfall(collection));
+    if (this.#gapCount() > initialGapCount) return toCapture('gap', 'samples are missing within the window');
+    if (collection.completeGroups().length === 0) return toCapture('tooFewFrames', this.#describeMissingFrames(collection));
     return toCapture(null, null);
   }
 
@@ -183,12 +183,12 @@ export class Sampling {
     return nextWindow(clusterMs, this.#config(), epochTiming(this.#world));
   }
 
-  #describeShortfall(collection: FrameCollection): string {
-    const bestCount = Math.max(0, ...collection.largestGroups().map(({ frames }) => frames.length));
+  #describeMissingFrames(collection: FrameCollection): string {
+    const largestFrameCount = Math.max(0, ...collection.largestGroups().map(({ frames }) => frames.length));
     const { sampleCount } = this.#config();
-    return bestCount === 0 && collection.receivedCount === 0
+    return largestFrameCount === 0 && collection.receivedCount === 0
       ? `no frames received from any node; ${sampleCount} are needed`
-      : `received at most ${bestCount} frames from any one node; ${sampleCount} are needed`;
+      : `received at most ${largestFrameCount} frames from any one node; ${sampleCount} are needed`;
   }
 
   // ── Peers ──
@@ -210,7 +210,7 @@ export class Sampling {
     const { sender } = frame;
     const peers = this.#peers();
     if (sender !== undefined && peers.has(sender)) return sender;
-    if (sender !== undefined && !injectingFormats.includes(frame.format)) return undefined;
+    if (sender !== undefined && !packetInjectionFormats.includes(frame.format)) return undefined;
     // Raw IQ samples contain frames from all nearby stations, so ignore those that are not this cluster's pilots.
     if (frame.format === 'iq' && !isOwnPilot(frame)) return undefined;
     const configuredPeer = this.#world.config.hardware?.peer;

@@ -44,7 +44,7 @@ const parseNumberOption = (options: URLSearchParams, name: string, fallback: num
 
 const optionNames = ['seed', 'snr', 'speed'];
 /** The wavelength at 2.4 GHz. */
-const wavelengthM = 0.125;
+const wavelengthMetres = 0.125;
 
 /** @throws SourceError naming the option */
 const parseChannelSettings = (source: string): ChannelSettings => {
@@ -55,7 +55,7 @@ const parseChannelSettings = (source: string): ChannelSettings => {
   return {
     seed: parseNumberOption(options, 'seed', 1),
     snrDb: parseNumberOption(options, 'snr', 20),
-    dopplerHz: parseNumberOption(options, 'speed', 1) / wavelengthM,
+    dopplerHz: parseNumberOption(options, 'speed', 1) / wavelengthMetres,
   };
 };
 

@@ -15,16 +15,16 @@ interface EpochSchedule {
   readonly epochDurationMs: number;
 }
 
-type Plan = Pick<FeatureConfig, 'measurementWindowMs' | 'pilotPlan'>;
+type MeasurementPlan = Pick<FeatureConfig, 'measurementWindowMs' | 'pilotPlan'>;
 
 /** Returns the time between window starts in ms. It is a whole number of frames, and at least one window long. */
-const windowSpacingMs = ({ measurementWindowMs, pilotPlan }: Plan, { epochDurationMs }: EpochSchedule): number => {
+const windowSpacingMs = ({ measurementWindowMs, pilotPlan }: MeasurementPlan, { epochDurationMs }: EpochSchedule): number => {
   const minSpacingMs = Math.max(measurementWindowMs, epochDurationMs / windowsPerEpoch);
   return Math.ceil(minSpacingMs / pilotPlan.frameDurationMs) * pilotPlan.frameDurationMs;
 };
 
 /** Returns the first window that begins at or after `clusterMs` and ends within its epoch. */
-export const nextWindow = (clusterMs: number, plan: Plan, schedule: EpochSchedule): MeasurementWindow => {
+export const nextWindow = (clusterMs: number, plan: MeasurementPlan, schedule: EpochSchedule): MeasurementWindow => {
   const { genesisMs, epochDurationMs } = schedule;
   const spacingMs = windowSpacingMs(plan, schedule);
   const epoch = Math.max(0, Math.floor((clusterMs - genesisMs) / epochDurationMs));
@@ -96,7 +96,7 @@ const snrMinDb = 5;
  * A receive chain that is this much weaker than the strongest has a failed antenna or amplifier. Fading alone never
  * causes such a gap.
  */
-const deadChainDb = 30;
+const antennaFailureThresholdDb = 30;
 
 export type Measurements = Readonly<Record<string, MeasuredWindow>>;
 
@@ -112,11 +112,11 @@ interface ChannelEstimate {
 export const estimateChannel = (
   groups: readonly FrameGroup[],
   { epoch, window }: Pick<MeasuredWindow, 'epoch' | 'window'>,
-  chains: number,
+  receiveChainCount: number,
 ): ChannelEstimate => {
   const antennaProblem = findAntennaFault(
     groups.flatMap(({ frames }) => frames),
-    chains,
+    receiveChainCount,
   );
   const allLinks = groups.map(({ sender, frames }) => [sender, { epoch, window, ...measureWindow(frames) }] as const);
   const usableLinks = allLinks.filter(([, { snrDb }]) => snrDb === undefined || snrDb >= snrMinDb);
@@ -143,7 +143,7 @@ const frameSnr = ({ snrDb, rssiDbm, noiseDbm }: CsiFrame): number | undefined =>
 export const meanSnrDb = (frames: readonly CsiFrame[]): number | undefined =>
   mean(frames.map(frameSnr).filter((snrDb) => snrDb !== undefined));
 
-const chainPowers = (frames: readonly CsiFrame[]): readonly number[] => {
+const powerPerAntenna = (frames: readonly CsiFrame[]): readonly number[] => {
   const powers: number[] = [];
   for (const { csi, receivers } of frames) {
     const length = csi.length / receivers;
@@ -161,23 +161,23 @@ const chainPowers = (frames: readonly CsiFrame[]): readonly number[] => {
  * @param chains the number of receive chains this device had before
  */
 const findAntennaFault = (frames: readonly CsiFrame[], chains: number): string | undefined => {
-  const powers = chainPowers(frames);
+  const powers = powerPerAntenna(frames);
   if (powers.length < chains) return `found ${powers.length} receive chains, expected ${chains}`;
   const strongestPower = Math.max(...powers);
-  const deadChain = powers.findIndex((power) => power <= strongestPower / 10 ** (deadChainDb / 10));
-  return deadChain < 0 || powers.length < 2
+  const failedAntennaIndex = powers.findIndex((power) => power <= strongestPower / 10 ** (antennaFailureThresholdDb / 10));
+  return failedAntennaIndex < 0 || powers.length < 2
     ? undefined
-    : `receive chain ${deadChain} is ${deadChainDb} dB weaker than the strongest`;
+    : `receive chain ${failedAntennaIndex} is ${antennaFailureThresholdDb} dB weaker than the strongest`;
 };
 
 /**
  * Marks the tones that are usable in most frames. Chips report integers, so a fading tone is zero in some frames, while
  * an unmeasured tone is zero in all.
  */
-const usableToneMask = (frames: readonly Amplitudes[]): Uint8Array =>
-  Uint8Array.from(frames[0]?.usable ?? [], (_, tone) => {
-    const usableFrames = frames.reduce((sum, { usable }) => sum + (usable[tone] ?? 0), 0);
-    return 2 * usableFrames > frames.length ? 1 : 0;
+const usableSubcarrierMask = (frames: readonly Amplitudes[]): Uint8Array =>
+  Uint8Array.from(frames[0]?.usable ?? [], (_, subcarrier) => {
+    const usableFrameCount = frames.reduce((sum, { usable }) => sum + (usable[subcarrier] ?? 0), 0);
+    return 2 * usableFrameCount > frames.length ? 1 : 0;
   });
 
 const measureWindow = (frames: readonly CsiFrame[]): Omit<MeasuredWindow, 'epoch' | 'window'> => {
@@ -186,7 +186,7 @@ const measureWindow = (frames: readonly CsiFrame[]): Omit<MeasuredWindow, 'epoch
   return {
     receivers,
     transmitters,
-    usable: usableToneMask(amplitudes),
+    usable: usableSubcarrierMask(amplitudes),
     frames: amplitudes.map(({ values }) => values),
     snrDb: meanSnrDb(frames),
   };

@@ -14,9 +14,9 @@ import { isRetryable } from '../../bus/hedgedRequests.ts';
 import { askVerb } from '../../bus/requester.ts';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
-import type { VerbSpec } from '../../protocol/declaration.ts';
+import type { RpcMethodSpec } from '../../protocol/declaration.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import { matProof } from '../../protocol/identity/featureKeys.ts';
+import { computeTokenRequestProof } from '../../protocol/identity/featureKeys.ts';
 import { type DeriveRequest, hasMeasurement, measurementField } from '../../protocol/identity/verbs.ts';
 import { toServerUrls } from '../../protocol/membership/multiaddr.ts';
 import type { ServiceKeys, ServiceMethodName, ServiceReply, ServiceRequest } from '../../protocol/service/methods.ts';
@@ -51,7 +51,7 @@ const askSelfOrValidator = async <V extends Verb>(
   options?: AskOptions,
 ): Promise<VerbReply<V>> => {
   const { bus, identity, askOwn } = node;
-  const { answeredBy, askedBy }: VerbSpec = verbs[verb];
+  const { answeredBy, askedBy }: RpcMethodSpec = verbs[verb];
   if (!answeredBy.includes(identity.role)) {
     // This node cannot handle the method, so it asks a validator, unless its role is not permitted to.
     if (!askedBy.includes(identity.role)) {
@@ -91,7 +91,7 @@ const toServiceKeys = (node: ServedNode, material: KeyMaterial): ServiceKeys => 
 type KeyRequest = ServiceRequest<'get_key_material'> & Pick<DeriveRequest, 'features' | 'featureVector'>;
 
 /** Timeout for a device that can fall back to cached keys. It allows for one hung validator. */
-const timeoutWithCacheMs = 1_500;
+const cacheFallbackTimeoutMs = 1_500;
 
 /** Returns a device's cached keys, preferably those that it shares with the leader. */
 const findCachedKeys = (node: ServedNode, { deviceMac, epoch, pseudonym }: KeyRequest): KeyMaterial | undefined => {
@@ -110,7 +110,7 @@ const findCachedKeys = (node: ServedNode, { deviceMac, epoch, pseudonym }: KeyRe
  * Checks whether a device may serve its cached keys after this error. That includes a rejected epoch, because with an
  * `epochTolerance` of 0, keys stay valid for one epoch longer than validators accept requests for them.
  */
-const allowsCachedKeys = (error: unknown): boolean =>
+const allowsCacheFallback = (error: unknown): boolean =>
   isRetryable(error) || (error instanceof IsochronError && error.code === 'EPOCH_NOT_TOLERATED');
 
 /** Returns the keys for a request. A device falls back to its cached keys if no validator can reply. */
@@ -130,7 +130,7 @@ const fetchServiceKeys = async (
   if (cachedKeys !== undefined && request.pseudonym !== undefined) return fromCache(cachedKeys);
   try {
     const reply = await fetchKeys(
-      cachedKeys === undefined || hasMeasurement(request) ? {} : { timeoutMs: timeoutWithCacheMs },
+      cachedKeys === undefined || hasMeasurement(request) ? {} : { timeoutMs: cacheFallbackTimeoutMs },
     );
     const material = decryptKeyReply(
       node,
@@ -141,7 +141,7 @@ const fetchServiceKeys = async (
     return { ...toServiceKeys(node, material), ...measurementField(request, reply) };
   } catch (error) {
     const latestCachedKeys = findCachedKeys(node, request);
-    if (latestCachedKeys === undefined || !allowsCachedKeys(error)) throw error;
+    if (latestCachedKeys === undefined || !allowsCacheFallback(error)) throw error;
     return fromCache(latestCachedKeys);
   }
 };
@@ -158,7 +158,7 @@ const issueToken = async (node: ServedNode, request: ServiceRequest<'issue_mat_t
   return askSelfOrValidator(node, 'mat.issue', {
     devicePseudonym: pseudonym,
     epoch,
-    proof: toHex(matProof(material.featureKey, epoch, material.pseudonym)),
+    proof: toHex(computeTokenRequestProof(material.featureKey, epoch, material.pseudonym)),
     deviceMac: toHex(material.deviceMac),
   });
 };

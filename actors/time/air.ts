@@ -7,7 +7,7 @@ import { airMachine, estimateClockOffset, type ReceivedBeacon, type UdpContext }
 import { equalBytes } from '../../protocol/crypto.ts';
 import { hears, type Refusal } from '../../runtime/core/definition/define.ts';
 import { createBurstLog } from '../../runtime/observability/log/logBurst.ts';
-import { clockFact, ownBeaconFact, udpBeaconFact } from '../facts.ts';
+import { clockFact, lastSentBeaconFact, udpBeaconFact } from '../facts.ts';
 import { verifyBusMessage, verifyDatagram } from '../signedMessages.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { checkBeacon } from './epoch.ts';
@@ -15,7 +15,7 @@ import { checkBeacon } from './epoch.ts';
 /** The topic under which rejected datagrams appear in the log and metrics. */
 const topic = 'air.beacon';
 /** Repeated rejections with the same reason are logged only once. Logging resumes after this long without one. */
-const rejectionLogBurstMs = 10_000;
+const rejectionLogSuppressionMs = 10_000;
 
 /** Monotonic time of the last beacon from the bus, or of the start of this incarnation if there was none. */
 const lastBusBeaconMs = new WeakMap<NodeActorWorld, number>();
@@ -26,8 +26,8 @@ const lastBusBeaconMs = new WeakMap<NodeActorWorld, number>();
  */
 const isBusHealthy = (world: NodeActorWorld): boolean => {
   if (world.bus.status().type !== 'connected') return false;
-  const silentMs = world.clock.elapsed() - (lastBusBeaconMs.get(world) ?? 0);
-  return world.identity.role !== 'device' || silentMs <= world.config.parameters.beaconTimeoutMs;
+  const msSinceBusBeacon = world.clock.elapsed() - (lastBusBeaconMs.get(world) ?? 0);
+  return world.identity.role !== 'device' || msSinceBusBeacon <= world.config.parameters.beaconTimeoutMs;
 };
 
 /** Validates a datagram. Returns undefined if it is an echo of this node's own beacon. */
@@ -64,7 +64,7 @@ export const air = defineNodeActor({
     },
     receiveDatagrams: (_input, signal, send) => {
       lastBusBeaconMs.set(world, world.clock.elapsed());
-      const rejectionLog = createBurstLog(world.log, world.clock, rejectionLogBurstMs);
+      const rejectionLog = createBurstLog(world.log, world.clock, rejectionLogSuppressionMs);
       const onDatagram = (datagram: Uint8Array, atMs: number) => {
         const receivedBeacon = parseDatagram(world, datagram, atMs);
         if (receivedBeacon === undefined) return;
@@ -96,7 +96,7 @@ export const air = defineNodeActor({
       return undefined;
     },
   }),
-  hears: () => [hears(ownBeaconFact, (beacon) => ({ type: 'beacon.sent', beacon }))],
+  hears: () => [hears(lastSentBeaconFact, (beacon) => ({ type: 'beacon.sent', beacon }))],
   states: (state) => [
     state(udpBeaconFact, (snapshot) => buildUdpBeaconFact(snapshot.context, snapshot.hasTag('verified'))),
   ],

@@ -4,13 +4,13 @@ import { type Beacon, signatureBytes } from '../../protocol/messages.ts';
 import { epochStart } from '../../protocol/time/epochs.ts';
 import { signMessage } from '../../protocol/wire.ts';
 import { hears } from '../../runtime/core/definition/define.ts';
-import { clockFact, clusterNow, epochTiming, leaderFact, ownBeaconFact } from '../facts.ts';
+import { clockFact, clusterNow, epochTiming, leaderFact, lastSentBeaconFact } from '../facts.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
-import { createConfig, highestConfig, NotConfiguredError } from './featureConfig.ts';
+import { createConfig, newestConfig, NotConfiguredError } from './featureConfig.ts';
 
 const signBeacon = (world: NodeActorWorld, params: BeaconParams): Beacon => {
   const { config, identity } = world;
-  const featureConfig = highestConfig.of(world);
+  const featureConfig = newestConfig.of(world);
   if (featureConfig === undefined) throw new NotConfiguredError();
   const fields = {
     type: 'beacon',
@@ -31,7 +31,7 @@ export const beacon = defineNodeActor({
     const { beaconIntervalMs, configRotationEpochs } = world.config.parameters;
     return {
       timing: { ...epochTiming(world), beaconIntervalMs, configRotationEpochs },
-      lastBeacon: world.facts.get(ownBeaconFact) ?? null,
+      lastBeacon: world.facts.get(lastSentBeaconFact) ?? null,
     };
   },
   effects: (world) => {
@@ -42,7 +42,7 @@ export const beacon = defineNodeActor({
           type: 'clock.read',
           timestampMs: Math.floor(clusterNow(world)),
           acceptedEpoch: world.facts.get(clockFact)?.epoch ?? 0,
-          configVersion: highestConfig.of(world)?.version ?? 0,
+          configVersion: newestConfig.of(world)?.version ?? 0,
         }),
       rotateConfig: ({ version, epoch }) => {
         createConfig(world, { version, epoch });
@@ -61,5 +61,5 @@ export const beacon = defineNodeActor({
       leader?.self ? { type: 'leadership.won', term: leader.term } : { type: 'leadership.lost' },
     ),
   ],
-  states: (state) => [state(ownBeaconFact, ({ context }) => context.lastBeacon ?? undefined)],
+  states: (state) => [state(lastSentBeaconFact, ({ context }) => context.lastBeacon ?? undefined)],
 });

@@ -51,14 +51,14 @@ import { type VerifiedMessage, verifyBusMessage } from '../signedMessages.ts';
 import { tryStore } from '../tryStore.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { measureEpochsAhead } from './epochAhead.ts';
-import { checkClaimedTerm, claimTerm, knownTerm, mayClaimAfter, recordTerm } from './terms.ts';
+import { checkClaimedTerm, claimTerm, knownTerm, canClaimNextTerm, recordTerm } from './terms.ts';
 
 /** Maximum values of the u32 and u16 fields of a candidacy. */
 const uptimeSecondsMax = 0xffff_ffff;
 const rttMsMax = 0xffff;
 
 /** A split brain is considered over after this long without a message from another leader. */
-const splitBrainQuietMs = 10_000;
+const splitBrainLogSuppressionMs = 10_000;
 
 /** The values that determine a validator's election priority. */
 interface Priority {
@@ -90,10 +90,10 @@ const otherValidators = (world: NodeActorWorld): readonly Member[] =>
  * a higher MAC. Otherwise they are all other validators.
  */
 const higherPriorityCandidates = (world: NodeActorWorld, members: Members): string[] => {
-  const isMacFirst = world.config.parameters.electionPriority[0] === 'id';
+  const isMacPrimaryFactor = world.config.parameters.electionPriority[0] === 'id';
   return members.validators
     .filter(
-      ({ name, mac }) => name !== world.identity.name && (!isMacFirst || compareBytes(mac, world.identity.mac) > 0),
+      ({ name, mac }) => name !== world.identity.name && (!isMacPrimaryFactor || compareBytes(mac, world.identity.mac) > 0),
     )
     .map(({ name }) => name);
 };
@@ -121,7 +121,7 @@ const electionEffects = (world: NodeActorWorld): EffectsOf<typeof electionMachin
     const { uptimeS, rttMs } = ownPriority(world);
     return sign({ type, from: identity.mac, term, uptimeS, rttMs });
   };
-  const splitBrainLog = createBurstLog(log, clock, splitBrainQuietMs);
+  const splitBrainLog = createBurstLog(log, clock, splitBrainLogSuppressionMs);
   let lastAnnouncement = { term: 0, atMs: Number.NEGATIVE_INFINITY };
   return {
     pollValidators: ({ term }) => pollLeaderAndTerms(world, term),
@@ -137,8 +137,8 @@ const electionEffects = (world: NodeActorWorld): EffectsOf<typeof electionMachin
     watchTerms: ({ term }, signal, send) => {
       const leadingSinceMs = clock.elapsed();
       const checkTerms = async () => {
-        const highestSeenTerm = highestTerm(world, await askForTerms(world));
-        if (highestSeenTerm <= term || clock.elapsed() - leadingSinceMs < overtakeDelayMs(world)) return;
+        const highestSeenTerm = highestTerm(world, await pollPeerTerms(world));
+        if (highestSeenTerm <= term || clock.elapsed() - leadingSinceMs < preemptionDelayMs(world)) return;
         // Wait for two heartbeats first. If the leader of the later term is alive, this node then follows it instead.
         clock.after(2 * config.parameters.heartbeatIntervalMs, () => {
           if (!signal.aborted) send({ type: 'term.seen', term: highestSeenTerm });
@@ -149,9 +149,9 @@ const electionEffects = (world: NodeActorWorld): EffectsOf<typeof electionMachin
     watchEpoch: ({ term }, signal, send) => {
       let isReported = false;
       const checkEpoch = () => {
-        const epochLead = measureEpochsAhead(world, term);
-        if (epochLead === undefined) return;
-        const { epochs, mayStep } = epochLead;
+        const epochsAhead = measureEpochsAhead(world, term);
+        if (epochsAhead === undefined) return;
+        const { epochs, mayStep } = epochsAhead;
         if (mayStep || !isReported) log.warn(mayStep ? 'epoch_ahead' : 'epoch_too_far_ahead', { epochs, term });
         isReported = true;
         if (mayStep) send({ type: 'epoch.ahead' });
@@ -188,7 +188,7 @@ const electionEffects = (world: NodeActorWorld): EffectsOf<typeof electionMachin
  * synchronise, plus some to cover losses. The value is much higher so that terms grow slowly: a node that was offline
  * for up to a month then still finds the current term plausible (`terms.ts`).
  */
-const beaconsBeforeOvertake = 12;
+const beaconsBeforePreemption = 12;
 
 /**
  * Returns how long a leader waits before overtaking a later term that others have seen, in ms.
@@ -197,12 +197,12 @@ const beaconsBeforeOvertake = 12;
  * later term immediately, no device would receive two beacons from the same term. If neither did, a device in range of
  * only the older leader could not follow anyone. The leaders therefore take turns.
  */
-const overtakeDelayMs = (world: NodeActorWorld): number => {
+const preemptionDelayMs = (world: NodeActorWorld): number => {
   const { bus, config, facts, identity } = world;
   const clock = facts.get(clockFact);
   const followsOtherLeader = clock?.synchronized === true && clock.head !== identity.name;
   if (bus.status().type === 'connected' || !followsOtherLeader) return 0;
-  return beaconsBeforeOvertake * config.parameters.beaconIntervalMs * (otherValidators(world).length + 1);
+  return beaconsBeforePreemption * config.parameters.beaconIntervalMs * (otherValidators(world).length + 1);
 };
 
 /** Number of devices that are asked for the latest term they have seen. */
@@ -215,7 +215,7 @@ const ignoreFailure = <Reply>(reply: Promise<Reply>): Promise<Reply | undefined>
  * Asks members for the term of their last accepted beacon. Validators are included, because their clock may have
  * accepted a beacon that their election has not seen.
  */
-const askForTerms = (world: NodeActorWorld): Promise<readonly ({ readonly term: number } | undefined)[]> => {
+const pollPeerTerms = (world: NodeActorWorld): Promise<readonly ({ readonly term: number } | undefined)[]> => {
   const timeoutMs = world.config.parameters.answerTimeoutMs;
   const polledNodes = [...otherValidators(world).map(({ name }) => name), ...sampleDevices(world)];
   return Promise.all(
@@ -225,7 +225,7 @@ const askForTerms = (world: NodeActorWorld): Promise<readonly ({ readonly term: 
 
 const highestTerm = (world: NodeActorWorld, replies: readonly ({ readonly term: number } | undefined)[]): number => {
   const ownTerm = knownTerm(world);
-  const terms = replies.map((reply) => reply?.term ?? 0).filter((term) => mayClaimAfter(world, term));
+  const terms = replies.map((reply) => reply?.term ?? 0).filter((term) => canClaimNextTerm(world, term));
   return Math.max(ownTerm, ...terms);
 };
 
@@ -249,7 +249,7 @@ const pollLeaderAndTerms = async (world: NodeActorWorld, ownTerm: number): Promi
     Promise.all(
       otherValidators(world).map(({ name }) => ignoreFailure(askVerb(bus, name, 'election.get', {}, { timeoutMs }))),
     ),
-    askForTerms(world),
+    pollPeerTerms(world),
   ]);
   const allReplies = [...replies, ...termReplies];
   const term = Math.max(ownTerm, highestTerm(world, allReplies));
@@ -324,7 +324,7 @@ const electionReceivers = (world: NodeActorWorld): ReceiversOf<typeof electionMa
       // A candidate for an old term has not seen this leader yet. It needs no reply, because the next heartbeat informs
       // it.
       if (term <= context.term && isLeader(context, identity.name)) return refuse('stale_term');
-      if (!mayClaimAfter(world, term)) return refuse('implausible_term');
+      if (!canClaimNextTerm(world, term)) return refuse('implausible_term');
       return {
         type: 'candidacy.received',
         name: verification.member.name,

@@ -27,7 +27,7 @@ import {
   type EpochInput,
   type EpochRecord,
   epochMachine,
-  type FetchInput,
+  type ConfigFetchInput,
   holdoverEpochs,
   isNewer,
   toleratedEpochs,
@@ -51,7 +51,7 @@ import {
   holdoverEpochsFact,
   leaderFact,
   membersFact,
-  ownBeaconFact,
+  lastSentBeaconFact,
   skewFact,
   timeRequestFact,
   type UdpBeaconFact,
@@ -68,7 +68,7 @@ const nonceBytes = 16;
 /** Timestamps on the wire are rounded down to whole milliseconds, which loses half a millisecond on average. */
 const roundingCorrectionMs = 0.5;
 /** Corrupt configurations are logged only once. Logging resumes after this long without one. */
-const corruptionLogBurstMs = 60_000;
+const corruptionLogSuppressionMs = 60_000;
 
 /**
  * The current epoch record. It is also held in memory, so that an actor that restarts while the disk is full does not
@@ -84,7 +84,7 @@ const epochRecord = memo('epoch.record', ({ store }: Pick<NodeActorWorld, 'store
 const epochEffects = (world: NodeActorWorld): EffectsOf<typeof epochMachine> => {
   const { bus, clock, identity, log, random, store } = world;
   const schedule = epochTiming(world);
-  const corruptionLog = createBurstLog(log, clock, corruptionLogBurstMs);
+  const corruptionLog = createBurstLog(log, clock, corruptionLogSuppressionMs);
   let lastLoggedEpoch = -1;
   return {
     storeRecord: ({ record }) => {
@@ -147,7 +147,7 @@ const epochEffects = (world: NodeActorWorld): EffectsOf<typeof epochMachine> => 
 /** Requests the configuration in the leader's last beacon. Returns undefined unless a valid one arrives. */
 const fetchConfig = async (
   world: NodeActorWorld,
-  { leader, configId }: FetchInput,
+  { leader, configId }: ConfigFetchInput,
   signal: AbortSignal,
 ): Promise<FeatureConfig | undefined> => {
   const { bus, config, facts, identity } = world;
@@ -327,8 +327,8 @@ const validatorToAsk = ({ facts, identity }: NodeActorWorld, attempt: number): s
     .map(({ name }) => name)
     .filter((name) => name !== identity.name);
   const leader = facts.get(clockFact)?.head;
-  const leaderFirst = [...peers.filter((name) => name === leader), ...peers.filter((name) => name !== leader)];
-  return leaderFirst[(attempt - 1) % leaderFirst.length];
+  const peersLeaderFirst = [...peers.filter((name) => name === leader), ...peers.filter((name) => name !== leader)];
+  return peersLeaderFirst[(attempt - 1) % peersLeaderFirst.length];
 };
 
 export const epoch = defineNodeActor({
@@ -347,7 +347,7 @@ export const epoch = defineNodeActor({
   receives: epochReceivers,
   hears: (world) => [
     hears(udpBeaconFact, (udpBeacon) => onUdpBeacon(world, udpBeacon)),
-    hears(ownBeaconFact, (beacon) => ({
+    hears(lastSentBeaconFact, (beacon) => ({
       type: 'beacon.sent',
       leader: world.identity.name,
       beacon,

@@ -17,16 +17,16 @@ import { currentSnapshot } from '../membership/currentSnapshot.ts';
 import type { NodeActorWorld } from '../world.ts';
 
 /** Maximum forward step of cluster time. A day covers a wrong time zone, the usual cause of a large clock error. */
-const stepMaxMs = 86_400_000;
+const clockStepMaxMs = 86_400_000;
 const nsPerMs = 1_000_000n;
 
 /** Returns the largest step of cluster time that a follower may cause, in ms. */
-const stepLimitMs = (world: NodeActorWorld, nowMs: number): number => {
+const allowedClockStepMs = (world: NodeActorWorld, nowMs: number): number => {
   const snapshot = currentSnapshot(world)?.snapshot;
-  const lifetimesMs = [snapshot?.expiresAtNs, snapshot?.adminProof.validToNs]
+  const remainingLifetimesMs = [snapshot?.expiresAtNs, snapshot?.adminProof.validToNs]
     .flatMap((expiryNs) => (expiryNs === undefined ? [] : [Number(expiryNs / nsPerMs) - nowMs]))
     .filter((lifetimeMs) => lifetimeMs > 0);
-  return Math.min(stepMaxMs, ...lifetimesMs.map((lifetimeMs) => lifetimeMs / 2));
+  return Math.min(clockStepMaxMs, ...remainingLifetimesMs.map((lifetimeMs) => lifetimeMs / 2));
 };
 
 export interface EpochsAhead {
@@ -47,5 +47,5 @@ export const measureEpochsAhead = (world: NodeActorWorld, term: number): EpochsA
   const nowMs = clusterNow(world);
   const epochs = clock.epoch - epochAt(nowMs, schedule);
   if (epochs <= keyRetentionEpochs(world.config.parameters)) return undefined;
-  return { epochs, mayStep: epochStart(clock.epoch, schedule) - nowMs <= stepLimitMs(world, nowMs) };
+  return { epochs, mayStep: epochStart(clock.epoch, schedule) - nowMs <= allowedClockStepMs(world, nowMs) };
 };

@@ -32,7 +32,7 @@ export const createConfig = (world: NodeActorWorld, { version, epoch }: ConfigRo
     version,
     configId: random.bytes(configIdBytes),
     seed: random.bytes(seedBytes),
-    trainingPattern: highestConfig.of(world)?.pilotPlan.trainingPattern ?? random.bytes(trainingPatternBytes),
+    trainingPattern: newestConfig.of(world)?.pilotPlan.trainingPattern ?? random.bytes(trainingPatternBytes),
   });
   recordConfig(world, featureConfig, epoch);
 };
@@ -55,13 +55,13 @@ const loadConfig = ({ store, log }: Pick<NodeActorWorld, 'store' | 'log'>): Feat
  * The highest configuration, by version and then ID, that this node has accepted. It is persisted so that a new leader
  * continues from it, and cached so that a full disk does not bring back an older one.
  */
-export const highestConfig = memo('config.highest', loadConfig);
+export const newestConfig = memo('config.highest', loadConfig);
 
-const isHigher = (candidate: FeatureConfig, current: FeatureConfig): boolean =>
+const isNewerConfig = (candidate: FeatureConfig, current: FeatureConfig): boolean =>
   (candidate.version - current.version || compareBytes(candidate.configId, current.configId)) > 0;
 
 /** Checks whether rotation can have reached the configuration's version by the given epoch. */
-const isVersionReachable = (
+const isVersionPlausible = (
   { config }: Pick<NodeActorWorld, 'config'>,
   { version }: FeatureConfig,
   epoch: number,
@@ -72,14 +72,14 @@ const isVersionReachable = (
  * version is too high for this epoch, which happens after `configRotationEpochs` is increased.
  */
 export const recordConfig = (world: NodeActorWorld, config: FeatureConfig, epoch: number): void => {
-  const previousConfig = highestConfig.of(world);
+  const previousConfig = newestConfig.of(world);
   if (
     previousConfig !== undefined &&
-    isVersionReachable(world, previousConfig, epoch) &&
-    !isHigher(config, previousConfig)
+    isVersionPlausible(world, previousConfig, epoch) &&
+    !isNewerConfig(config, previousConfig)
   )
     return;
-  highestConfig.set(world, config);
+  newestConfig.set(world, config);
   tryStore(world, () => world.store.put(configKey, encodeFeatureConfig(config)));
 };
 
@@ -88,4 +88,4 @@ export const recordConfig = (world: NodeActorWorld, config: FeatureConfig, epoch
  * reach its version. Otherwise one leader with an inflated version could stop all rotation.
  */
 export const isValidConfig = (world: NodeActorWorld, config: FeatureConfig, epoch: number): boolean =>
-  isVersionReachable(world, config, epoch) && isFeatureConfigIntact(config);
+  isVersionPlausible(world, config, epoch) && isFeatureConfigIntact(config);

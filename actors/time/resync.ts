@@ -4,7 +4,7 @@
  */
 import { resyncMachine } from '../../machines/resync.ts';
 import { hears } from '../../runtime/core/definition/define.ts';
-import { clockFact, holdoverEpochsFact, resyncFact, timeRequestFact } from '../facts.ts';
+import { clockFact, holdoverEpochsFact, isResyncForcedFact, timeRequestFact } from '../facts.ts';
 import { defineNodeActor } from '../world.ts';
 
 export const resync = defineNodeActor({
@@ -48,7 +48,7 @@ export const resync = defineNodeActor({
     ];
   },
   states: (state) => [
-    state(resyncFact, (snapshot) => snapshot.hasTag('forced')),
+    state(isResyncForcedFact, (snapshot) => snapshot.hasTag('forced')),
     state(timeRequestFact, ({ context }) => context.timeRequests),
   ],
 });

@@ -30,7 +30,7 @@ export const initialRoundCredit = 8;
 /**
  * Cap on the credit, as a duration. It allows for a day of continuous elections, even if the node was down for longer.
  */
-const creditMaxMs = 86_400_000;
+const creditAccrualMaxMs = 86_400_000;
 
 /**
  * Returns the current credit, which is the number of rounds by which a peer's term may be ahead. It grows by one round
@@ -40,7 +40,7 @@ const creditMaxMs = 86_400_000;
  */
 export const roundCredit = (remainingCredit: number, sinceMs: number, answerTimeoutMs: number): number =>
   Math.min(
-    initialRoundCredit + creditMaxMs / answerTimeoutMs,
+    initialRoundCredit + creditAccrualMaxMs / answerTimeoutMs,
     remainingCredit + Math.max(0, sinceMs) / answerTimeoutMs,
   );
 
@@ -85,7 +85,7 @@ const termState = memo('election.terms', ({ store, clock, config }: Omit<TermWor
 const cappedCredit = ({ clock, config }: TermWorld, { credit, atMs }: TermState): number =>
   roundCredit(credit, clock.elapsed() - atMs, config.parameters.answerTimeoutMs);
 
-const creditNow = (world: TermWorld, state: TermState): number => {
+const availableCredit = (world: TermWorld, state: TermState): number => {
   const { clock, config } = world;
   const { credit, atMs, isLimitLifted } = state;
   return isLimitLifted
@@ -109,14 +109,14 @@ export const checkClaimedTerm = (
   if (role !== 'validator') return refuse('not_a_validator');
   if (rankOf(term) !== rank) return refuse('wrong_rank');
   const state = termState.of(world);
-  if (isPlausibleTerm(term, state.term, creditNow(world, state)))
+  if (isPlausibleTerm(term, state.term, availableCredit(world, state)))
     return term < minTerm ? refuse('stale_term') : undefined;
   // Let the credit grow past its cap from now on. Otherwise a node that missed the last term within the limit would
   // reject every later leader.
   if (!state.isLimitLifted)
     termState.set(world, {
       ...state,
-      credit: creditNow(world, state),
+      credit: availableCredit(world, state),
       atMs: world.clock.elapsed(),
       isLimitLifted: true,
     });
@@ -127,15 +127,15 @@ export const checkClaimedTerm = (
  * Number of rounds of credit held in reserve when a term is only reported. One is for claiming the next round, and one
  * allows for small differences in credit between nodes.
  */
-const reservedRounds = 2;
+const creditMarginRounds = 2;
 
 /**
  * Checks whether this validator may claim the round after a term that others have merely reported. The others need
  * credit for that round too. Otherwise one false report could make it lead in a term that all other nodes reject.
  */
-export const mayClaimAfter = (world: TermWorld, term: number): boolean => {
+export const canClaimNextTerm = (world: TermWorld, term: number): boolean => {
   const state = termState.of(world);
-  return isPlausibleTerm(term, state.term, Math.max(0, cappedCredit(world, state) - reservedRounds));
+  return isPlausibleTerm(term, state.term, Math.max(0, cappedCredit(world, state) - creditMarginRounds));
 };
 
 /**
@@ -156,7 +156,7 @@ export const recordTerm = (world: TermWorld & ReportingWorld, term: number): voi
 const advanceToTerm = (world: TermWorld, term: number): TermState => {
   const state = termState.of(world);
   if (term <= state.term) return state;
-  const credit = Math.max(0, creditNow(world, state) - (roundOf(term) - roundOf(state.term)));
+  const credit = Math.max(0, availableCredit(world, state) - (roundOf(term) - roundOf(state.term)));
   return { ...state, term, credit, atMs: world.clock.elapsed(), isLimitLifted: false };
 };
 

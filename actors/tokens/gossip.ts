@@ -17,7 +17,7 @@ import { clockFact, currentEpoch, membersFact, revocationsStaleFact } from '../f
 import { type VerifiedMessage, verifyBusMessage } from '../signedMessages.ts';
 import { tryStore } from '../tryStore.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
-import { fetchTokens, listTokens, otherValidators, takeHasNewTokens } from './issuedTokens.ts';
+import { fetchTokens, listTokens, otherValidators, consumeNewTokensFlag } from './issuedTokens.ts';
 import { revocations } from './revocations.ts';
 import { encodeRevocationMessages, gossipHeader, revokeTokens } from './revoke.ts';
 import { readVerifierState } from './verifierState.ts';
@@ -28,7 +28,7 @@ const largeClusterFanout = 3;
 /**
  * Number of rounds for which an update is spread. It reaches all validators even if a third of the messages are lost.
  */
-const updateRounds = 10;
+const gossipRoundsPerUpdate = 10;
 /** Number of keep-alive digests that a validator sends per `peerTimeoutMs` while nothing changes. */
 const keepAlivesPerTimeout = 4;
 /**
@@ -37,9 +37,9 @@ const keepAlivesPerTimeout = 4;
  */
 const peerTimeoutEpochFraction = 0.75;
 /** A gap of this many epochs between two epoch starts means that the host was suspended. */
-const suspensionGapEpochs = 1.5;
+const suspendThresholdEpochs = 1.5;
 /** Gossip from a different epoch is logged only once. Logging resumes after this long without any. */
-const epochGapLogBurstMs = 60_000;
+const epochGapLogSuppressionMs = 60_000;
 
 // ── Messages ────────────────────────────────────────────────────────────────
 
@@ -84,17 +84,17 @@ const gossipTimeouts = ({ epochDurationMs }: Parameters) => ({
  */
 const createRoundFilter = (world: NodeActorWorld): ((tick: number) => boolean) => {
   const { parameters } = world.config;
-  const keepAliveRounds = Math.max(
+  const roundsPerKeepAlive = Math.max(
     1,
     Math.round(gossipTimeouts(parameters).peerTimeoutMs / keepAlivesPerTimeout / parameters.gossipIntervalMs),
   );
   let version = -1;
-  let spreadUntilTick = 0;
+  let gossipUntilTick = 0;
   return (tick) => {
     const { inMemory: knownRevocations } = revocations.of(world);
-    if (knownRevocations.version !== version) spreadUntilTick = tick + updateRounds;
+    if (knownRevocations.version !== version) gossipUntilTick = tick + gossipRoundsPerUpdate;
     version = knownRevocations.version;
-    return tick < spreadUntilTick || tick % keepAliveRounds === 0 || world.facts.get(revocationsStaleFact) !== false;
+    return tick < gossipUntilTick || tick % roundsPerKeepAlive === 0 || world.facts.get(revocationsStaleFact) !== false;
   };
 };
 
@@ -125,7 +125,7 @@ const gossipEffects = (world: NodeActorWorld): EffectsOf<typeof gossipMachine> =
         const peers = otherValidators(world);
         // Notify every validator of new tokens. On receiving a digest, each one fetches the tokens that this validator
         // has issued.
-        if (takeHasNewTokens(world)) for (const name of peers) sendDigest(name, 'gossip.digest');
+        if (consumeNewTokensFlag(world)) for (const name of peers) sendDigest(name, 'gossip.digest');
         else if (shouldSend) for (const name of choosePartners(peers)) sendDigest(name, 'gossip.digest');
       };
       runRound(0);
@@ -201,7 +201,7 @@ const warnOfEpochGap = (
 
 const gossipReceivers = (world: NodeActorWorld) => {
   const verifier = createGossipVerifier(world);
-  const epochGapLog = createBurstLog(world.log, world.clock, epochGapLogBurstMs);
+  const epochGapLog = createBurstLog(world.log, world.clock, epochGapLogSuppressionMs);
   const digestReceiver =
     (type: 'digest.received' | 'digestReply.received') => (busMessage: BusMessage<DigestTopic>) => {
       const verification = verifier.digest(busMessage);
@@ -248,7 +248,7 @@ export const gossip = defineNodeActor({
         return {
           type: 'epoch.began',
           epoch,
-          wasSuspended: sinceMs > suspensionGapEpochs * config.parameters.epochDurationMs,
+          wasSuspended: sinceMs > suspendThresholdEpochs * config.parameters.epochDurationMs,
         };
       }),
     ];

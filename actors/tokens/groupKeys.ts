@@ -40,7 +40,7 @@ const currentKey = ({ facts, identity }: TokenKeyWorld): GroupKey | undefined =>
  * The last epoch in which other validators may accept a previous group key that this validator lacks. This applies to a
  * new validator, or to one with a new disk.
  */
-export const askPeersUntilEpoch = memo('mat.newUntil', () => -1);
+export const peerVerificationEndEpoch = memo('mat.newUntil', () => -1);
 
 const isSameKey = (a: GroupKey, b: GroupKey): boolean => equalBytes(a.key, b.key);
 
@@ -50,7 +50,7 @@ export const updateGroupKeys = (world: NodeActorWorld): void => {
   const activeKey = currentKey(world);
   if (epoch === undefined || activeKey === undefined) return;
   const storedRecord = loadGroupKeys(world);
-  if (storedRecord === undefined) askPeersUntilEpoch.set(world, epoch + groupKeyOverlapEpochs(world.config.parameters));
+  if (storedRecord === undefined) peerVerificationEndEpoch.set(world, epoch + groupKeyOverlapEpochs(world.config.parameters));
   const hasKeyChanged = storedRecord !== undefined && !isSameKey(storedRecord.present, activeKey);
   const retiringKey = hasKeyChanged
     ? { ...storedRecord.present, untilEpoch: epoch + groupKeyOverlapEpochs(world.config.parameters) }

@@ -34,7 +34,7 @@ interface TokenEntry {
 }
 
 /** The epoch and time against which tokens are validated. */
-interface TokenTime {
+interface ValidationTime {
   readonly epoch: number;
   readonly epochTolerance: number;
   /** Cluster time in Unix ms. */
@@ -44,10 +44,10 @@ interface TokenTime {
 /** Another validator may already be in the next epoch, so tokens are retained one epoch longer than they are listed. */
 const extraRetentionEpochs = 1;
 
-const isValid = ({ epoch, issuedAtMs, ttlMs }: IssuedToken, now: TokenTime): boolean =>
+const isValid = ({ epoch, issuedAtMs, ttlMs }: IssuedToken, now: ValidationTime): boolean =>
   now.nowMs <= issuedAtMs + ttlMs && Math.abs(epoch - now.epoch) <= now.epochTolerance;
 
-const isRetained = (token: IssuedToken, now: TokenTime): boolean =>
+const isRetained = (token: IssuedToken, now: ValidationTime): boolean =>
   isValid(token, { ...now, epochTolerance: now.epochTolerance + extraRetentionEpochs });
 
 class IssuedTokens {
@@ -73,7 +73,7 @@ class IssuedTokens {
   }
 
   /** Adds a token, or fills in the device of a known token. */
-  add(token: IssuedToken, now: TokenTime): void {
+  add(token: IssuedToken, now: ValidationTime): void {
     const existingToken = this.#entries.get(token.matId)?.token;
     if (existingToken !== undefined && (existingToken.device !== undefined || token.device === undefined)) return;
     if (!isRetained(token, now) || (existingToken === undefined && this.#entries.size >= tokensMax)) return;
@@ -84,11 +84,11 @@ class IssuedTokens {
   }
 
   /** Returns the valid tokens, oldest entry first. */
-  listValid(now: TokenTime): readonly TokenEntry[] {
+  listValid(now: ValidationTime): readonly TokenEntry[] {
     return [...this.#entries.values()].filter(({ token }) => isValid(token, now));
   }
 
-  dropExpired(now: TokenTime): void {
+  dropExpired(now: ValidationTime): void {
     for (const [matId, { token }] of this.#entries) if (!isRetained(token, now)) this.#entries.delete(matId);
   }
 }
@@ -101,7 +101,7 @@ const issuedTokens = memo(
 type TokenWorld = Pick<NodeActorWorld, 'clock' | 'config' | 'facts' | 'memory' | 'store'>;
 
 /** @throws NotSynchronizedError */
-const currentTokenTime = (world: TokenWorld): TokenTime => {
+const currentTokenTime = (world: TokenWorld): ValidationTime => {
   const epoch = currentEpoch(world);
   if (epoch === undefined) throw new NotSynchronizedError();
   return { epoch, epochTolerance: world.config.parameters.epochTolerance, nowMs: clusterNow(world) };
@@ -115,13 +115,13 @@ export const deviceName = ({ facts }: TokenWorld, mac: string): string =>
   facts.get(membersFact)?.byMac(mac)?.name ?? mac;
 
 /** Records a token that this validator has just issued, and returns it with its device if that is known. */
-export const recordIssued = (world: TokenWorld, token: IssuedToken): IssuedToken => {
+export const recordIssuedToken = (world: TokenWorld, token: IssuedToken): IssuedToken => {
   issuedTokens.of(world).hasNewTokens = true;
   return recordToken(world, token);
 };
 
 /** Checks whether this validator has issued tokens since the last call. */
-export const takeHasNewTokens = (world: TokenWorld): boolean => {
+export const consumeNewTokensFlag = (world: TokenWorld): boolean => {
   const tokenIndex = issuedTokens.of(world);
   const { hasNewTokens: hadNewTokens } = tokenIndex;
   tokenIndex.hasNewTokens = false;
@@ -196,7 +196,7 @@ export const pollValidators = async (world: NodeActorWorld, deviceMac?: string) 
  * sequence numbers start at the Unix time at which it created its index. This function sends the time one token
  * lifetime ago as a cursor. An older index has not reached that number, so it replies with a lower one.
  */
-export const hasRecentIndex = async (world: NodeActorWorld, name: string): Promise<boolean> => {
+export const mayHaveRestartedRecently = async (world: NodeActorWorld, name: string): Promise<boolean> => {
   const afterSequence = Math.floor(world.clock.now()) - world.config.parameters.matTtlMs;
   const { last: lastSequence } = await askVerb(
     world.bus,
@@ -214,9 +214,9 @@ export const otherValidators = ({ facts, identity }: NodeActorWorld): readonly s
 /** Lists the valid tokens after a sequence number. With `fresh`, it first polls the other validators. */
 export const listTokens = async (
   world: NodeActorWorld,
-  { after: afterSequence = 0, fresh: pollsPeersFirst = false, pseudonymsOf: deviceMac }: VerbRequest<'mat.list'>,
+  { after: afterSequence = 0, fresh: shouldPollPeers = false, pseudonymsOf: deviceMac }: VerbRequest<'mat.list'>,
 ): Promise<VerbReply<'mat.list'>> => {
-  const unreachable = pollsPeersFirst ? (await pollValidators(world)).unreachable : [];
+  const unreachable = shouldPollPeers ? (await pollValidators(world)).unreachable : [];
   const tokenIndex = issuedTokens.of(world);
   // If the cursor is beyond the last entry, it came from an earlier process whose clock was ahead, so start from the
   // beginning.

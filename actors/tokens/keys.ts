@@ -6,7 +6,7 @@ import { askVerb } from '../../bus/requester.ts';
 import { fromHex, readMac, toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import { matProof, pseudonymOf } from '../../protocol/identity/featureKeys.ts';
+import { computeTokenRequestProof, pseudonymOf } from '../../protocol/identity/featureKeys.ts';
 import type { VerbReply } from '../../protocol/verbs.ts';
 import { membersFact } from '../facts.ts';
 import { type KeyMaterial, keyring, unsealOwnKeys } from '../identity/keyring.ts';
@@ -62,7 +62,7 @@ export const checkProof = async (world: NodeActorWorld, claim: KeyClaim): Promis
   const { epoch, devicePseudonym, proof } = claim;
   const material = keyring.of(world).find(epoch, devicePseudonym) ?? (await fetchKeysFromPeers(world, claim));
   if (material === undefined) throw new UnknownPseudonymError(epoch);
-  const expectedProof = matProof(material.featureKey, epoch, material.pseudonym);
+  const expectedProof = computeTokenRequestProof(material.featureKey, epoch, material.pseudonym);
   if (!equalBytes(expectedProof, fromHex(proof)))
     throw new IsochronError('BAD_PROOF', 403, "the proof does not match this pseudonym's keys");
   assertChannelAllowed(world, material);

@@ -13,8 +13,8 @@ import {
   readShareHeader,
   type SignatureShare,
 } from '../../protocol/tokens/groupKey.ts';
-import { decodeMat, decodeTokenBase64 } from '../../protocol/tokens/mats.ts';
-import type { MatReply, SignRequest } from '../../protocol/tokens/verbs.ts';
+import { decodeToken, decodeTokenBase64 } from '../../protocol/tokens/mats.ts';
+import type { TokenReply, SignRequest } from '../../protocol/tokens/verbs.ts';
 import type { VerbReply } from '../../protocol/verbs.ts';
 import { signMessage } from '../../protocol/wire.ts';
 import { type AnswersOf, hears } from '../../runtime/core/definition/define.ts';
@@ -24,7 +24,7 @@ import { createBurstLog } from '../../runtime/observability/log/logBurst.ts';
 import { assertEpochTolerated, clockFact, membersFact } from '../facts.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { updateGroupKeys } from './groupKeys.ts';
-import { dropExpiredTokens, recordIssued } from './issuedTokens.ts';
+import { dropExpiredTokens, recordIssuedToken } from './issuedTokens.ts';
 import { checkProof, requireDevicePseudonym } from './keys.ts';
 import { revocationEffects } from './revoke.ts';
 import type { SignerResult } from './signer.ts';
@@ -33,7 +33,7 @@ import {
   collectCommitments,
   commitmentFromJson,
   commitmentToJson,
-  matReply,
+  buildTokenReply,
   NoShareError,
   newToken,
   pendingTokens,
@@ -52,7 +52,7 @@ import { verifyWithPeers } from './verify.ts';
  * Any caller can submit tokens, so rejections are logged only once per reason. Logging resumes after this long without
  * one.
  */
-const rejectionLogBurstMs = 60_000;
+const rejectionLogSuppressionMs = 60_000;
 
 /**
  * Maximum number of tokens queued for signing. A full queue takes about 30 seconds to sign, which matches the token
@@ -83,15 +83,15 @@ const signToken = (world: NodeActorWorld, caller: TokenCaller, request: TokenReq
 };
 
 /** @throws EpochNotToleratedError, UnknownPseudonymError, BAD_PROOF, NoShareError, MAT_NOT_SIGNED */
-const issueToken = async (world: NodeActorWorld, caller: TokenCaller, request: TokenRequest): Promise<MatReply> => {
+const issueToken = async (world: NodeActorWorld, caller: TokenCaller, request: TokenRequest): Promise<TokenReply> => {
   const { epoch, proof } = request;
   assertEpochTolerated(world, epoch);
   if (proof !== undefined) await checkProof(world, { ...request, proof });
   const token = await signToken(world, caller, request);
   world.metrics.count('tokens_issued_total');
   countTokens(world, 'issued');
-  const reply = matReply(token, world.facts.get(membersFact));
-  const { device, devicePseudonym, matId, issuers } = recordIssued(world, reply.mat);
+  const reply = buildTokenReply(token, world.facts.get(membersFact));
+  const { device, devicePseudonym, matId, issuers } = recordIssuedToken(world, reply.mat);
   world.log.info('token_issued', {
     matId,
     device,
@@ -216,7 +216,7 @@ export const mat = defineNodeActor({
   },
   states: (state) => [state(signingAloneFact, (snapshot) => snapshot.hasTag('signingAlone'))],
   answers: (world): AnswersOf<typeof matMachine> => {
-    const rejectionLog = createBurstLog(world.log, world.clock, rejectionLogBurstMs);
+    const rejectionLog = createBurstLog(world.log, world.clock, rejectionLogSuppressionMs);
     return {
       'mat.issue': (_, { payload, ...caller }) =>
         issueToken(world, caller, {
@@ -235,7 +235,7 @@ export const mat = defineNodeActor({
         countTokens(world, reason === 'ok' ? 'verified' : 'rejected');
         if (reason === 'ok') return { valid: true, reason };
         world.metrics.count('tokens_refused_total', { reason });
-        const matId = decodeMat(token)?.matId;
+        const matId = decodeToken(token)?.matId;
         rejectionLog.warn('token_refused', { reason, matId: matId && toHex(matId), from: request.from });
         return { valid: false, reason };
       },

@@ -99,11 +99,11 @@ export class StoredRevocations {
     const epochEntries = this.#forEpoch(epoch);
     // The store sorts keys as text, so chunk 10 is loaded before chunk 2. Chunks loaded out of order are rewritten by
     // the next `save`.
-    const isInPlace =
+    const isLoadedInOrder =
       epochEntries.storedCount === index * idsPerChunk && epochEntries.storedCount === epochEntries.ids.length;
     for (let offset = 0; offset + idBytes <= chunk.length; offset += idBytes)
       epochEntries.ids.push(toHex(chunk.subarray(offset, offset + idBytes)));
-    if (isInPlace) epochEntries.storedCount = epochEntries.ids.length;
+    if (isLoadedInOrder) epochEntries.storedCount = epochEntries.ids.length;
   }
 }
 

@@ -26,7 +26,7 @@ import { clusterNow, currentEpoch, NotSynchronizedError } from '../facts.ts';
 import { keyring } from '../identity/keyring.ts';
 import { perIncarnation } from '../perIncarnation.ts';
 import type { NodeActorWorld } from '../world.ts';
-import { deviceName, hasRecentIndex, otherValidators, pollValidators, validTokens } from './issuedTokens.ts';
+import { deviceName, mayHaveRestartedRecently, otherValidators, pollValidators, validTokens } from './issuedTokens.ts';
 import { peerTimeoutMs, resolveDeviceMac } from './keys.ts';
 import { PendingRequests } from './pendingRequests.ts';
 import { revocations } from './revocations.ts';
@@ -52,14 +52,14 @@ interface RevocationRequest {
 /** Timeout for a whole revocation. It exceeds the sum of the timeouts of the requests that a revocation sends. */
 const revocationTimeoutMs = 30_000;
 /** After this long, a revocation is repeated without the `mat` actor. Repeating one is harmless. */
-const matTimeoutMs = 250;
+const tokenActorTimeoutMs = 250;
 
 const pendingRevocations = perIncarnation(
   (world) => new PendingRequests<RevocationRequest, void>(world, 'the revocation'),
 );
 
 /** Gives the effects of `mat` access to the requests that `gossip` has received. */
-const sharedRevocations = memo(
+const sharedPendingRevocations = memo(
   'mat.revocations',
   (): PendingRequests<RevocationRequest, void> | undefined => undefined,
 );
@@ -72,28 +72,28 @@ const countUnrevoked = (world: NodeActorWorld, ids: readonly string[]): number =
  * @throws NotSynchronizedError, REVOCATIONS_FULL, StoreError, or REVOCATION_INCOMPLETE after revoking what is known
  */
 const submitRevocation = async (world: NodeActorWorld, revocation: RevocationRequest): Promise<boolean> => {
-  const newTokens = countUnrevoked(world, revocation.matIds);
-  const newEntries = newTokens + countUnrevoked(world, revocation.cutoffIds);
+  const newlyRevokedCount = countUnrevoked(world, revocation.matIds);
+  const newEntries = newlyRevokedCount + countUnrevoked(world, revocation.cutoffIds);
   // The result is clamped, because revocations received by gossip can take the list beyond its limit.
   const freeEntries = Math.max(0, revocationsMax - revocations.of(world).inMemory.size);
   const requests = pendingRevocations(world);
-  sharedRevocations.set(world, requests);
+  sharedPendingRevocations.set(world, requests);
   const submitTo = (statechart: { send(event: MatEvent): unknown }, timeoutMs: number): Promise<void> =>
     requests.submit(revocation, {
       timeoutMs,
       start: (requestId) => statechart.send({ type: 'revocation.requested', requestId, newEntries, freeEntries }),
     });
   try {
-    await submitTo(world.actor('mat'), matTimeoutMs);
+    await submitTo(world.actor('mat'), tokenActorTimeoutMs);
   } catch (error) {
     if (!(error instanceof DeadlineError)) throw error;
-    await submitTo(createFallback(world), revocationTimeoutMs);
+    await submitTo(createFallbackActor(world), revocationTimeoutMs);
   }
-  return newTokens > 0;
+  return newlyRevokedCount > 0;
 };
 
 /** Carries out the decisions of the `mat` statechart while its actor is down. */
-const createFallback = (world: NodeActorWorld) => {
+const createFallbackActor = (world: NodeActorWorld) => {
   const send = (event: MatEvent): void => {
     for (const { type, params } of decideRevocation(event)) void effects[type as keyof typeof effects](params as never);
   };
@@ -151,7 +151,7 @@ interface RevocationCallbacks {
 }
 
 export const revocationEffects = (world: NodeActorWorld, { send, onRevoked }: RevocationCallbacks) => {
-  const findRequest = (requestId: number) => sharedRevocations.of(world)?.get(requestId);
+  const findRequest = (requestId: number) => sharedPendingRevocations.of(world)?.get(requestId);
   return {
     storeRevocation: ({ requestId }) => {
       const pendingRevocation = findRequest(requestId);
@@ -171,7 +171,7 @@ export const revocationEffects = (world: NodeActorWorld, { send, onRevoked }: Re
       findRequest(requestId)?.reject(new IsochronError('REVOCATIONS_FULL', 507, message, { details }));
     },
     checkUptimes: async ({ requestId }) =>
-      send({ type: 'uptimes.checked', requestId, restarted: await findRecentlyStarted(world) }),
+      send({ type: 'uptimes.checked', requestId, restarted: await findRestartedValidators(world) }),
     confirmRevocation: ({ requestId }) => findRequest(requestId)?.resolve(),
     reportIncomplete: ({ requestId, validators, reason }) => {
       const pendingRevocation = findRequest(requestId);
@@ -189,19 +189,19 @@ export const revocationEffects = (world: NodeActorWorld, { send, onRevoked }: Re
  * Returns the validators that may have lost the record of a valid token. This matters while any validator runs version
  * 0.5 or earlier, because it rejects tokens only by their ID.
  */
-const findRecentlyStarted = async (world: NodeActorWorld): Promise<readonly string[]> => {
+const findRestartedValidators = async (world: NodeActorWorld): Promise<readonly string[]> => {
   const { bus, clock, config, identity } = world;
   const { matTtlMs } = config.parameters;
-  const isRecent = async (name: string): Promise<boolean> => {
+  const hasRestartedRecently = async (name: string): Promise<boolean> => {
     if (name === identity.name) return clock.elapsed() - config.startedAtMs <= matTtlMs;
     return askVerb(bus, name, 'health.get', {}, { timeoutMs: peerTimeoutMs(world) }).then(
       ({ uptimeMs }) => uptimeMs <= matTtlMs,
       // Versions before 0.5 do not report their uptime to other validators, so infer it from their token index.
-      () => hasRecentIndex(world, name),
+      () => mayHaveRestartedRecently(world, name),
     );
   };
   const names = [identity.name, ...otherValidators(world)];
-  const outcomes = await Promise.allSettled(names.map(isRecent));
+  const outcomes = await Promise.allSettled(names.map(hasRestartedRecently));
   return names.filter((_, index) => {
     const outcome = outcomes[index];
     return outcome?.status !== 'fulfilled' || outcome.value;

@@ -12,8 +12,8 @@ import { errorText, IsochronError } from '../../protocol/errors.ts';
 import type { Members } from '../../protocol/membership/types.ts';
 import { type Mat, type MatFields, signatureBytes } from '../../protocol/messages.ts';
 import { type Commitment, readShareHeader, type SignatureShare } from '../../protocol/tokens/groupKey.ts';
-import { decodeMat, generateMatId } from '../../protocol/tokens/mats.ts';
-import type { CommitmentJson, MatReply, SignRequest } from '../../protocol/tokens/verbs.ts';
+import { decodeToken, generateTokenId } from '../../protocol/tokens/mats.ts';
+import type { CommitmentJson, TokenReply, SignRequest } from '../../protocol/tokens/verbs.ts';
 import { encodeUnsigned, signedBytes } from '../../protocol/wire.ts';
 import { deferred } from '../../timing/promises.ts';
 import { delay } from '../../timing/waiting.ts';
@@ -215,7 +215,7 @@ export const newToken = (world: NodeActorWorld, request: TokenRequest, issuers: 
   epoch: request.epoch,
   ttlMs: world.config.parameters.matTtlMs,
   region: world.config.parameters.matRegion,
-  matId: generateMatId({ clusterId: world.identity.cluster, genesisMs: world.config.genesisMs }, (length) =>
+  matId: generateTokenId({ clusterId: world.identity.cluster, genesisMs: world.config.genesisMs }, (length) =>
     world.random.bytes(length),
   ),
   issuedAtMs: Math.floor(clusterNow(world)),
@@ -226,13 +226,13 @@ export const newToken = (world: NodeActorWorld, request: TokenRequest, issuers: 
  * @throws UnsignableError naming the unacceptable field, EpochNotToleratedError
  */
 export const validateSignRequest = (world: NodeActorWorld, { token, commitments }: SignRequest): Mat => {
-  const mat = decodeMat(fromBase64(token));
+  const mat = decodeToken(fromBase64(token));
   if (mat === undefined) throw new UnsignableError('token');
   const { beaconFreshnessMs, matRegion, matTtlMs } = world.config.parameters;
   const members = world.facts.get(membersFact);
-  const areValidators = mat.issuers.every((mac) => members?.byMac(mac)?.role === 'validator');
+  const areIssuersValidators = mat.issuers.every((mac) => members?.byMac(mac)?.role === 'validator');
   const ownMac = toHex(world.identity.mac);
-  if (!areValidators || mat.issuers.length !== commitments.length || !mat.issuers.some((mac) => toHex(mac) === ownMac))
+  if (!areIssuersValidators || mat.issuers.length !== commitments.length || !mat.issuers.some((mac) => toHex(mac) === ownMac))
     throw new UnsignableError('issuers');
   if (mat.region !== matRegion) throw new UnsignableError('region');
   if (mat.ttlMs !== matTtlMs) throw new UnsignableError('ttlMs');
@@ -245,8 +245,8 @@ export const validateSignRequest = (world: NodeActorWorld, { token, commitments 
 export const tokenSignedBytes = (mat: Mat, clusterId: string): Uint8Array =>
   signedBytes('mat', clusterId, mat.bytes.subarray(0, -signatureBytes));
 
-export const matReply = (token: Uint8Array, members: Members | null | undefined): MatReply => {
-  const mat = decodeMat(token);
+export const buildTokenReply = (token: Uint8Array, members: Members | null | undefined): TokenReply => {
+  const mat = decodeToken(token);
   if (mat === undefined) throw new TypeError('cannot decode the newly signed token');
   const { epoch, issuedAtMs, region, ttlMs } = mat;
   return {

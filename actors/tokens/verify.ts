@@ -1,11 +1,11 @@
 /** Verifies admission tokens against the accepted group keys, the epoch and the revocations. */
 import type { BusRequest } from '../../bus/bus.ts';
 import { askVerb } from '../../bus/requester.ts';
-import { decodeMat, type MatReason, validateMat } from '../../protocol/tokens/mats.ts';
+import { decodeToken, type MatReason, validateToken } from '../../protocol/tokens/mats.ts';
 import type { VerbRequest } from '../../protocol/verbs.ts';
 import { acceptedEpochs, clusterNow, currentEpoch, membersFact, revocationsStaleFact } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
-import { acceptedGroupKeys, askPeersUntilEpoch } from './groupKeys.ts';
+import { acceptedGroupKeys, peerVerificationEndEpoch } from './groupKeys.ts';
 import { revocations } from './revocations.ts';
 
 type VerifyWorld = Pick<NodeActorWorld, 'clock' | 'config' | 'facts' | 'identity' | 'memory' | 'store'>;
@@ -15,7 +15,7 @@ export const verifyToken = (world: VerifyWorld, token: Uint8Array): MatReason =>
   const members = world.facts.get(membersFact);
   if (!members) return 'stale_view';
   const { keys, threshold } = acceptedGroupKeys(world);
-  return validateMat(decodeMat(token), {
+  return validateToken(decodeToken(token), {
     clusterId: world.identity.cluster,
     genesisMs: world.config.genesisMs,
     members,
@@ -34,7 +34,7 @@ const isAcceptedByPeers = async (world: NodeActorWorld, { from, payload }: BusRe
   const { bus, config, facts, identity } = world;
   const members = facts.get(membersFact);
   // Requests from validators are not forwarded, because a validator asks only if it lacks the key too.
-  if ((currentEpoch(world) ?? 0) > askPeersUntilEpoch.of(world) || members?.byName(from)?.role === 'validator')
+  if ((currentEpoch(world) ?? 0) > peerVerificationEndEpoch.of(world) || members?.byName(from)?.role === 'validator')
     return false;
   const peers = members?.validators.filter(({ name }) => name !== identity.name) ?? [];
   const requests = peers.map(async ({ name }) => {
@@ -54,6 +54,6 @@ export const verifyWithPeers = async (
   const localResult = verifyToken(world, token);
   if (localResult !== 'bad_signature' || !(await isAcceptedByPeers(world, request))) return localResult;
   // Check the local revocations too, because the validator that accepted the token may not have received them yet.
-  const mat = decodeMat(token);
+  const mat = decodeToken(token);
   return mat !== undefined && revocations.of(world).inMemory.covers(mat) ? 'revoked' : 'ok';
 };

@@ -3,8 +3,8 @@
  * populations, restarts and the overhead of a viewer. `--part <name>` runs one part, and `--quick` shortens the run.
  */
 import { defineBench, findComparisonManifest } from '../report.ts';
-import { observation } from './observation.ts';
-import { population, restart, throughput } from './throughput.ts';
+import { measureViewerOverhead } from './observation.ts';
+import { measureSpawnCosts, restart, throughput } from './throughput.ts';
 
 /**
  * Rounds are spread over several sets of processes, because performance varies between processes. A full run takes two
@@ -15,7 +15,7 @@ const quickRun = { generations: 1, rounds: 2 };
 
 export const actorsBench = defineBench(
   'actors',
-  { throughput, population, restart, observation },
+  { throughput, population: measureSpawnCosts, restart, observation: measureViewerOverhead },
   (isQuick, logProgress) => ({
     comparisonManifest: findComparisonManifest(),
     logProgress,

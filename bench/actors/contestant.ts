@@ -1,6 +1,6 @@
 /** The interface of each implementation under test. An operation is not measured if its method is missing. */
 
-export interface Contestant {
+export interface BenchSubject {
   /** Sends messages to one actor, and resolves when it has handled them. */
   send(messages: number): void | Promise<void>;
   /** Starts actors, and returns a function that stops them one by one. */
@@ -13,7 +13,7 @@ export interface Contestant {
 
 export type StopActors = () => void | Promise<void>;
 
-export interface ContestantOptions {
+export interface SubjectOptions {
   /** The package.json from which the comparison libraries are resolved. */
   readonly comparisonManifest: string;
   /** Uses a bus over NATS instead of the in-memory bus. */
@@ -22,7 +22,7 @@ export interface ContestantOptions {
   readonly viewer?: string;
 }
 
-export type OpenContestant = (options: ContestantOptions) => Contestant | Promise<Contestant>;
+export type SubjectFactory = (options: SubjectOptions) => BenchSubject | Promise<BenchSubject>;
 
 /** Runs `action`, and resolves with the time in ms until it calls `onHandled`. */
 export const timeUntilHandled = (action: (onHandled: () => void) => void): Promise<number> =>

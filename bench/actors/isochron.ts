@@ -7,9 +7,9 @@ import { actor, supervisor } from '../../runtime/supervisor/tree.ts';
 import { createSystem } from '../../runtime/system/createSystem.ts';
 import type { ActorRef } from '../../runtime/system/ref.ts';
 import {
-  type Contestant,
+  type BenchSubject,
   createPacedSender,
-  type OpenContestant,
+  type SubjectFactory,
   type StopActors,
   timeUntilHandled,
 } from './contestant.ts';
@@ -29,7 +29,7 @@ const tree = defineSupervisor({
 });
 
 /** `isMetered` enables metrics and the attribution of uncaught errors, which are both on by default. */
-export const openSupervised = async ({ isMetered }: { readonly isMetered: boolean }): Promise<Contestant> => {
+export const openSupervised = async ({ isMetered }: { readonly isMetered: boolean }): Promise<BenchSubject> => {
   const options = { tree, metered: isMetered, attributeErrors: isMetered };
   const system = await createSystem(options);
   const counterRef = system.actor(counter);
@@ -54,13 +54,13 @@ export const openSupervised = async ({ isMetered }: { readonly isMetered: boolea
 };
 
 /** Disables the check for viewers, to measure the cost of that check. */
-export const openUnwatchable: OpenContestant = () => {
+export const openWithoutViewerCheck: SubjectFactory = () => {
   Object.defineProperty(Instance.prototype, 'watched', { get: () => false });
   return openSupervised({ isMetered: false });
 };
 
 /** Runs on a real bus with a fixed message rate, to measure the overhead of a viewer. */
-export const openWatched: OpenContestant = async ({ nats }) => {
+export const openWithViewer: SubjectFactory = async ({ nats }) => {
   const singleActorTree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [actor(counter)] });
   const system = await createSystem({
     tree: singleActorTree,
@@ -78,7 +78,7 @@ export const openWatched: OpenContestant = async ({ nats }) => {
 };
 
 /** Runs an actor in its own thread or process. A subscription reports when it has handled a message. */
-export const openIsolated = async (isolation: 'thread' | 'process'): Promise<Contestant> => {
+export const openIsolated = async (isolation: 'thread' | 'process'): Promise<BenchSubject> => {
   const supervisorOptions = { name: 'app', strategy: 'one_for_one', ...unlimitedRestarts } as const;
   const children = [actor(counter, { isolation, backoff })];
   const system = await createSystem({ tree: defineSupervisor({ ...supervisorOptions, children }), log });

@@ -15,7 +15,7 @@ const sampleDurationMs = 1_000;
 const warmUpMs = 3_000;
 /** How long the viewer's subscription lasts. It must outlast one measurement. */
 const leaseMs = 2_000;
-const percent = 100;
+const percentScale = 100;
 
 interface Sample {
   readonly unwatched: number;
@@ -69,18 +69,18 @@ const measure = ({
     return samples;
   });
 
-export const observation = async (scale: ComparisonOptions): Promise<PartResult> => {
+export const measureViewerOverhead = async (scale: ComparisonOptions): Promise<PartResult> => {
   const samples = await measure(scale);
-  const addedPercent = samples.map(({ unwatched, watched }) => percent * (watched - unwatched));
-  const cpuPercent = (field: keyof Sample) => samples.map((sample) => percent * sample[field]);
+  const overheadPercentages = samples.map(({ unwatched, watched }) => percentScale * (watched - unwatched));
+  const cpuPercent = (field: keyof Sample) => samples.map((sample) => percentScale * sample[field]);
   return {
     figures: {
       'CPU time at 500 transitions/s, no viewer': figure('% of a core', cpuPercent('unwatched')),
       'CPU time at 500 transitions/s, one viewer': figure('% of a core', cpuPercent('watched')),
-      'CPU time for one viewer': figure('% of a core', addedPercent),
+      'CPU time for one viewer': figure('% of a core', overheadPercentages),
     },
     bars: [
-      checkThreshold('observation, one viewer at 500 transitions/s', median(addedPercent), '% of a core', '<=', 10),
+      checkThreshold('observation, one viewer at 500 transitions/s', median(overheadPercentages), '% of a core', '<=', 10),
     ],
   };
 };

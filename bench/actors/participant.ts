@@ -2,33 +2,33 @@
  * A child process that runs one implementation and measures it on request. Each implementation gets its own process, so
  * that its object shapes do not deoptimise the code of another.
  */
-import type { Contestant, ContestantOptions, OpenContestant } from './contestant.ts';
+import type { BenchSubject, SubjectOptions, SubjectFactory } from './contestant.ts';
 
 /** Binds an argument of a factory function. */
 const bindOption =
-  <T>(open: (option: T) => Promise<Contestant>, option: T): OpenContestant =>
+  <T>(open: (option: T) => Promise<BenchSubject>, option: T): SubjectFactory =>
   () =>
     open(option);
 
 /** Implementations are imported lazily, so that each process loads only its own. */
-const contestants = {
-  plain: async () => (await import('./raw.ts')).openPlain,
+const subjectLoaders = {
+  plain: async () => (await import('./raw.ts')).openPlainFunction,
   xstate: async () => (await import('./raw.ts')).openXState,
   rawThread: async () => bindOption((await import('./raw.ts')).openIsolated, 'thread'),
   rawProcess: async () => bindOption((await import('./raw.ts')).openIsolated, 'process'),
   isochron: async () => bindOption((await import('./isochron.ts')).openSupervised, { isMetered: false }),
   isochronMeasured: async () => bindOption((await import('./isochron.ts')).openSupervised, { isMetered: true }),
-  isochronUnwatchable: async () => (await import('./isochron.ts')).openUnwatchable,
+  isochronUnwatchable: async () => (await import('./isochron.ts')).openWithoutViewerCheck,
   isochronThread: async () => bindOption((await import('./isochron.ts')).openIsolated, 'thread'),
   isochronProcess: async () => bindOption((await import('./isochron.ts')).openIsolated, 'process'),
-  watched: async () => (await import('./isochron.ts')).openWatched,
+  watched: async () => (await import('./isochron.ts')).openWithViewer,
   inspected: async () => (await import('../inspect/isochron.ts')).open,
   inspectedByStately: async () => (await import('../inspect/stately.ts')).open,
-} as const satisfies Record<string, () => Promise<OpenContestant>>;
-export type ContestantKind = keyof typeof contestants;
+} as const satisfies Record<string, () => Promise<SubjectFactory>>;
+export type SubjectKind = keyof typeof subjectLoaders;
 
 /** Costs per actor. */
-export interface PopulationSample {
+export interface PerActorCost {
   readonly spawnMicros: number;
   readonly stopMicros: number;
   /** CPU time for start and stop, including garbage collection. */
@@ -39,11 +39,11 @@ export interface PopulationSample {
 
 /** The tasks that a participant process can run. */
 export interface Tasks {
-  open: (kind: ContestantKind, options: ContestantOptions) => undefined;
+  open: (kind: SubjectKind, options: SubjectOptions) => undefined;
   /** Sends messages for `ms`, and returns the messages per second. */
   send: (ms: number) => number;
   /** Starts and stops `actors` actors, `times` times. */
-  spawn: (actors: number, times: number) => PopulationSample;
+  spawn: (actors: number, repetitions: number) => PerActorCost;
   /** Crashes an actor `times` times, and returns the time in ms from each crash to the first handled message. */
   restart: (times: number) => readonly number[];
   /** Sends messages at a fixed rate for `ms`, and returns the CPU usage as a fraction of one core. */
@@ -64,11 +64,11 @@ type TaskHandlers = {
 const batchSize = 1_000;
 const microsPerMs = 1_000;
 
-let contestant: Contestant | undefined;
+let subject: BenchSubject | undefined;
 
-const requireContestant = (): Contestant => {
-  if (contestant === undefined) throw new Error('no contestant is open');
-  return contestant;
+const requireSubject = (): BenchSubject => {
+  if (subject === undefined) throw new Error('no contestant is open');
+  return subject;
 };
 
 /** `gc` exists only with `--expose-gc`. */
@@ -76,13 +76,13 @@ const collectGarbage = (): void => globalThis.gc?.();
 
 const taskHandlers: TaskHandlers = {
   open: async (kind, options) => {
-    const open = await contestants[kind]();
-    contestant = await open(options);
+    const open = await subjectLoaders[kind]();
+    subject = await open(options);
     return undefined;
   },
 
   send: async (ms) => {
-    const implementation = requireContestant();
+    const implementation = requireSubject();
     const startMs = performance.now();
     let messages = 0;
     let nowMs = startMs;
@@ -95,7 +95,7 @@ const taskHandlers: TaskHandlers = {
   },
 
   spawn: async (actors, times) => {
-    const { spawn } = requireContestant();
+    const { spawn } = requireSubject();
     if (spawn === undefined) throw new Error('this contestant does not measure spawn');
     collectGarbage();
     const heapBefore = process.memoryUsage().heapUsed;
@@ -122,7 +122,7 @@ const taskHandlers: TaskHandlers = {
   },
 
   restart: async (times) => {
-    const { restart } = requireContestant();
+    const { restart } = requireSubject();
     if (restart === undefined) throw new Error('this contestant does not measure restart');
     const samples: number[] = [];
     for (let i = 0; i < times; i++) samples.push(await restart());
@@ -130,7 +130,7 @@ const taskHandlers: TaskHandlers = {
   },
 
   pace: (ms) => {
-    const { pace } = requireContestant();
+    const { pace } = requireSubject();
     if (pace === undefined) throw new Error('this contestant does not measure pace');
     return pace(ms);
   },

@@ -3,11 +3,11 @@ import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { Worker } from 'node:worker_threads';
 import { type AnyActor, createActor } from 'xstate';
-import { type Contestant, createPacedSender, type OpenContestant, timeUntilHandled } from './contestant.ts';
+import { type BenchSubject, createPacedSender, type SubjectFactory, timeUntilHandled } from './contestant.ts';
 import { type CounterEvent, countEvent, counterMachine, crashEvent, firstMessageHook } from './counterMachine.ts';
 
 /** Measures the cost of handling a message without an actor. */
-export const openPlain: OpenContestant = (): Contestant => {
+export const openPlainFunction: SubjectFactory = (): BenchSubject => {
   const handle = (state: { readonly count: number }, event: CounterEvent) =>
     event.type === 'count' ? { count: state.count + 1 } : state;
   let state = { count: 0 };
@@ -19,7 +19,7 @@ export const openPlain: OpenContestant = (): Contestant => {
 };
 
 /** Uses `createActor` and `actor.send` directly. A subscriber replaces the actor after an error. */
-export const openXState: OpenContestant = (): Contestant => {
+export const openXState: SubjectFactory = (): BenchSubject => {
   const start = (): AnyActor => createActor(counterMachine).start();
   const counter = start();
   return {
@@ -82,7 +82,7 @@ const launchers: Readonly<Record<'thread' | 'process', () => IsolatedActor>> = {
 };
 
 /** Runs the statechart in a plain worker thread or child process, which is replaced whenever it exits. */
-export const openIsolated = async (isolation: 'thread' | 'process'): Promise<Contestant> => {
+export const openIsolated = async (isolation: 'thread' | 'process'): Promise<BenchSubject> => {
   let onHandled = (): void => {};
   const start = (): IsolatedActor => {
     const isolatedActor = launchers[isolation]();

@@ -7,10 +7,10 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { BenchError, median } from '../report.ts';
-import type { ContestantOptions } from './contestant.ts';
-import type { ContestantKind, ParticipantReply, ParticipantRequest, Task, Tasks } from './participant.ts';
+import type { SubjectOptions } from './contestant.ts';
+import type { SubjectKind, ParticipantReply, ParticipantRequest, Task, Tasks } from './participant.ts';
 
-interface MeasurementPlan<K extends ContestantKind, S> {
+interface MeasurementPlan<K extends SubjectKind, S> {
   readonly kinds: readonly K[];
   readonly comparisonManifest: string;
   /** Number of sets of processes. */
@@ -22,9 +22,9 @@ interface MeasurementPlan<K extends ContestantKind, S> {
   readonly measure: (participant: Participant, kind: K) => Promise<S>;
 }
 
-export type Samples<K extends ContestantKind, S> = Readonly<Record<K, readonly S[]>>;
+export type Samples<K extends SubjectKind, S> = Readonly<Record<K, readonly S[]>>;
 
-export const measureInterleaved = async <K extends ContestantKind, S>(
+export const measureInterleaved = async <K extends SubjectKind, S>(
   { kinds, comparisonManifest, generations, rounds, warmUp, measure }: MeasurementPlan<K, S>,
   logProgress: (generation: number) => void,
 ): Promise<Samples<K, S>> => {
@@ -57,10 +57,10 @@ const script = fileURLToPath(new URL(`./participant${import.meta.url.slice(-3)}`
 
 /** A handle to a participant process, which runs one implementation. */
 export class Participant {
-  readonly kind: ContestantKind;
+  readonly kind: SubjectKind;
   readonly #process: ChildProcess;
 
-  private constructor(kind: ContestantKind) {
+  private constructor(kind: SubjectKind) {
     this.kind = kind;
     this.#process = fork(script, { execArgv: ['--expose-gc'] });
   }
@@ -69,7 +69,7 @@ export class Participant {
    * Starts a participant process.
    * @throws BenchError if it cannot load its implementation
    */
-  static async open(kind: ContestantKind, options: ContestantOptions): Promise<Participant> {
+  static async open(kind: SubjectKind, options: SubjectOptions): Promise<Participant> {
     const participant = new Participant(kind);
     try {
       await participant.runTask('open', kind, options);
@@ -105,7 +105,7 @@ export class Participant {
 }
 
 /** Starts one participant of each kind, and stops them after `use`, even if it throws. */
-const withParticipants = async <K extends ContestantKind>(
+const withParticipants = async <K extends SubjectKind>(
   kinds: readonly K[],
   comparisonManifest: string,
   use: (participants: ReadonlyMap<K, Participant>) => Promise<void>,

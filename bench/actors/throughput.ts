@@ -13,7 +13,7 @@ import {
   quantile,
   type ThresholdCheck,
 } from '../report.ts';
-import type { ContestantKind, PopulationSample } from './participant.ts';
+import type { SubjectKind, PerActorCost } from './participant.ts';
 import { measureInterleaved, pairedRatio } from './rounds.ts';
 
 /** The number of measurements. `--quick` takes only enough to show that the benchmark works. */
@@ -26,7 +26,7 @@ export interface ComparisonOptions {
 
 // ── Messages ────────────────────────────────────────────────────────────────
 
-const messageKinds = {
+const throughputLabels = {
   plain: 'plain function call',
   xstate: 'raw XState actor.send',
   isochron: 'Isochron, supervised',
@@ -39,17 +39,17 @@ const warmUpMs = 1_000;
 const measureMs = 150;
 
 /** Checks the overhead of supporting viewers while none is attached. */
-export const checkUnwatchedOverhead = (isochron: readonly number[], unwatchable: readonly number[]): ThresholdCheck =>
+export const checkUnwatchedOverhead = (isochronRates: readonly number[], ratesWithoutViewerCheck: readonly number[]): ThresholdCheck =>
   checkThreshold(
     'observation, no viewer: time of a message',
-    100 * (pairedRatio(unwatchable, isochron) - 1),
+    100 * (pairedRatio(ratesWithoutViewerCheck, isochronRates) - 1),
     '%',
     '<=',
     2,
   );
 
 export const throughput = async ({ logProgress, ...scale }: ComparisonOptions): Promise<PartResult> => {
-  const kinds = Object.keys(messageKinds) as (keyof typeof messageKinds)[];
+  const kinds = Object.keys(throughputLabels) as (keyof typeof throughputLabels)[];
   const samples = await measureInterleaved(
     {
       ...scale,
@@ -61,7 +61,7 @@ export const throughput = async ({ logProgress, ...scale }: ComparisonOptions): 
   );
   const { xstate, isochron, isochronMeasured, isochronUnwatchable } = samples;
   return {
-    figures: Object.fromEntries(kinds.map((kind) => [`messages, ${messageKinds[kind]}`, figure('/s', samples[kind])])),
+    figures: Object.fromEntries(kinds.map((kind) => [`messages, ${throughputLabels[kind]}`, figure('/s', samples[kind])])),
     bars: [
       checkThreshold('messages, supervised / raw XState', pairedRatio(isochron, xstate), '×', '>=', 0.95),
       checkThreshold(
@@ -78,68 +78,68 @@ export const throughput = async ({ logProgress, ...scale }: ComparisonOptions): 
 
 // ── Population ──────────────────────────────────────────────────────────────
 
-const largePopulation = 10_000;
-const smallPopulation = 100;
-const populationKinds = { xstate: 'raw XState', isochron: 'Isochron' } as const;
+const largeActorCount = 10_000;
+const smallActorCount = 100;
+const spawnBenchLabels = { xstate: 'raw XState', isochron: 'Isochron' } as const;
 
-type PopulationKind = keyof typeof populationKinds;
+type SpawnBenchKind = keyof typeof spawnBenchLabels;
 
-interface Population {
-  readonly few: PopulationSample;
-  readonly many: PopulationSample;
+interface CostsByActorCount {
+  readonly few: PerActorCost;
+  readonly many: PerActorCost;
 }
 
-const lifecycleMicros = ({ spawnMicros, stopMicros }: PopulationSample): number => spawnMicros + stopMicros;
+const lifecycleMicros = ({ spawnMicros, stopMicros }: PerActorCost): number => spawnMicros + stopMicros;
 
-export const population = async ({ logProgress, ...scale }: ComparisonOptions): Promise<PartResult> => {
-  const kinds = Object.keys(populationKinds) as PopulationKind[];
-  let turn = 0;
-  const samples = await measureInterleaved<PopulationKind, Population>(
+export const measureSpawnCosts = async ({ logProgress, ...scale }: ComparisonOptions): Promise<PartResult> => {
+  const kinds = Object.keys(spawnBenchLabels) as SpawnBenchKind[];
+  let measurementIndex = 0;
+  const samples = await measureInterleaved<SpawnBenchKind, CostsByActorCount>(
     {
       ...scale,
       kinds,
       warmUp: async (participant) => {
-        await participant.runTask('spawn', smallPopulation, largePopulation / smallPopulation);
-        await participant.runTask('spawn', largePopulation, 1);
+        await participant.runTask('spawn', smallActorCount, largeActorCount / smallActorCount);
+        await participant.runTask('spawn', largeActorCount, 1);
       },
       // The order alternates, so that neither size always pays for the other's garbage collection.
       measure: async (participant) => {
-        const isManyFirst = turn++ % 2 === 1;
-        const earlyLargeSample = isManyFirst ? await participant.runTask('spawn', largePopulation, 1) : undefined;
-        const smallSample = await participant.runTask('spawn', smallPopulation, largePopulation / smallPopulation);
-        return { few: smallSample, many: earlyLargeSample ?? (await participant.runTask('spawn', largePopulation, 1)) };
+        const isLargeCountFirst = measurementIndex++ % 2 === 1;
+        const earlyLargeSample = isLargeCountFirst ? await participant.runTask('spawn', largeActorCount, 1) : undefined;
+        const smallSample = await participant.runTask('spawn', smallActorCount, largeActorCount / smallActorCount);
+        return { few: smallSample, many: earlyLargeSample ?? (await participant.runTask('spawn', largeActorCount, 1)) };
       },
     },
     (generation) => logProgress(`population: ${generation}/${scale.generations}`),
   );
   const figures: Record<string, Figure> = {};
   for (const kind of kinds) {
-    const name = populationKinds[kind];
+    const name = spawnBenchLabels[kind];
     const kindSamples = samples[kind];
-    figures[`start + stop of one of ${smallPopulation}, ${name}`] = figureFromSamples('µs', kindSamples, (sample) =>
+    figures[`start + stop of one of ${smallActorCount}, ${name}`] = figureFromSamples('µs', kindSamples, (sample) =>
       lifecycleMicros(sample.few),
     );
-    figures[`start + stop of one of ${largePopulation}, ${name}`] = figureFromSamples('µs', kindSamples, (sample) =>
+    figures[`start + stop of one of ${largeActorCount}, ${name}`] = figureFromSamples('µs', kindSamples, (sample) =>
       lifecycleMicros(sample.many),
     );
-    figures[`heap of one of ${largePopulation}, ${name}`] = figureFromSamples(
+    figures[`heap of one of ${largeActorCount}, ${name}`] = figureFromSamples(
       'B',
       kindSamples,
       (sample) => sample.many.bytes,
     );
   }
   const largeSamples = samples.isochron.map((sample) => sample.many);
-  figures[`start of one of ${largePopulation}, Isochron`] = figureFromSamples(
+  figures[`start of one of ${largeActorCount}, Isochron`] = figureFromSamples(
     'µs',
     largeSamples,
     (sample) => sample.spawnMicros,
   );
-  figures[`stop of one of ${largePopulation}, Isochron`] = figureFromSamples(
+  figures[`stop of one of ${largeActorCount}, Isochron`] = figureFromSamples(
     'µs',
     largeSamples,
     (sample) => sample.stopMicros,
   );
-  figures[`CPU time for one of ${largePopulation}, Isochron`] = figureFromSamples(
+  figures[`CPU time for one of ${largeActorCount}, Isochron`] = figureFromSamples(
     'µs',
     largeSamples,
     (sample) => sample.cpuMicros,
@@ -148,7 +148,7 @@ export const population = async ({ logProgress, ...scale }: ComparisonOptions): 
     largeSamples.map(lifecycleMicros),
     samples.isochron.map((sample) => lifecycleMicros(sample.few)),
   );
-  const ratioToRaw = pairedRatio(
+  const ratioToXState = pairedRatio(
     largeSamples.map(lifecycleMicros),
     samples.xstate.map((sample) => lifecycleMicros(sample.many)),
   );
@@ -156,15 +156,15 @@ export const population = async ({ logProgress, ...scale }: ComparisonOptions): 
     figures,
     bars: [
       checkThreshold(
-        `start + stop, one of ${largePopulation} / one of ${smallPopulation}`,
+        `start + stop, one of ${largeActorCount} / one of ${smallActorCount}`,
         ratioToSmall,
         '×',
         '<=',
         1.5,
       ),
-      checkThreshold(`start + stop of one of ${largePopulation} / raw XState`, ratioToRaw, '×', '<=', 3),
+      checkThreshold(`start + stop of one of ${largeActorCount} / raw XState`, ratioToXState, '×', '<=', 3),
       checkThreshold(
-        `heap of one of ${largePopulation}`,
+        `heap of one of ${largeActorCount}`,
         median(largeSamples.map((sample) => sample.bytes)),
         'B',
         '<=',
@@ -179,7 +179,7 @@ export const population = async ({ logProgress, ...scale }: ComparisonOptions): 
 interface RestartCase {
   readonly name: string;
   /** Isochron, followed by its baseline. */
-  readonly kinds: readonly [isochron: ContestantKind, baseline: ContestantKind];
+  readonly kinds: readonly [isochron: SubjectKind, baseline: SubjectKind];
   /** Number of crashes per round. */
   readonly crashesPerRound: number;
   readonly warmUp: number;
@@ -209,7 +209,7 @@ const restartCases: readonly RestartCase[] = [
   },
 ];
 
-const implementationName = (kind: ContestantKind): string => (kind.startsWith('isochron') ? 'Isochron' : 'raw');
+const implementationName = (kind: SubjectKind): string => (kind.startsWith('isochron') ? 'Isochron' : 'raw');
 
 const measureRestarts = async (
   { name, kinds, crashesPerRound, warmUp, ratioMax, p99MsMax }: RestartCase,
@@ -234,8 +234,8 @@ const measureRestarts = async (
       );
     }
   const [isochronKind, baselineKind] = kinds;
-  const overallQuantile = (kind: ContestantKind, fraction: number): number => quantile(samples[kind].flat(), fraction);
-  const bars = [
+  const overallQuantile = (kind: SubjectKind, fraction: number): number => quantile(samples[kind].flat(), fraction);
+  const thresholdChecks = [
     checkThreshold(
       `restart ${name}, p99 (raw ${overallQuantile(baselineKind, 0.99).toPrecision(3)})`,
       overallQuantile(isochronKind, 0.99),
@@ -245,7 +245,7 @@ const measureRestarts = async (
     ),
   ];
   if (ratioMax !== undefined)
-    bars.unshift(
+    thresholdChecks.unshift(
       checkThreshold(
         `restart ${name}, p50 / raw`,
         overallQuantile(isochronKind, 0.5) / overallQuantile(baselineKind, 0.5),
@@ -254,7 +254,7 @@ const measureRestarts = async (
         ratioMax,
       ),
     );
-  return { figures, bars };
+  return { figures, bars: thresholdChecks };
 };
 
 export const restart = async (scale: ComparisonOptions): Promise<PartResult> => {

@@ -1,14 +1,14 @@
 /** The Isochron bus, with the same permissions, schema validation, statistics and limits as in a node. */
 import { z } from 'zod';
 import { connectNats, type NatsOptions } from '../../bus/nats/transport.ts';
-import type { Verbs } from '../../protocol/declaration.ts';
+import type { RpcMethodTable } from '../../protocol/declaration.ts';
 import { roles } from '../../protocol/roles.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { type Driver, type DriverOptions, payload } from './driver.ts';
 
 export const benchCluster = 'bench';
-export const benchVerbs: Verbs = {
+export const benchVerbs: RpcMethodTable = {
   'bench.echo': {
     summary: 'Echoes the request.',
     request: z.object({ text: z.string() }),

@@ -5,13 +5,13 @@ import { join } from 'node:path';
 import { nkeys } from 'nats';
 import { natsConfig } from '../../bus/nats/serverConfig.ts';
 import { startNatsServer } from '../../cluster/host/servers/natsServer.ts';
-import type { Verbs } from '../../protocol/declaration.ts';
+import type { RpcMethodTable } from '../../protocol/declaration.ts';
 import type { Role } from '../../protocol/roles.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 
 interface ServerOptions {
   readonly cluster: string;
-  readonly verbs: Verbs;
+  readonly verbs: RpcMethodTable;
   readonly logins: Readonly<Record<string, Role>>;
   /** Modifies the server configuration. */
   readonly edit?: (config: string) => string;

@@ -17,7 +17,7 @@ import {
 import { type RealCluster, startCluster } from './realCluster.ts';
 
 /** This many kills take less than three minutes. */
-const killsDefault = 14;
+const killCountDefault = 14;
 const failoverTimeoutMs = 30_000;
 const settleTimeoutMs = 60_000;
 
@@ -59,8 +59,8 @@ const waitUntilSettled = (cluster: RealCluster, checker: InvariantChecker, prefe
     'a settled cluster',
     async () => {
       const replies = await pollEpochs(cluster, checker);
-      const doAllAgree = replies.every((reply) => reply?.synchronized && reply.clusterHead === preferredLeader);
-      return doAllAgree ? replies[0] : undefined;
+      const hasAgreedLeader = replies.every((reply) => reply?.synchronized && reply.clusterHead === preferredLeader);
+      return hasAgreedLeader ? replies[0] : undefined;
     },
     settleTimeoutMs,
   );
@@ -89,7 +89,7 @@ const killOnce = async (cluster: RealCluster, checker: InvariantChecker, leader:
 
 export const failoverBench: Bench = {
   run: async (args, logProgress): Promise<BenchReport> => {
-    const kills = parseCountOption(args, '--kills', killsDefault);
+    const kills = parseCountOption(args, '--kills', killCountDefault);
     const cluster = await startCluster();
     const checker = new InvariantChecker();
     const rounds: Round[] = [];
@@ -106,19 +106,19 @@ export const failoverBench: Bench = {
       await cluster.stop();
     }
     const failoverTimes = rounds.map(({ failoverMs }) => failoverMs);
-    const leadershipTimes = rounds.map(({ leadingAgainMs }) => leadingAgainMs);
+    const reelectionTimes = rounds.map(({ leadingAgainMs }) => leadingAgainMs);
     return {
       name: 'failover',
       machine: describeMachine(),
       figures: {
         'kill to accepted beacon': figure('ms', failoverTimes),
         'kill to node back': figureFromSamples('ms', rounds, ({ restartMs }) => restartMs),
-        'kill to leading again': figure('ms', leadershipTimes),
+        'kill to leading again': figure('ms', reelectionTimes),
       },
       bars: [
         checkThreshold('failover p50', quantile(failoverTimes, 0.5), 'ms', '<=', 2_000),
         checkThreshold('failover p99', quantile(failoverTimes, 0.99), 'ms', '<=', 5_000),
-        checkThreshold('earliest lead again', Math.min(...leadershipTimes), 'ms', '>=', labParameters.holdDownMs),
+        checkThreshold('earliest lead again', Math.min(...reelectionTimes), 'ms', '>=', labParameters.holdDownMs),
         checkThreshold('invariant violations', checker.violations, '', '<=', 0),
       ],
     };

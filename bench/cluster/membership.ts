@@ -53,7 +53,7 @@ const adoptionTimes = ({ dir, nodes }: RealCluster, seq: number): readonly numbe
   });
 
 /** Pushes a snapshot, and returns the time in ms until each node adopted it. */
-const pushOnce = async (cluster: RealCluster): Promise<readonly number[]> => {
+const pushSnapshot = async (cluster: RealCluster): Promise<readonly number[]> => {
   const files = readClusterFiles(cluster.dir);
   const currentMembership = readClusterMembership(files);
   const admin = readNkey(clusterPaths(cluster.dir).key('admin'));
@@ -72,7 +72,7 @@ const pushOnce = async (cluster: RealCluster): Promise<readonly number[]> => {
   );
 };
 
-const measurePushes = async (logProgress: (line: string) => void): Promise<readonly number[]> => {
+const measureSnapshotPropagation = async (logProgress: (line: string) => void): Promise<readonly number[]> => {
   const root = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
   const dir = join(root, 'bench');
   execFileSync(process.execPath, [
@@ -88,7 +88,7 @@ const measurePushes = async (logProgress: (line: string) => void): Promise<reado
   try {
     const samples: number[] = [];
     for (let push = 0; push < pushCount; push++) {
-      const times = await pushOnce(cluster);
+      const times = await pushSnapshot(cluster);
       logProgress(`the last of ${times.length} nodes after ${Math.round(Math.max(...times))} ms`);
       samples.push(...times);
     }
@@ -102,7 +102,7 @@ const measurePushes = async (logProgress: (line: string) => void): Promise<reado
 export const membershipBench: Bench = {
   run: async (_args, logProgress): Promise<BenchReport> => {
     const verificationTimes = await measureVerification();
-    const adoptionDelays = await measurePushes(logProgress);
+    const adoptionDelays = await measureSnapshotPropagation(logProgress);
     return {
       name: 'membership',
       machine: describeMachine({}),

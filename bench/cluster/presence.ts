@@ -66,19 +66,19 @@ export const presenceBench: Bench = {
       devices: deviceCount,
     });
     cluster.start(measuredNode);
-    const corePercentages: number[] = [];
+    const cpuPercentages: number[] = [];
     for (let roundIndex = 0; roundIndex <= rounds; roundIndex++) {
       await cluster.clock.advance(intervalMs);
       const cpuMs = await measureRound(cluster);
       logProgress(`${Math.round(cpuMs)} ms of CPU time for the messages of ${memberCount} members`);
       // The first round is a warm-up.
-      if (roundIndex > 0) corePercentages.push((100 * cpuMs) / intervalMs);
+      if (roundIndex > 0) cpuPercentages.push((100 * cpuMs) / intervalMs);
     }
     return {
       name: 'presence',
       machine: describeMachine({}),
-      figures: { 'CPU time for 1 000 members': figure('% of a core', corePercentages) },
-      bars: [checkThreshold('CPU time for 1 000 members', median(corePercentages), '% of a core', '<=', 1)],
+      figures: { 'CPU time for 1 000 members': figure('% of a core', cpuPercentages) },
+      bars: [checkThreshold('CPU time for 1 000 members', median(cpuPercentages), '% of a core', '<=', 1)],
     };
   },
 };

@@ -5,10 +5,10 @@
 import { defineBench } from '../report.ts';
 import { requests } from './requests.ts';
 import { rows } from './rows.ts';
-import { seals } from './seals.ts';
+import { measureShareEncryption } from './seals.ts';
 
 /** `rows` comes first, because it measures the memory of the whole process. */
-export const deliveryBench = defineBench('delivery', { rows, seals, requests }, (isQuick, logProgress) => ({
+export const deliveryBench = defineBench('delivery', { rows, seals: measureShareEncryption, requests }, (isQuick, logProgress) => ({
   rounds: isQuick ? 1 : 3,
   logProgress,
 }));

@@ -13,7 +13,7 @@ import { createBusTransport, type DeliveryTransport } from '../../client/deliver
 import { findFreePorts } from '../../cluster/host/servers/ports.ts';
 import { toBase64, utf8 } from '../../protocol/bytes.ts';
 import { openCurve } from '../../protocol/delivery/curve.ts';
-import { backupInfo, requestBytes } from '../../protocol/delivery/seal.ts';
+import { backupHpkeInfo, requestSigningInput } from '../../protocol/delivery/seal.ts';
 import type { ShareRequest } from '../../protocol/delivery/verbs.ts';
 import { sealFor } from '../../protocol/identity/seal.ts';
 import { createRandom } from '../../runtime/world/random.ts';
@@ -69,12 +69,12 @@ const prepareRequests = async ({ bus, clock, cluster, dir }: RealCluster, allHol
   const createBackup = async (_: unknown, index: number): Promise<(() => ShareRequest)[]> => {
     const firstHolderIndex = (index * holdersPerBackup) % allHolders.length;
     const recipients = allHolders.slice(firstHolderIndex, firstHolderIndex + holdersPerBackup);
-    const sealedSecret = sealFor(kexKey, utf8('the secret'), { info: backupInfo }, (length) => random.bytes(length));
+    const sealedSecret = sealFor(kexKey, utf8('the secret'), { info: backupHpkeInfo }, (length) => random.bytes(length));
     const request = { threshold: 2, to: recipients.map(({ name }) => name), secret: toBase64(sealedSecret) };
     const { backup_id } = await askVerb(bus, 'validator-1', 'delivery.create', request, requestOptions);
     return recipients.map(({ name, secret, publicKey }) => () => {
       const fields = { client_id: name, nonce: toBase64(random.bytes(16)), timestamp: Math.floor(clock.now()) };
-      const signedBytes = requestBytes(cluster, 'request', fields, [backup_id, publicKey]);
+      const signedBytes = requestSigningInput(cluster, 'request', fields, [backup_id, publicKey]);
       const signature = toBase64(curve.sign(secret, signedBytes));
       return { ...fields, backup_id, client_public_key: toBase64(publicKey), signature };
     });

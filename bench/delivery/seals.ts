@@ -31,20 +31,20 @@ const measureRate = (work: () => void): number => {
   return count / ((user + system) / 1e6);
 };
 
-const createSealer = (curve: Curve) => {
+const createShareEncryptor = (curve: Curve) => {
   const recipient = curve.publicKey(secret);
   return () => void sealShare(curve, recipient, share, context, (length) => randomBytes(length));
 };
 
 type Eciesjs = { readonly encrypt: (publicKey: Uint8Array, data: Uint8Array) => Uint8Array };
 
-export const seals = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> => {
+export const measureShareEncryption = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> => {
   const nativeCurve = openNativeCurve();
   const { encrypt } = createRequire(findComparisonManifest())('eciesjs') as Eciesjs;
   const recipient = nodeCurve.publicKey(secret);
   const sealers: Record<string, () => void> = {
-    ...(nativeCurve === undefined ? {} : { native: createSealer(nativeCurve) }),
-    node: createSealer(nodeCurve),
+    ...(nativeCurve === undefined ? {} : { native: createShareEncryptor(nativeCurve) }),
+    node: createShareEncryptor(nodeCurve),
     eciesjs: () => void encrypt(recipient, share),
   };
   const samples: Record<string, number[]> = {};
@@ -56,6 +56,6 @@ export const seals = async ({ rounds, logProgress }: RunOptions): Promise<PartRe
     }
   const figures: Record<string, Figure> = {};
   for (const [name, rates] of Object.entries(samples)) figures[`seals, ${name}`] = figure('1/s', rates);
-  const fastest = nativeCurve === undefined ? 'node' : 'native';
-  return { figures, bars: [checkThreshold(`seals, ${fastest}`, median(samples[fastest] ?? []), '1/s', '>=', 3_000)] };
+  const fastestCurveName = nativeCurve === undefined ? 'node' : 'native';
+  return { figures, bars: [checkThreshold(`seals, ${fastestCurveName}`, median(samples[fastestCurveName] ?? []), '1/s', '>=', 3_000)] };
 };

@@ -32,7 +32,7 @@ import {
 const megabyte = 1e6;
 
 /** Number of bytes per round, which takes half a second at the minimum speed. */
-const roundBytes = 32 * 2 ** 20;
+const bytesPerRound = 32 * 2 ** 20;
 
 const chunkBytes = 65_536;
 
@@ -54,7 +54,7 @@ interface ParserInput {
   readonly repetitions: number;
 }
 
-const buildParserInput = (capture: Capture, bytesMin = roundBytes): ParserInput => {
+const buildParserInput = (capture: Capture, bytesMin = bytesPerRound): ParserInput => {
   const records = Math.ceil(2 ** 20 / capture.record.length);
   const bytes = repeated({ ...capture, head: new Uint8Array() }, records);
   return { bytes, records, repetitions: Math.ceil(bytesMin / bytes.length) };
@@ -105,7 +105,7 @@ const measurePeakMemory = async (capture: Capture): Promise<number> => {
 /** Minimum parser speed as a fraction of the baseline. An absolute limit in MB/s would depend on the machine. */
 const speedRatioMin = 1 / 3;
 
-const parsersPart = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> => {
+const benchmarkParsers = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> => {
   const [nexmon] = captures;
   if (nexmon === undefined) throw new BenchError('there are no captures');
   const memory = await measurePeakMemory(nexmon);
@@ -196,7 +196,7 @@ const readSamples = async (path: string) => {
   };
 };
 
-const iqPart = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> => {
+const benchmarkIqSamples = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> => {
   const folder = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
   try {
     const path = join(folder, 'samples.raw');
@@ -208,16 +208,16 @@ const iqPart = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> 
       results.push(sample);
       logProgress(`iq: ${sample.gigabytes.toFixed(2)} GB, ${sample.perCore.toFixed(1)} × real time`);
     }
-    const perCore = results.map((sample) => sample.perCore);
+    const speedsPerCore = results.map((sample) => sample.perCore);
     const rss = results.map((sample) => sample.rss);
     return {
       figures: {
-        'IQ at 20 Msps, by CPU time': figure('× real time', perCore),
+        'IQ at 20 Msps, by CPU time': figure('× real time', speedsPerCore),
         'IQ at 20 Msps, by the clock': figureFromSamples('× real time', results, ({ byWallClock }) => byWallClock),
         'IQ, memory': figure('MB', rss),
       },
       bars: [
-        checkThreshold('IQ at 20 Msps on one core', median(perCore), '× real time', '>=', 5),
+        checkThreshold('IQ at 20 Msps on one core', median(speedsPerCore), '× real time', '>=', 5),
         checkThreshold('IQ, RSS on a 1 GB stream', Math.max(...rss), 'MB', '<=', 200),
       ],
     };
@@ -229,8 +229,8 @@ const iqPart = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> 
 // ── Definition ───────────────────────────────────────────────────────────────
 
 const parts: Readonly<Record<string, (scale: RunOptions) => Promise<PartResult>>> = {
-  parsers: parsersPart,
-  iq: iqPart,
+  parsers: benchmarkParsers,
+  iq: benchmarkIqSamples,
 };
 
 const roundsDefault = 5;

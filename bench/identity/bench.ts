@@ -19,8 +19,8 @@ import { Members } from '../../protocol/membership/types.ts';
 import { verifySnapshot } from '../../protocol/membership/verify.ts';
 import { type MatFields, signatureBytes } from '../../protocol/messages.ts';
 import { parseParameters } from '../../protocol/parameters.ts';
-import { decodeMat, type MatVerifierState, validateMat } from '../../protocol/tokens/mats.ts';
-import type { MatReply } from '../../protocol/tokens/verbs.ts';
+import { decodeToken, type TokenVerifierState, validateToken } from '../../protocol/tokens/mats.ts';
+import type { TokenReply } from '../../protocol/tokens/verbs.ts';
 import { signedBytes, signMessage } from '../../protocol/wire.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { silentLog } from '../../runtime/observability/log/log.ts';
@@ -45,7 +45,7 @@ import {
   quantile,
   type RunOptions,
 } from '../report.ts';
-import { burst } from './burst.ts';
+import { measureTokenBurst } from './burst.ts';
 
 // ── Key rotation for 100,000 devices on a full validator ──
 
@@ -59,7 +59,7 @@ const bytesPerMb = 1e6;
  * Enrols the devices. Only the first secret comes from key agreement, because doing that for all would dominate the run
  * time.
  */
-const enrolFleet = (store: Store, { agree }: Identity): void => {
+const enrolDevices = (store: Store, { agree }: Identity): void => {
   const random = createRandom();
   const devices = Array.from({ length: deviceCount }, (_, index) => {
     const kexKey = random.bytes(32);
@@ -86,7 +86,7 @@ const startNode = async (clock: Clock, store: Store): Promise<System> => {
     memberSeed: node.member.seed,
     kexSecret: node.kex.secret,
   });
-  enrolFleet(store, identity);
+  enrolDevices(store, identity);
   const bus = new MemoryHub({ clock }).connect({ cluster: 'bench', node: name, role, clock, random });
   const config = {
     parameters,
@@ -177,7 +177,7 @@ const summarizeRotations = (rounds: readonly Round[]): PartResult => {
 // ── Tokens: verification against a bare signature check, and issuance by two of three validators ──
 
 /** Number of verifications per sample, which takes a tenth of a second. */
-const verifications = 1_000;
+const verificationsPerSample = 1_000;
 const tokensPerRound = 20;
 /** The DER header of an Ed25519 public key (RFC 8410). */
 const spkiPrefix = Buffer.from('302a300506032b6570032100', 'hex');
@@ -203,7 +203,7 @@ const createTokenFixture = async () => {
     matId: random.bytes(16),
     issuedAtMs: Math.floor(clock.now()),
   };
-  const view: MatVerifierState = {
+  const view: TokenVerifierState = {
     clusterId: cluster,
     genesisMs: plan.genesisMs,
     members: new Members(snapshot),
@@ -221,8 +221,8 @@ const createTokenFixture = async () => {
 const measureRate = (run: () => boolean): number => {
   const clock = createClock();
   const startMs = clock.elapsed();
-  for (let n = 0; n < verifications; n++) if (!run()) throw new BenchError('a valid token was refused');
-  return (1_000 * verifications) / (clock.elapsed() - startMs);
+  for (let n = 0; n < verificationsPerSample; n++) if (!run()) throw new BenchError('a valid token was refused');
+  return (1_000 * verificationsPerSample) / (clock.elapsed() - startMs);
 };
 
 const measureVerification = async (rounds: number) => {
@@ -232,7 +232,7 @@ const measureVerification = async (rounds: number) => {
   const message = signedBytes('mat', cluster, token.subarray(0, -signatureBytes));
   const signature = token.subarray(-signatureBytes);
   const verifySignature = () => verify(null, message, key, signature);
-  const verifyToken = () => validateMat(decodeMat(token), view) === 'ok';
+  const verifyToken = () => validateToken(decodeToken(token), view) === 'ok';
   measureRate(verifySignature);
   measureRate(verifyToken);
   const samples = { signatureRates: [] as number[], tokenRates: [] as number[] };
@@ -263,7 +263,7 @@ const measureIssuance = async (rounds: number): Promise<readonly number[]> => {
         const { mat } = (await runningCluster.bus.ask('validator-1', 'mat.grant', {
           devicePseudonym,
           epoch,
-        })) as MatReply;
+        })) as TokenReply;
         if (mat.issuers.length !== 2) throw new BenchError('a token was not signed by two validators');
         // The first round is a warm-up that loads code and prepares nonces.
         if (n >= tokensPerRound) durationsMs.push(clock.elapsed() - startMs);
@@ -300,7 +300,7 @@ const tokens = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> 
 // ── Definition ───────────────────────────────────────────────────────────────
 
 /** `rotation` comes first, because it measures the memory of the whole process. */
-export const identityBench = defineBench('identity', { rotation, tokens, burst }, (isQuick, logProgress) => ({
+export const identityBench = defineBench('identity', { rotation, tokens, burst: measureTokenBurst }, (isQuick, logProgress) => ({
   rounds: isQuick ? 1 : 5,
   logProgress,
 }));

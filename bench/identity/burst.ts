@@ -19,7 +19,7 @@ import { checkThreshold, figure, type PartResult, type RunOptions } from '../rep
  * With two validators, one signature is enough for a token. With three, two must sign together, which is much slower,
  * so that setup has fewer devices.
  */
-const setups = [
+const clusterSetups = [
   { validators: 2, devices: 500 },
   { validators: 3, devices: 60 },
 ] as const;
@@ -60,14 +60,14 @@ const currentEpoch = async ({ bus }: RealCluster): Promise<number> =>
 const runBurst = async (cluster: RealCluster, clients: readonly Client[], macs: readonly Uint8Array[]) => {
   const epoch = await currentEpoch(cluster);
   const startMs = cluster.clock.elapsed();
-  const admissions = clients.flatMap((client, clientIndex) =>
+  const tokenRequests = clients.flatMap((client, clientIndex) =>
     macs
       .filter((_, index) => index % clients.length === clientIndex)
       .map(async (deviceMac) =>
         client.issueToken(await client.deriveKeys({ deviceMac, epoch }, callOptions), callOptions),
       ),
   );
-  await Promise.all(admissions);
+  await Promise.all(tokenRequests);
   return (1_000 * macs.length) / (cluster.clock.elapsed() - startMs);
 };
 
@@ -101,12 +101,12 @@ const measure = async (dir: string, devices: number, rounds: number) => {
   }
 };
 
-export const burst = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> => {
+export const measureTokenBurst = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> => {
   const random = createRandom();
   const folder = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
   try {
     const results = [];
-    for (const { validators, devices } of setups) {
+    for (const { validators, devices } of clusterSetups) {
       const [port = 0, websocketPort = 0] = await findFreePorts(random);
       const nats = { url: `nats://127.0.0.1:${port}`, websocketPort };
       const dir = join(folder, `lab${validators}`);

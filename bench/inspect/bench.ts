@@ -4,13 +4,13 @@
  * one part, and `--quick` shortens the run.
  */
 
-import { observation } from '../actors/observation.ts';
+import { measureViewerOverhead } from '../actors/observation.ts';
 import { measureInterleaved } from '../actors/rounds.ts';
 import { type ComparisonOptions, checkUnwatchedOverhead } from '../actors/throughput.ts';
 import { type Bench, buildReport, figure, findComparisonManifest, type PartResult, selectParts } from '../report.ts';
 import { page } from './page.ts';
-import { program } from './program.ts';
-import { recorder } from './recorder.ts';
+import { measureInspectorOverhead } from './program.ts';
+import { measureRecorderOverhead } from './recorder.ts';
 
 const warmUpMs = 1_000;
 const measureMs = 150;
@@ -43,9 +43,9 @@ const unwatched = async ({
 
 const parts: Readonly<Record<string, (scale: ComparisonOptions) => Promise<PartResult>>> = {
   unwatched,
-  recorder,
-  observation,
-  program,
+  recorder: measureRecorderOverhead,
+  observation: measureViewerOverhead,
+  program: measureInspectorOverhead,
   page,
 };
 const fullRun = { generations: 3, rounds: 4 };

@@ -1,8 +1,8 @@
 /** A plain XState program with `isochron/inspect`. */
 import { createActor } from 'xstate';
 import { createInspect } from '../../client/inspect.ts';
-import type { Contestant, OpenContestant } from '../actors/contestant.ts';
+import type { BenchSubject, SubjectFactory } from '../actors/contestant.ts';
 import { inspectedCounter } from './counter.ts';
 
-export const open: OpenContestant = ({ viewer = '' }): Contestant =>
+export const open: SubjectFactory = ({ viewer = '' }): BenchSubject =>
   inspectedCounter((machine) => createActor(machine, { inspect: createInspect({ url: viewer }) }));

@@ -75,7 +75,7 @@ interface Samples {
 }
 
 /** Clicks an element, and resolves with the time until the next frame was painted. */
-const clickAndDraw = (target: Locator): Promise<number> =>
+const measureClickToPaint = (target: Locator): Promise<number> =>
   target.first().evaluate(
     (element: { click(): void }) =>
       new Promise<number>((resolve) => {
@@ -110,7 +110,7 @@ const clickThroughViews = async (
   const startMs = performance.now();
   for (const target of targets) {
     await target.first().waitFor();
-    clickMs.push(await clickAndDraw(target));
+    clickMs.push(await measureClickToPaint(target));
     await page.waitForTimeout(settleMs);
   }
   cpuPercentages.push((percent * ((await readCpuMs(session)) - beforeMs)) / (performance.now() - startMs));

@@ -13,7 +13,7 @@ const kinds = ['xstate', 'inspected', 'inspectedByStately'] as const;
 type Kind = (typeof kinds)[number];
 
 const warmUpMs = 2_000;
-const paceMs = 1_000;
+const sampleDurationMs = 1_000;
 const percent = 100;
 
 interface WebSocketServer {
@@ -27,14 +27,14 @@ interface WsModule {
 }
 
 /** Starts a server for each inspector, and counts the messages that they receive. */
-const openViewers = async (comparisonManifest: string) => {
+const startInspectorServers = async (comparisonManifest: string) => {
   const messageCounts = { inspected: 0, inspectedByStately: 0 };
   const hub = createProgramHub({ clock: createClock() });
   const server = createServer((request, response) => {
     if (request.method === 'POST') messageCounts.inspected++;
     void hub.handle(request, response);
   });
-  const inspected = await listenOnPort(server, '127.0.0.1', 0);
+  const inspectorUrl = await listenOnPort(server, '127.0.0.1', 0);
   const { WebSocketServer } = createRequire(comparisonManifest)('ws') as WsModule;
   const sockets = new WebSocketServer({ host: '127.0.0.1', port: 0 });
   sockets.on('connection', (socket) => socket.on('message', () => messageCounts.inspectedByStately++));
@@ -44,7 +44,7 @@ const openViewers = async (comparisonManifest: string) => {
     server.closeAllConnections();
     sockets.close();
   };
-  return { messageCounts, close, urls: { inspected, inspectedByStately: `ws://127.0.0.1:${sockets.address().port}` } };
+  return { messageCounts, close, urls: { inspected: inspectorUrl, inspectedByStately: `ws://127.0.0.1:${sockets.address().port}` } };
 };
 
 const measure = async ({
@@ -55,7 +55,7 @@ const measure = async ({
 }: ComparisonOptions): Promise<Readonly<Record<Kind, number[]>>> => {
   const samples: Record<Kind, number[]> = { xstate: [], inspected: [], inspectedByStately: [] };
   for (let generation = 1; generation <= generations; generation++) {
-    const { messageCounts, close, urls } = await openViewers(comparisonManifest);
+    const { messageCounts, close, urls } = await startInspectorServers(comparisonManifest);
     const participants = new Map<Kind, Participant>();
     try {
       for (const kind of kinds) {
@@ -65,7 +65,7 @@ const measure = async ({
       for (const participant of participants.values()) await participant.runTask('pace', warmUpMs);
       for (let round = 0; round < rounds; round++) {
         for (const kind of rotate(kinds, round))
-          samples[kind].push(await (participants.get(kind) as Participant).runTask('pace', paceMs));
+          samples[kind].push(await (participants.get(kind) as Participant).runTask('pace', sampleDurationMs));
       }
       if (messageCounts.inspected === 0 || messageCounts.inspectedByStately === 0)
         throw new BenchError('a viewer received nothing');
@@ -78,10 +78,10 @@ const measure = async ({
   return samples;
 };
 
-export const program = async (scale: ComparisonOptions): Promise<PartResult> => {
+export const measureInspectorOverhead = async (scale: ComparisonOptions): Promise<PartResult> => {
   const { xstate, inspected, inspectedByStately } = await measure(scale);
   const toPercentages = (samples: readonly number[]) => samples.map((coreFraction) => percent * coreFraction);
-  const addedPercentages = inspected.map(
+  const overheadPercentages = inspected.map(
     (coreFraction, round) => percent * (coreFraction - (xstate[round] ?? Number.NaN)),
   );
   const ratiosToStately = ratios(inspected, inspectedByStately);
@@ -93,7 +93,7 @@ export const program = async (scale: ComparisonOptions): Promise<PartResult> => 
       'program, isochron/inspect / @statelyai/inspect': figure('×', ratiosToStately),
     },
     bars: [
-      checkThreshold('program, added by isochron/inspect', median(addedPercentages), '% of a core', '<=', 10),
+      checkThreshold('program, added by isochron/inspect', median(overheadPercentages), '% of a core', '<=', 10),
       checkThreshold('program, isochron/inspect / @statelyai/inspect', median(ratiosToStately), '×', '<=', 1),
     ],
   };

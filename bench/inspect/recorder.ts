@@ -26,7 +26,7 @@ const context = {
   timing: { electionTimeoutMs: 1_200, answerTimeoutMs: 300, coordinatorTimeoutMs: 450, holdDownMs: 3_600 },
   peers: ['validator-1', 'validator-2', 'validator-3', 'validator-4'],
 };
-const flip = { type: 'flip', from: 'validator-2', term: 514 };
+const flipEvent = { type: 'flip', from: 'validator-2', term: 514 };
 
 /** The worst case for the recorder: every event changes the state, and the actor does nothing else. */
 const machine = createMachine({
@@ -54,7 +54,7 @@ const measureEvents = async (samples: number): Promise<Record<'on' | 'off', numb
   const { record } = Child.prototype;
   const micros: Record<'on' | 'off', number[]> = { on: [], off: [] };
   const sendAll = async (): Promise<void> => {
-    for (let i = 0; i < eventsPerSample; i++) await ref.send(flip);
+    for (let i = 0; i < eventsPerSample; i++) await ref.send(flipEvent);
   };
   try {
     await sendAll();
@@ -79,17 +79,17 @@ const measureCopy = async (): Promise<number> => {
   const copier = new StepCopier();
   const view = { status: 'active', value: 'on', context, tags: new Set<string>(), error: undefined } as const;
   const micros = await measureCpuMicros(() => {
-    for (let second = 1; second <= copiesPerSample; second++) copier.copy(second * 1_000, 'on', flip, view);
+    for (let second = 1; second <= copiesPerSample; second++) copier.copy(second * 1_000, 'on', flipEvent, view);
   });
   return micros / copiesPerSample;
 };
 
-export const recorder = async ({ generations, rounds }: ComparisonOptions): Promise<PartResult> => {
+export const measureRecorderOverhead = async ({ generations, rounds }: ComparisonOptions): Promise<PartResult> => {
   const { on: withRecorder, off: withoutRecorder } = await measureEvents(generations * rounds * samplesPerRound);
   const copyMicros: number[] = [];
   for (let round = 0; round < generations * rounds; round++) copyMicros.push(await measureCopy());
   const overhead = ratios(withRecorder, withoutRecorder);
-  const copyPercent = (100 * copiesPerSecond * median(copyMicros)) / 1_000_000;
+  const copyCpuPercent = (100 * copiesPerSecond * median(copyMicros)) / 1_000_000;
   return {
     figures: {
       'state change with the flight recorder': figure('µs', withRecorder),
@@ -99,7 +99,7 @@ export const recorder = async ({ generations, rounds }: ComparisonOptions): Prom
     },
     bars: [
       checkThreshold('flight recorder, CPU time per state change', median(overhead), '×', '<=', 1.1),
-      checkThreshold('flight recorder, copying at the rate limit', copyPercent, '% of a core', '<=', 0.1),
+      checkThreshold('flight recorder, copying at the rate limit', copyCpuPercent, '% of a core', '<=', 0.1),
     ],
   };
 };

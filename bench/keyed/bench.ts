@@ -1,10 +1,10 @@
 /** `bench -- keyed` measures keyed actors and durable jobs. Each part is described in its own file. */
 import { defineBench } from '../report.ts';
-import { listing } from './listing.ts';
-import { overload } from './overload.ts';
+import { benchmarkListing } from './listing.ts';
+import { benchmarkOverload } from './overload.ts';
 import type { Plan, WorkloadSize } from './plan.ts';
-import { realistic } from './realistic.ts';
-import { rivals } from './rivals.ts';
+import { benchmarkRealisticLoads } from './realistic.ts';
+import { benchmarkCompetitors } from './rivals.ts';
 import { scale } from './scale.ts';
 
 const fullSize: WorkloadSize = {
@@ -33,12 +33,12 @@ const quickSize: WorkloadSize = {
 };
 
 const parts = {
-  rivals,
-  realistic,
+  rivals: benchmarkCompetitors,
+  realistic: benchmarkRealisticLoads,
   scale,
-  overload: (plan: Plan) => overload('overload', plan),
-  capacity: (plan: Plan) => overload('capacity', plan),
-  listing,
+  overload: (plan: Plan) => benchmarkOverload('overload', plan),
+  capacity: (plan: Plan) => benchmarkOverload('capacity', plan),
+  listing: benchmarkListing,
 };
 
 export const keyedBench = defineBench<Plan>('keyed', parts, (isQuick, logProgress) => ({

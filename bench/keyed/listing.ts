@@ -1,5 +1,5 @@
 /**
- * The `listing` part measures queries over many stored actors. The baseline is a NATS key-value bucket that is scanned
+ * The `benchmarkListing` part measures queries over many stored actors. The baseline is a NATS key-value bucket that is scanned
  * in full for each page.
  */
 import { jetstream } from '@nats-io/jetstream';
@@ -121,7 +121,7 @@ const measure = async (
   };
 };
 
-export const listing = (plan: Plan): Promise<PartResult> =>
+export const benchmarkListing = (plan: Plan): Promise<PartResult> =>
   withDirectory(async (directory) => {
     const server = await startNats(directory, { fsync: false });
     return measure(server.url, plan).finally(() => server.stop());

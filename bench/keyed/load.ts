@@ -4,7 +4,7 @@ import type { CartClient } from './cart.ts';
 import type { WorkloadSize } from './plan.ts';
 
 /** The number of concurrent callers in the throughput workloads. */
-export const callers = 256;
+export const callerConcurrency = 256;
 const readerCount = 32;
 /** Larger key ranges are checked by sampling. */
 const checkedKeysMax = 2_000;

@@ -5,29 +5,29 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BenchError, checkThreshold, type PartResult, quantile } from '../report.ts';
-import { callers, KeyRange, measureSteadyState, runClosedLoop } from './load.ts';
+import { callerConcurrency, KeyRange, measureSteadyState, runClosedLoop } from './load.ts';
 import type { Plan, TrialResults, WorkloadSize } from './plan.ts';
 import { cart, createCartClient, openShop, type Storage } from './systems/isochron.ts';
 import { retry } from './testbed.ts';
 import { runOnStorages } from './trials.ts';
-import { warmKeys } from './workloads.ts';
+import { warmKeyCount } from './workloads.ts';
 
 const overloadFactor = 10;
-const goodputMin = 0.8;
+const goodputRatioMin = 0.8;
 /**
  * The CPU time of each event. Without it, generating ten times the peak load would itself need more CPU time than
  * the actors.
  */
 const workMs = 0.5;
 /** A queue capacity of about one second of work, as docs/retries.md recommends for a service. */
-export const serviceCapacity = 2_000;
+export const serviceQueueCapacity = 2_000;
 /**
  * The minimum offered load, as a multiple of the peak. The generator shares its event loop with the runtime, so it
  * misses this threshold if that loop stalls.
  */
-const offeredMin = 0.9 * overloadFactor;
+const offeredLoadFactorMin = 0.9 * overloadFactor;
 /** Only every nth latency is recorded, so that the samples do not inflate the memory figure. */
-const sampleEvery = 17;
+const latencySampleInterval = 17;
 
 /** Calls `send` at a fixed rate, and returns the number of calls. */
 const runOpenLoop = async (send: (i: number) => void, perSecond: number, durationMs: number): Promise<number> => {
@@ -48,7 +48,7 @@ export const overloadTrial = async (
   capacity?: number,
 ): Promise<TrialResults> => {
   const { system, usage } = await openShop(directory, storage, capacity);
-  const range = new KeyRange(createCartClient(system), 'cart', warmKeys);
+  const range = new KeyRange(createCartClient(system), 'cart', warmKeyCount);
   // Unlike `send`, a request distinguishes a rejected event from one whose outcome is unknown.
   const request = async (i: number) => {
     const { outcome } = await system.actor(cart, range.keyAt(i)).request({ type: 'add', workMs });
@@ -58,8 +58,8 @@ export const overloadTrial = async (
   const requestOrFail = async (i: number): Promise<void> => {
     if ((await request(i)) !== 'handled') throw new BenchError('an event failed while the peak was being measured');
   };
-  await runClosedLoop(requestOrFail, { callers, count: warmKeys });
-  const { perSecond: peakRate } = await measureSteadyState(requestOrFail, callers, size);
+  await runClosedLoop(requestOrFail, { callers: callerConcurrency, count: warmKeyCount });
+  const { perSecond: peakRate } = await measureSteadyState(requestOrFail, callerConcurrency, size);
 
   const counts = { handled: 0, rejected: 0, unknown: 0 };
   const latencies = { handled: [] as number[], rejected: [] as number[], unknown: [] as number[] };
@@ -67,7 +67,7 @@ export const overloadTrial = async (
     const sentMs = performance.now();
     const outcome = await request(i);
     counts[outcome]++;
-    if (i % sampleEvery === 0) latencies[outcome].push(performance.now() - sentMs);
+    if (i % latencySampleInterval === 0) latencies[outcome].push(performance.now() - sentMs);
   };
   const startMs = performance.now();
   const offeredCount = await runOpenLoop(send, overloadFactor * peakRate, size.overloadMs);
@@ -98,13 +98,13 @@ export const overloadTrial = async (
   };
 };
 
-export const overload = async (name: 'overload' | 'capacity', plan: Plan): Promise<PartResult> => {
+export const benchmarkOverload = async (name: 'overload' | 'capacity', plan: Plan): Promise<PartResult> => {
   const { storages, ...part } = await runOnStorages(name, plan);
   const checkMinimum = (label: string, limit: number) =>
     checkThreshold(label, part.figures[label]!.median, '×', '>=', limit);
   const bars = storages.flatMap((storage) => [
-    checkMinimum(`${storage}: offered load / peak`, offeredMin),
-    checkMinimum(`${storage}: goodput / peak`, goodputMin),
+    checkMinimum(`${storage}: offered load / peak`, offeredLoadFactorMin),
+    checkMinimum(`${storage}: goodput / peak`, goodputRatioMin),
   ]);
   return { ...part, bars };
 };

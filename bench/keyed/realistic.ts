@@ -22,7 +22,7 @@ const replicatedStorage = 'NATS with three replicas';
 const callers = 64;
 const keyCount = 128;
 const dayMs = 86_400_000;
-const rememberedIds = 1_000;
+const dedupIdCount = 1_000;
 /** This many order lines take about a kilobyte in CBOR. */
 const linesPerKb = 24;
 
@@ -91,7 +91,7 @@ const measureWorkflows = async (setup: TrialSetup): Promise<TrialResults> => {
   return results;
 };
 
-const measureFullIdTable = async (setup: TrialSetup): Promise<TrialResults> => {
+const measureWithFullDedupTable = async (setup: TrialSetup): Promise<TrialResults> => {
   const definition = defineActor({
     name: 'receipts',
     machine: cartMachine,
@@ -103,7 +103,7 @@ const measureFullIdTable = async (setup: TrialSetup): Promise<TrialResults> => {
     const { outcome } = await system.actor(definition, 'cart').request({ type: 'add' }, { id: randomUUID() });
     if (outcome !== 'handled') throw new BenchError(`a request had the outcome ${outcome}`);
   };
-  await runClosedLoop(request, { callers, count: rememberedIds });
+  await runClosedLoop(request, { callers, count: dedupIdCount });
   const results = await measure('sequential requests with 1,000 remembered IDs', request, setup, 1);
   await system.stop();
   return results;
@@ -163,12 +163,12 @@ export const realisticTrial = async (directory: string, storage: string, size: W
     ...(await measureContext(setup, 100)),
     ...(await measureContext(setup, 20, { historyMs: dayMs })),
     ...(await measureWorkflows(setup)),
-    ...(await measureFullIdTable(setup)),
+    ...(await measureWithFullDedupTable(setup)),
     ...(await measureFullStore(setup)),
   };
 };
 
-export const realistic = async (plan: Plan): Promise<PartResult> => {
+export const benchmarkRealisticLoads = async (plan: Plan): Promise<PartResult> => {
   const { figures, notMeasured = {} } = await runOnStorages('realistic', plan, ['NATS', replicatedStorage]);
   return { figures, notMeasured, bars: [] };
 };

@@ -35,7 +35,7 @@ interface Contestant {
   readonly run: (directory: string, size: WorkloadSize) => Promise<TrialResults>;
 }
 
-const actorKinds = 20;
+const actorKindCount = 20;
 const streamsMax = 8;
 
 const measureIsochron = async (directory: string, storage: Storage, size: WorkloadSize): Promise<TrialResults> => {
@@ -78,8 +78,8 @@ export const contestants: Readonly<Record<string, Contestant>> = {
     whyUnavailable: whyBullMqUnavailable,
     run: (directory, size) => measureDurableJobs(bullMqQueue(directory), size),
   },
-  [`${actorKinds} actor kinds`]: {
-    run: async (directory) => ({ streams: [await countStreams(directory, actorKinds), 'streams'] }),
+  [`${actorKindCount} actor kinds`]: {
+    run: async (directory) => ({ streams: [await countStreams(directory, actorKindCount), 'streams'] }),
   },
 };
 
@@ -91,15 +91,15 @@ interface Target {
   readonly limit: number;
 }
 
-const rivalFigureNames = (measurement: string): readonly string[] => [
+const competitorMetricNames = (measurement: string): readonly string[] => [
   `workerd: ${measurement}`,
   `Restate: ${measurement}`,
 ];
 
-const commonTargets = (system: string, warmLimit: number): readonly Target[] => [
-  { name: `${system}: warm keys`, baselines: rivalFigureNames('warm keys'), op: '>=', limit: warmLimit },
-  { name: `${system}: hot key`, baselines: rivalFigureNames('hot key'), op: '>=', limit: 12 },
-  { name: `${system}: new keys`, baselines: rivalFigureNames('new keys'), op: '>=', limit: 6 },
+const commonTargets = (system: string, warmKeysRatioMin: number): readonly Target[] => [
+  { name: `${system}: warm keys`, baselines: competitorMetricNames('warm keys'), op: '>=', limit: warmKeysRatioMin },
+  { name: `${system}: hot key`, baselines: competitorMetricNames('hot key'), op: '>=', limit: 12 },
+  { name: `${system}: new keys`, baselines: competitorMetricNames('new keys'), op: '>=', limit: 6 },
   { name: `${system}: warm keys with IDs`, baselines: [`${system}: warm keys`], op: '>=', limit: 0.8 },
   { name: `${system}: hot key with IDs`, baselines: [`${system}: hot key`], op: '>=', limit: 0.8 },
   { name: `${system}: passivated timers p99`, baselines: [`${system}: active timers p99`], op: '<=', limit: 1.5 },
@@ -130,7 +130,7 @@ const checkTarget = (
   return candidates.sort((a, b) => (op === '>=' ? a.value - b.value : b.value - a.value))[0];
 };
 
-export const rivals = async (plan: Plan): Promise<PartResult> => {
+export const benchmarkCompetitors = async (plan: Plan): Promise<PartResult> => {
   const notMeasured: Record<string, string> = {};
   for (const [system, { whyUnavailable }] of Object.entries(contestants)) {
     const reason = whyUnavailable?.();
@@ -140,8 +140,8 @@ export const rivals = async (plan: Plan): Promise<PartResult> => {
     .filter(([system]) => !(system in notMeasured))
     .map(([system, { isOffline = false }]) => ({ part: 'rivals' as const, system, isOffline }));
   const figures = await runTrials(trials, plan.size.rounds, plan);
-  const streams = `${actorKinds} actor kinds: streams`;
-  const bars = [checkThreshold(streams, figures[streams]!.median, 'streams', '<=', streamsMax)];
+  const streamCountLabel = `${actorKindCount} actor kinds: streams`;
+  const bars = [checkThreshold(streamCountLabel, figures[streamCountLabel]!.median, 'streams', '<=', streamsMax)];
   for (const target of targets) {
     const { name, baselines } = target;
     const ratioCheck = checkTarget(figures, target);

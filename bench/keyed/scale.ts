@@ -4,7 +4,7 @@
  * all of them are passivated.
  */
 import { checkThreshold, type PartResult } from '../report.ts';
-import { callers, KeyRange, runClosedLoop } from './load.ts';
+import { callerConcurrency, KeyRange, runClosedLoop } from './load.ts';
 import type { Plan, TrialResults, WorkloadSize } from './plan.ts';
 import { createCartClient, openShop, passivatingCart, type Storage, type Usage } from './systems/isochron.ts';
 import { retry } from './testbed.ts';
@@ -14,18 +14,18 @@ import { runOnStorages } from './trials.ts';
 const stride = 104_729;
 const processesMax = 3;
 /** The growth that still counts as flat, because single runs vary by about a third. */
-const growthMax = 1.5;
+const growthRatioMax = 1.5;
 
 const formatLabel = (keys: number, processes: number): string =>
   `${keys.toLocaleString('en-US')} keys, ${processes} ${processes === 1 ? 'process' : 'processes'}`;
 
 export const scaleTrial = async (directory: string, storage: Storage, size: WorkloadSize): Promise<TrialResults> => {
-  const shop = await openShop(directory, storage);
-  const range = new KeyRange(createCartClient(shop.system, passivatingCart), 'cart', size.keyCounts[1]);
+  const cartService = await openShop(directory, storage);
+  const range = new KeyRange(createCartClient(cartService.system, passivatingCart), 'cart', size.keyCounts[1]);
   const waitUntilPassivated = async (): Promise<readonly Usage[]> => {
     let usage: readonly Usage[] = [];
     const isIdle = async (): Promise<boolean> => {
-      usage = await shop.usage();
+      usage = await cartService.usage();
       return usage.every(({ activeActors }) => activeActors === 0);
     };
     await retry('all actors to be passivated', isIdle, 500);
@@ -35,17 +35,17 @@ export const scaleTrial = async (directory: string, storage: Storage, size: Work
   let storedKeys = 0;
   let step = 0;
   for (const keys of size.keyCounts) {
-    const fillSpeed = await runClosedLoop((i) => range.add(storedKeys + i), { callers, count: keys - storedKeys });
+    const fillSpeed = await runClosedLoop((i) => range.add(storedKeys + i), { callers: callerConcurrency, count: keys - storedKeys });
     results[`filling to ${keys.toLocaleString('en-US')} keys`] = [fillSpeed.perSecond, '/s'];
     storedKeys = keys;
-    const sendScatteredEvents = () =>
-      runClosedLoop(() => range.add((step++ * stride) % keys), { callers, count: size.scatteredEvents });
+    const sendToPassivatedActors = () =>
+      runClosedLoop(() => range.add((step++ * stride) % keys), { callers: callerConcurrency, count: size.scatteredEvents });
     for (let processes = 1; processes <= (storage === 'NATS' ? processesMax : 1); processes++) {
-      if (storage === 'NATS') await shop.resize(processes);
+      if (storage === 'NATS') await cartService.resize(processes);
       // The first pass warms up a new process, and gives it time to take over its share of the keys.
-      await sendScatteredEvents();
+      await sendToPassivatedActors();
       await waitUntilPassivated();
-      const { perSecond } = await sendScatteredEvents();
+      const { perSecond } = await sendToPassivatedActors();
       const usage = await waitUntilPassivated();
       const label = formatLabel(keys, processes);
       results[`${label}, time per event`] = [1e6 / perSecond, 'µs'];
@@ -53,7 +53,7 @@ export const scaleTrial = async (directory: string, storage: Storage, size: Work
       results[`${label}, RSS`] = [Math.max(...usage.map(({ rssMb }) => rssMb)), 'MB'];
     }
     await range.check(keys);
-    if (storage === 'NATS') await shop.resize(1);
+    if (storage === 'NATS') await cartService.resize(1);
   }
   return results;
 };
@@ -69,7 +69,7 @@ export const scale = async (plan: Plan): Promise<PartResult> => {
         valueAt(largerLabel) / valueAt(smallerLabel),
         '×',
         '<=',
-        growthMax,
+        growthRatioMax,
       );
     };
     return [

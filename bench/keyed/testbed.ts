@@ -65,9 +65,9 @@ export const whyFsyncUnavailable = (): string | undefined => {
 };
 
 /** The arguments with which `unshare` runs a command in a network namespace that has only a loopback interface. */
-export const offlineArgs = ['--map-root-user', '--net', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh'];
+export const networkIsolationArgs = ['--map-root-user', '--net', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh'];
 
-export const canRunOffline = (): boolean => spawnSync('unshare', [...offlineArgs, 'true']).status === 0;
+export const canRunOffline = (): boolean => spawnSync('unshare', [...networkIsolationArgs, 'true']).status === 0;
 
 export const startNats = (directory: string, { fsync }: { readonly fsync: boolean }) => {
   const settings = [`store_dir: ${JSON.stringify(directory)}`, ...(fsync ? ['sync_interval: always'] : [])];

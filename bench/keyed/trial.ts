@@ -1,7 +1,7 @@
 /**
  * The child process of one trial. It generates the load for the system under test, and sends the results to its parent.
  */
-import { overloadTrial, serviceCapacity } from './overload.ts';
+import { overloadTrial, serviceQueueCapacity } from './overload.ts';
 import type { TrialResults, WorkloadSize } from './plan.ts';
 import { realisticTrial } from './realistic.ts';
 import { contestants } from './rivals.ts';
@@ -21,7 +21,7 @@ const run = (): Promise<TrialResults> => {
   if (part === 'rivals') return contestants[system]!.run(directory, size);
   if (part === 'realistic') return realisticTrial(directory, system, size);
   if (part === 'scale') return scaleTrial(directory, system as Storage, size);
-  return overloadTrial(directory, system as Storage, size, part === 'capacity' ? serviceCapacity : undefined);
+  return overloadTrial(directory, system as Storage, size, part === 'capacity' ? serviceQueueCapacity : undefined);
 };
 
 process.send?.(await run(), undefined, {}, () => process.exit());

@@ -3,7 +3,7 @@ import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { BenchError, type Figure, figure, type PartResult } from '../report.ts';
 import type { Plan, TrialResults } from './plan.ts';
-import { modulePath, offlineArgs, whyFsyncUnavailable, withDirectory } from './testbed.ts';
+import { modulePath, networkIsolationArgs, whyFsyncUnavailable, withDirectory } from './testbed.ts';
 
 export interface Trial {
   readonly part: 'rivals' | 'realistic' | 'scale' | 'overload' | 'capacity';
@@ -16,7 +16,7 @@ const runTrial = ({ part, system, isOffline }: Trial, { size }: Plan): Promise<T
   withDirectory(async (directory) => {
     const child = fork(modulePath('trial'), [JSON.stringify({ part, system, directory, size })], {
       execPath: isOffline ? 'unshare' : process.execPath,
-      execArgv: [...(isOffline ? [...offlineArgs, process.execPath] : []), '--expose-gc'],
+      execArgv: [...(isOffline ? [...networkIsolationArgs, process.execPath] : []), '--expose-gc'],
       env: { ...process.env, NODE_ENV: 'production', DO_NOT_TRACK: '1' },
       // Standard output is reserved for the report.
       stdio: ['ignore', process.stderr, process.stderr, 'ipc'],

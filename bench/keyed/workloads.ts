@@ -2,11 +2,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BenchError, quantile } from '../report.ts';
 import type { CartClient } from './cart.ts';
-import { callers, KeyRange, type LoadResult, measureSteadyState, runClosedLoop } from './load.ts';
+import { callerConcurrency, KeyRange, type LoadResult, measureSteadyState, runClosedLoop } from './load.ts';
 import type { TrialResults, WorkloadSize } from './plan.ts';
 import { retry } from './testbed.ts';
 
-export const warmKeys = 1_000;
+export const warmKeyCount = 1_000;
 const newKeysMax = 10_000;
 export const jobConcurrency = 64;
 const timerSpreadMs = 1_000;
@@ -29,8 +29,8 @@ const measureExistingKeys = async (
 
 /** Measures concurrent events to many active actors, and to a single one. */
 export const measureThroughput = async (carts: CartClient, size: WorkloadSize, suffix = ''): Promise<TrialResults> => {
-  const warmResult = await measureExistingKeys(carts, `warm${suffix}`, warmKeys, callers, size);
-  const hotResult = await measureExistingKeys(carts, `hot${suffix}`, 1, callers, size);
+  const warmResult = await measureExistingKeys(carts, `warm${suffix}`, warmKeyCount, callerConcurrency, size);
+  const hotResult = await measureExistingKeys(carts, `hot${suffix}`, 1, callerConcurrency, size);
   return { [`warm keys${suffix}`]: [warmResult.perSecond, '/s'], [`hot key${suffix}`]: [hotResult.perSecond, '/s'] };
 };
 
@@ -39,7 +39,7 @@ export const measureEvents = async (carts: CartClient, size: WorkloadSize): Prom
   const sequential = await measureExistingKeys(carts, 'sequential', 1, 1, size);
   const concurrent = await measureThroughput(carts, size);
   const range = new KeyRange(carts, 'new', newKeysMax);
-  const newKeysResult = await runClosedLoop(range.add, { callers, durationMs: size.measureMs, count: newKeysMax });
+  const newKeysResult = await runClosedLoop(range.add, { callers: callerConcurrency, durationMs: size.measureMs, count: newKeysMax });
   await range.check(newKeysResult.count);
   return { 'sequential p50': [sequential.medianMs, 'ms'], ...concurrent, 'new keys': [newKeysResult.perSecond, '/s'] };
 };
@@ -48,11 +48,11 @@ export const measureEvents = async (carts: CartClient, size: WorkloadSize): Prom
 export const measureTimerLateness = async (carts: CartClient, { timers: count }: WorkloadSize): Promise<number> => {
   const range = new KeyRange(carts, 'timer', count);
   // Creating the actors shows how long it will take to set their timers.
-  const { perSecond } = await runClosedLoop(range.add, { callers, count });
+  const { perSecond } = await runClosedLoop(range.add, { callers: callerConcurrency, count });
   const firstDueMs = Math.round(Date.now() + (2 * 1_000 * count) / perSecond + 2 * timerLeadMs);
-  const remind = (i: number) =>
+  const scheduleReminder = (i: number) =>
     carts.send(range.keyAt(i), { type: 'remind', atMs: firstDueMs + Math.floor((i * timerSpreadMs) / count) });
-  await runClosedLoop(remind, { callers, count });
+  await runClosedLoop(scheduleReminder, { callers: callerConcurrency, count });
   if (Date.now() > firstDueMs - timerLeadMs)
     throw new BenchError('setting the timers took too long; run the benchmark on an idle machine');
   await sleep(firstDueMs + timerSpreadMs - Date.now());
@@ -77,7 +77,7 @@ export const measureTimerLateness = async (carts: CartClient, { timers: count }:
  */
 export const measureRecovery = async (carts: CartClient, restart: () => Promise<void>): Promise<TrialResults> => {
   const range = new KeyRange(carts, 'recovery', 32);
-  await runClosedLoop(range.add, { callers, count: 32 });
+  await runClosedLoop(range.add, { callers: callerConcurrency, count: 32 });
   const killedAtMs = performance.now();
   await restart();
   await retry('an acknowledgement after the restart', () => range.add(0));

@@ -27,18 +27,18 @@ import {
 import type { ParticipantReply, Task, Tasks, Timing } from './participant.ts';
 
 const cluster = 'bench';
-const suppliers = ['supplier-1', 'supplier-2', 'supplier-3'] as const;
+const servingPeers = ['supplier-1', 'supplier-2', 'supplier-3'] as const;
 const blocksDefault = 100_000;
 /** hypercore is much slower, so it is measured with fewer blocks. */
 const hypercoreBlocksMax = 20_000;
 const rounds = 3;
 /** No round starts after this time, so that the benchmark also finishes on a busy machine. */
 const roundsDeadlineMs = 60_000;
-const announcedBlocks = 300;
+const announcedBlockCount = 300;
 
 const startServer = async (directory: string) => {
   const seeds: Record<string, string> = {};
-  const users = [...suppliers, 'client'].map((name) => {
+  const users = [...servingPeers, 'client'].map((name) => {
     const pair = nkeys.createUser();
     seeds[name] = new TextDecoder().decode(pair.getSeed());
     return { name, role: 'validator' as const, natsKey: pair.getPublicKey() };
@@ -84,8 +84,8 @@ export const ledgerBench: Bench = {
     const comparisonManifest = findComparisonManifest();
     const directory = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
     const { server, seeds } = await startServer(directory);
-    const options = { cluster, suppliers, server: `127.0.0.1:${server.port}`, seeds, comparisonManifest, blocks };
-    const coreOptions = { comparisonManifest, blocks: Math.min(blocks, hypercoreBlocksMax) };
+    const options = { cluster, suppliers: servingPeers, server: `127.0.0.1:${server.port}`, seeds, comparisonManifest, blocks };
+    const hypercoreOptions = { comparisonManifest, blocks: Math.min(blocks, hypercoreBlocksMax) };
     const participants: Participant[] = [];
     const startParticipant = (): Participant => {
       participants.push(new Participant());
@@ -97,10 +97,10 @@ export const ledgerBench: Bench = {
     const startedMs = performance.now();
     try {
       const supplier = startParticipant();
-      const coreSupplier = startParticipant();
+      const hypercoreServer = startParticipant();
       await supplier.runTask('supply', { ...options, directory: join(directory, 'supplier') });
-      const core = await coreSupplier.runTask('supplyHypercore', {
-        ...coreOptions,
+      const core = await hypercoreServer.runTask('supplyHypercore', {
+        ...hypercoreOptions,
         directory: join(directory, 'core'),
       });
       /** Syncs the whole chain into an empty directory, in a new process. */
@@ -119,23 +119,23 @@ export const ledgerBench: Bench = {
       while (isochron.length === 0 || (isochron.length < rounds && performance.now() - startedMs < roundsDeadlineMs)) {
         const syncResult = await sync({ isProfiled: false });
         syncResult.end();
-        isochron.push(perBlock(syncResult, blocks));
+        isochron.push(timingPerBlock(syncResult, blocks));
         memory.push(syncResult.memoryMb);
         const client = startParticipant();
         const clientDirectory = join(directory, `copy-${participants.length}`);
         const hypercoreTiming = await client.runTask('syncHypercore', {
-          ...coreOptions,
+          ...hypercoreOptions,
           ...core,
           directory: clientDirectory,
         });
-        hypercore.push(perBlock(hypercoreTiming, coreOptions.blocks));
+        hypercore.push(timingPerBlock(hypercoreTiming, hypercoreOptions.blocks));
         disposeClient(client, clientDirectory);
         const lastRate = (timings: readonly Timing[]): number => Math.round(1 / (timings.at(-1)?.seconds ?? 0));
         logProgress(`round ${isochron.length}/${rounds}: ${lastRate(isochron)}/s, hypercore ${lastRate(hypercore)}/s`);
       }
       const { client } = await sync({ isProfiled: false });
-      const applyDelays = client.runTask('follow', announcedBlocks);
-      await supplier.runTask('announce', announcedBlocks);
+      const applyDelays = client.runTask('follow', announcedBlockCount);
+      await supplier.runTask('announce', announcedBlockCount);
       return buildLedgerReport(blocks, {
         isochron,
         hypercore,
@@ -151,7 +151,7 @@ export const ledgerBench: Bench = {
   },
 };
 
-const perBlock = ({ seconds, cpuSeconds }: Timing, blocks: number): Timing => ({
+const timingPerBlock = ({ seconds, cpuSeconds }: Timing, blocks: number): Timing => ({
   seconds: seconds / blocks,
   cpuSeconds: cpuSeconds / blocks,
 });

@@ -83,7 +83,7 @@ let onApplied = (_height: number): void => {};
 /** Reads the system-wide monotonic clock, which is comparable between processes. */
 const nowMs = (): number => Number(process.hrtime.bigint()) / 1e6;
 
-const supply = async (options: ChainOptions & ConnectionOptions): Promise<void> => {
+const serveChain = async (options: ChainOptions & ConnectionOptions): Promise<void> => {
   mkdirSync(options.directory, { recursive: true });
   const servedChain = new TestChain({
     chain: chainName,
@@ -162,7 +162,7 @@ const announce = async (count: number): Promise<void> => {
 };
 
 /** Returns the time in ms from the announcement of each block until it was on disk. */
-const follow = async (count: number): Promise<readonly number[]> => {
+const measureApplyDelays = async (count: number): Promise<readonly number[]> => {
   const delays: number[] = [];
   const pendingBlocks: { readonly height: number; readonly atMs: number }[] = [];
   const syncManager = manager as SyncManager;
@@ -238,8 +238,8 @@ type Hypercore = new (directory: string, key?: Buffer) => Core;
 const hypercoreBatchSize = 1_000;
 
 const openCore = async ({ comparisonManifest, directory }: ChainOptions, key?: Buffer): Promise<Core> => {
-  const coreClass = createRequire(comparisonManifest)('hypercore') as Hypercore;
-  const core = new coreClass(directory, key);
+  const hypercoreClass = createRequire(comparisonManifest)('hypercore') as Hypercore;
+  const core = new hypercoreClass(directory, key);
   await core.ready();
   return core;
 };
@@ -251,7 +251,7 @@ const connectCore = (core: Core, socket: Socket, { isInitiator }: { readonly isI
   socket.pipe(core.replicate(isInitiator)).pipe(socket);
 };
 
-const supplyHypercore = async (options: ChainOptions): Promise<{ readonly key: string; readonly port: number }> => {
+const serveHypercore = async (options: ChainOptions): Promise<{ readonly key: string; readonly port: number }> => {
   const core = await openCore(options);
   for (let offset = 0; offset < options.blocks; offset += hypercoreBatchSize) {
     const count = Math.min(hypercoreBatchSize, options.blocks - offset);
@@ -278,7 +278,7 @@ const syncHypercore = async (
 
 // ── Tasks ──
 
-const tasks = { supply, sync, announce, follow, supplyHypercore, syncHypercore };
+const tasks = { supply: serveChain, sync, announce, follow: measureApplyDelays, supplyHypercore: serveHypercore, syncHypercore };
 export type Tasks = typeof tasks;
 export type Task = keyof Tasks;
 export type ParticipantReply = { readonly result: unknown } | { readonly error: string };

@@ -17,7 +17,7 @@ import { checkThreshold, defineBench, figure, findComparisonManifest, median, ty
 import { hashJob, trackedJob } from './isochronJob.ts';
 import { calibrateRoundsPerMs } from './work.ts';
 
-const threads = 4;
+const threadCount = 4;
 /** The hang timeout is long, so that a worker that is starved on a busy machine is not considered hung. */
 const hungAfterMs = 60_000;
 
@@ -75,7 +75,7 @@ const jobsPerSecond = async ({ run }: Contestant, count: number, rounds: number)
 };
 
 const openIsochron = async (): Promise<Contestant> => {
-  const children = [jobs(hashJob, { workers: threads, hungAfterMs, queue: { capacity: warmUpJobs } })];
+  const children = [jobs(hashJob, { workers: threadCount, hungAfterMs, queue: { capacity: warmUpJobs } })];
   const system = await createSystem({ tree: defineSupervisor({ name: 'bench', strategy: 'one_for_one', children }) });
   const pool = system.pool(hashJob);
   return { name: 'Isochron', run: (rounds) => pool.run(rounds), close: () => system.stop() };
@@ -90,7 +90,7 @@ interface Piscina {
 
 const openPiscina = (comparisonManifest: string): Contestant => {
   const { Piscina } = createRequire(comparisonManifest)('piscina') as { Piscina: new (options: object) => Piscina };
-  const pool = new Piscina({ filename: compiledPath('./work.ts'), minThreads: threads, maxThreads: threads });
+  const pool = new Piscina({ filename: compiledPath('./work.ts'), minThreads: threadCount, maxThreads: threadCount });
   return { name: 'piscina', run: (rounds) => pool.run(rounds), close: () => pool.close() };
 };
 
@@ -107,7 +107,7 @@ const measureWorkerKills = async ({ killDurationMs }: PoolOptions): Promise<Part
   const folder = mkdtempSync(join(tmpdir(), 'isochron-pool-'));
   const file = join(folder, 'began');
   writeFileSync(file, '');
-  const children = [jobs(trackedJob, { workers: threads, hungAfterMs })];
+  const children = [jobs(trackedJob, { workers: threadCount, hungAfterMs })];
   const system = await createSystem({ tree: defineSupervisor({ name: 'bench', strategy: 'one_for_one', children }) });
   const pool = system.pool(trackedJob);
   const pendingOutcomes: Promise<'answered' | 'died'>[] = [];
@@ -126,14 +126,14 @@ const measureWorkerKills = async ({ killDurationMs }: PoolOptions): Promise<Part
   await system.stop();
   const startedIds = readFileSync(file, 'utf8').split('\n').slice(0, -1);
   rmSync(folder, { recursive: true });
-  const diedCount = outcomes.filter((outcome) => outcome === 'died').length;
+  const crashedJobCount = outcomes.filter((outcome) => outcome === 'died').length;
   return {
     figures: {
       'jobs while workers are killed': figure('', [outcomes.length]),
       'workers killed': figure('', [killCount]),
     },
     bars: [
-      checkThreshold('jobs without an answer that killed no worker', diedCount - killCount, 'jobs', '<=', 0),
+      checkThreshold('jobs without an answer that killed no worker', crashedJobCount - killCount, 'jobs', '<=', 0),
       checkThreshold('jobs that never began', outcomes.length - new Set(startedIds).size, 'jobs', '<=', 0),
       checkThreshold('jobs that began twice', startedIds.length - new Set(startedIds).size, 'jobs', '<=', 0),
     ],

@@ -28,20 +28,20 @@ export const createScannedFile = (i: number): ScannedFile => {
 };
 
 const measureIsochron = async (testbed: Testbed, syncGroup: string, count: number): Promise<number> => {
-  const eu = await openBenchReplica(testbed, 'eu', syncGroup);
-  const us = await openBenchReplica(testbed, 'us', syncGroup);
+  const sourceReplica = await openBenchReplica(testbed, 'eu', syncGroup);
+  const targetReplica = await openBenchReplica(testbed, 'us', syncGroup);
   const startMs = clock.elapsed();
   for (let offset = 0; offset < count; offset += batchSize) {
-    await eu.context.replica.recordLocalChanges(
+    await sourceReplica.context.replica.recordLocalChanges(
       Array.from({ length: batchSize }, (_, i) => createScannedFile(offset + i)),
     );
-    eu.notifyQueued();
+    sourceReplica.notifyQueued();
   }
   // Polling is infrequent because `counts` scans every row.
-  while (us.context.replica.records.counts().files < count) await delay(clock, 50);
+  while (targetReplica.context.replica.records.counts().files < count) await delay(clock, 50);
   const durationMs = clock.elapsed() - startMs;
-  await eu.stop();
-  await us.stop();
+  await sourceReplica.stop();
+  await targetReplica.stop();
   return (count / durationMs) * 1_000;
 };
 

@@ -24,8 +24,8 @@ import { clock, type FolderPair, type LoadOptions, openTestbed, waitFor } from '
 import { hasSyncthing, startSyncthingPair } from './syncthing.ts';
 
 const smallFileCount = 10_000;
-const smallBytes = 1_000;
-const largeBytes = 2_000_000_000;
+const smallFileBytes = 1_000;
+const largeFileBytes = 2_000_000_000;
 const partBytes = 1_000_000;
 const changedText = 'CHANGED';
 const bytesPerMb = 1e6;
@@ -64,7 +64,7 @@ const startIsochronPair = async (): Promise<FolderPair> => {
 
 const exists = (path: string): boolean => statSync(path, { throwIfNoEntry: false }) !== undefined;
 
-const timeSync = async (pair: FolderPair, write: () => void, hasArrived: () => boolean): Promise<number> => {
+const measureSyncSeconds = async (pair: FolderPair, write: () => void, hasArrived: () => boolean): Promise<number> => {
   const startMs = clock.elapsed();
   write();
   await pair.notifyWritten();
@@ -74,7 +74,7 @@ const timeSync = async (pair: FolderPair, write: () => void, hasArrived: () => b
 
 const writeSmallFiles = (folder: string, count: number): void => {
   mkdirSync(folder);
-  for (let i = 0; i < count; i++) writeFileSync(join(folder, `${i}.txt`), random.bytes(smallBytes));
+  for (let i = 0; i < count; i++) writeFileSync(join(folder, `${i}.txt`), random.bytes(smallFileBytes));
 };
 
 /** Writes a large file in which every block is unique. */
@@ -88,7 +88,7 @@ const writeLargeFile = (path: string, bytes: number): void => {
   closeSync(file);
 };
 
-const changeAt = (path: string, offset: number): void => {
+const overwriteAtOffset = (path: string, offset: number): void => {
   const file = openSync(path, 'r+');
   writeSync(file, changedText, offset);
   closeSync(file);
@@ -114,13 +114,13 @@ interface SyncMeasurements {
 const measure = async (pair: FolderPair, loadFraction: number): Promise<SyncMeasurements> => {
   const [sourceFolder, targetFolder] = pair.folders;
   const count = smallFileCount * loadFraction;
-  const bytes = largeBytes * loadFraction;
+  const bytes = largeFileBytes * loadFraction;
   const sourceFile = join(sourceFolder, 'large');
   const targetFile = join(targetFolder, 'large');
   const countArrivedFiles = (): number =>
     exists(join(targetFolder, 'small')) ? readdirSync(join(targetFolder, 'small')).length : 0;
   try {
-    const smallFilesSeconds = await timeSync(
+    const smallFilesSeconds = await measureSyncSeconds(
       pair,
       () => writeSmallFiles(join(sourceFolder, 'small'), count),
       () => countArrivedFiles() === count,
@@ -128,7 +128,7 @@ const measure = async (pair: FolderPair, loadFraction: number): Promise<SyncMeas
     // The file is prepared outside the folder, because on some disks writing it takes longer than sending it.
     const stagedFile = join(dirname(sourceFolder), 'draft');
     writeLargeFile(stagedFile, bytes);
-    const largeFileSeconds = await timeSync(
+    const largeFileSeconds = await measureSyncSeconds(
       pair,
       () => renameSync(stagedFile, sourceFile),
       () => exists(targetFile) && statSync(targetFile).size === bytes,
@@ -137,9 +137,9 @@ const measure = async (pair: FolderPair, loadFraction: number): Promise<SyncMeas
     // Wait for the status traffic that follows a transfer, so that it is not counted for the next one.
     await delay(clock, 5_000);
     const bytesBefore = await pair.transferredBytes();
-    const changeSeconds = await timeSync(
+    const changeSeconds = await measureSyncSeconds(
       pair,
-      () => changeAt(sourceFile, bytes / 2),
+      () => overwriteAtOffset(sourceFile, bytes / 2),
       () => isChanged(targetFile, bytes / 2),
     );
     await pair.waitUntilSettled?.();

@@ -6,7 +6,7 @@ const chainLengthMax = 8;
 /**
  * The extended key usages that are valid for a server certificate (RFC 5280): `serverAuth` and `anyExtendedKeyUsage`.
  */
-const serverPurposes = ['1.3.6.1.5.5.7.3.1', '2.5.29.37.0'];
+const serverKeyUsageOids = ['1.3.6.1.5.5.7.3.1', '2.5.29.37.0'];
 
 export const splitPemCertificates = (pem: unknown): readonly string[] =>
   String(pem).match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
@@ -17,8 +17,8 @@ export const splitPemCertificates = (pem: unknown): readonly string[] =>
  */
 export const chainsToTrustedCa = (certificate: X509Certificate, pems: readonly string[]): boolean => {
   const caCertificates = pems.map((pem) => new X509Certificate(pem));
-  const purposes = certificate.keyUsage;
-  if (purposes !== undefined && !purposes.some((id) => serverPurposes.includes(id))) return false;
+  const keyUsages = certificate.keyUsage;
+  if (keyUsages !== undefined && !keyUsages.some((id) => serverKeyUsageOids.includes(id))) return false;
   const chain: X509Certificate[] = [];
   for (let next: X509Certificate | undefined = certificate; next !== undefined && chain.length < chainLengthMax; ) {
     const current: X509Certificate = next;
@@ -35,6 +35,6 @@ const isSignedBy = (certificate: X509Certificate, issuer: X509Certificate): bool
   certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey);
 
 const validityPeriodsOverlap = (chain: readonly X509Certificate[]): boolean => {
-  const earliestNowMs = Math.max(...chain.map(({ validFrom }) => Date.parse(validFrom)));
-  return chain.every(({ validTo }) => earliestNowMs <= Date.parse(validTo));
+  const latestValidFromMs = Math.max(...chain.map(({ validFrom }) => Date.parse(validFrom)));
+  return chain.every(({ validTo }) => latestValidFromMs <= Date.parse(validTo));
 };

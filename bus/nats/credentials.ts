@@ -121,15 +121,15 @@ const createAuthenticator = (
     const sig = nonce === undefined ? '' : toBase64(signer.sign(utf8(nonce)));
     return { nkey, sig, ...(jwt === undefined ? {} : { jwt }) };
   };
-  const keyText = (jwt && 'these credentials') ?? (seed && 'this key');
-  const suppliedText = keyText ?? (credentials.user && 'this user and password') ?? (credentials.token && 'this token');
+  const keyDescription = (jwt && 'these credentials') ?? (seed && 'this key');
+  const credentialsDescription = keyDescription ?? (credentials.user && 'this user and password') ?? (credentials.token && 'this token');
   const describeRejection = (): string => {
     const expectedCredentials = usesNkeys
       ? 'an authorised user key or a valid .creds file'
       : 'a user and password, or a token';
-    return suppliedText === undefined
+    return credentialsDescription === undefined
       ? `requires authentication with ${expectedCredentials}`
-      : `does not accept ${suppliedText}; it requires ${expectedCredentials}`;
+      : `does not accept ${credentialsDescription}; it requires ${expectedCredentials}`;
   };
   return { authenticator, describeRejection };
 };

@@ -46,8 +46,8 @@ const parseControlLine = (text: string): ControlLine => {
   const subjectEnd = text.indexOf(' ', subjectOffset);
   const sidEnd = text.indexOf(' ', subjectEnd + 1);
   const reply = sidEnd + 1 < sizeOffset ? text.slice(sidEnd + 1, sizeOffset - 1) : '';
-  const isPlain = text.startsWith('MSG ') && subjectEnd > 0 && sidEnd > 0 && !reply.includes(' ');
-  const sid = isPlain ? parseSize(text.slice(subjectEnd + 1, sidEnd)) : Number.NaN;
+  const isHeaderlessMessage = text.startsWith('MSG ') && subjectEnd > 0 && sidEnd > 0 && !reply.includes(' ');
+  const sid = isHeaderlessMessage ? parseSize(text.slice(subjectEnd + 1, sidEnd)) : Number.NaN;
   return { subject: text.slice(subjectOffset, subjectEnd), sid, reply, lineLength: bytes, length };
 };
 

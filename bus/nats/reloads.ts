@@ -9,16 +9,16 @@ const attemptsMax = 4;
 
 /**
  * Retries a connection attempt that may have been rejected because of a configuration reload.
- * @param mayBeReload selects the errors to retry; by default only authorisation errors
+ * @param isRetryable selects the errors to retry; by default only authorisation errors
  */
 export const retryAcrossReloads = async <T>(
   logIn: () => Promise<T>,
-  mayBeReload = (error: unknown): boolean => error instanceof BusDeniedError,
+  isRetryable = (error: unknown): boolean => error instanceof BusDeniedError,
 ): Promise<T> => {
   for (let attempt = 1; ; attempt++)
     try {
       return await logIn();
     } catch (error) {
-      if (attempt === attemptsMax || !mayBeReload(error)) throw error;
+      if (attempt === attemptsMax || !isRetryable(error)) throw error;
     }
 };

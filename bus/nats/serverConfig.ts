@@ -10,7 +10,7 @@
  * Anyone who has one validator's `server.json` can therefore send anything to the cluster.
  */
 import { toHex, utf8 } from '../../protocol/bytes.ts';
-import type { Verbs } from '../../protocol/declaration.ts';
+import type { RpcMethodTable } from '../../protocol/declaration.ts';
 import type { Role } from '../../protocol/roles.ts';
 import { BusOptionError, TlsRequiredError } from '../errors.ts';
 import { permissionsFor } from '../permissions.ts';
@@ -118,7 +118,7 @@ export interface ServerConfig {
   readonly websocketOrigins?: readonly string[];
   readonly maxPayload?: number;
   /** The verb table from which permissions are generated. Tests may replace it. */
-  readonly verbs?: Verbs;
+  readonly verbs?: RpcMethodTable;
   readonly tls?: ServerTls;
 }
 
@@ -142,7 +142,7 @@ export const natsConfig = (config: ServerConfig): string => {
     ...optionalLines(tls, tlsLines),
     ...optionalLines(storeDirectory, (directory) => jetStreamLines(directory + generationSuffix, config)),
     // A server without JetStream still needs the system account, which is used to check its routes.
-    ...(storeDirectory === undefined && routes !== undefined ? accountsLines(systemAccounts(config)) : []),
+    ...(storeDirectory === undefined && routes !== undefined ? accountsBlock(systemAccounts(config)) : []),
     ...pingLines,
     ...optionalLines(routes, (settings) => [...reconnectLogLines, ...routeLines(cluster, host, settings, tls)]),
     ...optionalLines(config.websocketPort, (websocketPort) => websocketLines(websocketPort, host, config)),
@@ -210,7 +210,7 @@ const routeUser = 'server';
 const routeLines = (
   cluster: string,
   host: string,
-  { advertise, port, secret, others: otherRoutes, later: laterRoutes = [] }: ServerRoutes,
+  { advertise, port, secret, others: peerRoutes, later: addedPeerRoutes = [] }: ServerRoutes,
   tls: ServerTls | undefined,
 ): readonly string[] =>
   configBlock('cluster', [
@@ -228,7 +228,7 @@ const routeLines = (
     ...optionalLines(tls, tlsLines),
     ...configList(
       'routes',
-      [...otherRoutes, ...laterRoutes].map((address) => quote(`nats-route://${routeUser}:${secret}@${address}`)),
+      [...peerRoutes, ...addedPeerRoutes].map((address) => quote(`nats-route://${routeUser}:${secret}@${address}`)),
     ),
   ]);
 
@@ -240,10 +240,10 @@ const jetStreamLines = (directory: string, config: ServerConfig): readonly strin
     `max_memory_store: ${config.storeMemoryMb ?? storeMemoryDefaultMb}MB`,
     `max_file_store: ${config.storeFileMb ?? storeFileDefaultMb}MB`,
   ]),
-  ...accountsLines(config.accounts ?? clusterAccounts(config)),
+  ...accountsBlock(config.accounts ?? clusterAccounts(config)),
 ];
 
-const accountsLines = (accounts: readonly ServerAccount[]): readonly string[] =>
+const accountsBlock = (accounts: readonly ServerAccount[]): readonly string[] =>
   configBlock('accounts', accounts.flatMap(accountLines));
 
 /**

@@ -36,12 +36,12 @@ export const fetchServerStats = async (systemConnection: NatsConnection): Promis
   for await (const message of await systemConnection.requestMany(statsSubject, '', options)) {
     const { server, statsz } = statsSchema.parse(message.json());
     // This connection itself does not count as a client.
-    const ownConnections = server.id === systemConnection.info?.server_id ? 1 : 0;
+    const ownConnectionCount = server.id === systemConnection.info?.server_id ? 1 : 0;
     stats.push({
       name: server.name,
       version: server.ver,
       startedMs: Date.parse(statsz.start),
-      clients: statsz.connections - ownConnections,
+      clients: statsz.connections - ownConnectionCount,
       routes: [...new Set(statsz.routes.map(({ name }) => name))],
     });
   }

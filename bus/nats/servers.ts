@@ -1,6 +1,6 @@
 /** Parses and validates server URLs and the credentials in them. Remote connections require TLS. */
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
-import { octalAddressProblem, toAsciiDomains } from '../../protocol/text.ts';
+import { checkForOctalAddress, toAsciiDomains } from '../../protocol/text.ts';
 import { BusOptionError, TlsRequiredError } from '../errors.ts';
 
 /** TLS settings, as paths of PEM files. Without a CA, the system's certificate authorities are used. */
@@ -126,8 +126,8 @@ const parseServer = (text: string, _index: number, allUrls: readonly string[]): 
   const match = /^(?:(nats|tls):\/\/)?(\[[0-9a-fA-F:.]+\]|[^/:@\s[\]]+)(?::(\d{1,5}))?\/?$/.exec(url);
   const [, scheme, hostname, port] = match ?? [];
   const login = parseCredentials(/^(?:\w+:\/\/)?(.*)@/s.exec(text)?.[1]);
-  const octalProblem = octalAddressProblem(hostname ?? '');
-  if (octalProblem !== undefined) throw new BusOptionError('servers', octalProblem);
+  const octalAddressError = checkForOctalAddress(hostname ?? '');
+  if (octalAddressError !== undefined) throw new BusOptionError('servers', octalAddressError);
   if (hostname !== undefined && isPort(port) && login !== undefined)
     return { url, login, host: `${hostname}:${port ?? defaultPort}`, hostname, tls: scheme === 'tls' };
   // A comma in a password may have split the URL, so the error must not quote any part of it.

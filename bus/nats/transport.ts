@@ -186,7 +186,7 @@ class NatsTransport implements Transport {
   async stopReceiving(): Promise<void> {
     if (!this.connected) return;
     const inboundSubscriptions = [...this.#subscriptions].filter(({ survivesDrain }) => !survivesDrain);
-    await this.#awaitBriefly(
+    await this.#awaitWithCloseTimeout(
       inboundSubscriptions.map(({ natsSubscription }) =>
         natsSubscription?.isClosed() === false ? natsSubscription.drain() : undefined,
       ),
@@ -199,12 +199,12 @@ class NatsTransport implements Transport {
     const wasConnected = this.connected;
     this.#setStatus({ type: 'closed' });
     if (this.#connection === undefined || this.#connection.isClosed()) return;
-    if (wasConnected && !this.#isUnresponsive) await this.#awaitBriefly([this.#connection.flush()]);
-    await this.#awaitBriefly([this.#connection.close()]);
+    if (wasConnected && !this.#isUnresponsive) await this.#awaitWithCloseTimeout([this.#connection.flush()]);
+    await this.#awaitWithCloseTimeout([this.#connection.close()]);
   }
 
   /** Waits briefly for the server's final replies. A hung server must not keep this process alive. */
-  async #awaitBriefly(replies: readonly (Promise<void> | undefined)[]): Promise<void> {
+  async #awaitWithCloseTimeout(replies: readonly (Promise<void> | undefined)[]): Promise<void> {
     if (!(await settlesWithin(this.#clock, closeTimeoutMs, Promise.allSettled(replies)))) this.#isUnresponsive = true;
   }
 
@@ -297,10 +297,10 @@ const reasonOf = (status: BusStatus): string | undefined =>
   status.type === 'reconnecting' ? status.reason : undefined;
 
 /** Returns whether the status is unchanged. Each `connected` counts as a change. */
-const isSameStatus = (previousConnection: BusStatus, current: BusStatus): boolean =>
+const isSameStatus = (previous: BusStatus, current: BusStatus): boolean =>
   current.type !== 'connected' &&
-  current.type === previousConnection.type &&
-  reasonOf(current) === reasonOf(previousConnection);
+  current.type === previous.type &&
+  reasonOf(current) === reasonOf(previous);
 
 /**
  * Exponential backoff with jitter, so that nodes do not all reconnect to a restarted server at once. Reading the delay

@@ -4,14 +4,14 @@
  * The oldest nats-server that is safe for three replicas. Older versions can lose replicated data
  * (storage/jetstream/changeLog.ts).
  */
-export const replicatedVersionMin = [2, 9, 21] as const;
+export const safeReplicationVersionMin = [2, 9, 21] as const;
 
 /**
  * The oldest nats-server that enforces storage limits without losing data. Older versions check an account's limit only
  * after a message has replaced its predecessor, and then remove the new message. They also underestimate a message's
  * size when they check `max_bytes`, and then evict the stream's oldest message.
  */
-export const limitsVersionMin = [2, 10, 14] as const;
+export const safeStorageLimitsVersionMin = [2, 10, 14] as const;
 
 /**
  * The oldest nats-server whose deletions survive a crash. Older versions may serve a deleted message again, unless it
@@ -23,7 +23,7 @@ export const durableDeletionVersionMin = [2, 10, 0] as const;
 export const fsyncVersionMin = [2, 10, 23] as const;
 
 /** The oldest nats-server that can read several subjects from one replica as a snapshot, isolated from writes. */
-export const provenReadsVersionMin = [2, 12, 0] as const;
+export const snapshotReadsVersionMin = [2, 12, 0] as const;
 
 export const isAtLeast = (version: string, minimum: readonly number[]): boolean => {
   const parts = version.split('.').map((part) => Number.parseInt(part, 10));

@@ -104,7 +104,7 @@ export class FrameArrays {
   /** Returns one array for each per-frame field, omitting fields that no frame has. */
   #perFrameArrays(): ArrayToWrite[] {
     const sizes = [this.#rows.length];
-    const numberArrays = (name: string, readField: (row: BufferedFrame) => unknown): ArrayToWrite[] => {
+    const numericFieldArrays = (name: string, readField: (row: BufferedFrame) => unknown): ArrayToWrite[] => {
       const readNumber = (row: BufferedFrame): number => {
         const fieldValue = readField(row);
         return typeof fieldValue === 'number' ? fieldValue : Number.NaN;
@@ -113,23 +113,23 @@ export class FrameArrays {
       const part = (from: number, to: number) => Float64Array.from(this.#rows.slice(from, to), readNumber);
       return [{ name, sizes, type: 'float64', part }];
     };
-    const textArrays = (name: string, readField: (row: BufferedFrame) => unknown): ArrayToWrite[] => {
+    const stringFieldArrays = (name: string, readField: (row: BufferedFrame) => unknown): ArrayToWrite[] => {
       if (this.#rows.every((row) => readField(row) === undefined)) return [];
       const part = (from: number, to: number) => this.#rows.slice(from, to).map((row) => String(readField(row) ?? ''));
       return [{ name, sizes, type: 'text', part }];
     };
     return [
-      ...numberArrays('time_us', ({ frame }) => frame.timeUs),
-      ...numberArrays('rssi', ({ frame }) => frame.rssiDbm),
-      ...numberArrays('noise', ({ frame }) => frame.noiseDbm),
-      ...numberArrays('snr', ({ frame }) => frame.snrDb),
-      ...numberArrays('scale', ({ scale }) => scale),
-      ...numberArrays('channel', ({ frame }) => frame.channel),
-      ...numberArrays('bandwidth', ({ frame }) => frame.bandwidthMhz),
-      ...numericDetailNames.flatMap((name) => numberArrays(name, ({ frame }) => frame.details[name])),
-      ...textArrays('sender', ({ frame }) => frame.sender),
-      ...textDetailNames.flatMap((name) => textArrays(name, ({ frame }) => frame.details[name])),
-      ...textArrays('format', ({ frame }) => frame.format),
+      ...numericFieldArrays('time_us', ({ frame }) => frame.timeUs),
+      ...numericFieldArrays('rssi', ({ frame }) => frame.rssiDbm),
+      ...numericFieldArrays('noise', ({ frame }) => frame.noiseDbm),
+      ...numericFieldArrays('snr', ({ frame }) => frame.snrDb),
+      ...numericFieldArrays('scale', ({ scale }) => scale),
+      ...numericFieldArrays('channel', ({ frame }) => frame.channel),
+      ...numericFieldArrays('bandwidth', ({ frame }) => frame.bandwidthMhz),
+      ...numericDetailNames.flatMap((name) => numericFieldArrays(name, ({ frame }) => frame.details[name])),
+      ...stringFieldArrays('sender', ({ frame }) => frame.sender),
+      ...textDetailNames.flatMap((name) => stringFieldArrays(name, ({ frame }) => frame.details[name])),
+      ...stringFieldArrays('format', ({ frame }) => frame.format),
     ];
   }
 

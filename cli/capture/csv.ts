@@ -43,15 +43,15 @@ const csvRow = (cells: readonly (number | string | undefined)[]): string =>
  * The column suffix for 802.11ax frames. Their tones are four times denser, so the same tone number means a different
  * frequency than in other frames.
  */
-const denseSuffix = '_ax';
+const wifi6ColumnSuffix = '_ax';
 /** The highest tone number per MHz of bandwidth before 802.11ax: 64 tones on each side of the carrier per 20 MHz. */
 const tonesPerMhzMax = 64 / 20;
-const hasDenseTones = ({ tones, bandwidthMhz = Number.POSITIVE_INFINITY }: CsiFrame): boolean =>
+const hasWifi6ToneSpacing = ({ tones, bandwidthMhz = Number.POSITIVE_INFINITY }: CsiFrame): boolean =>
   Math.abs(tones[0] ?? 0) > tonesPerMhzMax * bandwidthMhz;
 
 /** Returns a name for each tone. A tone that was measured more than once gets a numeric suffix. */
 export const toneNames = (frame: CsiFrame): readonly string[] => {
-  const suffix = hasDenseTones(frame) ? denseSuffix : '';
+  const suffix = hasWifi6ToneSpacing(frame) ? wifi6ColumnSuffix : '';
   const occurrences = new Map<number, number>();
   return Array.from(frame.tones, (tone) => {
     const occurrence = (occurrences.get(tone) ?? 0) + 1;
@@ -61,13 +61,13 @@ export const toneNames = (frame: CsiFrame): readonly string[] => {
 };
 
 const legacySpacingHz = 312_500;
-const denseSpacingHz = legacySpacingHz / 4;
+const wifi6SpacingHz = legacySpacingHz / 4;
 const iqFftSize = 64;
 
 /** Returns the subcarrier spacing in Hz. For I/Q samples, it depends on the sample rate. */
 export const subcarrierSpacingHz = (frame: CsiFrame): number => {
   if (frame.format === 'iq') return ((frame.bandwidthMhz ?? 0) * 1e6) / iqFftSize;
-  return hasDenseTones(frame) ? denseSpacingHz : legacySpacingHz;
+  return hasWifi6ToneSpacing(frame) ? wifi6SpacingHz : legacySpacingHz;
 };
 
 /** Returns the column names for a frame, such as `rx1_tx1_-26`. */
@@ -75,8 +75,8 @@ const toneColumnNames = (frame: CsiFrame): readonly string[] => {
   const { receivers, transmitters } = frame;
   const names = toneNames(frame);
   return Array.from({ length: receivers * transmitters }, (_, antennaPair) => {
-    const antennas = `rx${Math.floor(antennaPair / transmitters) + 1}_tx${(antennaPair % transmitters) + 1}`;
-    return names.map((name) => `${antennas}_${name}`);
+    const antennaPairName = `rx${Math.floor(antennaPair / transmitters) + 1}_tx${(antennaPair % transmitters) + 1}`;
+    return names.map((name) => `${antennaPairName}_${name}`);
   }).flat();
 };
 
@@ -133,7 +133,7 @@ export class CsvRows {
   /** Returns the row for a frame, preceded by a header row if the columns have changed. */
   add(frame: CsiFrame): string {
     this.addColumnsFor(frame);
-    const titles = this.#hasHeader ? '' : this.#headerRow();
+    const headerText = this.#hasHeader ? '' : this.#headerRow();
     const cellsPerTone = this.#withCsi ? 2 : 1;
     const frameValues = this.#withCsi ? frame.csi : mapComplex(frame, this.#withPhases ? phase : Math.hypot);
     const values = new Array<number | undefined>(cellsPerTone * this.#toneColumnIndices.size).fill(undefined);
@@ -143,7 +143,7 @@ export class CsvRows {
       const column = cellsPerTone * (this.#toneColumnIndices.get(columnName) ?? 0);
       for (let part = 0; part < cellsPerTone; part++) values[column + part] = frameValues[cellsPerTone * i + part];
     }
-    return `${titles}${csvRow([...this.#metadataColumns.map(({ read }) => read(frame)), ...values])}`;
+    return `${headerText}${csvRow([...this.#metadataColumns.map(({ read }) => read(frame)), ...values])}`;
   }
 
   #columnNamesOf(frame: CsiFrame): readonly string[] {
@@ -160,12 +160,12 @@ export class CsvRows {
     this.headerRows++;
     const fullNames = [...this.#toneColumnIndices.keys()];
     // The suffix is dropped if every column has it, because it then distinguishes nothing.
-    const columnNames = fullNames.every((columnName) => columnName.endsWith(denseSuffix))
-      ? fullNames.map((columnName) => columnName.slice(0, -denseSuffix.length))
+    const columnNames = fullNames.every((columnName) => columnName.endsWith(wifi6ColumnSuffix))
+      ? fullNames.map((columnName) => columnName.slice(0, -wifi6ColumnSuffix.length))
       : fullNames;
-    const titles = this.#withCsi
+    const columnTitles = this.#withCsi
       ? columnNames.flatMap((columnName) => [`${columnName}_re`, `${columnName}_im`])
       : columnNames;
-    return csvRow([...this.#metadataColumns.map(({ name }) => name), ...titles]);
+    return csvRow([...this.#metadataColumns.map(({ name }) => name), ...columnTitles]);
   }
 }

@@ -8,7 +8,7 @@ import { refuseOverwriteError } from '../../cluster/files/read.ts';
 import type { ChannelWindow } from '../../hardware/csi/amplitudes.ts';
 import type { SenderStats } from './tally.ts';
 
-const featuresType = 'isochron.features';
+const featuresFileType = 'isochron.features';
 const featuresVersion = 1;
 
 /** A description that is embedded in the file, for readers who do not have the documentation. */
@@ -23,7 +23,7 @@ const headerBytes = 64;
  * @param marker text that identifies a file written by `capture`
  * @throws FileError
  */
-export const guardAgainstOverwrite = (file: string, marker = featuresType, option = '--out'): void => {
+export const guardAgainstOverwrite = (file: string, marker = featuresFileType, option = '--out'): void => {
   const stats = statSync(file, { throwIfNoEntry: false });
   if (stats === undefined || !stats.isFile() || stats.size === 0) return;
   const header = Buffer.alloc(headerBytes);
@@ -48,7 +48,7 @@ export class FeaturesFile {
   constructor(file: string, origin: { readonly source: string; readonly format: string }) {
     guardAgainstOverwrite(file);
     this.#fd = openSync(file, 'w');
-    this.#write({ type: featuresType, version: featuresVersion, ...origin, note: formatDescription });
+    this.#write({ type: featuresFileType, version: featuresVersion, ...origin, note: formatDescription });
   }
 
   add({ name, last, snr }: SenderStats, { usable, values }: ChannelWindow): void {

@@ -12,7 +12,7 @@ const toJsonValue = (value: number | string | undefined | null): number | string
   typeof value === 'number' ? roundEstimate(value) : (value ?? null);
 
 /** @param withCsi whether to include the channel values, in device units, with 0 where nothing was measured */
-export const frameDocument = (number: number, frame: CsiFrame, withCsi: boolean) => ({
+export const frameToJson = (number: number, frame: CsiFrame, withCsi: boolean) => ({
   frame: {
     number,
     format: frame.format,
@@ -32,7 +32,7 @@ export const frameDocument = (number: number, frame: CsiFrame, withCsi: boolean)
   },
 });
 
-const senderDocument = ({ name, frames, snr, rssi, last, dominantShape }: SenderStats) => ({
+const senderToJson = ({ name, frames, snr, rssi, last, dominantShape }: SenderStats) => ({
   sender: name === '-' ? null : name,
   frames,
   snrDb: toJsonValue(snr.value),
@@ -43,7 +43,7 @@ const senderDocument = ({ name, frames, snr, rssi, last, dominantShape }: Sender
   entropyBits: toJsonValue(dominantShape?.history.entropyBits),
 });
 
-export const captureSummaryDocument = ({ source, format, counts, tally, elapsedMs }: CaptureStats) => ({
+export const captureSummaryToJson = ({ source, format, counts, tally, elapsedMs }: CaptureStats) => ({
   summary: {
     source,
     format,
@@ -54,6 +54,6 @@ export const captureSummaryDocument = ({ source, format, counts, tally, elapsedM
     elapsedMs: Math.round(elapsedMs),
     snrDb: toJsonValue(tally.snr.value),
     entropyBits: toJsonValue(captureEntropyBits(tally)),
-    senders: [...tally.senders.values()].map(senderDocument),
+    senders: [...tally.senders.values()].map(senderToJson),
   },
 });

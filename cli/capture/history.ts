@@ -9,7 +9,7 @@
 const stepsMax = 2_048;
 
 /** Gaps of up to this many image columns are filled by repeating the previous column. */
-const repeatColumnsMax = 3;
+const gapFillColumnsMax = 3;
 
 interface TimeStep {
   /** Seconds since the first frame. */
@@ -120,7 +120,7 @@ export class CaptureHistory {
     let lastFilledColumn = 0;
     return sums.map((sum, column) => {
       if (sum !== undefined) lastFilledColumn = column;
-      return column - lastFilledColumn <= repeatColumnsMax ? sums[lastFilledColumn] : undefined;
+      return column - lastFilledColumn <= gapFillColumnsMax ? sums[lastFilledColumn] : undefined;
     });
   }
 

@@ -62,7 +62,7 @@ const shortestUniqueNames = (paths: readonly string[]): readonly string[] =>
   });
 
 /** Reads several files in sequence, and records each frame's origin in `details.file`. */
-class FilesSource implements CsiSource {
+class MultiFileSource implements CsiSource {
   readonly #open: (path: string) => Promise<CsiSource>;
   readonly #paths: readonly string[];
   readonly #sources: CsiSource[];
@@ -121,7 +121,7 @@ export const openInputs = async (
       throw new UsageError('when several sources are given, they must all be files');
     return input;
   });
-  return new FilesSource(await open(first.input), paths, open);
+  return new MultiFileSource(await open(first.input), paths, open);
 };
 
 // ── Filtering and transforming frames ───────────────────────────────────────
@@ -145,16 +145,16 @@ type FramePredicate = (frame: CsiFrame, seconds: number | undefined) => boolean;
  * @throws UsageError
  */
 const timePredicate = (name: string, text: string, nowMs: number): FramePredicate => {
-  const isWithin = (time: number | undefined, limit: number): boolean =>
+  const satisfiesTimeBound = (time: number | undefined, limit: number): boolean =>
     time !== undefined && (name === 'from' ? time >= limit : time < limit);
   const durationMs = parseDuration(text);
-  if (durationMs !== undefined) return (_, seconds) => isWithin(seconds, durationMs / 1_000);
+  if (durationMs !== undefined) return (_, seconds) => satisfiesTimeBound(seconds, durationMs / 1_000);
   const timeMs = parseTime(text, nowMs);
   if (timeMs === undefined)
     throw new UsageError(
       `--only ${name}: expected a time since the first frame, such as 30s, or a date and time, got '${text}'`,
     );
-  return (frame) => isWithin(unixUsOf(frame), 1_000 * timeMs);
+  return (frame) => satisfiesTimeBound(unixUsOf(frame), 1_000 * timeMs);
 };
 
 /** Selects frames according to `--only`, such as `core=0,modulation=HE,from=5s,to=20s`. */

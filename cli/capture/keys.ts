@@ -12,13 +12,13 @@ import { IsochronError } from '../../protocol/errors.ts';
 import { fieldParameters } from '../../protocol/parameters.ts';
 import {
   type AgreementParty,
-  answerPlaces,
-  offerPlaces,
+  replyToSubcarrierOffer,
+  createSubcarrierOffer,
   recoverBits,
-  sketchBits,
+  createSketchMessage,
 } from '../../protocol/radio/agreement.ts';
-import { freshBitsMin } from '../../protocol/radio/entropy.ts';
-import { LinkHistory, type LinkVector, linkVectorOf } from '../../protocol/radio/history.ts';
+import { entropyBitsMin } from '../../protocol/radio/entropy.ts';
+import { LinkHistory, type LinkVector, computeLinkVector } from '../../protocol/radio/history.ts';
 
 /** The parts of a received frame that key agreement needs. */
 interface ReceivedFrame {
@@ -101,12 +101,12 @@ const shiftSecondsMax = 5;
 /** The step size of the search for the clock offset. */
 const shiftStepSeconds = 0.05;
 /** How many seconds of the recordings are compared. A longer span would be slower but no more accurate. */
-const comparedSeconds = 60;
+const correlationSpanSeconds = 60;
 
 /** Returns the amplitudes per time step with their mean removed, which leaves only the variation. */
 const amplitudeDeviations = (recording: ChannelRecording, startSeconds: number): ReadonlyMap<number, Float64Array> => {
   const frames = recording.frames.filter(
-    ({ seconds }) => seconds >= startSeconds - shiftSecondsMax && seconds < startSeconds + comparedSeconds,
+    ({ seconds }) => seconds >= startSeconds - shiftSecondsMax && seconds < startSeconds + correlationSpanSeconds,
   );
   const valueCount = frames[0]?.values.length ?? 0;
   const mean = new Float64Array(valueCount);
@@ -178,7 +178,7 @@ const splitIntoWindows = (
     const usable = first.usable.map((_, index) => (windowFrames.every((frame) => frame.usable[index] === 1) ? 1 : 0));
     const values = windowFrames.map((frame) => frame.values);
     const measurement = { epoch: 0, window, receivers, transmitters, usable, frames: values, snrDb: undefined };
-    return [{ measured: measurement, vector: linkVectorOf(measurement, role, 1) }];
+    return [{ measured: measurement, vector: computeLinkVector(measurement, role, 1) }];
   });
 };
 
@@ -190,7 +190,7 @@ const estimateWindowSpacing = ({ frames }: ChannelRecording): number => {
 };
 
 /** Returns the time at which the comparison starts in each recording, in seconds. */
-const comparisonStarts = (a: ChannelRecording, b: ChannelRecording) => {
+const alignedStartTimes = (a: ChannelRecording, b: ChannelRecording) => {
   const startA = a.frames[0]?.seconds ?? 0;
   const startB = b.frames[0]?.seconds ?? 0;
   const endA = a.frames.at(-1)?.seconds ?? 0;
@@ -204,7 +204,7 @@ const comparisonStarts = (a: ChannelRecording, b: ChannelRecording) => {
 
 /** Returns the windows that both ends measured simultaneously, and the lag of the second clock in seconds. */
 const pairWindows = (device: ChannelRecording, validator: ChannelRecording) => {
-  const { startA, startB } = comparisonStarts(device, validator);
+  const { startA, startB } = alignedStartTimes(device, validator);
   const shiftSeconds = estimateLag(device, validator, startA, startB);
   const spacingSeconds = Math.max(spacingSecondsMin, estimateWindowSpacing(device), estimateWindowSpacing(validator));
   const validatorWindows = splitIntoWindows(validator, 'validator', startB + shiftSeconds, spacingSeconds);
@@ -220,7 +220,7 @@ const pairWindows = (device: ChannelRecording, validator: ChannelRecording) => {
  * In a cluster, these key agreement parameters are secret or random. Constants are safe here, because the resulting key
  * is never used.
  */
-const fixedAgreementParams: Pick<AgreementParty, 'terms' | 'linkSecret'> = {
+const dummyKeyAgreementParams: Pick<AgreementParty, 'terms' | 'linkSecret'> = {
   terms: {
     domain: 'recordings',
     epoch: 0,
@@ -248,14 +248,14 @@ const runAgreement = (
   device: readonly LinkVector[],
   validator: readonly LinkVector[],
 ) => {
-  const deviceParty = { ...fixedAgreementParams, config, windows: device };
-  const validatorParty = { ...fixedAgreementParams, config, windows: validator };
+  const deviceParty = { ...dummyKeyAgreementParams, config, windows: device };
+  const validatorParty = { ...dummyKeyAgreementParams, config, windows: validator };
   return resultOrErrorCode(() => {
-    const offer = offerPlaces(deviceParty);
-    const { sketch, bits } = sketchBits(
+    const offer = createSubcarrierOffer(deviceParty);
+    const { sketch, bits } = createSketchMessage(
       deviceParty,
       offer,
-      answerPlaces(validatorParty, offer),
+      replyToSubcarrierOffer(validatorParty, offer),
       (length) => new Uint8Array(length),
     );
     recoverBits(validatorParty, sketch);
@@ -301,7 +301,7 @@ export interface KeyAgreementStats {
 }
 
 /** Minimum number of windows for a meaningful entropy estimate. */
-const estimateWindowsMin = 8;
+const entropyWindowsMin = 8;
 
 const estimateEntropyBits = (
   windows: ReturnType<typeof splitIntoWindows>,
@@ -325,14 +325,14 @@ export const evaluateKeyAgreement = (first: ChannelRecording, second: ChannelRec
   const { quantizationAlpha, subcarrierCount } = fieldParameters;
   const config = { subcarrierSeed: new Uint8Array(8), subcarrierCount, quantizationAlpha };
   const { bits, refused: failureCounts } = runAgreements(pairs, config);
-  const estimateFreshBits = (role: 'device' | 'validator'): number =>
+  const estimateEntropyForRole = (role: 'device' | 'validator'): number =>
     estimateEntropyBits(
       pairs.map((pair) => pair[role]),
       role,
       config,
     );
-  const canEstimateEntropy = pairs.length >= estimateWindowsMin && tones.length > 1;
-  const freshBits = canEstimateEntropy ? Math.min(estimateFreshBits('device'), estimateFreshBits('validator')) : null;
+  const canEstimateEntropy = pairs.length >= entropyWindowsMin && tones.length > 1;
+  const freshBits = canEstimateEntropy ? Math.min(estimateEntropyForRole('device'), estimateEntropyForRole('validator')) : null;
   const agreements = Math.floor(pairs.length / windowsPerAgreement);
   return {
     windows: pairs.length,
@@ -343,7 +343,7 @@ export const evaluateKeyAgreement = (first: ChannelRecording, second: ChannelRec
     commonBits: bits.length === 0 ? 0 : Math.round(bits.reduce((sum, bitCount) => sum + bitCount, 0) / bits.length),
     refused: failureCounts,
     freshBits,
-    isEnough: 2 * bits.length > agreements && (freshBits ?? 0) >= freshBitsMin,
+    isEnough: 2 * bits.length > agreements && (freshBits ?? 0) >= entropyBitsMin,
   };
 };
 
@@ -371,9 +371,9 @@ export const formatKeyAgreement = (stats: KeyAgreementStats): readonly string[] 
   return [
     `both ends measured ${windows} windows at the same time, with ${tones} tones in common${clockNote}`,
     `the two ends agree in ${agreed} of ${agreements} attempts${bitsNote}${failureNote}`,
-    `fresh bits per window: ${freshBits === null ? `unknown (needs at least ${estimateWindowsMin} windows)` : freshBits.toFixed(1)}`,
+    `fresh bits per window: ${freshBits === null ? `unknown (needs at least ${entropyWindowsMin} windows)` : freshBits.toFixed(1)}`,
     isEnough
       ? 'this link can produce keys'
-      : `this link cannot produce keys: most attempts must agree, with at least ${freshBitsMin} fresh bits per window (docs/hardware.md)`,
+      : `this link cannot produce keys: most attempts must agree, with at least ${entropyBitsMin} fresh bits per window (docs/hardware.md)`,
   ];
 };

@@ -27,7 +27,7 @@ const modifiedFirmwareHint = (): string =>
   'the headers do not match the nexmon_csi layout, so they were probably written by modified firmware; use the reader that comes with that firmware';
 
 /** Advice for each reason why frames were counted as damaged. */
-const remedies: Readonly<Record<string, (name: string) => string>> = {
+const adviceByErrorReason: Readonly<Record<string, (name: string) => string>> = {
   distorted: (name) =>
     `the frames were distorted by echoes or by a second station. To see them, run: isochron capture ${shellQuote(`${name}${name.includes('?') ? '&' : '?'}correlation=0`)}`,
   'without Q': () => 'the samples have no Q component; record complex (I/Q) samples',
@@ -64,14 +64,14 @@ export const explainNoFrames = (request: CaptureRequest): string => {
   const { name, source } = request;
   const { counts, format } = source;
   if (counts.frames > 0) return explainFilteredOut(request);
-  const [topReason] = Object.entries(counts.damaged).sort(([, a], [, b]) => b - a);
-  const remedy = remedies[topReason?.[0] ?? '']?.(name);
+  const [mostFrequentReason] = Object.entries(counts.damaged).sort(([, a], [, b]) => b - a);
+  const remedy = adviceByErrorReason[mostFrequentReason?.[0] ?? '']?.(name);
   if (remedy !== undefined) return `no frame with channel data: ${remedy}`;
   if (format === 'nexmon' && counts.others > 0)
     return 'no frame with channel data: only Nexmon packets to UDP port 5500 contain it';
-  if (format === 'esp32' && topReason === undefined)
+  if (format === 'esp32' && mostFrequentReason === undefined)
     return 'no frame with channel data: the log has a header but no packets. Is the chip collecting CSI, and is a station transmitting?';
-  if (format === 'iq' && topReason === undefined)
+  if (format === 'iq' && mostFrequentReason === undefined)
     return 'no frame with channel data: Wi-Fi needs 20 million samples per second; check the datatype and rate (docs/hardware.md)';
   return 'no frame with channel data';
 };

@@ -9,7 +9,7 @@ import { formatCount } from '../render/text.ts';
 import { FrameArrays } from './arrays.ts';
 import type { CsvRows } from './csv.ts';
 import { FeaturesFile, guardAgainstOverwrite } from './featuresFile.ts';
-import { frameDocument } from './formats.ts';
+import { frameToJson } from './formats.ts';
 import { SvgPlot } from './picture.ts';
 import type { FrameTally } from './tally.ts';
 
@@ -39,17 +39,17 @@ export const filesToWrite = (
   positionalArgs: readonly string[],
   cwd: string,
 ): readonly OutputFile[] => {
-  const pictureFile = positionalArgs.find((argument) => /\.svg$/i.test(argument));
-  if (pictureFile !== undefined && !args.plot)
-    throw new UsageError(`${pictureFile} is an image; add --plot to write it`);
-  const names = { npz: args.npz, mat: args.mat, svg: pictureFile };
+  const svgFile = positionalArgs.find((argument) => /\.svg$/i.test(argument));
+  if (svgFile !== undefined && !args.plot)
+    throw new UsageError(`${svgFile} is an image; add --plot to write it`);
+  const names = { npz: args.npz, mat: args.mat, svg: svgFile };
   return (Object.keys(fileMarkers) as OutputKind[]).flatMap((kind) => {
     const name = names[kind];
     if (name === undefined) return [];
     const option = kind === 'svg' ? '--plot' : `--${kind}`;
     if (name === '-') throw new UsageError(`${option}: expected a file, because standard output is used for the table`);
     const path = resolve(cwd, name);
-    if (positionalArgs.some((argument) => argument !== pictureFile && resolve(cwd, argument) === path))
+    if (positionalArgs.some((argument) => argument !== svgFile && resolve(cwd, argument) === path))
       throw new UsageError(`${option}: ${name} is the capture itself; choose a different output file`);
     guardAgainstOverwrite(path, fileMarkers[kind], option);
     return [{ kind, name, path }];
@@ -67,10 +67,10 @@ export class CaptureOutputs {
   readonly #withCsi: boolean;
   readonly #csv: CsvRows | undefined;
   readonly #features: FeaturesFile | undefined;
-  readonly #featuresName: string | undefined;
+  readonly #featuresFileName: string | undefined;
   readonly #files: readonly OutputFile[];
   readonly #arrays: FrameArrays | undefined;
-  readonly #picture: SvgPlot | undefined;
+  readonly #svgPlot: SvgPlot | undefined;
   readonly #source: string;
 
   /** @throws the system error if `--out` cannot be written */
@@ -89,13 +89,13 @@ export class CaptureOutputs {
     this.#csv = csv;
     this.#source = source;
     this.#files = files;
-    this.#featuresName = args.out;
+    this.#featuresFileName = args.out;
     this.#features =
-      this.#featuresName === undefined
+      this.#featuresFileName === undefined
         ? undefined
-        : new FeaturesFile(resolve(context.cwd, this.#featuresName), { source, format });
+        : new FeaturesFile(resolve(context.cwd, this.#featuresFileName), { source, format });
     this.#arrays = files.some(({ kind }) => kind !== 'svg') ? new FrameArrays(args.scaled) : undefined;
-    this.#picture = files.some(({ kind }) => kind === 'svg') ? new SvgPlot() : undefined;
+    this.#svgPlot = files.some(({ kind }) => kind === 'svg') ? new SvgPlot() : undefined;
   }
 
   /**
@@ -106,14 +106,14 @@ export class CaptureOutputs {
     const { output } = this.#context;
     if (completedWindow !== undefined) this.#features?.add(completedWindow.sender, completedWindow.window);
     if (this.#csv !== undefined) output.document(this.#csv.add(frame));
-    if (output.json) output.result(frameDocument(frameNumber, frame, this.#withCsi), () => '');
+    if (output.json) output.result(frameToJson(frameNumber, frame, this.#withCsi), () => '');
     this.#arrays?.add(frame);
-    this.#picture?.add(frame);
+    this.#svgPlot?.add(frame);
   }
 
   /** Whether `--plot` writes to a file instead of the terminal. */
-  get hasPicture(): boolean {
-    return this.#picture !== undefined;
+  get hasSvgPlot(): boolean {
+    return this.#svgPlot !== undefined;
   }
 
   closeFeatures(): void {
@@ -124,12 +124,12 @@ export class CaptureOutputs {
   finish(frameCount: number): void {
     const { output } = this.#context;
     if (this.#features !== undefined)
-      output.message(`${this.#featuresName}: ${formatCount(this.#features.windowCount, 'window')}`);
+      output.message(`${this.#featuresFileName}: ${formatCount(this.#features.windowCount, 'window')}`);
     if (this.#csv !== undefined && this.#csv.headerRows > 1)
       output.message(`the antennas or tones changed, so the CSV has ${this.#csv.headerRows} header rows`);
     if (frameCount === 0) return;
     for (const { kind, name, path } of this.#files) {
-      if (kind === 'svg') writeFileSync(path, this.#picture?.svg(formatHeading(this.#source)) ?? '');
+      if (kind === 'svg') writeFileSync(path, this.#svgPlot?.svg(formatHeading(this.#source)) ?? '');
       else this.#arrays?.write(path, kind);
       output.message(`${name}: ${formatCount(frameCount, 'frame')}`);
     }

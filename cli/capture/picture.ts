@@ -81,9 +81,9 @@ export class SvgPlot {
    * @param source the name for the heading
    */
   svg(source: string): string | undefined {
-    const [busiestEntry] = [...this.#senders].sort(([, a], [, b]) => b.frames - a.frames);
-    if (busiestEntry === undefined) return undefined;
-    const [sender, senderState] = busiestEntry;
+    const [busiestSenderEntry] = [...this.#senders].sort(([, a], [, b]) => b.frames - a.frames);
+    if (busiestSenderEntry === undefined) return undefined;
+    const [sender, senderState] = busiestSenderEntry;
     const panels = [...senderState.panels.values()].sort((a, b) => b.history.frames - a.history.frames);
     // Panels with less than a tenth of the busiest panel's frames come from rare packet types, and are omitted.
     const framesMax = panels[0]?.history.frames ?? 0;
@@ -100,13 +100,13 @@ export class SvgPlot {
 
 // ── The drawing ─────────────────────────────────────────────────────────────
 
-const mapWidth = 400;
-const mapHeight = 150;
+const heatmapWidth = 400;
+const heatmapHeight = 150;
 const marginLeft = 48;
-const mapGap = 64;
+const heatmapGap = 64;
 const marginTop = 74;
-const panelHeight = mapHeight + 56;
-const svgWidth = marginLeft + 2 * mapWidth + mapGap + 16;
+const panelHeight = heatmapHeight + 56;
+const svgWidth = marginLeft + 2 * heatmapWidth + heatmapGap + 16;
 
 const escapeXml = (text: string): string =>
   text.replace(/[&<>"]/g, (character) => `&#${character.charCodeAt(0)};`).replace(/(?![\t\n])\p{Cc}/gu, '?');
@@ -135,19 +135,19 @@ const renderAxes = (
   const lowestTone = tones[0] ?? 0;
   const highestTone = tones.at(-1) ?? 0;
   const timeTicks = axisTicks(0, timeAxisEnd).map((time) => {
-    const tickX = Math.round(x + (time / timeAxisEnd) * mapWidth);
-    return `<path d="M${tickX} ${y + mapHeight}v4"/>${svgText(tickX, y + mapHeight + 16, `${time}`, ' text-anchor="middle"')}`;
+    const tickX = Math.round(x + (time / timeAxisEnd) * heatmapWidth);
+    return `<path d="M${tickX} ${y + heatmapHeight}v4"/>${svgText(tickX, y + heatmapHeight + 16, `${time}`, ' text-anchor="middle"')}`;
   });
   const toneTicks = axisTicks(lowestTone, highestTone).map((tone) => {
-    const tickY = Math.round(y + ((highestTone - tone) / (highestTone - lowestTone || 1)) * mapHeight);
+    const tickY = Math.round(y + ((highestTone - tone) / (highestTone - lowestTone || 1)) * heatmapHeight);
     return `<path d="M${x} ${tickY}h-4"/>${svgText(x - 7, tickY + 4, `${tone}`, ' text-anchor="end"')}`;
   });
-  const frame = `<path d="M${x} ${y}v${mapHeight}h${mapWidth}"/>`;
+  const frame = `<path d="M${x} ${y}v${heatmapHeight}h${heatmapWidth}"/>`;
   return [
     frame,
     ...timeTicks,
     ...toneTicks,
-    svgText(x + mapWidth, y + mapHeight + 30, lastSeconds > 0 ? 'seconds' : 'frames', ' text-anchor="end"'),
+    svgText(x + heatmapWidth, y + heatmapHeight + 30, lastSeconds > 0 ? 'seconds' : 'frames', ' text-anchor="end"'),
   ].join('');
 };
 
@@ -164,7 +164,7 @@ const colourScaleMax = (values: Float32Array): number => {
 };
 
 const renderPanel = ({ title, tones, measuredToneCount, history }: Panel, y: number): string => {
-  const { columns, amplitudes, phases } = history.rasterise(2 * mapWidth);
+  const { columns, amplitudes, phases } = history.rasterise(2 * heatmapWidth);
   // An ESP32 reports some tones twice, and the repeated entries have no usable values, so they are skipped.
   const isMeasured = (toneIndex: number): boolean => {
     for (let column = 0; column < columns; column++)
@@ -192,15 +192,15 @@ const renderPanel = ({ title, tones, measuredToneCount, history }: Panel, y: num
         (hasSparseTones ? (indexOfTone.get(tone - 1) ?? indexOfTone.get(tone - 2)) : undefined);
       return toneIndex === undefined ? Number.NaN : normalise(values[column * tones.length + toneIndex] ?? Number.NaN);
     });
-    return svgImage(x, y, mapWidth, mapHeight, url) + renderAxes(x, y, [lowestTone, highestTone], history);
+    return svgImage(x, y, heatmapWidth, heatmapHeight, url) + renderAxes(x, y, [lowestTone, highestTone], history);
   };
   const amplitudeMax = colourScaleMax(amplitudes);
-  const phaseMapX = marginLeft + mapWidth + mapGap;
+  const phaseMapX = marginLeft + heatmapWidth + heatmapGap;
   return [
     svgText(marginLeft, y - 8, title, ' class="title"'),
     renderMap(marginLeft, amplitudes, amplitudeColours, (value) => value / amplitudeMax),
     renderMap(phaseMapX, phases, phaseColours, (value) => value / (2 * Math.PI) + 0.5),
-    svgText(marginLeft + mapWidth, y - 8, `brightest: ${amplitudeMax.toPrecision(2)}`, ' text-anchor="end"'),
+    svgText(marginLeft + heatmapWidth, y - 8, `brightest: ${amplitudeMax.toPrecision(2)}`, ' text-anchor="end"'),
     ...(measuredToneCount === undefined
       ? []
       : [
@@ -222,8 +222,8 @@ const renderLegend = (
   maxLabel: string,
 ): string => {
   const url = renderHeatmap(colours.length, 1, colours, (column) => column / (colours.length - 1));
-  const barStartX = x + mapWidth - 150;
-  const barEndX = x + mapWidth - 30;
+  const barStartX = x + heatmapWidth - 150;
+  const barEndX = x + heatmapWidth - 30;
   return [
     svgText(x, 48, name, ' class="title"'),
     svgText(barStartX - 6, 48, minLabel, ' text-anchor="end"'),
@@ -245,7 +245,7 @@ const renderSvg = (heading: string, panels: readonly Panel[]): string => {
     `<title>${escapeXml(heading)}</title><style>${styleSheet}</style>`,
     svgText(marginLeft, 22, heading, ' class="title"'),
     renderLegend(marginLeft, amplitudeColours, 'amplitude over time and tones', '0', 'max'),
-    renderLegend(marginLeft + mapWidth + mapGap, phaseColours, 'phase, without its slope', '−π', 'π'),
+    renderLegend(marginLeft + heatmapWidth + heatmapGap, phaseColours, 'phase, without its slope', '−π', 'π'),
     ...panels.map((panel, index) => renderPanel(panel, marginTop + 14 + index * panelHeight)),
     '</svg>',
   ].join('\n')}\n`;

@@ -1,7 +1,7 @@
 /** Renders the text summary of `capture`: a table of senders, the damaged records and the estimated entropy. */
 import type { CaptureCounts } from '../../hardware/ports.ts';
 import { countDamaged } from '../../hardware/ports.ts';
-import { freshBitsMin } from '../../protocol/radio/entropy.ts';
+import { entropyBitsMin } from '../../protocol/radio/entropy.ts';
 import type { Paint } from '../output.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { formatCount, plain } from '../render/text.ts';
@@ -45,7 +45,7 @@ const columns = (formatRate: (frames: number) => string): readonly TableColumn<S
 ];
 
 /** Formats damage counts such as `3 damaged: 2 × truncated, 1 × no packet`. */
-const damageText = ({ counts }: CaptureStats): string => {
+const formatDamagedFrameCounts = ({ counts }: CaptureStats): string => {
   const reasons = Object.entries(counts.damaged).map(([reason, occurrences]) => `${occurrences} × ${plain(reason)}`);
   return reasons.length === 0 ? 'none damaged' : `${countDamaged(counts)} damaged: ${reasons.join(', ')}`;
 };
@@ -76,7 +76,7 @@ export interface CaptureTableOptions {
 
 const staticChannelNote = ': the channel changes too little to derive keys (see docs/hardware.md)';
 
-export const captureLines = (
+export const captureSummaryLines = (
   stats: CaptureStats,
   { paint, width, seconds }: CaptureTableOptions,
 ): readonly string[] => {
@@ -85,23 +85,23 @@ export const captureLines = (
   const formatRate = (frames: number): string => (seconds === undefined ? '-' : (frames / seconds).toFixed(1));
   const rate = seconds === undefined || tally.frames === 0 ? '' : `, ${formatRate(tally.frames)} per second`;
   const heading = `${paint('bold', plain(source))}  ${format}  ${formatCount(tally.frames, 'frame')}${rate}`;
-  const hasDamage = countDamaged(counts) > 0;
-  const damageLine = `${paint(hasDamage ? 'yellow' : 'green', damageText(stats))}; ${formatCount(counts.others, 'other record')}`;
-  if (tally.frames === 0) return [heading, damageLine];
+  const hasDamagedFrames = countDamaged(counts) > 0;
+  const damagedFramesLine = `${paint(hasDamagedFrames ? 'yellow' : 'green', formatDamagedFrameCounts(stats))}; ${formatCount(counts.others, 'other record')}`;
+  if (tally.frames === 0) return [heading, damagedFramesLine];
   const entropy = captureEntropyBits(tally);
   return [
     heading,
     ...tableLines(columns(formatRate), senders.slice(0, senderRowsMax), { paint, width }),
     ...(senders.length > senderRowsMax ? [`${senders.length - senderRowsMax} more senders`] : []),
-    damageLine,
+    damagedFramesLine,
     entropy === null
       ? 'entropy: not enough frames yet'
-      : `entropy: ${entropy.toFixed(1)} bits per window for the most frequent sender${entropy < freshBitsMin ? staticChannelNote : ''}`,
+      : `entropy: ${entropy.toFixed(1)} bits per window for the most frequent sender${entropy < entropyBitsMin ? staticChannelNote : ''}`,
   ];
 };
 
 /** Plots the last window of the sender with the most frames. */
-export const plotOrNotice = ({ tally }: CaptureStats, width: number): readonly string[] => {
+export const plotBusiestSender = ({ tally }: CaptureStats, width: number): readonly string[] => {
   const dominantShape = tally.busiestSender?.dominantShape;
   const window = dominantShape?.history.newest;
   return dominantShape === undefined || window === undefined

@@ -6,12 +6,12 @@ import { Timeout } from '../../timing/timeout.ts';
 import { every, sleepUnlessAborted } from '../../timing/waiting.ts';
 import type { Arguments } from '../arguments.ts';
 import { CsvRows } from '../capture/csv.ts';
-import { captureSummaryDocument } from '../capture/formats.ts';
+import { captureSummaryToJson } from '../capture/formats.ts';
 import { type CaptureInput, createFrameTransform, FrameFilter, openInputs, resolveInput } from '../capture/input.ts';
 import { type ChannelRecording, evaluateKeyAgreement, formatKeyAgreement, readRecording } from '../capture/keys.ts';
 import { explainNoFrames } from '../capture/noFrames.ts';
 import { CaptureOutputs, filesToWrite } from '../capture/outputs.ts';
-import { type CaptureStats, captureLines, durationSeconds, plotOrNotice } from '../capture/table.ts';
+import { type CaptureStats, captureSummaryLines, durationSeconds, plotBusiestSender } from '../capture/table.ts';
 import { FrameTally } from '../capture/tally.ts';
 import type { Context } from '../context.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
@@ -29,11 +29,11 @@ const otherSendersMax = 5;
 /** @throws UsageError for options that contradict each other */
 const checkOptions = (args: Arguments<'capture'>, isJson: boolean): void => {
   const isCsv = args.csv;
-  const hasArrays = args.npz !== undefined || args.mat !== undefined;
+  const writesArrayFile = args.npz !== undefined || args.mat !== undefined;
   if (isCsv && isJson) throw new UsageError('--csv and --json cannot be combined');
   if (args.csi && !isJson && !isCsv)
     throw new UsageError('--csi requires --json or --csv; to draw the values, use --plot');
-  if (args.phase && !isCsv && !hasArrays && !(isJson && args.csi))
+  if (args.phase && !isCsv && !writesArrayFile && !(isJson && args.csi))
     throw new UsageError('--phase requires --csv, --npz, --mat, or --json with --csi');
   if (args.out === '-') throw new UsageError('--out: expected a file, because standard output is used for the table');
 };
@@ -252,9 +252,9 @@ class CaptureSession {
     const { output } = this.#context;
     const stats = this.#stats;
     const { paint, width } = output;
-    const table = captureLines(stats, { paint, width, seconds: durationSeconds(stats, this.#firstFrameUs) });
-    return this.#args.plot && !this.#setup.outputs.hasPicture
-      ? [...table, '', ...plotOrNotice(stats, width ?? plotWidthDefault)]
+    const table = captureSummaryLines(stats, { paint, width, seconds: durationSeconds(stats, this.#firstFrameUs) });
+    return this.#args.plot && !this.#setup.outputs.hasSvgPlot
+      ? [...table, '', ...plotBusiestSender(stats, width ?? plotWidthDefault)]
       : table;
   }
 
@@ -269,7 +269,7 @@ class CaptureSession {
       this.#screen?.close();
       return;
     }
-    for (const remark of this.#setup.source.remarks ?? []) output.message(remark);
+    for (const notice of this.#setup.source.remarks ?? []) output.message(notice);
     if (!this.#setup.showsTable) {
       output.message(this.#summaryLines().join('\n'));
       return;
@@ -277,6 +277,6 @@ class CaptureSession {
     this.#screen?.draw(this.#summaryLines());
     this.#screen?.close();
     if (this.#screen === undefined)
-      output.result(captureSummaryDocument(this.#stats), () => this.#summaryLines().join('\n'));
+      output.result(captureSummaryToJson(this.#stats), () => this.#summaryLines().join('\n'));
   }
 }

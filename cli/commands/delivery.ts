@@ -9,7 +9,7 @@ import { create, maintainLocalShares, startUpgrade } from '../delivery/dealing.t
 import { log, nameBackup } from '../delivery/log.ts';
 import { formatBackupId, requireSingleOperand } from '../delivery/operands.ts';
 import { register } from '../delivery/register.ts';
-import { contributeParts, removeHolder, startReshare, verifyHolders } from '../delivery/resharing.ts';
+import { contributeToReshare, removeHolder, startReshare, verifyHolders } from '../delivery/resharing.ts';
 import {
   checkShares,
   combine,
@@ -67,12 +67,12 @@ const latencyColumns: readonly TableColumn<RequestLatency>[] = [
 // ── Repair and restore ──────────────────────────────────────────────────────
 
 /** Repair and restore read every stored share, so they get a long timeout. */
-const repairTimeout = { timeoutMs: 55_000 };
+const repairRequestOptions = { timeoutMs: 55_000 };
 
 const repair: Handler<'delivery'> = async (context, args) => {
   const { ask } = await connectDeliveryService(context);
   const request = { check: args.check, by: callerName() };
-  const reply = await ask('delivery.repair', () => request, repairTimeout);
+  const reply = await ask('delivery.repair', () => request, repairRequestOptions);
   const lines = reply.found.map(
     ({ problem, count, mended: isRepaired }) => `${count} × ${plain(problem)}${isRepaired ? ': repaired' : ''}`,
   );
@@ -89,7 +89,7 @@ const restore: Handler<'delivery'> = async (context, args) => {
   }
   const { ask } = await connectDeliveryService(context);
   const request = { ...(backup === undefined ? {} : { backup }), by: callerName() };
-  const reply = await ask('delivery.restore', () => request, repairTimeout);
+  const reply = await ask('delivery.restore', () => request, repairRequestOptions);
   output.result(reply, () => {
     if (reply.restored !== undefined) return `restored the deliveries from ${reply.restored}`;
     return (
@@ -109,7 +109,7 @@ const restore: Handler<'delivery'> = async (context, args) => {
 };
 
 /** Wraps a subcommand so that the locally stored shares are re-encrypted or deleted after it has run. */
-const withShareMaintenance =
+const withLocalShareUpdate =
   (action: Handler<'delivery'>): Handler<'delivery'> =>
   async (context, args) => {
     const code = await action(context, args);
@@ -119,7 +119,7 @@ const withShareMaintenance =
 
 const actions: Readonly<Record<Arguments<'delivery'>['action'], Handler<'delivery'>>> = {
   key: generateOrPrintKey,
-  register: withShareMaintenance(register),
+  register: withLocalShareUpdate(register),
   create,
   request: requestShare,
   confirm: confirmShare,
@@ -127,11 +127,11 @@ const actions: Readonly<Record<Arguments<'delivery'>['action'], Handler<'deliver
   print: printShare,
   combine,
   reshare: startReshare,
-  contribute: contributeParts,
+  contribute: contributeToReshare,
   verify: verifyHolders,
   remove: removeHolder,
 
-  status: withShareMaintenance(status),
+  status: withLocalShareUpdate(status),
   holders: showHolders,
   log,
   name: nameBackup,

@@ -173,7 +173,7 @@ const showBlock: Handler<'ledger'> = async (context, args) => {
 // ── Control ─────────────────────────────────────────────────────────────────
 
 /** Starts or stops sync on validators. The exit code is that of the first request that failed. */
-const controlSync =
+const createSyncControlHandler =
   (method: 'ledger.start' | 'ledger.stop'): Handler<'ledger'> =>
   async (context, args) => {
     const connection = await connectOperator(context);
@@ -206,8 +206,8 @@ const actions: Readonly<Record<Arguments<'ledger'>['action'], Handler<'ledger'>>
   status,
   show: showBlock,
   recover: async (context, args) => (await import('./ledgerRecover.ts')).recoverLedger(context, args),
-  start: controlSync('ledger.start'),
-  stop: controlSync('ledger.stop'),
+  start: createSyncControlHandler('ledger.start'),
+  stop: createSyncControlHandler('ledger.stop'),
 };
 
 export const run: Handler<'ledger'> = async (context, args) => actions[args.action](context, args);

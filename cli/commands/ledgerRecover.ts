@@ -92,14 +92,14 @@ export const recoverLedger = async (context: Context, args: Arguments<'ledger'>)
   await ensurePermission(context, membership, 'ledger.recover');
   // Recovery first completes any half-committed block. That block may introduce another validator set with lost keys,
   // which then needs its own authorisation.
-  const authorisationsBySet = new Map<number, Envelope>();
+  const authorisationsByValidatorSet = new Map<number, Envelope>();
   let deadlineMs = clock.elapsed() + timeoutMs;
   let lastReason = '';
   while (clock.elapsed() < deadlineMs) {
     const step = await nextRecoveryStep(connection.bus, currentMembership.snapshot);
     if (step.type === 'done') {
       const { height } = step;
-      const wasRecovered = authorisationsBySet.size > 0;
+      const wasRecovered = authorisationsByValidatorSet.size > 0;
       output.result({ cluster: connection.cluster, recovered: wasRecovered, height }, () =>
         wasRecovered
           ? `The ledger has recovered. Every validator has block ${height}.`
@@ -110,13 +110,13 @@ export const recoverLedger = async (context: Context, args: Arguments<'ledger'>)
     let reason = step.type === 'wait' ? step.reason : 'the validators have not committed the next block yet';
     if (step.type === 'authorise') {
       const { number: setNumber } = step.plan.set;
-      const envelope = authorisationsBySet.get(setNumber) ?? (await authorise(context, membership, admin, step.plan));
+      const envelope = authorisationsByValidatorSet.get(setNumber) ?? (await authorise(context, membership, admin, step.plan));
       if (envelope === undefined) {
         output.message('cancelled; the ledger still needs recovery');
         return exitCodes.failure;
       }
-      if (!authorisationsBySet.has(setNumber)) deadlineMs = clock.elapsed() + timeoutMs;
-      authorisationsBySet.set(setNumber, envelope);
+      if (!authorisationsByValidatorSet.has(setNumber)) deadlineMs = clock.elapsed() + timeoutMs;
+      authorisationsByValidatorSet.set(setNumber, envelope);
       reason = (await distributeAuthorisation(connection.bus, membership, envelope)) ?? reason;
     }
     if (reason !== lastReason) output.message(`waiting: ${reason}`);

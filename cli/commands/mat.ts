@@ -9,7 +9,7 @@ import { UsageError } from '../../cluster/errors.ts';
 import { findReadyValidator } from '../../cluster/status/gather.ts';
 import { fromBase64, readMac, toHex } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import { decodeMat } from '../../protocol/tokens/mats.ts';
+import { decodeToken } from '../../protocol/tokens/mats.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { pollUntil } from '../../timing/waiting.ts';
 import type { Arguments, Handler } from '../arguments.ts';
@@ -21,7 +21,7 @@ import { timeText } from '../times.ts';
 import { applyDeputyOption } from './membership/membership.ts';
 
 /** Threshold signing involves several validators, so it takes longer than an ordinary request. */
-const signingTimeout = { timeoutMs: 10_000 };
+const signingRequestOptions = { timeoutMs: 10_000 };
 
 /**
  * Returns the argument without whitespace, which copying a token can introduce.
@@ -39,8 +39,8 @@ const connectValidator = async (context: Context) => {
 };
 
 /** How long a lookup by device name is retried. A device has no keys for a moment after each epoch begins. */
-const keysWaitMs = 3_000;
-const keysRetryMs = 200;
+const deviceKeysTimeoutMs = 3_000;
+const deviceKeysRetryMs = 200;
 
 /** @throws UsageError */
 const parseGrantee = (
@@ -71,7 +71,7 @@ const requestToken = async (
     const issuer = 'device' in grantee ? (leader ?? validator) : validator;
     const request = { ...grantee, epoch: args.epoch ?? epoch, by: callerName() };
     try {
-      return await askVerb(bus, issuer, 'mat.grant', request, signingTimeout);
+      return await askVerb(bus, issuer, 'mat.grant', request, signingRequestOptions);
     } catch (error) {
       const hasNoKeys = error instanceof IsochronError && error.code === 'KEYS_NOT_FOUND';
       if (!hasNoKeys) throw error;
@@ -79,7 +79,7 @@ const requestToken = async (
       return undefined;
     }
   };
-  const reply = await pollUntil(clock, tryGrant, { intervalMs: keysRetryMs, timeoutMs: keysWaitMs, signal });
+  const reply = await pollUntil(clock, tryGrant, { intervalMs: deviceKeysRetryMs, timeoutMs: deviceKeysTimeoutMs, signal });
   if (reply === undefined) throw lastError;
   return reply;
 };
@@ -124,7 +124,7 @@ const list: Handler<'mat'> = async (context, args) => {
   const { bus, cluster, validator } = await connectValidator(context);
   const tokens: ListedToken[] = [];
   for (let cursor = 0, hasMore = true; hasMore; ) {
-    const reply = await askVerb(bus, validator, 'mat.list', { after: cursor, fresh: cursor === 0 }, signingTimeout);
+    const reply = await askVerb(bus, validator, 'mat.list', { after: cursor, fresh: cursor === 0 }, signingRequestOptions);
     tokens.push(...reply.tokens);
     if (reply.unreachable !== undefined)
       context.output.message(`the list may be incomplete, because ${reply.unreachable.join(', ')} did not reply`);
@@ -149,16 +149,16 @@ const revoke: Handler<'mat'> = async (context, args) => {
     already: wasAlreadyRevoked,
     matIds,
     cutoffs: cutoffCount,
-  } = await askVerb(bus, validator, 'mat.revoke', request, signingTimeout);
+  } = await askVerb(bus, validator, 'mat.revoke', request, signingRequestOptions);
   // Validators on 0.1 and 0.2 omit `already`, and use `revoked: false` to mean that the token was already
   // revoked.
   const notRevokedText = wasAlreadyRevoked === false ? unknownTokenText : 'was already revoked';
   const state = revoked ? 'is revoked' : notRevokedText;
-  const listedIds = target.matId === undefined ? (matIds ?? []) : [target.matId];
+  const tokenIds = target.matId === undefined ? (matIds ?? []) : [target.matId];
   context.output.result({ ...target, revoked, matIds, cutoffs: cutoffCount }, () =>
-    listedIds.length > 0
-      ? listedIds.map((matId) => `${matId} ${state}`).join('\n')
-      : noListedTokensText(subject, cutoffCount),
+    tokenIds.length > 0
+      ? tokenIds.map((matId) => `${matId} ${state}`).join('\n')
+      : emptyRevocationText(subject, cutoffCount),
   );
   return exitCodes.ok;
 };
@@ -170,7 +170,7 @@ const unknownTokenText =
  * Describes a revocation that listed no token ids. It may still have set a cutoff, which revokes every token issued so
  * far, including tokens whose records were lost when their issuer restarted.
  */
-const noListedTokensText = (subject: string, cutoffCount = 0): string =>
+const emptyRevocationText = (subject: string, cutoffCount = 0): string =>
   cutoffCount > 0
     ? `all tokens issued to ${subject} so far are revoked; the validators have no IDs to list`
     : `${subject} has no valid token`;
@@ -184,7 +184,7 @@ const parseRevocationTarget = (text: string): Omit<VerbRequest<'mat.revoke'>, 'b
   if (/^[0-9a-f]{24}$/i.test(text)) return { devicePseudonym: text.toLowerCase() };
   const device = readMac(text);
   if (device !== undefined) return { device };
-  const mat = decodeMat(tryDecodeBase64(text));
+  const mat = decodeToken(tryDecodeBase64(text));
   if (mat === undefined)
     throw new UsageError(
       'expected a token (base64) or its id (32 hex digits), a pseudonym (24 hex digits), or a device by name or MAC',

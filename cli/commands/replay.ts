@@ -107,7 +107,7 @@ const createReplayScreen =
       if (atMs !== undefined) goToIndex(records.findLastIndex((record) => record.atMs <= atMs));
       else if (text !== '') note = `expected a time such as 2m30s or 1:02:30, got '${text}'`;
     };
-    const createSearch = (kind: SearchableRecordKind, step: 1 | -1) => (): void => {
+    const createSearchAction = (kind: SearchableRecordKind, step: 1 | -1) => (): void => {
       const recordIndex = findRecord(trace, kind, index, step);
       if (recordIndex < 0) note = `no ${kind} ${step === 1 ? 'after' : 'before'} this entry`;
       else goToIndex(recordIndex);
@@ -127,10 +127,10 @@ const createReplayScreen =
       back: stepBack,
       start: () => goToIndex(0),
       end: () => goToIndex(recordCount - 1),
-      f: createSearch('fault', 1),
-      F: createSearch('fault', -1),
-      v: createSearch('violation', 1),
-      V: createSearch('violation', -1),
+      f: createSearchAction('fault', 1),
+      F: createSearchAction('fault', -1),
+      v: createSearchAction('violation', 1),
+      V: createSearchAction('violation', -1),
       g: openPrompt,
       '/': openPrompt,
     };

@@ -5,7 +5,7 @@ import { FileError, messageOf, systemCodeOf, UsageError } from '../../cluster/er
 import { moveIfAbsent } from '../../cluster/files/move.ts';
 import { readText } from '../../cluster/files/read.ts';
 import type { Share } from '../../protocol/delivery/limits.ts';
-import { firstShareIn } from '../../protocol/delivery/share.ts';
+import { parseFirstShare } from '../../protocol/delivery/share.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Arguments } from '../arguments.ts';
 import type { Context } from '../context.ts';
@@ -91,4 +91,4 @@ export const readAndParse = <T>(file: string, parse: (text: string) => T): T => 
 
 /** Reads the share for a command that takes only one, and warns if the file contains more. */
 export const readSingleShare = ({ output }: Context, file: string): Share =>
-  readAndParse(file, (text) => firstShareIn(text, (problem) => output.warn(`${file} ${problem}`)));
+  readAndParse(file, (text) => parseFirstShare(text, (problem) => output.warn(`${file} ${problem}`)));

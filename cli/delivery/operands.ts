@@ -1,6 +1,6 @@
 /** Parses the arguments that the subcommands of `isochron delivery` have in common. */
 import { UsageError } from '../../cluster/errors.ts';
-import { clientName } from '../../protocol/delivery/fields.ts';
+import { clientNameSchema } from '../../protocol/delivery/fields.ts';
 import type { Arguments } from '../arguments.ts';
 import { plain } from '../render/text.ts';
 
@@ -19,7 +19,7 @@ export const requireSingleOperand = (args: Arguments<'delivery'>, expected: stri
 
 /** @throws UsageError if the text is not a valid client name */
 export const parseClientName = (text: string): string => {
-  const { data, error } = clientName.safeParse(text.trim());
+  const { data, error } = clientNameSchema.safeParse(text.trim());
   if (data === undefined) throw new UsageError(`client name: ${error?.issues[0]?.message}, got '${text}'`);
   return data;
 };

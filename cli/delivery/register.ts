@@ -14,7 +14,7 @@ import type { Administrator } from '../../cluster/files/nextMembership.ts';
 import { fromBase64, toBase64 } from '../../protocol/bytes.ts';
 import { openCurve } from '../../protocol/delivery/curve.ts';
 import { keyBytes } from '../../protocol/delivery/limits.ts';
-import { approvalBytes } from '../../protocol/delivery/seal.ts';
+import { approvalSigningInput } from '../../protocol/delivery/seal.ts';
 import type { Approval } from '../../protocol/delivery/verbs.ts';
 import { nkeySigner } from '../../protocol/nkeys.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
@@ -135,7 +135,7 @@ const signClientKey = (
   key: Uint8Array,
   { challenge, public_key = '' }: NonNullable<VerbReply<'delivery.list'>['client']>,
 ): Approval => {
-  const signedBytes = approvalBytes(cluster, clientId, key, fromBase64(public_key), fromBase64(challenge));
+  const signedBytes = approvalSigningInput(cluster, clientId, key, fromBase64(public_key), fromBase64(challenge));
   return {
     signature: toBase64(nkeySigner(seed).sign(signedBytes)),
     ...(proof === undefined ? {} : { admin_proof: proof }),

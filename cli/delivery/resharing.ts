@@ -37,7 +37,7 @@ export const startReshare: Handler<'delivery'> = async (context, args) => {
     ...(threshold === undefined ? {} : { threshold, to: newHolders }),
   };
   const isSigned =
-    !args.cancel && (await signHolderSet(context, args, connection, backup_id, { threshold, to: newHolders }));
+    !args.cancel && (await signNewHolderList(context, args, connection, backup_id, { threshold, to: newHolders }));
   const reply = await connection.ask('delivery.reshare', () => (isSigned ? { backup_id } : request));
   const { output } = context;
   output.result(reply, () => output.rewriteCommands(reshareText(reply)));
@@ -57,7 +57,7 @@ interface ResharePlan {
  * Signs the new holder list if an administrator key is available. It can also sign an unsigned resharing started by
  * 0.3 or earlier.
  */
-const signHolderSet = async (
+const signNewHolderList = async (
   context: Context,
   args: Arguments<'delivery'>,
   connection: DeliveryConnection,
@@ -119,7 +119,7 @@ const reshareText = (reply: VerbReply<'delivery.reshare'>): string => {
   ].join('\n');
 };
 
-export const contributeParts: Handler<'delivery'> = async (context, args) => {
+export const contributeToReshare: Handler<'delivery'> = async (context, args) => {
   const file = resolve(context.cwd, requireSingleOperand(args, 'a share file'));
   const share = readSingleShare(context, file);
   if (args.server.length === 0) await signPendingReshare(context, args, share.backupId);
@@ -151,7 +151,7 @@ export const contributeParts: Handler<'delivery'> = async (context, args) => {
 /** Signs a resharing started by 0.3 or earlier, using the administrator key in the cluster directory. */
 const signPendingReshare = async (context: Context, args: Arguments<'delivery'>, backupId: string): Promise<void> => {
   const connection = await connectDeliveryService(context);
-  await signHolderSet(context, args, connection, backupId, { threshold: undefined, to: [] });
+  await signNewHolderList(context, args, connection, backupId, { threshold: undefined, to: [] });
 };
 
 export const verifyHolders: Handler<'delivery'> = async (context, args) => {

@@ -1,7 +1,7 @@
 /** `isochron delivery status|holders` show the progress of deliveries and who holds shares. */
 
 import { askVerb } from '../../bus/requester.ts';
-import { deliveriesListedMax } from '../../protocol/delivery/verbs.ts';
+import { deliveriesPerReplyMax } from '../../protocol/delivery/verbs.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import type { Handler } from '../arguments.ts';
 import type { Context } from '../context.ts';
@@ -41,7 +41,7 @@ export const status: Handler<'delivery'> = async (context, args) => {
     do {
       const paging = {
         ...(cursor === undefined ? {} : { before: cursor }),
-        ...(args.all ? { limit: deliveriesListedMax } : {}),
+        ...(args.all ? { limit: deliveriesPerReplyMax } : {}),
       };
       const page = await ask('delivery.list', () => ({ ...selection, ...filter, ...paging }));
       pages.push(page);
@@ -158,8 +158,8 @@ export const holdersToConfirm = async (context: Context): Promise<readonly strin
   const hasDeliveries = async (name: string): Promise<boolean> =>
     (await askVerb(bus, name, 'actor.snapshot', { id: `${name}/deliveries` })).value !== 'idle';
   // The holders are not queried if no validator uses deliveries, because the query would create their databases.
-  const usageResults = await Promise.allSettled(names.map(hasDeliveries));
-  if (usageResults.every((result) => result.status === 'fulfilled' && !result.value)) return [];
+  const hasDeliveriesResults = await Promise.allSettled(names.map(hasDeliveries));
+  if (hasDeliveriesResults.every((result) => result.status === 'fulfilled' && !result.value)) return [];
   return (await fetchAllHolders(connection)).filter((holder) => holder.is_former).map((holder) => holder.client_id);
 };
 

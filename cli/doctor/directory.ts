@@ -38,7 +38,7 @@ import { type CheckResult, fail, ok, warn } from './checkResult.ts';
 
 const dayMs = 24 * 3_600_000;
 /** `doctor` warns if the membership expires within this time. */
-const expiresSoonMs = 30 * dayMs;
+const expiryWarningMs = 30 * dayMs;
 /** Minimum free space for a node's store and logs. */
 const freeBytesMin = 256 * 1_048_576;
 
@@ -111,7 +111,7 @@ const expiryCheck = (snapshot: Snapshot, nowMs: number, dir: string): CheckResul
   );
   const expiresAtMs = Math.min(...expiryTimesMs);
   const detail = `version ${seq}, ${members.length} members, valid until ${new Date(expiresAtMs).toISOString()}`;
-  return expiresAtMs - nowMs < expiresSoonMs
+  return expiresAtMs - nowMs < expiryWarningMs
     ? warn('membership', `${detail}${renewalHint(dir)}`)
     : ok('membership', detail);
 };
@@ -159,9 +159,9 @@ const keysCheck = async (dir: string): Promise<CheckResult> => {
   const keys = await listKeyFiles(dir);
   const brokenKey = keys.find(({ problem }) => problem !== null);
   if (brokenKey !== undefined) return fail('keys', brokenKey.problem ?? brokenKey.file);
-  const exposedKeys = keys.filter((key) => !key.private).map(({ file, mode }) => `${file} (${mode})`);
-  if (exposedKeys.length > 0)
-    return fail('keys', `other users can read ${exposedKeys.join(', ')}; run chmod 600 on them`);
+  const insecureKeyFiles = keys.filter((key) => !key.private).map(({ file, mode }) => `${file} (${mode})`);
+  if (insecureKeyFiles.length > 0)
+    return fail('keys', `other users can read ${insecureKeyFiles.join(', ')}; run chmod 600 on them`);
   return ok('keys', `${keys.length} files, readable only by their owner`);
 };
 
@@ -198,16 +198,16 @@ const formerValidatorChecks = ({ dir, config }: ClusterFiles): readonly CheckRes
       const knowsRouteSecret = !isLocal && secret !== undefined && secrets.has(secret);
       return [
         ...(hasCurrentKeyShare(nodeDir(name), snapshot)
-          ? [warn(name, `was removed, but its key share can still sign tokens${redealHint(dir)}`)]
+          ? [warn(name, `was removed, but its key share can still sign tokens${keyRotationHint(dir)}`)]
           : []),
         ...(knowsRouteSecret
-          ? [warn(name, `was removed, but still knows the nats-server route secret${redealHint(dir)}`)]
+          ? [warn(name, `was removed, but still knows the nats-server route secret${keyRotationHint(dir)}`)]
           : []),
       ];
     });
 };
 
-const redealHint = (dir: string): string => `; rotate the secrets with: ${commandText(['mat', 'redeal', dir])}`;
+const keyRotationHint = (dir: string): string => `; rotate the secrets with: ${commandText(['mat', 'redeal', dir])}`;
 
 /**
  * Returns whether the directory has a share of the current token key. Devices have none, and a damaged share cannot
@@ -265,7 +265,7 @@ const socketCheck = (name: string, dir: string): readonly CheckResult[] => {
 const storeChecks = async (name: string, dir: string, clock: Clock): Promise<readonly CheckResult[]> => {
   const { store, tables } = nodePaths(dir);
   const deliveriesFile = tables(deliveryTablesName);
-  const findDamage = async (): Promise<string | undefined> => {
+  const detectCorruption = async (): Promise<string | undefined> => {
     const database = openTables(deliveriesFile, { clock, schema: deliverySchema });
     return database.findDamage().finally(() => database.close());
   };
@@ -274,15 +274,15 @@ const storeChecks = async (name: string, dir: string, clock: Clock): Promise<rea
   };
   const results = [
     await fileCheck(`${name} store`, store, openAndCloseStore),
-    await fileCheck(`${name} deliveries`, deliveriesFile, findDamage),
+    await fileCheck(`${name} deliveries`, deliveriesFile, detectCorruption),
   ];
   return results.flat();
 };
 
-const fileCheck = async (checkName: string, file: string, findDamage: () => Promise<string | undefined>) => {
+const fileCheck = async (checkName: string, file: string, detectCorruption: () => Promise<string | undefined>) => {
   if (!existsSync(file)) return [];
   try {
-    const damage = await findDamage();
+    const damage = await detectCorruption();
     return [damage === undefined ? ok(checkName, 'intact') : fail(checkName, `${file}: ${damage}`)];
   } catch (error) {
     if (error instanceof IsochronError && error.code === 'STORE_LOCKED') return [ok(checkName, 'in use by its node')];

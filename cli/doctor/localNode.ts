@@ -39,11 +39,11 @@ export const localNodeChecks = async (context: Context, dir: string): Promise<re
   return [
     ...commonChecks,
     ...(await nodeDirectoryChecks(dir, config.name, context.clock)),
-    ...(await runningChecks(context, dir, config)),
+    ...(await runningNodeChecks(context, dir, config)),
   ];
 };
 
-const runningChecks = async (context: Context, dir: string, config: NodeConfigJson) => {
+const runningNodeChecks = async (context: Context, dir: string, config: NodeConfigJson) => {
   try {
     const report = await pollUntilSettled(context, () => fetchNodeReport(dir, config));
     return [...componentChecks(report, nodeCommandFormatter(dir)), ...(await nodeStorageChecks(dir, config))];

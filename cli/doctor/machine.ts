@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process';
 import { accessSync, constants, existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
-import { isAtLeast, replicatedVersionMin } from '../../bus/nats/versions.ts';
+import { isAtLeast, safeReplicationVersionMin } from '../../bus/nats/versions.ts';
 import { stateDirectory } from '../../cluster/clusterRecords.ts';
 import { messageOf } from '../../cluster/errors.ts';
 import { findNatsServer } from '../../cluster/install/findNatsServer.ts';
@@ -87,9 +87,9 @@ export const serverVersionCheck = (binary: string, text: string, serverCount = 1
   if (version === undefined) return warn('nats-server', `${binary} does not report its version`);
   if (!isAtLeast(version, serverVersionMin))
     return fail('nats-server', `${binary} v${version}; install ${serverVersionMin.join('.')} or newer`);
-  if (isAtLeast(version, replicatedVersionMin))
+  if (isAtLeast(version, safeReplicationVersionMin))
     return ok('nats-server', `${binary} v${version} (supports any number of servers)`);
-  const advice = `supports one or two servers; for three, install ${replicatedVersionMin.join('.')} or newer`;
+  const advice = `supports one or two servers; for three, install ${safeReplicationVersionMin.join('.')} or newer`;
   const isSufficient = serverCount < replicatedServersMin;
   return (isSufficient ? ok : warn)('nats-server', `${binary} v${version} (${advice})`);
 };
@@ -105,10 +105,10 @@ const clockCheck = async (clock: Clock): Promise<CheckResult> => {
     );
   await delay(clock, clockSampleMs);
   const secondReading = readClocks(clock);
-  const jumpedMs =
+  const clockJumpMs =
     Math.abs(secondReading.offsetMs - firstReading.offsetMs) - Math.max(firstReading.pausedMs, secondReading.pausedMs);
-  if (jumpedMs > clockDriftMsMax)
-    return warn('clock', `jumped by ${jumpedMs.toFixed(1)} ms during the check; is another process setting it?`);
+  if (clockJumpMs > clockDriftMsMax)
+    return warn('clock', `jumped by ${clockJumpMs.toFixed(1)} ms during the check; is another process setting it?`);
   return ok('clock', `local time is ${new Date(secondReading.wallMs).toISOString()}`);
 };
 

@@ -23,7 +23,7 @@ export const componentChecks = (
     );
   });
 
-export const nodesChecks = async (
+export const clusterHealthChecks = async (
   context: Context,
   { connection, gatherer }: ClusterObserver,
 ): Promise<readonly CheckResult[]> => {

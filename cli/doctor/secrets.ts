@@ -15,7 +15,7 @@ import { type CheckResult, ok, warn } from './checkResult.ts';
 const timeout = { timeoutMs: 5_000 };
 
 export const secretsCheck = async (connection: OperatorConnection): Promise<readonly CheckResult[]> => [
-  ...sealingCheck(connection.dir),
+  ...endToEndEncryptionCheck(connection.dir),
   ...(await exposedSecretsCheck(connection)),
 ];
 
@@ -23,7 +23,7 @@ export const secretsCheck = async (connection: OperatorConnection): Promise<read
  * Warns if the cluster accepts unsealed secrets. It reads the setting from the signed membership, because that is what
  * validators use.
  */
-const sealingCheck = (dir: string): readonly CheckResult[] => {
+const endToEndEncryptionCheck = (dir: string): readonly CheckResult[] => {
   if (dir === '') return [];
   const paths = clusterPaths(dir);
   const { snapshot } = readMembership(paths.membership, readClusterFiles(dir).config);

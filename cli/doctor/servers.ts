@@ -15,7 +15,7 @@ import type { Context } from '../context.ts';
 import { formatCount } from '../render/text.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';
 import { serverVersionCheck } from './machine.ts';
-import { nodesChecks } from './nodes.ts';
+import { clusterHealthChecks } from './nodes.ts';
 import { secretsCheck } from './secrets.ts';
 import { clusterStorageChecks } from './storage.ts';
 
@@ -32,7 +32,7 @@ export const runningClusterChecks = async (
   const { login } = connection;
   return [
     ok('NATS', `${login.server} accepts the operator credentials`),
-    ...(await nodesChecks(context, observer)),
+    ...(await clusterHealthChecks(context, observer)),
     ...(await serversCheck(context, connection)),
     ...(await clusterStorageChecks(connection)),
     ...(await secretsCheck(connection)),
@@ -74,7 +74,7 @@ const serversCheck = async (context: Context, { dir, record }: OperatorConnectio
 
 /** Publishes a forbidden message, which the server must reject. */
 const permissionsCheck = async ({ clock }: Context, bus: Bus): Promise<CheckResult> => {
-  const denial = new Promise<true>((resolve) => {
+  const permissionDenied = new Promise<true>((resolve) => {
     bus.onStatus(({ type }) => {
       if (type === 'denied') resolve(true);
     });
@@ -83,7 +83,7 @@ const permissionsCheck = async ({ clock }: Context, bus: Bus): Promise<CheckResu
     await deadline(clock, rejectionTimeoutMs, async () => {
       bus.say(forbiddenTopic, {});
       await bus.flush();
-      return denial;
+      return permissionDenied;
     });
     return ok('permissions', 'the server rejects messages that an operator is not allowed to publish');
   } catch {
@@ -114,9 +114,9 @@ const anonymousAccessCheck = async (
   { cluster, dir, login }: OperatorConnection,
 ): Promise<CheckResult> => {
   const tlsFiles = dir === '' ? undefined : readClusterFiles(dir).config.nats.tls;
-  const anonymous = { node: 'viewer', role: 'viewer', ...tlsOption(dir, tlsFiles) } as const;
+  const anonymousIdentity = { node: 'viewer', role: 'viewer', ...tlsOption(dir, tlsFiles) } as const;
   try {
-    await (await connectNats({ servers: login.server, cluster, ...anonymous, clock, random })).drain();
+    await (await connectNats({ servers: login.server, cluster, ...anonymousIdentity, clock, random })).drain();
     return warn('logins', 'the server accepts connections without a key; run it with the generated nats.conf');
   } catch (error) {
     if (error instanceof BusDeniedError) return ok('logins', 'the server rejects connections without a key');

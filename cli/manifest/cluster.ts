@@ -1,7 +1,7 @@
 /** Commands that create and run clusters. */
 import { defaultTemporaryCluster, detachTimeoutMsDefault } from './defaults.ts';
 import type { CommandSpec, OptionSpec } from './spec.ts';
-import { choice, countBetween, duration, text } from './values.ts';
+import { choice, integerInRange, duration, text } from './values.ts';
 
 /** Maximum number of validators. A validator's rank is one byte, and 0 is reserved. */
 const validatorsMax = 255;
@@ -10,7 +10,7 @@ const portMax = 65_535;
 
 const healthPortOption = {
   name: 'health-port',
-  value: countBetween(0, portMax),
+  value: integerInRange(0, portMax),
 } as const satisfies Partial<OptionSpec>;
 
 export const presetOption = {
@@ -48,20 +48,20 @@ export const clusterCommands = [
       {
         name: 'validators',
         summary: 'number of validators (nodes that can become leader)',
-        value: countBetween(1, validatorsMax),
+        value: integerInRange(1, validatorsMax),
         default: '2',
       },
       {
         name: 'devices',
         summary: 'number of devices (nodes that only follow)',
-        value: countBetween(0, devicesMax),
+        value: integerInRange(0, devicesMax),
         default: '1',
       },
       {
         name: 'mat-threshold',
         summary:
           'number of validators required to sign an admission token (default: a majority if there are three or more, otherwise 1)',
-        value: countBetween(1, validatorsMax),
+        value: integerInRange(1, validatorsMax),
       },
       {
         name: 'mac',
@@ -124,12 +124,12 @@ export const clusterCommands = [
       {
         name: 'validators',
         summary: `number of validators in a temporary cluster (default: ${defaultTemporaryCluster.validators})`,
-        value: countBetween(1, validatorsMax),
+        value: integerInRange(1, validatorsMax),
       },
       {
         name: 'devices',
         summary: `number of devices in a temporary cluster (default: ${defaultTemporaryCluster.devices})`,
-        value: countBetween(0, devicesMax),
+        value: integerInRange(0, devicesMax),
       },
       {
         ...healthPortOption,

@@ -13,7 +13,7 @@ const idsArgument = {
 } as const satisfies ArgumentSpec;
 
 const auditNote = 'The request is recorded in the audit log.';
-const controlJson = '{id, action, done} for each id';
+const controlJsonHelp = '{id, action, done} for each id';
 
 const waitNote =
   'With --wait, it exits 1 with the error of a node or actor that fails to start, and 5 after the timeout.';
@@ -52,7 +52,7 @@ export const controlCommands = [
     name: 'restart',
     summary: 'restart nodes or actors',
     description: `Stops a node or actor and starts it again. This does not count as a failure. With --all, it performs a rolling restart with the leader last, and exits 5 if a node does not resynchronize within a minute. ${waitNote} ${auditNote}`,
-    json: controlJson,
+    json: controlJsonHelp,
     args: [idsArgument],
     options: [
       { name: 'all', summary: 'restart every node, one at a time, so that the cluster stays available' },
@@ -68,7 +68,7 @@ export const controlCommands = [
     name: 'stop',
     summary: 'stop a node or actor until it is started again',
     description: `A stopped node stays stopped even if the cluster is restarted. A stopped actor or nats-server starts again when its parent process does. On a terminal, stopping a whole node requires confirmation. The last nats-server cannot be stopped (exit 7), because commands need it to reach the cluster. ${auditNote}`,
-    json: controlJson,
+    json: controlJsonHelp,
     args: [idsArgument],
     examples: { 'isochron stop device-1 --yes': 'stop a node without confirmation' },
   },
@@ -76,7 +76,7 @@ export const controlCommands = [
     name: 'start',
     summary: 'start a stopped node or actor',
     description: `Starts a node or actor that was stopped, or that its supervisor no longer restarts. It has no effect if the target is already running. ${waitNote} ${auditNote}`,
-    json: controlJson,
+    json: controlJsonHelp,
     args: [idsArgument],
     options: waitOptions,
     examples: { 'isochron start device-1': 'start a stopped node' },
@@ -85,7 +85,7 @@ export const controlCommands = [
     name: 'kill',
     summary: 'kill a node or actor; its supervisor restarts it',
     description: `Sends SIGKILL to a node or process, or terminates an actor immediately, without letting it save anything. The supervisor treats this like any other failure. If a target is not running, the command kills the others and exits 3. On a terminal, killing a whole node requires confirmation. ${auditNote}`,
-    json: controlJson,
+    json: controlJsonHelp,
     args: [idsArgument],
     examples: { 'isochron kill validator-2 --yes': 'simulate a power cut on one node' },
   },

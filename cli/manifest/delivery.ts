@@ -3,7 +3,7 @@
 import { sharesMax, sharesMin } from '../../protocol/delivery/limits.ts';
 import { adminKeyOption } from './shared.ts';
 import { type ArgumentSpec, actionArgument, type CommandSpec, type OptionSpec, type SubcommandSpec } from './spec.ts';
-import { choice, countBetween, text } from './values.ts';
+import { choice, integerInRange, text } from './values.ts';
 
 const backupArgument = {
   name: 'backup',
@@ -42,7 +42,7 @@ const splitOptions = [
     name: 'threshold',
     aliases: ['needed'],
     summary: 'number of shares required to recover the secret',
-    value: countBetween(sharesMin, sharesMax),
+    value: integerInRange(sharesMin, sharesMax),
   },
   { name: 'to', summary: 'comma-separated list of holders', value: text('clients') },
 ] as const satisfies readonly OptionSpec[];
@@ -63,7 +63,7 @@ const holderOptions = [
   },
 ] as const satisfies readonly OptionSpec[];
 
-const shareJson = '{delivery_id, backup_id, share, threshold, total, file}';
+const shareJsonHelp = '{delivery_id, backup_id, share, threshold, total, file}';
 const needsYesNote = 'Non-interactive use requires --yes.';
 
 const subcommands = [
@@ -112,7 +112,7 @@ const subcommands = [
     name: 'request',
     summary: 'download your share',
     description: "Downloads, verifies and saves a holder's share, then proves to the server that it is readable.",
-    json: shareJson,
+    json: shareJsonHelp,
     args: [backupArgument],
     options: [...holderOptions, outputOption('write the share to this file')],
     examples: {
@@ -124,7 +124,7 @@ const subcommands = [
     name: 'confirm',
     summary: 'prove that you still have your share',
     description: 'Proves to the server that a share is still readable.',
-    json: shareJson,
+    json: shareJsonHelp,
     args: [shareArgument],
     options: holderOptions,
     examples: {

@@ -9,7 +9,7 @@ import {
   type SubcommandSpec,
   subcommandWords,
 } from './spec.ts';
-import { countBetween, duration, text } from './values.ts';
+import { integerInRange, duration, text } from './values.ts';
 
 const portMax = 65_535;
 
@@ -24,14 +24,14 @@ const pathsArgument = {
   variadic: true,
 } as const satisfies ArgumentSpec;
 
-const regionOption = (summary: string) =>
+const replicaNameOption = (summary: string) =>
   ({
     name: 'region',
     aliases: ['replica'],
     summary,
     value: text('name'),
   }) as const satisfies OptionSpec;
-const shareOption = {
+const syncGroupOption = {
   name: 'share',
   summary: 'name of the sync group, if the server hosts several (default: files)',
   value: text('name'),
@@ -51,7 +51,7 @@ const folderOption = {
 } as const satisfies OptionSpec;
 
 const syncOptions = [
-  regionOption('name of this replica; required the first time, unless an invitation or the host name provides it'),
+  replicaNameOption('name of this replica; required the first time, unless an invitation or the host name provides it'),
   {
     name: 'strategy',
     summary:
@@ -79,11 +79,11 @@ const syncOptions = [
   {
     name: 'health-port',
     summary: 'serve /livez, /readyz and /metrics on this port of 127.0.0.1; 0 picks a free port',
-    value: countBetween(0, portMax),
+    value: integerInRange(0, portMax),
   },
 ] as const satisfies readonly OptionSpec[];
 
-const syncJson =
+const syncJsonHelp =
   '{region, files, queued, due, unstored, conflicts, refused, lagSeconds} whenever these numbers change; with --dry-run, {would, type, path, region} for each change';
 
 const replicateSubcommands = [
@@ -95,7 +95,7 @@ const replicateSubcommands = [
     json: '{share, line, command, untilMs, addresses}',
     args: [{ name: 'directory', summary: "the server's data directory (default: ~/isochron-server)" }],
     options: [
-      shareOption,
+      syncGroupOption,
       encryptOption,
       {
         name: 'address',
@@ -103,7 +103,7 @@ const replicateSubcommands = [
         value: text('host'),
         repeatable: true,
       },
-      { name: 'room', summary: 'server storage limit in GB', value: countBetween(1, 1_000_000) },
+      { name: 'room', summary: 'server storage limit in GB', value: integerInRange(1, 1_000_000) },
       systemdOption,
     ],
     examples: { 'isochron replicate serve': 'start a server and print an invitation' },
@@ -122,9 +122,9 @@ const replicateSubcommands = [
     json: '{line, share, nats, region, untilMs}',
     args: [{ name: 'folder', summary: "a synced folder or the server's directory (default: the current directory)" }],
     options: [
-      regionOption('name for the new replica'),
+      replicaNameOption('name for the new replica'),
       { name: 'read-only', summary: 'make the new replica read-only: it receives changes but cannot upload' },
-      shareOption,
+      syncGroupOption,
     ],
     examples: { 'isochron replicate invite ~/work': 'invite another computer' },
   },
@@ -133,7 +133,7 @@ const replicateSubcommands = [
     summary: 'join a sync group with an invitation',
     description:
       'Joins a sync group and starts syncing. If the invitation is omitted, the command prompts for it or reads it from stdin. That is safer, because other users of a machine can read command lines.',
-    json: syncJson,
+    json: syncJsonHelp,
     args: [
       { name: 'folder', summary: 'the folder to sync', required: true },
       { name: 'line', summary: 'the invitation' },
@@ -157,7 +157,7 @@ const replicateSubcommands = [
       'Revokes the credentials of a replica and, if the sync group is encrypted, rotates its key. On a terminal it asks for confirmation.',
     json: '{region, ended, notes}',
     args: [syncedFolderArgument],
-    options: [regionOption('the replica to remove')],
+    options: [replicaNameOption('the replica to remove')],
     examples: { 'isochron replicate remove ~/work --region us': 'lock out a lost laptop' },
   },
   {
@@ -247,7 +247,7 @@ export const folderCommands = [
     summary: 'keep a folder in sync across computers',
     description:
       'Syncs a folder until it is interrupted. Each copy of the folder is a replica (named with --region), and the replicas that sync with each other form a sync group. They connect through a NATS server with JetStream (--nats; default nats://127.0.0.1:4222) and keep working while it is unreachable. Concurrent changes to a file cause a conflict, and all replicas must use the same --strategy to resolve it. Files listed in .isochronignore are not synced.',
-    json: syncJson,
+    json: syncJsonHelp,
     subcommands: replicateSubcommands,
     args: [
       {
@@ -258,7 +258,7 @@ export const folderCommands = [
       },
       { name: 'paths', summary: 'the arguments of the subcommand', value: text('path', 'file'), variadic: true },
     ],
-    options: [...syncOptions, shareOption, encryptOption],
+    options: [...syncOptions, syncGroupOption, encryptOption],
     examples: {
       'isochron replicate serve': 'start a server and print an invitation',
       'isochron replicate ~/work --region eu --nats tls://nats.example.com': 'sync ~/work through your own NATS server',

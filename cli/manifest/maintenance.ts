@@ -4,7 +4,7 @@ import { sharesMax, sharesMin } from '../../protocol/delivery/limits.ts';
 import { shardCounts } from '../../storage/shardCounts.ts';
 import { deputyOption, maxBytesOption } from './shared.ts';
 import type { CommandSpec } from './spec.ts';
-import { choice, countBetween, text } from './values.ts';
+import { choice, integerInRange, text } from './values.ts';
 
 export const maintenanceCommands = [
   {
@@ -157,7 +157,7 @@ export const maintenanceCommands = [
         name: 'needed',
         aliases: ['threshold'],
         summary: 'number of deputies required to use the key',
-        value: countBetween(sharesMin, sharesMax),
+        value: integerInRange(sharesMin, sharesMax),
         default: '2',
       },
       deputyOption,

@@ -2,12 +2,12 @@
 
 import { adminKeyOption, deputyOption } from './shared.ts';
 import { type ArgumentSpec, actionArgument, type CommandSpec, type SubcommandSpec } from './spec.ts';
-import { choice, countBetween, text } from './values.ts';
+import { choice, integerInRange, text } from './values.ts';
 
 const validatorsMax = 255;
 const epochMax = 999_999_999;
 
-const changeJson = '{cluster, seq, running, added, removed, nodes}';
+const changeJsonHelp = '{cluster, seq, running, added, removed, nodes}';
 const confirmationNote = 'It shows the changes and, on a terminal, asks for confirmation.';
 const memberArgument = { name: 'name', summary: 'the member name', required: true } as const satisfies ArgumentSpec;
 const signingOptions = [adminKeyOption, deputyOption];
@@ -33,7 +33,7 @@ const membershipSubcommands = [
     name: 'add',
     summary: 'add a node',
     description: `Given a name, it generates the keys and directory of a new node. Given the join request printed by isochron join, it adds a device that generated its own keys. ${confirmationNote}`,
-    json: changeJson,
+    json: changeJsonHelp,
     args: [{ name: 'name', summary: 'the name of the new node, or its join request', required: true }],
     options: [
       {
@@ -55,7 +55,7 @@ const membershipSubcommands = [
     name: 'remove',
     summary: 'remove a member',
     description: `Removes a member and disconnects it. Removing a validator also replaces the token signing key. ${confirmationNote}`,
-    json: changeJson,
+    json: changeJsonHelp,
     args: [memberArgument],
     options: signingOptions,
     examples: { 'isochron membership remove device-2': 'retire a device' },
@@ -64,7 +64,7 @@ const membershipSubcommands = [
     name: 'revoke',
     summary: 'remove a member and permanently revoke its keys',
     description: `Removes a member and revokes its keys, so that they can never be added again. ${confirmationNote}`,
-    json: changeJson,
+    json: changeJsonHelp,
     args: [memberArgument],
     options: signingOptions,
     examples: { 'isochron membership revoke device-2': 'lock out a stolen device' },
@@ -73,7 +73,7 @@ const membershipSubcommands = [
     name: 'push',
     summary: 'distribute a membership that was signed elsewhere',
     description: `Sends a signed membership to all nodes. It must be based on the current membership. ${confirmationNote}`,
-    json: changeJson,
+    json: changeJsonHelp,
     args: [{ name: 'file', summary: 'a signed membership file', required: true }],
     examples: { 'isochron membership push membership.json': 'apply a change that was signed offline' },
   },
@@ -81,7 +81,7 @@ const membershipSubcommands = [
     name: 'renew',
     summary: 'extend the membership expiry date',
     description: `Re-signs the current membership. If keys/system.nk is present, it also renews the administrator authorisation for a year. ${confirmationNote}`,
-    json: changeJson,
+    json: changeJsonHelp,
     options: signingOptions,
     examples: { 'isochron membership renew': 'renew the membership before it expires' },
   },
@@ -89,7 +89,7 @@ const membershipSubcommands = [
     name: 'new-logins',
     summary: 'rotate the operator and viewer credentials',
     description: `Generates new operator and viewer keys. The servers then reject the old keys. ${confirmationNote}`,
-    json: changeJson,
+    json: changeJsonHelp,
     options: signingOptions,
     examples: { 'isochron membership new-logins': 'lock out an operator who has left' },
   },
@@ -97,7 +97,7 @@ const membershipSubcommands = [
     name: 'hand-over',
     summary: 'rotate the administrator, operator, viewer and token keys',
     description: `Generates new administrator, operator, viewer and token signing keys, and invalidates all previous ones. It requires keys/system.nk or --deputy. ${confirmationNote}`,
-    json: changeJson,
+    json: changeJsonHelp,
     args: [{ name: 'file', summary: 'restore the members listed in this earlier membership file' }],
     options: [deputyOption],
     examples: { 'isochron membership hand-over': 'recover from a stolen administrator key' },
@@ -116,7 +116,7 @@ const matSubcommands = [
       {
         name: 'epoch',
         summary: 'epoch to issue the token for (default: the current epoch)',
-        value: countBetween(0, epochMax),
+        value: integerInRange(0, epochMax),
       },
     ],
     examples: {
@@ -162,7 +162,7 @@ const matSubcommands = [
         name: 'threshold',
         aliases: ['needed'],
         summary: 'number of validators required to sign a token (default: unchanged)',
-        value: countBetween(1, validatorsMax),
+        value: integerInRange(1, validatorsMax),
       },
       deputyOption,
     ],
@@ -187,7 +187,7 @@ export const membershipCommands = [
     name: 'replace',
     summary: 'rebuild a node on a new disk or machine',
     description: `Rebuilds the node's directory inside the cluster directory. It reuses the node's keys if they are there, and generates new ones otherwise. A validator also gets a new token key share and certificate. Under isochron up, the node restarts immediately. For a remote node, the command prints what to copy and run. If it is interrupted, run it again. ${confirmationNote}`,
-    json: changeJson,
+    json: changeJsonHelp,
     args: [{ name: 'node', summary: 'the node name', required: true, value: text('node', 'node') }],
     options: [
       { name: 'revoke', summary: 'generate new keys and permanently revoke the old ones' },
@@ -207,7 +207,7 @@ export const membershipCommands = [
     name: 'move',
     summary: "change the address of a validator's nats-server",
     description: `Issues a new certificate, and updates the address in the configuration files and the membership. Running nodes pick it up from the membership. Under isochron up, the server restarts on the new address immediately. For a remote server, the command prints what to copy and run. If it is interrupted, run it again. ${confirmationNote}`,
-    json: changeJson,
+    json: changeJsonHelp,
     args: [
       { name: 'node', summary: 'the validator', required: true, value: text('node', 'node') },
       {

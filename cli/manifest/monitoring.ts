@@ -13,7 +13,7 @@ import {
   requiredIdArgument,
 } from './shared.ts';
 import { actionArgument, type CommandSpec, type SubcommandSpec } from './spec.ts';
-import { choice, countBetween, duration, text } from './values.ts';
+import { choice, integerInRange, duration, text } from './values.ts';
 
 const linesMax = 1_000_000;
 
@@ -49,7 +49,7 @@ const ledgerSubcommands = [
     json: '{node, done} for each validator',
     args: [validatorArgument],
     options: [
-      { name: 'to', summary: 'sync up to this height first', value: countBetween(1, Number.MAX_SAFE_INTEGER) },
+      { name: 'to', summary: 'sync up to this height first', value: integerInRange(1, Number.MAX_SAFE_INTEGER) },
       { name: 'strategy', summary: 'the sync strategy', value: choice(...strategies) },
     ],
     examples: { 'isochron ledger start validator-2 --strategy fast': 'catch up from a state snapshot' },
@@ -157,7 +157,7 @@ export const monitoringCommands = [
         name: 'operator',
         summary: 'allow changes to actors, conflicts and files (default: read-only)',
       },
-      { name: 'port', summary: 'serve a separate web UI on this port of 127.0.0.1', value: countBetween(0, 65_535) },
+      { name: 'port', summary: 'serve a separate web UI on this port of 127.0.0.1', value: integerInRange(0, 65_535) },
     ],
     examples: {
       'isochron viz': 'print the URL of the web UI',
@@ -216,7 +216,7 @@ export const monitoringCommands = [
         aliases: ['count', 'lines'],
         short: 'n',
         summary: 'maximum number of dead letters per node',
-        value: countBetween(1, deadLettersMax),
+        value: integerInRange(1, deadLettersMax),
         default: '20',
       },
       { name: 'kept', summary: 'list the stored dead letters, oldest first' },
@@ -283,9 +283,9 @@ export const monitoringCommands = [
         aliases: ['count', 'limit'],
         short: 'n',
         summary: `number of lines to show (default: ${logLinesDefault}, or all with --since)`,
-        value: countBetween(0, linesMax),
+        value: integerInRange(0, linesMax),
       },
-      { name: 'tail', summary: 'alias of --lines', value: countBetween(0, linesMax) },
+      { name: 'tail', summary: 'alias of --lines', value: integerInRange(0, linesMax) },
       {
         name: 'level',
         summary: 'minimum log level',
@@ -311,7 +311,7 @@ export const monitoringCommands = [
         aliases: ['limit', 'lines'],
         short: 'n',
         summary: 'exit after this many messages',
-        value: countBetween(1, linesMax),
+        value: integerInRange(1, linesMax),
       },
     ],
     examples: {

@@ -4,11 +4,11 @@ import { dnsServerOption, presetOption } from './cluster.ts';
 import { randomRunsDefault } from './defaults.ts';
 import { monitorOption } from './shared.ts';
 import type { CommandSpec } from './spec.ts';
-import { choice, countBetween, duration, text } from './values.ts';
+import { choice, integerInRange, duration, text } from './values.ts';
 
 const framesMax = 999_999_999;
 /** Maximum samples per second. No supported radio is faster. */
-const rateMax = 999_999_999;
+const sampleRateMax = 999_999_999;
 const slotMax = 65_535;
 /** Scenarios last at most a week (simulation/scenario.ts). */
 const hoursMax = 168;
@@ -143,7 +143,7 @@ export const toolCommands = [
         summary: 'include only frames that match a filter, such as core=0,modulation=HE,from=5s,to=20s',
         value: text('list'),
       },
-      { name: 'frames', summary: 'stop after this many frames', value: countBetween(1, framesMax) },
+      { name: 'frames', summary: 'stop after this many frames', value: integerInRange(1, framesMax) },
       { name: 'for', summary: 'stop after this duration', value: duration },
     ],
     examples: {
@@ -170,7 +170,7 @@ export const toolCommands = [
         value: text('file', 'file'),
         default: 'pilots',
       },
-      { name: 'rate', summary: 'samples per second', value: countBetween(1, rateMax), default: '20000000' },
+      { name: 'rate', summary: 'samples per second', value: integerInRange(1, sampleRateMax), default: '20000000' },
       {
         name: 'type',
         summary: 'sample format: ci8 for HackRF, ci16_le for USRP, cf32_le for GNU Radio',
@@ -180,7 +180,7 @@ export const toolCommands = [
       {
         name: 'slot',
         summary: 'transmit only in this slot (default: every pilot slot)',
-        value: countBetween(0, slotMax),
+        value: integerInRange(0, slotMax),
       },
     ],
     examples: {
@@ -207,27 +207,27 @@ export const toolCommands = [
       {
         name: 'seed',
         summary: 'the first seed (default: from the scenario file, otherwise random)',
-        value: countBetween(0, numberMax),
+        value: integerInRange(0, numberMax),
       },
       {
         name: 'runs',
         summary: `number of runs, with consecutive seeds (default: ${randomRunsDefault}, or 1 with --scenario)`,
-        value: countBetween(1, numberMax),
+        value: integerInRange(1, numberMax),
       },
       {
         name: 'hours',
         summary:
           'virtual hours per run, added to --minutes (default: from the scenario; random scenarios last six minutes)',
-        value: countBetween(0, hoursMax),
+        value: integerInRange(0, hoursMax),
       },
-      { name: 'minutes', summary: 'virtual minutes per run', value: countBetween(0, minutesMax) },
-      { name: 'validators', summary: 'number of validators', value: countBetween(1, validatorsMax) },
-      { name: 'devices', summary: 'number of devices', value: countBetween(0, devicesMax) },
+      { name: 'minutes', summary: 'virtual minutes per run', value: integerInRange(0, minutesMax) },
+      { name: 'validators', summary: 'number of validators', value: integerInRange(1, validatorsMax) },
+      { name: 'devices', summary: 'number of devices', value: integerInRange(0, devicesMax) },
       { name: 'preset', summary: 'parameter preset (default: field)', value: choice('lab', 'field') },
       {
         name: 'jobs',
         summary: 'number of threads, which does not affect the results (default: one per core)',
-        value: countBetween(1, jobsMax),
+        value: integerInRange(1, jobsMax),
       },
       { name: 'no-shrink', summary: 'do not shrink a failing scenario' },
       {

@@ -1,7 +1,7 @@
 /** The kinds of values that arguments and options take, and their parsers. */
 import { messageOf, UsageError } from '../../cluster/errors.ts';
-import { readMac, senderMacProblem } from '../../protocol/bytes.ts';
-import { octalAddressProblem, parseJson } from '../../protocol/text.ts';
+import { readMac, validateSenderMac } from '../../protocol/bytes.ts';
+import { checkForOctalAddress, parseJson } from '../../protocol/text.ts';
 import { parseDuration } from '../times.ts';
 
 export type ArgumentValue = string | number | boolean | readonly string[];
@@ -28,7 +28,7 @@ export type CompletionKind = 'cluster' | 'directory' | 'file' | 'node';
 export const text = (placeholder: string, completes?: CompletionKind) =>
   ({ kind: 'text', placeholder, ...(completes === undefined ? {} : { completes }) }) as const;
 
-export const countBetween = (min: number, max: number) => ({ kind: 'count', min, max }) as const;
+export const integerInRange = (min: number, max: number) => ({ kind: 'count', min, max }) as const;
 
 export const choice = <const Choice extends string>(...choices: readonly Choice[]) =>
   ({ kind: 'choice', choices }) as const;
@@ -65,7 +65,7 @@ export const parseValue = (
       // An empty string is rejected, because it often comes from an unset shell variable, and as a path it would mean
       // the current directory.
       if (text === '') return { expected: 'at least one character' };
-      const expected = addressPlaceholder.test(spec?.placeholder ?? '') ? octalAddressProblem(text) : undefined;
+      const expected = addressPlaceholder.test(spec?.placeholder ?? '') ? checkForOctalAddress(text) : undefined;
       return expected === undefined ? { value: text } : { expected };
     }
   }
@@ -90,7 +90,7 @@ export const parseJsonOption = (source: string, text: string): unknown => {
 export const parseMacOption = (option: string, text: string | undefined): string | undefined => {
   if (text === undefined) return undefined;
   const mac = readMac(text);
-  if (mac === undefined || senderMacProblem(mac) !== undefined)
+  if (mac === undefined || validateSenderMac(mac) !== undefined)
     throw new UsageError(`${option}: expected a unicast MAC address, such as 02:00:5e:10:00:01, got '${text}'`);
   return mac;
 };

@@ -61,20 +61,20 @@ export const tableLines = <Row>(
 
 /**
  * Renders an untruncated table whose last column wraps to fit the width.
- * @param lastWidthMin the minimum width of the last column. If less space remains, that column is printed below its
+ * @param lastColumnWidthMin the minimum width of the last column. If less space remains, that column is printed below its
  * row.
  */
 export const wrappedTableLines = <Row>(
   columns: readonly TableColumn<Row>[],
   rows: readonly Row[],
   { paint, width }: TableOptions,
-  lastWidthMin = wrapWidthMin,
+  lastColumnWidthMin = wrapWidthMin,
 ): string[] => {
   const lastColumn = columns.at(-1);
   const leadingColumns = columns.slice(0, -1);
   const indent = leadingColumns.reduce((sum, column) => sum + naturalWidth(column, rows) + columnGap.length, 0);
   if (lastColumn === undefined || width === undefined) return tableLines(columns, rows, { paint });
-  if (width - indent < lastWidthMin) {
+  if (width - indent < lastColumnWidthMin) {
     const [titles = '', ...lines] = tableLines(leadingColumns, rows, { paint, width });
     const wrapLastCell = (row: Row): readonly string[] =>
       wrapHanging(escapeKeepingColours(lastColumn.text(row)), width, lastCellIndent, lastCellIndent);

@@ -10,7 +10,7 @@ export { plain } from '../../protocol/text.ts';
 const colourCodePattern = /(\u001b\[[0-9;]*m)/g;
 
 /** East Asian wide characters and emoji occupy two columns. */
-const widePattern =
+const wideCharacterPattern =
   /[\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff00-\uff60\uffe0-\uffe6\p{Emoji_Presentation}]/u;
 
 const zeroWidthPattern = /[\p{Mark}\u200b-\u200d\ufeff]/u;
@@ -21,7 +21,7 @@ export const withoutColours = (text: string): string => text.replace(colourCodeP
 
 const characterWidth = (character: string): number => {
   if (zeroWidthPattern.test(character)) return 0;
-  return widePattern.test(character) ? 2 : 1;
+  return wideCharacterPattern.test(character) ? 2 : 1;
 };
 
 const asciiPattern = /^[\x20-\x7e]*$/;

@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import { shellQuote } from '../../cluster/commandText.ts';
 import { UsageError } from '../../cluster/errors.ts';
 import { callReplica } from '../../replication/process/controlApi.ts';
-import { mergeCommand, recoverCommand } from '../../replication/process/mergeCommand.ts';
+import { mergeCommand, reftableRecoveryCommand } from '../../replication/process/mergeCommand.ts';
 import type { Conflict, ConflictVersion } from '../../replication/replica/status.ts';
 import type { Arguments } from '../arguments.ts';
 import type { Context } from '../context.ts';
@@ -71,7 +71,7 @@ const resolveFileArgument = ({ cwd }: Context, args: Arguments<'conflicts'>): Fi
 const showConflict = async (context: Context, folder: string, path: string): Promise<undefined> => {
   const { output } = context;
   const conflict = await callReplica(folder, { ask: 'conflict', path }, context);
-  const recoveryCommand = conflict.reftable && recoverCommand(folder, conflict.reftable);
+  const recoveryCommand = conflict.reftable && reftableRecoveryCommand(folder, conflict.reftable);
   if (recoveryCommand !== undefined) {
     output.result(conflict, () => formatConflict(conflict));
     output.message(`add the other branches with: ${recoveryCommand}`);

@@ -2,7 +2,7 @@
 
 import { createInspect, type Sanitize } from '../../client/inspect.ts';
 import type { ReplicaContext } from '../../replication/replica/context.ts';
-import { buildRegionStatus } from '../../replication/replica/status.ts';
+import { buildReplicaStatus } from '../../replication/replica/status.ts';
 import { isMachine } from '../../runtime/core/definition/machineNames.ts';
 import type { World } from '../../runtime/world/world.ts';
 import type { Clock } from '../../timing/clock.ts';
@@ -35,7 +35,7 @@ const isReplicationContext = (value: unknown): value is object =>
   typeof value === 'object' && value !== null && 'pollIntervalMs' in value;
 
 const summarizeReplicas = (replicaContext: ReplicaContext, clock: Clock): object => {
-  const status = buildRegionStatus(replicaContext, clock.now());
+  const status = buildReplicaStatus(replicaContext, clock.now());
   const entries = [status, ...status.others].map(({ conflicts, lagSeconds, queued, region: replicaName }) => [
     replicaName,
     { queued, lagSeconds, conflicts },

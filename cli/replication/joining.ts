@@ -17,7 +17,7 @@ import {
 import {
   createInvitation,
   type Invitation,
-  inviteHosted,
+  createHostedInvitation,
   isIncomplete,
   joinCommand,
   looksLikeInvitation,
@@ -25,7 +25,7 @@ import {
 } from '../../replication/process/invitation.ts';
 import { type PreparedJoin, prepareJoin } from '../../replication/process/joining.ts';
 import { checkFolder } from '../../replication/process/region.ts';
-import { checkNameOption, readRegionFile, shareDefault } from '../../replication/process/regionFile.ts';
+import { checkNameOption, readReplicaConfig, syncGroupNameDefault } from '../../replication/process/regionFile.ts';
 import type { ConflictStrategy } from '../../replication/replica/context.ts';
 import { askHost } from '../../replication/server/hostLink.ts';
 import type { Arguments } from '../arguments.ts';
@@ -39,11 +39,11 @@ export const printInvitation = async (context: Context, args: Arguments<'replica
   const { region: replicaName } = args;
   if (replicaName !== undefined) checkNameOption('region', replicaName);
   if (isHostDirectory(folder)) return inviteFromServer(context, args, folder);
-  const replicaConfig = readRegionFile(folder);
+  const replicaConfig = readReplicaConfig(folder);
   const coordinator = createShareCoordinator(context, replicaConfig);
   context.onExit(() => coordinator.close());
-  const isHosted = replicaConfig.authority !== undefined;
-  const nats = isHosted
+  const usesBuiltInServer = replicaConfig.authority !== undefined;
+  const nats = usesBuiltInServer
     ? formatServerAddresses(replicaConfig.nats)
     : serverUrlsWithoutCredentials(context, replicaConfig);
   const access = args.readOnly ? 'read' : 'write';
@@ -61,16 +61,16 @@ export const printInvitation = async (context: Context, args: Arguments<'replica
       nats,
       region: replicaName,
       untilMs: expiresAtMs,
-      ...(isHosted && { command, may: access }),
+      ...(usesBuiltInServer && { command, may: access }),
     },
-    () => (isHosted ? command : line),
+    () => (usesBuiltInServer ? command : line),
   );
   output.message(
     expiresAtMs === undefined
       ? `'${replicaConfig.share}' is not encrypted: anyone who can log in to ${nats} can join and read it, even without this invitation`
       : validityText(expiresAtMs),
   );
-  if (isHosted) return;
+  if (usesBuiltInServer) return;
   const isCluster = globals.dir !== undefined;
   const joinHint = `isochron replicate join <folder>${isCluster ? ' --dir <cluster>' : ''}`;
   output.message(`on the other machine, run ${joinHint} and paste the invitation`);
@@ -86,7 +86,7 @@ const validityText = (expiresAtMs: number): string => `valid for one folder, unt
  */
 const inviteFromServer = async (context: Context, args: Arguments<'replicate'>, dir: string): Promise<undefined> => {
   const { output, random } = context;
-  const syncGroup = args.share ?? shareDefault;
+  const syncGroup = args.share ?? syncGroupNameDefault;
   const { isEncrypted } = readHostFile(dir).shares[syncGroup] ?? {};
   if (isEncrypted)
     throw new UsageError(
@@ -97,7 +97,7 @@ const inviteFromServer = async (context: Context, args: Arguments<'replicate'>, 
   context.onExit(() => connection.close());
   const replicaConfig = { share: syncGroup, authority: toHex(readCaPublicKey(dir)) };
   const invitationOptions = { nats: addressesOf(readHostFile(dir)).join(','), region: args.region };
-  const { line, untilMs: expiresAtMs } = await inviteHosted(
+  const { line, untilMs: expiresAtMs } = await createHostedInvitation(
     (request) => askHost(connection, request, hostRequestSubject(syncGroup, 'write')),
     replicaConfig,
     { ...invitationOptions, may: args.readOnly ? 'read' : 'write' },
@@ -158,9 +158,9 @@ const checkOptions = (
     throw new UsageError(
       '--dry-run is unavailable: on this server, a folder must join a sync group before it can read it',
     );
-  const requestedShare = args.share ?? syncGroup;
-  if (requestedShare !== syncGroup)
-    throw new UsageError(`--share: this invitation is for '${syncGroup}', not for '${requestedShare}'`);
+  const requestedSyncGroup = args.share ?? syncGroup;
+  if (requestedSyncGroup !== syncGroup)
+    throw new UsageError(`--share: this invitation is for '${syncGroup}', not for '${requestedSyncGroup}'`);
   if (args.encrypt && secret === undefined) throw new UsageError(`--encrypt: '${syncGroup}' is not encrypted`);
 };
 

@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import { UsageError } from '../../cluster/errors.ts';
 import { createShareCoordinator } from '../../replication/process/credentials.ts';
 import { fetchMembers, removeRegion, type ShareMembers } from '../../replication/process/members.ts';
-import { readRegionFile, saveShareKeys } from '../../replication/process/regionFile.ts';
+import { readReplicaConfig, saveShareKeys } from '../../replication/process/regionFile.ts';
 import type { Arguments } from '../arguments.ts';
 import { confirm } from '../confirm.ts';
 import type { Context } from '../context.ts';
@@ -16,7 +16,7 @@ const resolveFolderArgument = ({ cwd }: Context, args: Arguments<'replicate'>): 
 
 const openCoordinator = (context: Context, args: Arguments<'replicate'>) => {
   const folder = resolveFolderArgument(context, args);
-  const replicaConfig = readRegionFile(folder);
+  const replicaConfig = readReplicaConfig(folder);
   const coordinator = createShareCoordinator(context, replicaConfig, (keys) => saveShareKeys(folder, keys));
   context.onExit(() => coordinator.close());
   return { coordinator, regionFile: replicaConfig };
@@ -52,7 +52,7 @@ export const removeReplica = async (context: Context, args: Arguments<'replicate
   const { region: replicaName } = args;
   if (replicaName === undefined)
     throw new UsageError('replicate remove needs --region with the replica to remove; see: isochron replicate people');
-  const { share: syncGroup } = readRegionFile(resolveFolderArgument(context, args));
+  const { share: syncGroup } = readReplicaConfig(resolveFolderArgument(context, args));
   if (!(await confirm(context, `Remove '${replicaName}' from '${syncGroup}'?`))) {
     output.message('cancelled; nothing was changed');
     return exitCodes.failure;

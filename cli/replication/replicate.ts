@@ -7,14 +7,14 @@ import { selectedSubfolders } from '../../replication/disk/selectiveSync.ts';
 import { loadConflictStrategy } from '../../replication/process/conflictStrategy.ts';
 import { callReplica } from '../../replication/process/controlApi.ts';
 import { type PlannedAction, planDryRun } from '../../replication/process/dryRun.ts';
-import { startRegion } from '../../replication/process/region.ts';
+import { startReplica } from '../../replication/process/region.ts';
 import {
-  ensureRegionFile,
+  ensureReplicaConfig,
   isReplicated,
-  type RegionFile,
-  type RegionSettings,
-  readOrBuildRegionFile,
-  readRegionFile,
+  type ReplicaConfig,
+  type ReplicaSettings,
+  readOrBuildReplicaConfig,
+  readReplicaConfig,
   saveShareKeys,
 } from '../../replication/process/regionFile.ts';
 import { replicationMetrics } from '../../replication/replica/status.ts';
@@ -45,7 +45,7 @@ export const run = async (context: Context, args: Arguments<'replicate'>): Promi
     return installService(
       context,
       folder,
-      ensureRegionFile(folder, replicaSettings(context, args), context.random),
+      ensureReplicaConfig(folder, replicaSettings(context, args), context.random),
       commandArgs,
     );
   }
@@ -54,7 +54,7 @@ export const run = async (context: Context, args: Arguments<'replicate'>): Promi
     context,
     args,
     folder,
-    readOrBuildRegionFile(folder, replicaSettings(context, args), context.random),
+    readOrBuildReplicaConfig(folder, replicaSettings(context, args), context.random),
   );
 };
 
@@ -93,7 +93,7 @@ const join = async (context: Context, args: Arguments<'replicate'>): Promise<Exi
   if (args.dryRun) return printDryRun(context, args, folder, replicaConfig);
   await join();
   if (args.systemd)
-    return installService(context, folder, readRegionFile(folder), [
+    return installService(context, folder, readReplicaConfig(folder), [
       'replicate',
       folder,
       ...loginArguments(context.globals),
@@ -101,7 +101,7 @@ const join = async (context: Context, args: Arguments<'replicate'>): Promise<Exi
   return replicate(context, args, folder);
 };
 
-const replicaSettings = ({ globals }: Context, args: Arguments<'replicate'>): RegionSettings => ({
+const replicaSettings = ({ globals }: Context, args: Arguments<'replicate'>): ReplicaSettings => ({
   region: args.region,
   share: args.share,
   isEncrypted: args.encrypt,
@@ -112,8 +112,8 @@ const replicaSettings = ({ globals }: Context, args: Arguments<'replicate'>): Re
 const createCoordinator = async (
   context: Context,
   args: Arguments<'replicate'>,
-  replicaConfig: RegionFile,
-  onKeys?: (keys: readonly string[]) => void,
+  replicaConfig: ReplicaConfig,
+  onKeysChanged?: (keys: readonly string[]) => void,
 ): Promise<Coordinator> => {
   const credentials = await import('../../replication/process/credentials.ts');
   const { createWarningHandlers } = await import('../../storage/jetstream/connection.ts');
@@ -131,7 +131,7 @@ const createCoordinator = async (
           `the NATS server ${plain(server)} cannot reach a majority of its cluster; trying the other servers`,
         );
   const syncOptions = { ...warnings, onQuorumChange, clock: context.clock, maxBytes: args.maxBytes };
-  return credentials.createShareCoordinator(context, replicaConfig, onKeys, syncOptions);
+  return credentials.createShareCoordinator(context, replicaConfig, onKeysChanged, syncOptions);
 };
 
 /**
@@ -141,7 +141,7 @@ const createCoordinator = async (
 const installService = async (
   context: Context,
   folder: string,
-  replicaConfig: RegionFile,
+  replicaConfig: ReplicaConfig,
   commandArgs: readonly string[],
 ) => {
   const { runAsService } = await import('../../replication/process/service.ts');
@@ -164,7 +164,7 @@ const replicate = async (
   const strategy = await loadConflictStrategy(args.strategy, cwd);
   const reporter = new SyncReporter(context, args.once);
   const metrics = createMetrics({ ...runtimeMetrics, ...replicationMetrics });
-  const replica = await startRegion({
+  const replica = await startReplica({
     folder,
     ...replicaSettings(context, args),
     strategy,
@@ -211,7 +211,7 @@ const printDryRun = async (
   context: Context,
   args: Arguments<'replicate'>,
   folder: string,
-  replicaConfig: RegionFile,
+  replicaConfig: ReplicaConfig,
 ): Promise<undefined> => {
   const { clock, cwd, output, signal } = context;
   if (args.only.length > 0)

@@ -1,8 +1,8 @@
 /** Prints the progress, summaries and failures of a running replica, and determines the command's exit code. */
 import { messageOf } from '../../cluster/errors.ts';
-import type { RunningRegion } from '../../replication/process/region.ts';
+import type { RunningReplica } from '../../replication/process/region.ts';
 import type { TransferProgress } from '../../replication/replica/context.ts';
-import { buildRegionState, buildRegionStatus, isReadOnlyReplica } from '../../replication/replica/status.ts';
+import { buildReplicaState, buildReplicaStatus, isReadOnlyReplica } from '../../replication/replica/status.ts';
 import { deferred } from '../../timing/promises.ts';
 import type { Context } from '../context.ts';
 import { type ExitCode, exitCodeOf, exitCodes } from '../exitCodes.ts';
@@ -16,7 +16,7 @@ export class SyncReporter {
   readonly #syncsOnce: boolean;
   readonly #screen: Screen | undefined;
   readonly #firstFailure = deferred<unknown>();
-  #replica: RunningRegion | undefined;
+  #replica: RunningReplica | undefined;
   #lastDrawMs = 0;
   #lastMessage = '';
 
@@ -45,7 +45,7 @@ export class SyncReporter {
     const { clock, output } = this.#context;
     if (this.#replica === undefined) return;
     const { context: replicaContext } = this.#replica;
-    const state = { ...buildRegionState(replicaContext, clock.now()), isRunning: true, share: replicaContext.share };
+    const state = { ...buildReplicaState(replicaContext, clock.now()), isRunning: true, share: replicaContext.share };
     const text = formatSyncSummary({ ...state, may: isReadOnlyReplica(replicaContext) ? 'read' : 'write' });
     if (text === this.#lastMessage) return;
     this.#lastMessage = text;
@@ -55,7 +55,7 @@ export class SyncReporter {
   }
 
   /** Resolves when the signal aborts or, with `--once`, after one complete sync. */
-  async waitUntilDone(replica: RunningRegion, signal: AbortSignal): Promise<ExitCode> {
+  async waitUntilDone(replica: RunningReplica, signal: AbortSignal): Promise<ExitCode> {
     this.#replica = replica;
     const { clock } = this.#context;
     if (!this.#syncsOnce) {
@@ -70,7 +70,7 @@ export class SyncReporter {
     const error = await Promise.race([inSync, this.#firstFailure.promise, waitForAbort(signal)]);
     if (error !== undefined) return exitCodeOf(error);
     this.reportRound();
-    const { due: incomingCount, may: access, queued: outgoingCount } = buildRegionStatus(replica.context, clock.now());
+    const { due: incomingCount, may: access, queued: outgoingCount } = buildReplicaStatus(replica.context, clock.now());
     // A read-only replica never sends its local changes, so they do not count as unfinished work.
     return incomingCount + (access === 'read' ? 0 : outgoingCount) === 0 ? exitCodes.ok : exitCodes.failure;
   }

@@ -26,7 +26,7 @@ import {
   joinCommand,
   secretBytes,
 } from '../../replication/process/invitation.ts';
-import { checkNameOption, findReplicatedFolder, shareDefault } from '../../replication/process/regionFile.ts';
+import { checkNameOption, findReplicatedFolder, syncGroupNameDefault } from '../../replication/process/regionFile.ts';
 import { runAsService } from '../../replication/process/service.ts';
 import type { Clock } from '../../timing/clock.ts';
 import type { Arguments } from '../arguments.ts';
@@ -71,7 +71,7 @@ const findFreePort = async (): Promise<number> => {
 export const serve = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode> => {
   const { clock, cwd, env, output, random, signal } = context;
   const dir = resolve(cwd, args.paths[0] ?? serverDirectory());
-  const syncGroup = args.share ?? shareDefault;
+  const syncGroup = args.share ?? syncGroupNameDefault;
   checkNameOption('share', syncGroup);
   if (!isHostDirectory(dir)) checkServerDirectory(dir);
   const hostFile = isHostDirectory(dir)
@@ -81,9 +81,9 @@ export const serve = async (context: Context, args: Arguments<'replicate'>): Pro
     throw new UsageError(
       `${dir} is already being served. To invite another folder, run: isochron replicate invite ${shellQuote(dir)}. To change its options, stop it first`,
     );
-  const pendingHost = new PendingHost(dir, applyHostOptions(hostFile, args), clock);
-  const initialInvitation = ensureFirstInvitation(pendingHost, syncGroup, args.encrypt, context);
-  const { addresses, file } = pendingHost;
+  const unstartedServer = new UnstartedSyncServer(dir, applyHostOptions(hostFile, args), clock);
+  const initialInvitation = ensureFirstInvitation(unstartedServer, syncGroup, args.encrypt, context);
+  const { addresses, file } = unstartedServer;
   const notify = (text: string, isWarning: boolean): void => (isWarning ? output.warn(text) : output.message(text));
   if (args.systemd) {
     const serviceName = await runAsService('server', {
@@ -92,13 +92,13 @@ export const serve = async (context: Context, args: Arguments<'replicate'>): Pro
       words: ['replicate', 'serve', dir, '--share', syncGroup],
     });
     output.message(`systemd is now running the server; check it with: systemctl --user status ${serviceName}`);
-    printServerInfo(context, pendingHost, syncGroup, initialInvitation);
+    printServerInfo(context, unstartedServer, syncGroup, initialInvitation);
     return exitCodes.ok;
   }
   const host = await FolderHost.start({ dir, file, clock, addresses, report: notify });
   try {
     output.message(`serving synced folders from ${dir}, with ${bytesText(host.freeSpace.freeBytes)} available`);
-    printServerInfo(context, pendingHost, syncGroup, initialInvitation);
+    printServerInfo(context, unstartedServer, syncGroup, initialInvitation);
     await waitForAbort(signal);
     return exitCodes.ok;
   } finally {
@@ -118,7 +118,7 @@ const isAlreadyServing = async (dir: string, { port }: HostFile): Promise<boolea
 };
 
 /** The server's state before it starts, which is enough to create the first invitation. */
-class PendingHost implements Host {
+class UnstartedSyncServer implements Host {
   readonly dir: string;
   readonly clock: Clock;
   readonly freeSpace = { freeBytes: 0, isNearlyFull: false };
@@ -143,7 +143,7 @@ type FirstInvitation = ReturnType<typeof ensureFirstInvitation>;
 
 const printServerInfo = (
   { output }: Context,
-  { addresses, file }: PendingHost,
+  { addresses, file }: UnstartedSyncServer,
   syncGroup: string,
   initialInvitation: FirstInvitation,
 ): void => {
@@ -189,7 +189,7 @@ const replicasText = ({ shares }: HostFile, syncGroup: string): string => {
  * joined yet.
  */
 const ensureFirstInvitation = (
-  host: PendingHost,
+  host: UnstartedSyncServer,
   syncGroup: string,
   isEncrypted: boolean,
   { clock, random }: Context,
@@ -208,11 +208,11 @@ const ensureFirstInvitation = (
   const secret = random.bytes(secretBytes);
   const invitation = { key: invitationCredentials(secret).publicKey, may: 'write', isForAll: true } as const;
   const usesEncryption = isEncrypted || existingGroup?.isEncrypted === true;
-  const shareKey = usesEncryption ? generateSealedKeys(secret, syncGroup, random) : undefined;
+  const syncGroupKeys = usesEncryption ? generateSealedKeys(secret, syncGroup, random) : undefined;
   const { untilMs: expiresAtMs } = handleInvite(
     host,
     syncGroup,
-    { ...invitation, ...(shareKey && { shareKey }) },
+    { ...invitation, ...(syncGroupKeys && { shareKey: syncGroupKeys }) },
     usesEncryption ? { isEncrypted: true } : { secret: toHex(secret) },
   );
   return { line: encodeInvitation({ ...invitationFields, secret }), untilMs: expiresAtMs };

@@ -1,7 +1,7 @@
 /** Formats the status of a replica, for `replicate status` and for the messages of a running replica. */
 
 import { cliProgramName, commandText } from '../../cluster/commandText.ts';
-import type { RegionState } from '../../replication/messages/regionState.ts';
+import type { ReplicaState } from '../../replication/messages/regionState.ts';
 import type { TransferProgress } from '../../replication/replica/context.ts';
 import type { RegionStatus, RegionView } from '../../replication/replica/status.ts';
 import { withProgramName } from '../hints.ts';
@@ -22,7 +22,7 @@ export const formatSyncSummary = ({
   queued: outgoingCount,
   refused: problemCount,
   unstored: notUploadedCount = 0,
-}: RegionState & Partial<RegionStatus>): string =>
+}: ReplicaState & Partial<RegionStatus>): string =>
   [
     formatCount(files, 'file'),
     ignoredCount > 0 ? `${ignoredCount} ignored` : '',

@@ -92,7 +92,7 @@ const requirePaths = (args: Arguments<'replicate'>, subcommand: string): readonl
 };
 
 /** After this delay, a message says that the content is still being fetched from other replicas. */
-const slowNoticeMs = 5_000;
+const progressNoticeDelayMs = 5_000;
 
 export const restorePaths = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode | undefined> => {
   const { clock, cwd, output } = context;
@@ -117,7 +117,7 @@ export const restorePaths = async (context: Context, args: Arguments<'replicate'
       );
       continue;
     }
-    const timer = clock.after(slowNoticeMs, () => output.message('waiting for file contents from other replicas'));
+    const timer = clock.after(progressNoticeDelayMs, () => output.message('waiting for file contents from other replicas'));
     const request = callReplica(
       folder,
       { ask: 'restore', ...target, ...(removeLater ? { removeLater } : {}) },
@@ -150,7 +150,7 @@ const showPreview = (
   { output }: Context,
   pathArgument: string,
   preview: ControlReplies['preview'],
-  removesLater: boolean,
+  removesNewerFiles: boolean,
 ): void => {
   const {
     changed: changedPaths,
@@ -162,7 +162,7 @@ const showPreview = (
   const lines = [
     ...missingPaths.map((path) => ['would come back', path] as const),
     ...changedPaths.map((path) => ['would be as it was', path] as const),
-    ...newerPaths.map((path) => [removesLater ? 'would go: came later' : 'would stay: came later', path] as const),
+    ...newerPaths.map((path) => [removesNewerFiles ? 'would go: came later' : 'would stay: came later', path] as const),
     ...repositories.map((path) => ['would stay: git has its own history', path] as const),
   ];
   for (const [plannedAction, path] of lines)

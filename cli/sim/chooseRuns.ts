@@ -78,10 +78,10 @@ const withOverrides = (json: unknown, overrides: Overrides): unknown =>
   typeof json === 'object' && json !== null && !Array.isArray(json) ? { ...json, ...overrides } : json;
 
 /** The options that affect a run's result. Others, such as `--jobs`, are left out of the reproduction command. */
-const reproducedOptions = ['scenario', 'hours', 'minutes', 'validators', 'devices', 'preset', 'actors'] as const;
+const reproductionOptionNames = ['scenario', 'hours', 'minutes', 'validators', 'devices', 'preset', 'actors'] as const;
 
 const buildReproductionArgs = (args: Arguments<'sim'>, seed: number): readonly string[] => {
-  const options = reproducedOptions.flatMap((name) => {
+  const options = reproductionOptionNames.flatMap((name) => {
     const value = args[name];
     return value === undefined ? [] : [`--${name}`, String(value)];
   });

@@ -46,7 +46,7 @@ export class SimulationProgress {
   lines(realMs: number, paint: Paint): readonly string[] {
     const { runs, violations, virtualMs } = this.#tally;
     const activeRuns = [...this.#activeRuns.values()];
-    const partialRuns = activeRuns.reduce(
+    const activeRunProgress = activeRuns.reduce(
       (sum, { durationMs, progress }) => sum + Math.min(1, progress.virtualMs / durationMs),
       0,
     );
@@ -56,7 +56,7 @@ export class SimulationProgress {
       violations,
     );
     const violationsText = paint(violationCount > 0 ? 'red' : 'green', formatCount(violationCount, 'violation'));
-    const bar = progressBar((runs + partialRuns) / this.#totalRuns, barWidth);
+    const bar = progressBar((runs + activeRunProgress) / this.#totalRuns, barWidth);
     const line = `${bar}  ${runs} of ${formatCount(this.#totalRuns, 'run')}  ${formatFactor(computeSpeedup(totalVirtualMs, realMs))} real time  ${violationsText}`;
     return [line, ...[...this.#activeRuns].flatMap(([seed, { progress }]) => shrinkingLine(seed, progress, paint))];
   }

@@ -38,13 +38,13 @@ export class RunTally {
 export const runToJson = ({ result, shortest: shrunkScenario, reproductionArgs }: CompletedRun): object => {
   const { scenario, virtualMs, entries, elections, epoch, traceHash, violations } = result;
   const measurements = { virtualMs, entries, elections, epoch, traceHash, violations };
-  const shortestField = shrunkScenario === undefined ? {} : { shortest: withoutScenarioDefaults(shrunkScenario) };
+  const shrunkScenarioField = shrunkScenario === undefined ? {} : { shortest: withoutScenarioDefaults(shrunkScenario) };
   return {
     run: {
       seed: scenario.seed,
       scenario: scenario.name,
       ...measurements,
-      ...shortestField,
+      ...shrunkScenarioField,
       again: commandText(reproductionArgs),
     },
   };
@@ -56,10 +56,10 @@ const violationsShownMax = 5;
 /** Formats a violation. The invariant is named only if it differs from the one in the title. */
 const violationLine = (
   { atMs, node, promise: invariant, what: description }: Violation,
-  titleInvariant: string,
+  headingInvariant: string,
 ): string => {
   const nodePrefix = node === '*' ? '' : `${plain(node)}: `;
-  const invariantSuffix = invariant === titleInvariant ? '' : ` (${invariant})`;
+  const invariantSuffix = invariant === headingInvariant ? '' : ` (${invariant})`;
   return `  ${formatSimulationTime(atMs)}  ${nodePrefix}${plain(description)}${invariantSuffix}`;
 };
 

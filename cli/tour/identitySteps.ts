@@ -99,17 +99,17 @@ const gossipStep: TourStep = {
     const token = await grantToken(scene);
     const actors = await scene.watchQuietly(tourValidators.map((name) => `${name}/gossip`));
     await scene.run(['mat', 'revoke', token]);
-    const informedActors = new Set<string>();
+    const notifiedActorIds = new Set<string>();
     const describeFirstRevocation: DescribeTransition = ({ id, event }) =>
-      event?.type === 'revocations.received' && !informedActors.has(id) ? event.type : undefined;
-    while (informedActors.size < tourValidators.length - 1) {
+      event?.type === 'revocations.received' && !notifiedActorIds.has(id) ? event.type : undefined;
+    while (notifiedActorIds.size < tourValidators.length - 1) {
       const expectation = 'the revocation reaching every validator';
       const { id } = await actors.expect(
         expectation,
         (transition) => describeFirstRevocation(transition) !== undefined,
         describeFirstRevocation,
       );
-      informedActors.add(id);
+      notifiedActorIds.add(id);
     }
     for (const name of tourValidators)
       await scene.poll(`${name} rejecting the token`, async () => {

@@ -82,8 +82,8 @@ const resyncStep: TourStep = {
     await scene.waitForLeader();
     const actor = await scene.watchQuietly([`${tourDevice}/resync`]);
     // Stop the beacon actor on every validator, because any of them could become the leader.
-    const beacons = tourValidators.map((name) => `${name}/beacon`);
-    const resume = await scene.injectFault(['stop', ...beacons], ['start', ...beacons]);
+    const beaconActorIds = tourValidators.map((name) => `${name}/beacon`);
+    const resume = await scene.injectFault(['stop', ...beaconActorIds], ['start', ...beaconActorIds]);
     await actor.expect('holdover', ({ tags }) => tags.includes('alone'));
     await actor.expect('a forced resynchronisation', ({ tags }) => tags.includes('forced'));
     await resume();

@@ -31,11 +31,11 @@ import { assembleShare, decodeSubShareBundle, isSubShareBundle, splitShare } fro
 import {
   confirmationProof,
   openShare,
-  replyBytes,
-  requestBytes,
+  replySigningInput,
+  requestSigningInput,
   type ShareContext,
-  type SignedKind,
-  serverKeyBytes,
+  type SignedRequestKind,
+  serverKeySigningInput,
 } from '../../protocol/delivery/seal.ts';
 import { readShare } from '../../protocol/delivery/share.ts';
 import type { ContributionReply, DeliveryRecord, ShareReply } from '../../protocol/delivery/verbs.ts';
@@ -97,7 +97,7 @@ export class SystemKeyUnknownError extends IsochronError {
  * Extracts an ID from the error that the server returns for an already confirmed share.
  * @throws the same error if it lacks the ID
  */
-const idFromErrorDetails = (error: unknown, name: 'delivery_id' | 'reshare_id'): string => {
+const extractIdFromError = (error: unknown, name: 'delivery_id' | 'reshare_id'): string => {
   const detail = error instanceof IsochronError && error.code === 'WRONG_STATE' && error.details[name];
   if (typeof detail === 'string') return detail;
   if (detail === undefined && name === 'reshare_id')
@@ -121,7 +121,7 @@ interface ConfirmationOutcome {
   readonly reason?: string;
 }
 
-const timeoutDefaultMs = 10_000;
+const defaultTimeoutMs = 10_000;
 const nonceBytes = 16;
 
 export class DeliveryClient {
@@ -156,7 +156,7 @@ export class DeliveryClient {
    */
   async request(backupId: string, signal?: AbortSignal): Promise<ReceivedShare> {
     const { nonce, reply } = await this.#requestShare(backupId, signal);
-    return this.#verifyAndOpen(backupId, reply, nonce, signal);
+    return this.#verifyAndDecrypt(backupId, reply, nonce, signal);
   }
 
   #requestShare(id: string, signal?: AbortSignal): Promise<{ readonly nonce: string; readonly reply: ShareReply }> {
@@ -183,7 +183,7 @@ export class DeliveryClient {
     for (const { backup_id, code, message } of reply.refused)
       if (code !== 'BATCH_FULL') this.#log('warn', `${backup_id}: ${code}: ${message}`);
     const receivedShares = await Promise.all(
-      reply.shares.map((share) => this.#verifyAndOpen(share.backup_id, share, nonce, signal)),
+      reply.shares.map((share) => this.#verifyAndDecrypt(share.backup_id, share, nonce, signal)),
     );
     return remainingIds.length === 0
       ? receivedShares
@@ -191,7 +191,7 @@ export class DeliveryClient {
   }
 
   /** @throws ServerUntrustedError, DecryptionError, ShareError */
-  async #verifyAndOpen(
+  async #verifyAndDecrypt(
     backupId: string,
     reply: ShareReply,
     nonce: string,
@@ -294,7 +294,7 @@ export class DeliveryClient {
       );
     const deliveryId = await this.request(share.backupId, signal).then(
       (receivedShare) => receivedShare.deliveryId,
-      (error: unknown) => idFromErrorDetails(error, 'delivery_id'),
+      (error: unknown) => extractIdFromError(error, 'delivery_id'),
     );
     await this.confirm({ deliveryId, share }, signal);
     return deliveryId;
@@ -319,7 +319,7 @@ export class DeliveryClient {
     await this.prove(share, signal);
     const id = await this.#requestShare(share.backupId, signal).then(
       ({ reply }) => reply.delivery_id,
-      (error: unknown) => idFromErrorDetails(error, 'reshare_id'),
+      (error: unknown) => extractIdFromError(error, 'reshare_id'),
     );
     const { nonce, reply } = await this.#requestShare(id, signal);
     const ciphertext = fromBase64(reply.encrypted_share);
@@ -396,7 +396,7 @@ export class DeliveryClient {
    * Signs a request with a fresh nonce. Call it for every attempt, because the server accepts each signed request only
    * once.
    */
-  #sign(kind: SignedKind, signedValues: readonly (string | Uint8Array)[]) {
+  #sign(kind: SignedRequestKind, signedValues: readonly (string | Uint8Array)[]) {
     const { clientId, cluster, secret } = this.#key;
     const fields = {
       client_id: clientId || provisionalClientId(this.#publicKey),
@@ -405,12 +405,12 @@ export class DeliveryClient {
     };
     return {
       ...fields,
-      signature: toBase64(this.#curve.sign(secret, requestBytes(cluster, kind, fields, signedValues))),
+      signature: toBase64(this.#curve.sign(secret, requestSigningInput(cluster, kind, fields, signedValues))),
     };
   }
 
   #callWithRetries<T>(signal: AbortSignal | undefined, run: (limits: CallLimits) => Promise<T>): Promise<T> {
-    const { timeoutMs = timeoutDefaultMs, ...policy } = { ...retryDefaults, ...this.#options };
+    const { timeoutMs = defaultTimeoutMs, ...policy } = { ...retryDefaults, ...this.#options };
     const onRetry = (error: unknown, waitMs: number): void => {
       const isStale = error instanceof IsochronError && error.code === 'REQUEST_EXPIRED';
       if (isStale) this.#clockOffsetMs = Number(error.details.now) - this.#clock.now() || 0;
@@ -418,18 +418,18 @@ export class DeliveryClient {
     };
     const retryContext = { ...policy, clock: this.#clock, random: this.#random, signal, onRetry };
     const call = (): Promise<T> => run({ timeoutMs, signal });
-    const retryWithName = (error: unknown): Promise<T> => {
-      this.#learnName(error);
+    const retryWithRegisteredName = (error: unknown): Promise<T> => {
+      this.#adoptClientIdFromError(error);
       return call();
     };
-    return withRetries(() => call().catch(retryWithName), retryContext);
+    return withRetries(() => call().catch(retryWithRegisteredName), retryContext);
   }
 
   /**
    * Learns the client name and cluster from a `CLIENT_UNKNOWN` error.
    * @throws the same error if it is of another kind, or DeliveryError if the key is not registered
    */
-  #learnName(error: unknown): void {
+  #adoptClientIdFromError(error: unknown): void {
     if (this.#key.clientId !== '' || !(error instanceof IsochronError) || error.code !== 'CLIENT_UNKNOWN') throw error;
     const { client_id: clientId, cluster } = error.details;
     if (typeof clientId !== 'string' || typeof cluster !== 'string') {
@@ -446,7 +446,7 @@ export class DeliveryClient {
     if (reply.server_key_until < this.#clock.now() + this.#clockOffsetMs)
       throw new ServerUntrustedError('its key has expired');
     const context = this.#shareContext(backupId, reply);
-    const signedBytes = replyBytes(this.#key.cluster, context, nonce, ciphertext);
+    const signedBytes = replySigningInput(this.#key.cluster, context, nonce, ciphertext);
     if (!ed25519Verify(serverKey, signedBytes, fromBase64(reply.signature)))
       throw new ServerUntrustedError('its signature is invalid');
   }
@@ -459,7 +459,7 @@ export class DeliveryClient {
     const cacheKey = `${server_key} ${server_key_until} ${server_key_proof}`;
     if (cacheKey === this.#verifiedServerKey) return;
     const { cluster, validators } = this.#key;
-    const signedKey = serverKeyBytes(cluster, serverKey, server_key_until);
+    const signedKey = serverKeySigningInput(cluster, serverKey, server_key_until);
     const proof = fromBase64(server_key_proof);
     if (!validators.some((validator) => ed25519Verify(decodeNkeyPublic(validator), signedKey, proof)))
       throw new ServerUntrustedError('its key is not signed by any validator listed in this key file');

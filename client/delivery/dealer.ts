@@ -38,7 +38,7 @@ import type { Random } from '../../runtime/world/world.ts';
 import type { Clock } from '../../timing/clock.ts';
 import type { Dealings } from './dealings.ts';
 
-type DealerVerb =
+type DealerMethod =
   | 'delivery.keys'
   | 'delivery.deposit'
   | 'delivery.reseal'
@@ -48,7 +48,7 @@ type DealerVerb =
 
 export interface DealerOptions {
   /** Sends a request, as an operator, to the validator that stores the deliveries. */
-  readonly ask: <V extends DealerVerb>(verb: V, message: GivenRequest<V>) => Promise<VerbReply<V>>;
+  readonly ask: <V extends DealerMethod>(verb: V, message: GivenRequest<V>) => Promise<VerbReply<V>>;
   readonly cluster: string;
   /** The cluster's public system key (`U…`). */
   readonly systemKey: string;
@@ -117,7 +117,7 @@ export class Dealer {
       const clientKey = keysByName.get(name);
       return clientKey === undefined ? [] : [this.#verifyKey(clientKey)];
     });
-    if (this.#options.onlySigned) rejectUnsigned(keys.filter(({ standing: trustLevel }) => trustLevel !== 'signed'));
+    if (this.#options.onlySigned) rejectUnsignedKeys(keys.filter(({ standing: trustLevel }) => trustLevel !== 'signed'));
     return keys;
   }
 
@@ -140,8 +140,8 @@ export class Dealer {
   async share(secret: Uint8Array, threshold: number, to: readonly string[]): Promise<SharedSecret> {
     const { adminProof, clock, dealings, random, systemKey } = this.#options;
     const keys = await this.keysOf(to);
-    if (adminProof !== undefined) rejectUnsigned(keys.filter(({ standing: trustLevel }) => trustLevel === 'unsigned'));
-    await this.#confirmUnverified(keys);
+    if (adminProof !== undefined) rejectUnsignedKeys(keys.filter(({ standing: trustLevel }) => trustLevel === 'unsigned'));
+    await this.#confirmUnverifiedKeys(keys);
     const options = { systemKey, now: Math.floor(clock.now()), random: (length: number) => random.bytes(length) };
     const dealing = await dealSecret(secret, threshold, keys, options);
     dealings?.put(dealing);
@@ -157,10 +157,10 @@ export class Dealer {
   }
 
   /** @throws DeliveryError when the caller does not accept the keys whose signature cannot be verified */
-  async #confirmUnverified(keys: readonly HolderKey[]): Promise<void> {
+  async #confirmUnverifiedKeys(keys: readonly HolderKey[]): Promise<void> {
     const unverifiedKeys = keys.filter(({ standing: trustLevel }) => trustLevel !== 'signed');
     if (unverifiedKeys.length > 0 && (await this.#options.believes?.(unverifiedKeys)) === false)
-      rejectUnsigned(unverifiedKeys);
+      rejectUnsignedKeys(unverifiedKeys);
   }
 
   async #deposit(dealing: DealtSecret): Promise<void> {
@@ -186,8 +186,8 @@ export class Dealer {
     const { adminProof, ask, by: callerName, clock, cluster, random, signer } = this.#options;
     const secret = await ask('delivery.secret', { backup_id: backupId });
     const holders = await this.keysOf(to);
-    this.#checkSecret(secret);
-    await this.#confirmUnverified(holders);
+    this.#verifySecretMetadata(secret);
+    await this.#confirmUnverifiedKeys(holders);
     const document: SignedHolderSet = {
       cluster,
       backup_id: backupId,
@@ -214,7 +214,7 @@ export class Dealer {
    * Checks the server's data about a secret against what was signed when it was shared.
    * @throws DeliveryError
    */
-  #checkSecret({ circle: holderSet, manifest, points, sealed }: VerbReply<'delivery.secret'>): void {
+  #verifySecretMetadata({ circle: holderSet, manifest, points, sealed }: VerbReply<'delivery.secret'>): void {
     const firstCommitment = (text: string): string => toHex(fromBase64(text).subarray(0, publicKeyBytes));
     const matchesSignatures =
       (manifest === undefined ||
@@ -294,7 +294,7 @@ export class Dealer {
 }
 
 /** @throws DeliveryError if `keys` is not empty */
-const rejectUnsigned = (keys: readonly HolderKey[]): void => {
+const rejectUnsignedKeys = (keys: readonly HolderKey[]): void => {
   if (keys.length === 0) return;
   const clients = keys.map(({ clientId }) => clientId);
   const reason = `no administrator has signed the key of ${clients.join(', ')}: run isochron delivery register <name> on the machine that has keys/admin.nk`;
@@ -311,8 +311,8 @@ const manifestMatchesSecret = (manifest: Manifest, points: string, sealed: strin
  * Checks that a signed holder set belongs to this secret. Resharing changes the commitments, but the first one must
  * stay the same.
  */
-const holderSetMatchesSecret = (holderSet: SignedHolderSet, firstPoint: string, sealed: string): boolean =>
-  toHex(fromBase64(holderSet.points).subarray(0, publicKeyBytes)) === firstPoint && holderSet.sealed === sealed;
+const holderSetMatchesSecret = (holderSet: SignedHolderSet, keyCommitment: string, sealed: string): boolean =>
+  toHex(fromBase64(holderSet.points).subarray(0, publicKeyBytes)) === keyCommitment && holderSet.sealed === sealed;
 
 const ignoreUnknownDelivery = (error: unknown): undefined => {
   if (!(error instanceof IsochronError) || error.code !== 'DELIVERY_UNKNOWN') throw error;

@@ -14,8 +14,8 @@ import {
   deliveryMessageBytesMax,
   type GrpcMethod,
   grpcDescriptor,
-  grpcErrorCode,
-  grpcErrorDetails,
+  grpcErrorCodeKey,
+  grpcErrorDetailsKey,
   grpcOptions,
   grpcService,
   restPaths,
@@ -23,7 +23,7 @@ import {
 import { type ErrorDetails, errorText } from '../../protocol/errors.ts';
 import { serverTrustOptions } from '../../protocol/libraryOptions.ts';
 import { warnAboutUnknownOptions } from '../../protocol/optionNames.ts';
-import { octalAddressProblem } from '../../protocol/text.ts';
+import { checkForOctalAddress } from '../../protocol/text.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import {
   type CallLimits,
@@ -36,7 +36,7 @@ import {
 /** @throws BusOptionError for an ambiguous address */
 const validateUrls = (urls: string | readonly string[]): readonly string[] => {
   const urlList = [urls].flat();
-  const problem = octalAddressProblem(urlList.join(','));
+  const problem = checkForOctalAddress(urlList.join(','));
   if (problem !== undefined) throw new BusOptionError('url', problem);
   return urlList;
 };
@@ -135,17 +135,17 @@ const createGrpcTransport = (url: string, trust: ServerTrust): Required<Delivery
         if (method === undefined) throw new TypeError(`unknown method ${name}`);
         const { path, requestSerialize, responseDeserialize } = method;
         const options = { deadline: clock.now() + timeoutMs };
-        const usedClient = client;
+        const callClient = client;
         const onResponse = (error: ServiceError | null, reply?: object): void => {
           signal?.removeEventListener('abort', cancel);
           if (error === null) resolve(reply as Reply);
           else reject(fromGrpcError(url, error, () => requestSerialize(message).length > deliveryMessageBytesMax));
           // Reconnect after a timeout, because the connection may be dead and the OS takes minutes to notice.
-          if (error?.code !== status.DEADLINE_EXCEEDED || client !== usedClient) return;
-          usedClient.close();
+          if (error?.code !== status.DEADLINE_EXCEEDED || client !== callClient) return;
+          callClient.close();
           client = createClient();
         };
-        const pendingCall = usedClient.makeUnaryRequest(
+        const pendingCall = callClient.makeUnaryRequest(
           path,
           requestSerialize,
           responseDeserialize,
@@ -208,7 +208,7 @@ const httpStatusByGrpcCode: Readonly<Record<number, number>> = {
 };
 
 const fromGrpcError = (url: string, error: ServiceError, isOversized: () => boolean): Error => {
-  const code = metadataText(error.metadata, grpcErrorCode);
+  const code = metadataText(error.metadata, grpcErrorCodeKey);
   // This status means either that the library rejected an oversized message or that a proxy is overloaded.
   if (error.code === status.RESOURCE_EXHAUSTED && code === undefined)
     return isOversized()
@@ -216,7 +216,7 @@ const fromGrpcError = (url: string, error: ServiceError, isOversized: () => bool
       : new RemoteError('RATE_LIMITED', 429, error.details);
   if (code === undefined) return toConnectionError(url, error);
   const details = JSON.parse(
-    decodeURIComponent(metadataText(error.metadata, grpcErrorDetails) ?? '{}'),
+    decodeURIComponent(metadataText(error.metadata, grpcErrorDetailsKey) ?? '{}'),
   ) as ErrorDetails;
   return new RemoteError(code, httpStatusByGrpcCode[error.code] ?? 500, error.details, details);
 };

@@ -10,7 +10,7 @@ import { concatBytes, fromBase64, fromHex, toBase64, toHex, utf8 } from '../../p
 import { equalBytes, sha256 } from '../../protocol/crypto.ts';
 import { base64, hex } from '../../protocol/declaration.ts';
 import { nodeCurve } from '../../protocol/delivery/curve.ts';
-import { clientName } from '../../protocol/delivery/fields.ts';
+import { clientNameSchema } from '../../protocol/delivery/fields.ts';
 import { keyBytes, publicKeyBytes } from '../../protocol/delivery/limits.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { decodeNkeyPublic, fromBase32, toBase32 } from '../../protocol/nkeys.ts';
@@ -94,7 +94,7 @@ export const keyFromText = (text: string, name = 'key', passphrase?: string): De
 };
 
 const fileSchema = z.object({
-  client_id: clientName.default(''),
+  client_id: clientNameSchema.default(''),
   cluster: z.string().default(''),
   secret_key: hex(keyBytes).optional(),
   locked_key: base64.optional(),

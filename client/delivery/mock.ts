@@ -8,10 +8,10 @@ import { openCurve } from '../../protocol/delivery/curve.ts';
 import { DeliveryError, type DeliveryRefusal, deliveryRetriesMax, type Share } from '../../protocol/delivery/limits.ts';
 import {
   confirmationProof,
-  replyBytes,
+  replySigningInput,
   type ShareContext,
   sealShare,
-  serverKeyBytes,
+  serverKeySigningInput,
 } from '../../protocol/delivery/seal.ts';
 import { splitSecret } from '../../protocol/delivery/share.ts';
 import type {
@@ -153,12 +153,12 @@ export class MockDeliveryServer {
     return {
       delivery_id: holder.record.delivery_id,
       encrypted_share: toBase64(replyCiphertext),
-      signature: toBase64(sign(replyBytes(cluster, toShareContext(holder, timestamp), nonce, replyCiphertext))),
+      signature: toBase64(sign(replySigningInput(cluster, toShareContext(holder, timestamp), nonce, replyCiphertext))),
       timestamp,
       share: holder.share.index,
       server_key: toBase64(publicKey),
       server_key_until: keyExpiryMs,
-      server_key_proof: toBase64(sign(serverKeyBytes(cluster, publicKey, keyExpiryMs))),
+      server_key_proof: toBase64(sign(serverKeySigningInput(cluster, publicKey, keyExpiryMs))),
     };
   }
 

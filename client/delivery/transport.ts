@@ -5,7 +5,7 @@
 
 import type { AskOptions } from '../../bus/bus.ts';
 import { BusOptionError } from '../../bus/errors.ts';
-import { type Asker, askVerb } from '../../bus/requester.ts';
+import { type RequestSender, askVerb } from '../../bus/requester.ts';
 import type {
   BatchReply,
   BatchRequest,
@@ -44,7 +44,7 @@ export interface CallLimits {
  * Creates a transport over an existing NATS connection, which `close` leaves open. One of `validators` stores the
  * deliveries.
  */
-export const createBusTransport = (bus: Asker, validators: string | readonly string[]): DeliveryTransport => {
+export const createBusTransport = (bus: RequestSender, validators: string | readonly string[]): DeliveryTransport => {
   const router = new DeliveryRouter(bus, [validators].flat());
   const options = ({ timeoutMs, signal }: CallLimits) => (signal === undefined ? { timeoutMs } : { timeoutMs, signal });
   return {
@@ -61,11 +61,11 @@ export const createBusTransport = (bus: Asker, validators: string | readonly str
 const failoverCodes: ReadonlySet<string> = new Set(['DELIVERY_AWAY', 'NO_RESPONDERS', 'UNKNOWN_VERB']);
 
 export class DeliveryRouter {
-  readonly #bus: Asker;
+  readonly #bus: RequestSender;
   /** The validators in the order to try them, starting with the one that replied most recently. */
   #validators: readonly string[];
 
-  constructor(bus: Asker, validators: readonly string[]) {
+  constructor(bus: RequestSender, validators: readonly string[]) {
     this.#bus = bus;
     this.#validators = validators;
   }
@@ -106,16 +106,16 @@ export const createFailoverTransport = (transports: readonly Required<DeliveryTr
   let currentIndex = 0;
   const withFailover = async <T>(call: (transport: Required<DeliveryTransport>) => Promise<T>): Promise<T> => {
     for (let remainingServers = transports.length - 1; ; remainingServers--) {
-      const usedIndex = currentIndex;
-      const transport = transports[usedIndex];
+      const attemptedIndex = currentIndex;
+      const transport = transports[attemptedIndex];
       if (transport === undefined) throw new BusOptionError('url', 'at least one');
       try {
         return await call(transport);
       } catch (error) {
         const isUntrusted = error instanceof TlsError;
         // Advance to the next server, unless a concurrent request has already done so.
-        if ((isUntrusted || classifyFailure(error) !== 'permanent') && currentIndex === usedIndex)
-          currentIndex = (usedIndex + 1) % transports.length;
+        if ((isUntrusted || classifyFailure(error) !== 'permanent') && currentIndex === attemptedIndex)
+          currentIndex = (attemptedIndex + 1) % transports.length;
         if (!isUntrusted || remainingServers === 0) throw error;
       }
     }
@@ -140,7 +140,7 @@ export class ServerUnreachableError extends IsochronError {
 /** Certificate or pin verification failed. This needs manual intervention, so it is not retried. */
 export class TlsError extends IsochronError {
   constructor(url: string, cause: unknown) {
-    const reason = tlsReason(errorText(cause));
+    const reason = extractTlsReason(errorText(cause));
     const isUnsigned = /self.signed|verify|issuer/.test(reason);
     const hint = isUnsigned ? '; specify the CA that signed its certificate (ca)' : '';
     super('TLS_FAILED', 403, `${url} is not trusted: ${reason}${hint}`, { cause });
@@ -148,7 +148,7 @@ export class TlsError extends IsochronError {
 }
 
 /** Extracts the reason from a verbose OpenSSL or gRPC message. */
-const tlsReason = (text: string): string =>
+const extractTlsReason = (text: string): string =>
   /SSL routines:[^:]*:([^:]*)/.exec(text)?.[1] ??
   /Last error: (?:Error: )?(.*?)\. Resolution note/.exec(text)?.[1] ??
   text;

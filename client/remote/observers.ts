@@ -16,13 +16,13 @@ const withErrorReporting =
     }
   };
 
-interface GuardedObserver<T> {
+interface SafeObserver<T> {
   readonly next: (value: T) => void;
   readonly error: (error: unknown) => void;
 }
 
-export class Observers<T> extends Set<GuardedObserver<T>> {
-  register(listener: Listener<T>): GuardedObserver<T> {
+export class Observers<T> extends Set<SafeObserver<T>> {
+  register(listener: Listener<T>): SafeObserver<T> {
     const userObserver: Observer<T> = typeof listener === 'function' ? { next: listener } : listener;
     const observer = {
       next: withErrorReporting((value: T) => userObserver.next?.(value)),

@@ -36,7 +36,7 @@ export interface SessionOptions {
   readonly onEnd: (error: unknown) => void;
 }
 
-const accept = 'text/event-stream';
+const eventStreamMimeType = 'text/event-stream';
 /**
  * After this many failed sessions, each subscription gets its own stream. A single lost connection must not trigger
  * that fallback.
@@ -47,9 +47,9 @@ const failuresBeforeFallback = 2;
  * Whether a retry would get the same response. On a route that has worked before, a response that is not from the
  * handler counts as a temporary proxy fault, unless it is about credentials.
  */
-const isPermanentRejection = (error: unknown, hasWorked: boolean): error is HttpError => {
+const isPermanentRejection = (error: unknown, hasConnectedBefore: boolean): error is HttpError => {
   if (!(error instanceof HttpError) || error.status >= 500 || isRetryableStatus(error.status)) return false;
-  return error.isFromHandler || !hasWorked || error.status === 401 || error.status === 403;
+  return error.isFromHandler || !hasConnectedBefore || error.status === 401 || error.status === 403;
 };
 
 export class Session {
@@ -82,7 +82,7 @@ export class Session {
   async #openSharedStream(subscribers: readonly Subscriber[]): Promise<void> {
     const { workingStreamKinds } = this.#options;
     const subscriptions = subscribers.map(({ actor, key, lastId }) => ({ actor, key, lastId }));
-    const headers = { accept, 'content-type': 'application/json' };
+    const headers = { accept: eventStreamMimeType, 'content-type': 'application/json' };
     let errorCount = 0;
     const onEvent = (message: EventSourceMessage): void => {
       workingStreamKinds.add('shared');
@@ -90,7 +90,7 @@ export class Session {
       const subscriber = subscribers[Number(index)];
       if (subscriber === undefined) return;
       if (type === 'state') this.#onState(subscriber, message);
-      if (type === 'changed') this.#readQueue.add(subscriber, () => this.#readChanged(subscriber, message));
+      if (type === 'changed') this.#readQueue.add(subscriber, () => this.#fetchChangedState(subscriber, message));
       if (type === 'unchanged') this.#markSettled(subscriber);
       if (type !== 'error') return;
       errorCount++;
@@ -106,11 +106,11 @@ export class Session {
       // continues.
       if (errorCount < subscribers.length) this.#end();
     } catch (error) {
-      if (!this.#isClosed) this.#onSharedFailed(subscribers, error);
+      if (!this.#isClosed) this.#onSharedStreamFailed(subscribers, error);
     }
   }
 
-  #onSharedFailed(subscribers: readonly Subscriber[], error: unknown): void {
+  #onSharedStreamFailed(subscribers: readonly Subscriber[], error: unknown): void {
     const { workingStreamKinds, failures } = this.#options;
     // The list of subscriptions is too large for one request, so split it across two streams.
     if (error instanceof HttpError && error.status === 413 && subscribers.length > 1) {
@@ -135,7 +135,7 @@ export class Session {
   async #openSingleStream(subscriber: Subscriber): Promise<void> {
     const { workingStreamKinds } = this.#options;
     try {
-      await this.#readStream(actorPath(subscriber), { headers: { accept } }, (message) => {
+      await this.#readStream(actorPath(subscriber), { headers: { accept: eventStreamMimeType } }, (message) => {
         workingStreamKinds.add('single');
         this.#onState(subscriber, message);
       });
@@ -145,7 +145,7 @@ export class Session {
     }
   }
 
-  async #readChanged(subscriber: Subscriber, { id }: EventSourceMessage): Promise<void> {
+  async #fetchChangedState(subscriber: Subscriber, { id }: EventSourceMessage): Promise<void> {
     const { fetch, subscribers } = this.#options;
     if (this.#isClosed || this.#failedSubscribers.has(subscriber) || !subscribers.has(subscriber))
       return this.#markSettled(subscriber);
@@ -194,9 +194,9 @@ export class Session {
     const { workingStreamKinds, failures } = this.#options;
     // Repeated 500s may come from an `authorize` function that expects an actor's URL, so fall back to a stream on that
     // URL.
-    const mayNeedOwnUrl =
+    const mayNeedDedicatedStream =
       error.status === 500 && (workingStreamKinds.has('single') || failures >= failuresBeforeFallback);
-    if (mayNeedOwnUrl || isPermanentRejection(error, true)) void this.#openSingleStream(subscriber);
+    if (mayNeedDedicatedStream || isPermanentRejection(error, true)) void this.#openSingleStream(subscriber);
     else this.#retryLater(subscriber, error);
   }
 

@@ -8,7 +8,7 @@ const readTimeoutMs = 30_000;
  * A browser allows six HTTP/1.1 connections per host. Three parallel reads leave one for the event stream and two for
  * the page.
  */
-const parallelReads = 3;
+const concurrentReadsMax = 3;
 
 /** @throws HttpError; the error of `fetch` if the server is unreachable */
 export const readState = async (fetch: Fetch, address: ActorAddress): Promise<WireView | null> => {
@@ -32,7 +32,7 @@ export class ReadQueue {
 
   #startReads(): void {
     for (const [address, read] of this.#queuedReads) {
-      if (this.#activeReads.size >= parallelReads) return;
+      if (this.#activeReads.size >= concurrentReadsMax) return;
       if (this.#activeReads.has(address)) continue;
       this.#queuedReads.delete(address);
       this.#activeReads.add(address);

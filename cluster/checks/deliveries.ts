@@ -64,11 +64,11 @@ export class DeliveriesMonitor implements Monitor {
       return problem('failed', `cannot deliver shares: ${actor.id} is ${actor.status}`, startChildFix(actor.id));
     if (actor?.status !== 'running') return unknown('starting');
     if (actor.state === 'draining') {
-      const resumeFix = {
+      const resumeDeliveriesFix = {
         advice: 'replace the node, or resume deliveries',
         command: ['send', actor.id, 'operator.resume'],
       };
-      return problem('warning', 'not delivering shares: an operator drained this validator', resumeFix);
+      return problem('warning', 'not delivering shares: an operator drained this validator', resumeDeliveriesFix);
     }
     if (actor.state === 'idle') return ok();
     const result = this.#lastProbeResult;

@@ -13,7 +13,7 @@ import { checkResultBuilders, DebouncedFault, findChild, type Monitor, type Moni
 const { ok, problem, unknown } = checkResultBuilders('radio');
 
 /** How long a radio may deliver nothing. It covers a restart of the sampler, or of the node at the other end. */
-const silenceGraceMs = 6_000;
+const noFramesGraceMs = 6_000;
 /** The number of epochs for which unusable measurements are tolerated. The sampler waits up to one epoch to retry. */
 const faultGraceEpochs = 2;
 const statusTimeoutMs = 2_000;
@@ -22,8 +22,8 @@ const radioFix: Fix = { advice: 'check the radios at both ends of the link', com
 
 export class RadioMonitor implements Monitor {
   readonly #node: MonitoredNode;
-  readonly #silence: DebouncedFault;
-  readonly #unusableWindows: DebouncedFault;
+  readonly #noFramesFault: DebouncedFault;
+  readonly #unusableDataFault: DebouncedFault;
   #lastFrameCount = 0;
   /** The latest fault. It is remembered here because the sampler's status omits it while the sampler is retrying. */
   #lastFault: string | null = null;
@@ -32,10 +32,10 @@ export class RadioMonitor implements Monitor {
   constructor(node: MonitoredNode) {
     const { clock, config } = node.world;
     this.#node = node;
-    this.#silence = new DebouncedFault(clock, silenceGraceMs);
-    this.#unusableWindows = new DebouncedFault(
+    this.#noFramesFault = new DebouncedFault(clock, noFramesGraceMs);
+    this.#unusableDataFault = new DebouncedFault(
       clock,
-      silenceGraceMs + faultGraceEpochs * config.parameters.epochDurationMs,
+      noFramesGraceMs + faultGraceEpochs * config.parameters.epochDurationMs,
     );
   }
 
@@ -47,9 +47,9 @@ export class RadioMonitor implements Monitor {
     try {
       this.#result = this.#evaluate(await deadline(world.clock, statusTimeoutMs, fetchStatus, { what: 'the sampler' }));
     } catch (error) {
-      this.#silence.observe(true);
+      this.#noFramesFault.observe(true);
       const reason = `the sampler does not respond: ${errorText(error)}`;
-      this.#result = this.#silence.isConfirmed ? problem('failed', reason, showLogFix(name)) : unknown(reason);
+      this.#result = this.#noFramesFault.isConfirmed ? problem('failed', reason, showLogFix(name)) : unknown(reason);
     }
   }
 
@@ -65,16 +65,16 @@ export class RadioMonitor implements Monitor {
 
   #evaluate({ epoch, frames, reason, trouble: fault }: HardwareStatus): HealthCheck {
     this.#lastFault = reason === null ? null : (fault ?? this.#lastFault);
-    const isSilent =
+    const hasNoFrames =
       this.#lastFault === 'deviceLost' || (this.#lastFault === 'tooFewFrames' && frames <= this.#lastFrameCount);
     this.#lastFrameCount = frames;
     // A rising frame count does not clear a confirmed failure, because it includes frames from unknown senders.
-    this.#silence.observe(isSilent || (this.#silence.isConfirmed && this.#lastFault === 'tooFewFrames'));
-    this.#unusableWindows.observe(reason !== null);
-    if (this.#silence.isConfirmed) return problem('failed', `the radio delivers nothing: ${reason}`, radioFix);
-    if (this.#unusableWindows.isConfirmed)
+    this.#noFramesFault.observe(hasNoFrames || (this.#noFramesFault.isConfirmed && this.#lastFault === 'tooFewFrames'));
+    this.#unusableDataFault.observe(reason !== null);
+    if (this.#noFramesFault.isConfirmed) return problem('failed', `the radio delivers nothing: ${reason}`, radioFix);
+    if (this.#unusableDataFault.isConfirmed)
       return problem('warning', `the radio's measurements are unusable: ${reason}`, radioFix);
-    if (isSilent || epoch === null) return unknown(reason ?? 'no window has been measured yet');
+    if (hasNoFrames || epoch === null) return unknown(reason ?? 'no window has been measured yet');
     return ok('measuring the channel');
   }
 }

@@ -83,12 +83,12 @@ export class RoutesMonitor implements Monitor {
     const memberServers = servers.filter(({ name }) => expectedNames.includes(name));
     try {
       const results = await Promise.all(memberServers.map((server) => this.#findMissingRoutes(server, expectedNames)));
-      const incompleteServers = results.filter(({ unroutedPeers }) => unroutedPeers.length > 0);
-      this.#missingRoutesFault.observe(incompleteServers.length > 0);
+      const serversMissingRoutes = results.filter(({ unroutedPeers }) => unroutedPeers.length > 0);
+      this.#missingRoutesFault.observe(serversMissingRoutes.length > 0);
       this.#result =
         memberServers.length === 0
           ? unknown('no nats-server is running')
-          : this.#toCheckResult(incompleteServers, expectedNames);
+          : this.#toCheckResult(serversMissingRoutes, expectedNames);
       this.#failures = 0;
     } catch (error) {
       this.#retryAtMs = clock.elapsed() + backoffMs(this.#failures++, queryBackoff);
@@ -97,13 +97,13 @@ export class RoutesMonitor implements Monitor {
   }
 
   #toCheckResult(
-    incompleteServers: readonly { readonly name: string; readonly unroutedPeers: readonly string[] }[],
+    serversMissingRoutes: readonly { readonly name: string; readonly unroutedPeers: readonly string[] }[],
     { length: serverCount }: readonly string[],
   ): HealthCheck {
-    if (incompleteServers.length === 0)
+    if (serversMissingRoutes.length === 0)
       return serverCount === 1 ? singleServerCheck : ok(`full mesh of ${serverCount} nats-servers`);
     if (!this.#missingRoutesFault.isConfirmed) return unknown('the nats-servers are connecting');
-    const reasons = incompleteServers.map(({ name, unroutedPeers }) => {
+    const reasons = serversMissingRoutes.map(({ name, unroutedPeers }) => {
       const reason = `no NATS route to ${formatNameList(unroutedPeers)}`;
       return this.#options.includesServerName ? `${name}: ${reason}` : reason;
     });
@@ -122,8 +122,8 @@ export class RoutesMonitor implements Monitor {
         isServerNamed(ownName, server.name),
       );
       if (stats === undefined) throw new Error(`${url} sent no statistics`);
-      const isRouted = (peer: string) => stats.routes.some((route) => isServerNamed(serverName(cluster, peer), route));
-      return { name, unroutedPeers: expectedNames.filter((peer) => peer !== name && !isRouted(peer)) };
+      const hasRouteTo = (peer: string) => stats.routes.some((route) => isServerNamed(serverName(cluster, peer), route));
+      return { name, unroutedPeers: expectedNames.filter((peer) => peer !== name && !hasRouteTo(peer)) };
     } catch (error) {
       await this.#disconnect(url);
       throw error;

@@ -9,7 +9,7 @@ import { askVerb } from '../../bus/requester.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { delay } from '../../timing/waiting.ts';
 
-export type ClientVerb =
+export type ClientMethod =
   | 'delivery.request'
   | 'delivery.batch'
   | 'delivery.confirm'
@@ -17,7 +17,7 @@ export type ClientVerb =
   | 'delivery.contribute';
 
 /** Forwards a request to the validator that stores the deliveries, which validates the message. */
-export type ForwardDelivery = (verb: ClientVerb, message: unknown) => Promise<object>;
+export type ForwardDelivery = (verb: ClientMethod, message: unknown) => Promise<object>;
 
 export interface ForwardingContext {
   readonly world: NodeWorld;

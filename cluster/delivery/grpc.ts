@@ -15,9 +15,9 @@ import {
   deliveryMessageBytesMax,
   type GrpcMethod,
   grpcDescriptor,
-  grpcErrorCode,
-  grpcErrorDetails,
-  grpcHealth,
+  grpcErrorCodeKey,
+  grpcErrorDetailsKey,
+  grpcServingStatus,
   grpcHealthDescriptor,
   grpcHealthService,
   grpcMethods,
@@ -66,7 +66,7 @@ export const createGrpcServer = (forward: ForwardDelivery, health: DeliveryHealt
 const healthServices: ReadonlySet<string> = new Set(['', grpcService]);
 
 const createHealthHandlers = ({ isServing, onChange }: DeliveryHealth, connections: RequestTracker) => {
-  const toHealthReply = (isHealthy: boolean) => ({ status: isHealthy ? grpcHealth.SERVING : grpcHealth.NOT_SERVING });
+  const toHealthReply = (isHealthy: boolean) => ({ status: isHealthy ? grpcServingStatus.SERVING : grpcServingStatus.NOT_SERVING });
   return {
     Check: ({ request }: HealthCall, reply: sendUnaryData<object>): void =>
       healthServices.has(request.service)
@@ -117,8 +117,8 @@ const grpcStatusByHttpStatus: Readonly<Record<number, status>> = {
 const toGrpcError = (error: unknown) => {
   const { code, message, details } = errorReply(error).body.error;
   const metadata = new Metadata();
-  metadata.set(grpcErrorCode, code);
-  metadata.set(grpcErrorDetails, encodeURIComponent(JSON.stringify(details)));
+  metadata.set(grpcErrorCodeKey, code);
+  metadata.set(grpcErrorDetailsKey, encodeURIComponent(JSON.stringify(details)));
   const httpStatus = error instanceof IsochronError ? error.status : 500;
   return { code: grpcStatusByHttpStatus[httpStatus] ?? status.INTERNAL, details: message, metadata };
 };

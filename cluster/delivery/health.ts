@@ -1,5 +1,5 @@
 /** The health check for load balancers: whether a client that requests its secret share here would get it now. */
-import { deliveringFact } from '../../actors/facts.ts';
+import { isDeliveringSharesFact } from '../../actors/facts.ts';
 import { askVerb } from '../../bus/requester.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { System } from '../../runtime/system/system.ts';
@@ -36,7 +36,7 @@ export const createDeliveryHealth = ({ askOwn, system, world }: HealthContext): 
     }
   };
   const isServing = async (): Promise<boolean> => {
-    if (system.facts.get(deliveringFact) !== true) return false;
+    if (system.facts.get(isDeliveringSharesFact) !== true) return false;
     if (cachedProbe === undefined || clock.elapsed() > cachedProbe.expiresAtMs)
       cachedProbe = { result: probe(), expiresAtMs: clock.elapsed() + cacheMs };
     return cachedProbe.result;
@@ -50,7 +50,7 @@ export const createDeliveryHealth = ({ askOwn, system, world }: HealthContext): 
       lastResult = result;
       listener(result);
     };
-    const unsubscribe = system.facts.hear(deliveringFact, () => void poll());
+    const unsubscribe = system.facts.hear(isDeliveringSharesFact, () => void poll());
     every(clock, watchIntervalMs, () => void poll(), abortController.signal);
     return () => {
       abortController.abort();

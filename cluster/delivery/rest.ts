@@ -5,7 +5,7 @@ import { deliveryMessageBytesMax, restPaths } from '../../protocol/delivery/prot
 import { jsonResponse } from '../../runtime/observability/http.ts';
 import { parseQuery, type Route, serveRoutes } from '../../runtime/observability/httpRoutes.ts';
 import { parseJsonBody, toHttpErrorResponse } from '../service/requests.ts';
-import type { ClientVerb, ForwardDelivery } from './forward.ts';
+import type { ClientMethod, ForwardDelivery } from './forward.ts';
 import type { DeliveryHealth } from './health.ts';
 
 const headerBytesMax = 8_192;
@@ -32,7 +32,7 @@ export const createRestServer = (forward: ForwardDelivery, health: DeliveryHealt
 };
 
 const createRoutes = (forward: ForwardDelivery, health: DeliveryHealth): readonly Route[] => {
-  const postRoute = (path: string, rpcMethod: ClientVerb): Route => ({
+  const postRoute = (path: string, rpcMethod: ClientMethod): Route => ({
     path,
     methods: ['POST'],
     handle: async ({ body }) => jsonResponse(200, await forward(rpcMethod, parseJsonBody(await body()))),

@@ -19,15 +19,15 @@ import { z } from 'zod';
 import { fromBase64, fromUtf8, toBase64, toHex, utf8 } from '../../protocol/bytes.ts';
 import { sha256 } from '../../protocol/crypto.ts';
 import type { Nkey } from '../../protocol/identity/identity.ts';
-import { openAsSigner, sealToSigner } from '../../protocol/identity/sealToSigner.ts';
+import { decryptWithSigningKey, encryptToSigningKey } from '../../protocol/identity/sealToSigner.ts';
 import { decodeNkeyPublic, decodeNkeySeed } from '../../protocol/nkeys.ts';
 import { decryptWithPassphrase, encryptWithPassphrase } from '../../protocol/passphrase.ts';
 import type { Random } from '../../runtime/world/world.ts';
 import { FileError, TargetNotEmptyError } from '../errors.ts';
-import { type ClusterFiles, clusterPaths, readClusterFiles, readClusterMembership, realDir } from './clusterFiles.ts';
+import { type ClusterFiles, clusterPaths, readClusterFiles, readClusterMembership, resolveRealDir } from './clusterFiles.ts';
 import { readBytes, withFileErrors } from './read.ts';
 import {
-  type FileDraft,
+  type PendingFile,
   jsonText,
   makeDirectory,
   readableFile,
@@ -126,13 +126,13 @@ const sealContext = { info: utf8('isochron/deputies/v1') };
 const collectCustodianFiles = ({ config, dir }: ClusterFiles, random: Random) => {
   const { files } = collectFiles(dir, (file) => sealedFilePattern.test(file));
   const plaintext = gzipSync(utf8(JSON.stringify({ dir, files })));
-  const sealed = sealToSigner(decodeNkeyPublic(config.systemKey), plaintext, sealContext, (length) =>
+  const sealed = encryptToSigningKey(decodeNkeyPublic(config.systemKey), plaintext, sealContext, (length) =>
     random.bytes(length),
   );
   return { ...collectFiles(dir, (file) => publicFilePattern.test(file)), sealed: toBase64(sealed) };
 };
 
-const sealedSchema = backupSchema.pick({ dir: true, files: true });
+const sealedFilesSchema = backupSchema.pick({ dir: true, files: true });
 
 /**
  * Opens the sealed files of a custodian backup with the reconstructed system key. Existing files are not overwritten.
@@ -143,13 +143,13 @@ export const unsealCustodianFiles = ({ dir }: Pick<ClusterFiles, 'dir'>, systemK
   const file = clusterPaths(dir).sealed;
   if (!existsSync(file)) return [];
   const { dir: originalDir, files } = withFileErrors(file, () => {
-    const plaintext = openAsSigner(decodeNkeySeed(systemKey.seed), readBytes(file, decompressedBytesMax), sealContext);
-    return sealedSchema.parse(JSON.parse(fromUtf8(gunzipSync(plaintext, { maxOutputLength: decompressedBytesMax }))));
+    const plaintext = decryptWithSigningKey(decodeNkeySeed(systemKey.seed), readBytes(file, decompressedBytesMax), sealContext);
+    return sealedFilesSchema.parse(JSON.parse(fromUtf8(gunzipSync(plaintext, { maxOutputLength: decompressedBytesMax }))));
   });
-  const drafts = prepareRestoredFiles(file, files, { originalDir, dir }).filter((draft) => !existsSync(draft.file));
-  writeFilesAtomic(dir, drafts);
+  const pendingFiles = prepareRestoredFiles(file, files, { originalDir, dir }).filter((pendingFile) => !existsSync(pendingFile.file));
+  writeFilesAtomic(dir, pendingFiles);
   rmSync(file);
-  return drafts.map((draft) => relative(dir, draft.file));
+  return pendingFiles.map((pendingFile) => relative(dir, pendingFile.file));
 };
 
 // ── The backup file ──
@@ -217,7 +217,7 @@ const encryptBackup = (passphrase: string, compressedBytes: Uint8Array, random: 
 
 /** @throws FileError */
 const assertSafeToOverwrite = (file: string): void => {
-  realDir(dirname(file));
+  resolveRealDir(dirname(file));
   const stats = statSync(file, { throwIfNoEntry: false });
   if (stats === undefined) return;
   if (!stats.isFile() || !isBackup(readBytes(file, decompressedBytesMax)))
@@ -230,18 +230,18 @@ const assertSafeToOverwrite = (file: string): void => {
  */
 export const openBackup = async (file: string, askPassphrase: () => Promise<string>): Promise<Backup> => {
   const bytes = readBytes(file, decompressedBytesMax);
-  const damagedError = (cause?: unknown) =>
+  const corruptBackupError = (cause?: unknown) =>
     new FileError(file, '', 'the backup is damaged or truncated: use another copy', cause);
   const header = matchEncryptedHeader(bytes);
   const body = header === null ? bytes : bytes.subarray(encryptedHeaderBytes);
-  if (header !== null && toHex(sha256(body)) !== header[1]) throw damagedError();
+  if (header !== null && toHex(sha256(body)) !== header[1]) throw corruptBackupError();
   const compressedBytes = header === null ? body : decryptWithPassphrase(await askPassphrase(), body);
   if (!gzipMagic.every((byte, index) => compressedBytes[index] === byte)) throw invalidBackupError(file);
   let text: string;
   try {
     text = fromUtf8(gunzipSync(compressedBytes, { maxOutputLength: decompressedBytesMax }));
   } catch (error) {
-    throw damagedError(error);
+    throw corruptBackupError(error);
   }
   return parseBackup(file, text);
 };
@@ -312,7 +312,7 @@ const prepareRestoredFiles = (
   file: string,
   files: Backup['files'],
   { originalDir, dir }: { readonly originalDir: string; readonly dir: string },
-): readonly FileDraft[] => {
+): readonly PendingFile[] => {
   const contents = new Map<string, Uint8Array>();
   return files.map(({ path: name, mode, content, same: duplicateOf }) => {
     const bytes = content === undefined ? contents.get(duplicateOf ?? '') : fromBase64(content);

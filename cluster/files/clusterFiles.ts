@@ -75,7 +75,7 @@ export const readClusterName = (dir: string): string | null => {
  * Returns the absolute path with symbolic links resolved.
  * @throws FileError if the directory does not exist
  */
-export const realDir = (dir: string): string => {
+export const resolveRealDir = (dir: string): string => {
   try {
     return realpathSync(dir);
   } catch (cause) {
@@ -100,7 +100,7 @@ const assertClusterDirectory = (dir: string): void => {
  * @throws FileError
  */
 export const readClusterFiles = (dir: string): ClusterFiles => {
-  const resolvedDir = realDir(dir);
+  const resolvedDir = resolveRealDir(dir);
   applyPendingChange(resolvedDir);
   assertClusterDirectory(resolvedDir);
   const file = clusterPaths(resolvedDir).config;

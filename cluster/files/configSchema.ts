@@ -2,11 +2,11 @@
 
 import { isIP } from 'node:net';
 import { z } from 'zod';
-import { parseUdpAddress, udpAddressExpected } from '../../bus/udp.ts';
+import { parseUdpAddress, invalidUdpAddressMessage } from '../../bus/udp.ts';
 import { isBootstrapAddress } from '../../protocol/membership/multiaddr.ts';
 import { isNkeyPublic } from '../../protocol/nkeys.ts';
 import { isName } from '../../protocol/roles.ts';
-import { octalAddressProblem, toAsciiDomains, withoutInvisible } from '../../protocol/text.ts';
+import { checkForOctalAddress, toAsciiDomains, stripInvisibleCharacters } from '../../protocol/text.ts';
 
 /** A string schema that reports the same message for every kind of failure. */
 const stringMatching = (errorMessage: string, isValid: (text: string) => boolean) =>
@@ -19,32 +19,32 @@ const nameSchema = stringMatching('expected [a-z0-9-]{1,32}', isName);
 export const port = portSchemaWithMin(1);
 /** Port 0 selects any free port. */
 const listeningPortSchema = portSchemaWithMin(0);
-export const natsUrlExpected = 'expected nats://host:port or tls://host:port, with a port from 1 to 65535';
+export const invalidNatsUrlMessage = 'expected nats://host:port or tls://host:port, with a port from 1 to 65535';
 /** Matches a host name, an IPv4 address or a bracketed IPv6 address, with an optional port. */
 const natsUrlPattern = /^(?:nats|tls):\/\/(?:[^\s/@:[\]?#,;]+|\[[0-9a-fA-F:.]+\])(?::(\d{1,5}))?$/;
 const isNatsUrl = (text: string): boolean => {
   const [match, port = '4222'] = natsUrlPattern.exec(text) ?? [];
   return match !== undefined && Number(port) >= 1 && Number(port) <= 65_535 && URL.canParse(text);
 };
-const noOctalAddress = z.refine<string>((text) => octalAddressProblem(text) === undefined, {
-  error: ({ input }) => `expected ${octalAddressProblem(String(input))}`,
+const noOctalAddress = z.refine<string>((text) => checkForOctalAddress(text) === undefined, {
+  error: ({ input }) => `expected ${checkForOctalAddress(String(input))}`,
 });
 export const natsUrlSchema = z
-  .string(natsUrlExpected)
+  .string(invalidNatsUrlMessage)
   .transform(toAsciiDomains)
-  .refine(isNatsUrl, natsUrlExpected)
+  .refine(isNatsUrl, invalidNatsUrlMessage)
   .check(noOctalAddress);
 
 /** Normalises a server URL typed by a user, or returns undefined if it is invalid. */
 export const normalizeServerUrl = (text: string): string | undefined =>
-  natsUrlSchema.safeParse(withoutInvisible(text).trim()).data;
+  natsUrlSchema.safeParse(stripInvisibleCharacters(text).trim()).data;
 export const publicKeySchema = stringMatching('expected a public user nkey (U…)', isNkeyPublic);
 const presetSchema = z.enum(['lab', 'field'], 'expected "lab" or "field"');
-export const bootstrapExpected = 'expected a domain, or a multiaddr such as /dns4/v1.example.com/tcp/4222';
-const bootstrapMax = 16;
-export const dnsServerExpected = 'expected the IP address of a DNS server, with or without a port';
+export const invalidBootstrapMessage = 'expected a domain, or a multiaddr such as /dns4/v1.example.com/tcp/4222';
+const bootstrapEntriesMax = 16;
+export const invalidDnsServerMessage = 'expected the IP address of a DNS server, with or without a port';
 const isDnsServer = (text: string): boolean => isIP(text) !== 0 || /^(?:[\d.]+|\[[0-9a-fA-F:.]+\]):\d{1,5}$/.test(text);
-export const dnsServerSchema = stringMatching(dnsServerExpected, isDnsServer).check(noOctalAddress);
+export const dnsServerSchema = stringMatching(invalidDnsServerMessage, isDnsServer).check(noOctalAddress);
 
 const commonFields = {
   cluster: nameSchema.describe('The cluster name. It is written by `init` and must not be changed.'),
@@ -63,8 +63,8 @@ const commonFields = {
     .optional()
     .describe('Path of an ES module with your own actors for the nodes (docs/node-actors.md), relative to this file.'),
   bootstrap: z
-    .array(stringMatching(bootstrapExpected, isBootstrapAddress), 'expected an array of domains and multiaddrs')
-    .max(bootstrapMax, `expected at most ${bootstrapMax}`)
+    .array(stringMatching(invalidBootstrapMessage, isBootstrapAddress), 'expected an array of domains and multiaddrs')
+    .max(bootstrapEntriesMax, `expected at most ${bootstrapEntriesMax}`)
     .optional()
     .describe('Domains and multiaddrs for discovering more servers (docs/membership.md).'),
   dnsServers: z
@@ -94,11 +94,11 @@ const healthSchema = z
   .describe('The address on which `/livez`, `/readyz` and `/metrics` are served (docs/health.md).');
 export type HealthJson = z.infer<typeof healthSchema>;
 
-const loopbackExpected = 'expected 127.0.0.1, ::1 or localhost, because keys must not leave the machine unencrypted';
+const notLoopbackMessage = 'expected 127.0.0.1, ::1 or localhost, because keys must not leave the machine unencrypted';
 const serviceSchema = z
   .strictObject({
     host: z
-      .enum(['127.0.0.1', '::1', 'localhost'], loopbackExpected)
+      .enum(['127.0.0.1', '::1', 'localhost'], notLoopbackMessage)
       .optional()
       .describe('`127.0.0.1` (default), `::1` or `localhost`.'),
     port: listeningPortSchema.describe('The port to listen on, or 0 for any free port.'),
@@ -123,7 +123,7 @@ const deliverySchema = z
   .describe('The ports that share holders connect to (docs/delivery.md).');
 export type DeliveryJson = z.infer<typeof deliverySchema>;
 
-const udpAddressSchema = stringMatching(udpAddressExpected, (text) => parseUdpAddress(text) !== undefined);
+const udpAddressSchema = stringMatching(invalidUdpAddressMessage, (text) => parseUdpAddress(text) !== undefined);
 
 const hardwareSchema = z
   .strictObject({

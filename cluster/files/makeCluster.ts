@@ -23,17 +23,17 @@ import { planLocalServers } from '../host/servers/ports.ts';
 import { socketPathProblem } from '../service/listen.ts';
 import { type ClusterKey, clusterPaths } from './clusterFiles.ts';
 import type { ClusterConfigJson } from './configSchema.ts';
-import { membershipDrafts } from './membershipFiles.ts';
-import { keyDrafts, nodeConfigDraft } from './newNode.ts';
+import { prepareMembershipFiles } from './membershipFiles.ts';
+import { prepareKeyFiles, prepareNodeConfigFile } from './newNode.ts';
 import { nodePaths, tlsFiles } from './nodeFiles.ts';
 import { hostAndPort } from './servers/addresses.ts';
-import { certificateDrafts } from './servers/certificateFiles.ts';
+import { prepareCertificateFiles } from './servers/certificateFiles.ts';
 import { type Authority, createAuthority } from './servers/certificates.ts';
 import {
   clusteredServerConfig,
   hostStoreKey,
   type ServerJson,
-  serverDraft,
+  prepareServerFile,
   serverUsers,
   singleServerConfig,
 } from './servers/serverFile.ts';
@@ -44,7 +44,7 @@ import {
   type ServerEndpoint,
   serverMultiaddrs,
 } from './servers/serverPlan.ts';
-import { type FileDraft, jsonText, makeDirectory, readableFile, secretFile, writeFilesAtomic } from './write.ts';
+import { type PendingFile, jsonText, makeDirectory, readableFile, secretFile, writeFilesAtomic } from './write.ts';
 
 export interface NewCluster {
   /** The absolute path of the new directory. */
@@ -184,26 +184,26 @@ const writeCluster = (cluster: ClusterToWrite): void => {
   const createdDir = makeDirectory(dir);
   if (readdirSync(dir).length > 0) throw new TargetNotEmptyError(dir);
   try {
-    const drafts = prepareClusterFiles(cluster);
+    const pendingFiles = prepareClusterFiles(cluster);
     makeDirectory(clusterPaths(dir).nodes);
-    writeFilesAtomic(dir, drafts);
+    writeFilesAtomic(dir, pendingFiles);
   } catch (error) {
     rmSync(createdDir ?? clusterPaths(dir).nodes, { recursive: true, force: true });
     throw error;
   }
 };
 
-const prepareClusterFiles = (cluster: ClusterToWrite): readonly FileDraft[] => {
+const prepareClusterFiles = (cluster: ClusterToWrite): readonly PendingFile[] => {
   const { dir, material, credentials } = cluster;
   const paths = clusterPaths(dir);
   const keys: Readonly<Record<ClusterKey, Nkey>> = { system: material.system, admin: material.admin, ...credentials };
-  const drafts = [
+  const pendingFiles = [
     ...Object.entries(keys).map(([name, { seed }]) => secretFile(paths.key(name as ClusterKey), `${seed}\n`)),
     ...material.nodes.flatMap((node) => prepareNodeFiles(cluster, node)),
-    ...cluster.servers.map((server, index) => serverDraft(paths.node(material.nodes[index]?.name ?? ''), server)),
+    ...cluster.servers.map((server, index) => prepareServerFile(paths.node(material.nodes[index]?.name ?? ''), server)),
     ...(cluster.authority === undefined
       ? []
-      : certificateDrafts(
+      : prepareCertificateFiles(
           dir,
           cluster.authority,
           listValidatorServers(cluster),
@@ -216,18 +216,18 @@ const prepareClusterFiles = (cluster: ClusterToWrite): readonly FileDraft[] => {
     readableFile(join(dir, '.gitignore'), '*\n'),
     readableFile(paths.config, jsonText(clusterConfig(cluster))),
   ];
-  return [...drafts, ...membershipDrafts(dir, { members: material.nodes }, material.membership, drafts)];
+  return [...pendingFiles, ...prepareMembershipFiles(dir, { members: material.nodes }, material.membership, pendingFiles)];
 };
 
-const prepareNodeFiles = (cluster: ClusterToWrite, node: NodeMaterial): readonly FileDraft[] => {
+const prepareNodeFiles = (cluster: ClusterToWrite, node: NodeMaterial): readonly PendingFile[] => {
   const { material, nats } = cluster;
   const dir = clusterPaths(cluster.dir).node(node.name);
   const ownUrl = nats.servers?.[material.nodes.indexOf(node)]?.url;
   const hasTls = nats.servers !== undefined && isTls(nats);
   const tls = ownUrl === undefined ? { caFile: tlsFiles.caFile } : tlsFiles;
   return [
-    ...keyDrafts(dir, node),
-    nodeConfigDraft(dir, clusterConfig(cluster), node, hasTls ? tls : undefined, ownUrl),
+    ...prepareKeyFiles(dir, node),
+    prepareNodeConfigFile(dir, clusterConfig(cluster), node, hasTls ? tls : undefined, ownUrl),
   ];
 };
 
@@ -309,11 +309,11 @@ const buildAdminBundle = ({ cluster, nats, material, credentials }: ClusterToWri
     adminSeed: material.admin.seed,
     adminProof: material.adminProof,
     operatorSeed: credentials.operator.seed,
-    bootstrap: (nats.servers ?? [nats]).flatMap((server) => [server.url, websocketUrl(server)]).slice(0, bootstrapMax),
+    bootstrap: (nats.servers ?? [nats]).flatMap((server) => [server.url, websocketUrl(server)]).slice(0, bootstrapUrlsMax),
   });
 
 /** The admin bundle format allows at most this many URLs. */
-const bootstrapMax = 16;
+const bootstrapUrlsMax = 16;
 
 const websocketUrl = ({ url, websocketPort }: ServerEndpoint): string =>
   `${isTls({ url }) ? 'wss' : 'ws'}://${hostAndPort(url).host}:${websocketPort}`;

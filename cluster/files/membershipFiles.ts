@@ -11,7 +11,7 @@ import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { natsConfig } from '../../bus/nats/serverConfig.ts';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
-import { createAgreer } from '../../protocol/crypto.ts';
+import { createKeyAgreement } from '../../protocol/crypto.ts';
 import { DecryptionError } from '../../protocol/cryptoTypes.ts';
 import type { Envelope } from '../../protocol/membership/envelope.ts';
 import type { Logins, Member, Snapshot } from '../../protocol/membership/types.ts';
@@ -25,12 +25,12 @@ import {
   listServers,
   parseServerFile,
   type ServerJson,
-  serverDraft,
+  prepareServerFile,
   serverFilePath,
   serverUsers,
   singleServerConfig,
 } from './servers/serverFile.ts';
-import { type FileDraft, jsonText, readableFile, secretFile } from './write.ts';
+import { type PendingFile, jsonText, readableFile, secretFile } from './write.ts';
 
 type MembershipSecrets = Pick<Partial<Snapshot>, 'logins' | 'tokenShares'>;
 
@@ -59,7 +59,7 @@ const decryptRouteSecret = (
   kexSecret: string,
 ): string | undefined => {
   try {
-    const secret = tokenShares && openRouteSecret(tokenShares, name, createAgreer(fromHex(kexSecret)));
+    const secret = tokenShares && openRouteSecret(tokenShares, name, createKeyAgreement(fromHex(kexSecret)));
     return secret && toHex(secret);
   } catch (error) {
     if (error instanceof DecryptionError) return undefined;
@@ -98,18 +98,18 @@ export const readRouteSecret = (dir: string, membership: MembershipInfo): string
 
 /**
  * Prepares the `server.json` updates for all servers in a cluster directory.
- * @param earlierDrafts drafts that are written before these
+ * @param pendingFiles drafts that are written before these
  * @param routeSecret the route secret, if known. A directory restored by custodians has no key to decrypt it. By
  * default it is decrypted from the membership.
  */
-const serverFileDrafts = (
+const prepareServerFileUpdates = (
   dir: string,
   membership: MembershipInfo,
-  earlierDrafts: readonly FileDraft[],
+  pendingFiles: readonly PendingFile[],
   routeSecret?: string,
-): readonly FileDraft[] => {
+): readonly PendingFile[] => {
   const readFileText: TextReader = (file) =>
-    earlierDrafts.findLast((draft) => draft.file === file)?.content.toString() ?? readTextIfExists(file);
+    pendingFiles.findLast((pendingFile) => pendingFile.file === file)?.content.toString() ?? readTextIfExists(file);
   const secret = routeSecret ?? membershipRouteSecret(dir, membership, readFileText);
   return membership.members.flatMap(({ name }) => {
     const nodeDir = clusterPaths(dir).node(name);
@@ -117,8 +117,8 @@ const serverFileDrafts = (
     const text = readFileText(file);
     if (text === undefined) return [];
     try {
-      const draft = serverDraft(nodeDir, withRouteSecret(parseServerFile(file, text), membership, secret));
-      return draft.content === text ? [] : [draft];
+      const updatedFile = prepareServerFile(nodeDir, withRouteSecret(parseServerFile(file, text), membership, secret));
+      return updatedFile.content === text ? [] : [updatedFile];
     } catch (error) {
       // A damaged `server.json` is skipped so that it cannot block a revocation. The node's next start reports it.
       if (error instanceof FileError) return [];
@@ -130,29 +130,29 @@ const serverFileDrafts = (
 /**
  * Prepares `membership.json` for the cluster and for each node directory in it, and the resulting `server.json`
  * updates.
- * @param earlierDrafts drafts that are written first and may create a node directory
+ * @param pendingFiles drafts that are written first and may create a node directory
  */
-export const membershipDrafts = (
+export const prepareMembershipFiles = (
   dir: string,
   snapshot: MembershipInfo,
   envelope: Envelope,
-  earlierDrafts: readonly FileDraft[] = [],
+  pendingFiles: readonly PendingFile[] = [],
   routeSecret?: string,
-): readonly FileDraft[] => {
+): readonly PendingFile[] => {
   const { members } = snapshot;
   const paths = clusterPaths(dir);
-  const newDirs = new Set(earlierDrafts.map(({ file }) => dirname(file)));
+  const newDirs = new Set(pendingFiles.map(({ file }) => dirname(file)));
   const nodes = members.filter(({ name }) => existsSync(paths.node(name)) || newDirs.has(paths.node(name)));
   const content = jsonText(envelope);
   const files = [paths.membership, ...nodes.map(({ name }) => nodePaths(paths.node(name)).membership)];
   return [
     ...files.map((file) => ({ ...readableFile(file, content), isShared: true })),
-    ...serverFileDrafts(dir, snapshot, earlierDrafts, routeSecret),
+    ...prepareServerFileUpdates(dir, snapshot, pendingFiles, routeSecret),
   ];
 };
 
 /** Prepares `nats.conf` for a single-server cluster that runs without `up`. Other servers update themselves. */
-export const singleServerDrafts = (files: ClusterFiles, snapshot: Snapshot): readonly FileDraft[] => {
+export const prepareSingleServerFiles = (files: ClusterFiles, snapshot: Snapshot): readonly PendingFile[] => {
   const { key, natsConf } = clusterPaths(files.dir);
   const userKeys = snapshot.logins === undefined ? [key('operator'), key('viewer')] : [];
   const hasRequiredFiles = [natsConf, key('host'), ...userKeys].every((file) => existsSync(file));

@@ -27,7 +27,7 @@ import { nodePaths, tlsFiles } from './nodeFiles.ts';
 import { readText, readValidatedJson } from './read.ts';
 import { withOwnServerFirst } from './servers/addresses.ts';
 import type { NewServer } from './servers/newServer.ts';
-import { type FileDraft, jsonText, makeDirectory, readableFile, secretFile, writeFilesAtomic } from './write.ts';
+import { type PendingFile, jsonText, makeDirectory, readableFile, secretFile, writeFilesAtomic } from './write.ts';
 
 interface PlannedNode {
   readonly name: string;
@@ -46,12 +46,12 @@ interface PlannedNode {
 export const loadOrGenerateKeys = (
   { dir }: ClusterFiles,
   snapshot: Snapshot,
-  { name, role, mac, hasNewKeys = false }: PlannedNode,
+  { name, role, mac, hasNewKeys: forceNewKeys = false }: PlannedNode,
   random: Random,
 ): NodeMaterial => {
   const usedMacs = new Set(snapshot.members.map((member) => toHex(member.mac)));
   const rank = role === 'validator' ? nextRank(snapshot) : undefined;
-  const newMaterial = generateNodeMaterial(
+  const newKeyMaterial = generateNodeMaterial(
     {
       name,
       role,
@@ -63,17 +63,17 @@ export const loadOrGenerateKeys = (
     (length) => random.bytes(length),
   );
   const paths = nodePaths(clusterPaths(dir).node(name));
-  if (hasNewKeys || !existsSync(paths.memberKey)) return newMaterial;
+  if (forceNewKeys || !existsSync(paths.memberKey)) return newKeyMaterial;
   const member = readNkey(paths.memberKey);
   const nats = readNkey(paths.natsKey);
-  if (snapshot.revoked?.includes(member.publicKey)) return newMaterial;
-  return { ...newMaterial, member, nats, kex: readKexKey(paths.kexKey) };
+  if (snapshot.revoked?.includes(member.publicKey)) return newKeyMaterial;
+  return { ...newKeyMaterial, member, nats, kex: readKexKey(paths.kexKey) };
 };
 
-export const keyDrafts = (
+export const prepareKeyFiles = (
   dir: string,
   { groupShare, kex, member, nats }: Pick<NodeMaterial, 'kex' | 'member' | 'nats'> & Partial<NodeMaterial>,
-): readonly FileDraft[] => {
+): readonly PendingFile[] => {
   const paths = nodePaths(dir);
   return [
     secretFile(paths.natsKey, `${nats.seed}\n`),
@@ -84,11 +84,11 @@ export const keyDrafts = (
 };
 
 /** Saves a copy of a validator's old `kex.key`, which decrypts its stored deliveries until they are re-encrypted. */
-export const formerKeyDrafts = (
+export const preparePreviousKeyFiles = (
   { dir }: ClusterFiles,
   { kex, name, role }: NodeMaterial,
   nowMs: number,
-): readonly FileDraft[] => {
+): readonly PendingFile[] => {
   const { backups, kexKey } = nodePaths(clusterPaths(dir).node(name));
   if (role !== 'validator' || !existsSync(kexKey) || readText(kexKey).trim() === kex.secret) return [];
   const timestamp = new Date(nowMs).toISOString().replace(/[-:]|\.\d+/g, '');
@@ -99,16 +99,16 @@ export const formerKeyDrafts = (
  * Prepares the directory of a joining node. Its membership file is written later, together with those of the other
  * nodes.
  */
-export const newNodeDrafts = (files: ClusterFiles, node: NodeMaterial, server?: NewServer): readonly FileDraft[] => {
+export const prepareNewNodeFiles = (files: ClusterFiles, node: NodeMaterial, server?: NewServer): readonly PendingFile[] => {
   const { authority, node: nodeDir } = clusterPaths(files.dir);
   const dir = nodeDir(node.name);
   const paths = nodePaths(dir);
   const tls = existsSync(authority) ? { caFile: tlsFiles.caFile } : undefined;
   return [
-    ...keyDrafts(dir, node),
+    ...prepareKeyFiles(dir, node),
     ...(existsSync(authority) ? [readableFile(paths.tls('caFile'), readText(authority))] : []),
     ...(server?.drafts ?? []),
-    nodeConfigDraft(dir, files.config, node, server?.tls ?? tls, server?.url),
+    prepareNodeConfigFile(dir, files.config, node, server?.tls ?? tls, server?.url),
   ];
 };
 
@@ -116,13 +116,13 @@ export const newNodeDrafts = (files: ClusterFiles, node: NodeMaterial, server?: 
  * Derives a node's `isochron.json` from the cluster's.
  * @param ownUrl the node's own server URL, if it has a server
  */
-export const nodeConfigDraft = (
+export const prepareNodeConfigFile = (
   dir: string,
   { cluster, preset, parameters, systemKey, nats }: ClusterConfigJson,
   { name, role }: NodeMaterial,
   tls: NodeConfigJson['nats']['tls'],
   ownUrl?: string,
-): FileDraft => {
+): PendingFile => {
   const file = nodePaths(dir).config;
   const config: NodeConfigJson = {
     // Ports, radio and domains are machine-specific settings, so they are preserved.
@@ -199,7 +199,7 @@ export const writeJoiningNode = ({ dir, config, caFile, mac }: JoiningNode, rand
   try {
     writeFilesAtomic(dir, [
       ...(caFile === undefined ? [] : [readableFile(paths.tls('caFile'), readText(caFile))]),
-      ...keyDrafts(dir, { kex, member, nats }),
+      ...prepareKeyFiles(dir, { kex, member, nats }),
       secretFile(joinRequestFile(dir), `${request}\n`),
       secretFile(paths.config, jsonText(config)),
     ]);

@@ -29,7 +29,7 @@ import { readLoginPublicKeys } from './membershipFiles.ts';
 import { nodePaths } from './nodeFiles.ts';
 import { readText, withFileErrors } from './read.ts';
 import { type DealtShares, dealShares } from './tokenKey.ts';
-import { type FileDraft, secretFile } from './write.ts';
+import { type PendingFile, secretFile } from './write.ts';
 
 /** The signer: an administrator's key, and its proof if the file contains one. */
 export interface Administrator extends Nkey {
@@ -54,7 +54,7 @@ export const readAdministrator = (file: string): Administrator => {
 export interface SignedMembership extends VerifiedMembership {
   readonly envelope: Envelope;
   /** Other files that change with the membership. */
-  readonly drafts: readonly FileDraft[];
+  readonly drafts: readonly PendingFile[];
   /** The new route secret in hex, if the membership changes it. */
   readonly routeSecret?: string | undefined;
 }
@@ -107,11 +107,11 @@ export const signNextMembership = (request: SigningRequest, change: Partial<Snap
     ...(newProof === undefined ? {} : { adminSeed: admin.seed, adminProof: newProof }),
     ...(userKeys === undefined ? {} : { operatorSeed: userKeys.operator.seed }),
   };
-  const keyDrafts = credentialDrafts(files.dir, userKeys);
+  const credentialFiles = prepareCredentialFiles(files.dir, userKeys);
   return {
     envelope,
     snapshot,
-    drafts: [...keyDrafts, ...prepareAdminBundle(paths.adminBundle, bundleChanges), ...(tokenKey?.drafts ?? [])],
+    drafts: [...credentialFiles, ...prepareAdminBundle(paths.adminBundle, bundleChanges), ...(tokenKey?.drafts ?? [])],
     routeSecret: tokenKey?.routeSecret,
   };
 };
@@ -150,7 +150,7 @@ const credentialFields = (
 };
 
 /** Prepares the operator and viewer key files. Their public keys go into the membership. */
-const credentialDrafts = (dir: string, userKeys: LoginKeys | undefined): readonly FileDraft[] => {
+const prepareCredentialFiles = (dir: string, userKeys: LoginKeys | undefined): readonly PendingFile[] => {
   if (userKeys === undefined) return [];
   const { formerOperator, key } = clusterPaths(dir);
   const { operator, viewer } = userKeys;
@@ -246,7 +246,7 @@ const checkNextMembership = <T>(
 };
 
 /** Prepares the updated admin bundle, if the directory has one. */
-const prepareAdminBundle = (file: string, changes: Partial<AdminBundle>): readonly FileDraft[] => {
+const prepareAdminBundle = (file: string, changes: Partial<AdminBundle>): readonly PendingFile[] => {
   if (Object.keys(changes).length === 0 || !existsSync(file)) return [];
   const bundle: AdminBundle = withFileErrors(file, () => decodeAdminBundle(readText(file)));
   return [secretFile(file, `${encodeAdminBundle({ ...bundle, ...changes })}\n`)];
@@ -286,7 +286,7 @@ interface RedealRequest {
 export const redealCluster = async (
   { files, present: currentMembership, nowMs, threshold }: RedealRequest,
   random: Random,
-): Promise<{ readonly redealt: RedealResult; readonly next: SignedMembership }> => {
+): Promise<{ readonly result: RedealResult; readonly next: SignedMembership }> => {
   const { dir, config, parameters } = files;
   const { snapshot } = currentMembership;
   const admin = readNkey(clusterPaths(dir).key('admin'));
@@ -305,5 +305,5 @@ export const redealCluster = async (
     // Raising the threshold from 1 needs a restart, because nodes that started with 1 run no threshold-signing actor.
     restart: tokenKey.threshold > 1 && tokenKey.thresholdBefore === 1 ? validators : [],
   };
-  return { redealt: redealResult, next };
+  return { result: redealResult, next };
 };

@@ -7,7 +7,7 @@ import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { NodeWorld } from '../../actors/world.ts';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
-import { createAgreer } from '../../protocol/crypto.ts';
+import { createKeyAgreement } from '../../protocol/crypto.ts';
 import type { Member, Snapshot } from '../../protocol/membership/types.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
 import { openTokenShare, parseGroupShare, readShareHeader } from '../../protocol/tokens/groupKey.ts';
@@ -19,7 +19,7 @@ import {
   readKexKey,
   readMembership,
   readNkey,
-  realDir,
+  resolveRealDir,
 } from './clusterFiles.ts';
 import { type NodeConfigJson, nodeConfigSchema } from './configSchema.ts';
 import { isBrokenJson } from './emptiedFiles.ts';
@@ -82,7 +82,7 @@ const clusterSecretFiles = ['system.nk', 'admin.nk'];
  * @throws FileError with the file, the field and what was expected
  */
 export const readNodeFiles = async (dir: string, configOverride?: NodeConfigJson): Promise<NodeFiles> => {
-  const resolvedDir = realDir(dir);
+  const resolvedDir = resolveRealDir(dir);
   // Completes any interrupted atomic write first. A write to the enclosing cluster may include this node's files.
   if (basename(dirname(resolvedDir)) === 'nodes') applyPendingChange(dirname(dirname(resolvedDir)));
   applyPendingChange(resolvedDir);
@@ -143,7 +143,7 @@ export const decryptKeyShare = (
 ): Uint8Array | undefined => {
   const kexKey = members.find(({ name }) => name === config.name)?.kexKey;
   if (tokenShares === undefined || kexKey === undefined) return undefined;
-  const { agree } = createAgreer(fromHex(kexSecret));
+  const { agree } = createKeyAgreement(fromHex(kexSecret));
   return openTokenShare(tokenShares, config.name, { publicKey: kexKey, agree });
 };
 

@@ -20,7 +20,7 @@ import { readRouteSecret } from './membershipFiles.ts';
 import { nodePaths } from './nodeFiles.ts';
 import { readBytes, withFileErrors } from './read.ts';
 import { routeSecretBytes } from './servers/serverPlan.ts';
-import { type FileDraft, secretFile } from './write.ts';
+import { type PendingFile, secretFile } from './write.ts';
 
 export interface DealtShares extends DealtTokenKey {
   /** The previous threshold, or undefined if no share was available to read it from. */
@@ -28,7 +28,7 @@ export interface DealtShares extends DealtTokenKey {
   /**
    * Share files for the validators whose directories are here. All validators also find their share in the membership.
    */
-  readonly drafts: readonly FileDraft[];
+  readonly drafts: readonly PendingFile[];
   /** The NATS route secret in hex. */
   readonly routeSecret: string;
 }
@@ -50,20 +50,20 @@ export const dealShares = async (
   }: { readonly files: Pick<ClusterFiles, 'dir'>; readonly present: VerifiedMembership },
   members: readonly Member[],
   random: Random,
-  { threshold: requestedThreshold, keepsRoutes = false }: DealOptions = {},
+  { threshold: requestedThreshold, keepsRoutes: keepsRouteSecret = false }: DealOptions = {},
 ): Promise<DealtShares> => {
-  const currentSecret = keepsRoutes ? readRouteSecret(dir, currentMembership.snapshot) : undefined;
+  const currentSecret = keepsRouteSecret ? readRouteSecret(dir, currentMembership.snapshot) : undefined;
   const routeSecret = currentSecret ?? toHex(random.bytes(routeSecretBytes));
   const validators = validatorsOf(members);
   const localValidators = validators.filter(({ name }) => existsSync(clusterPaths(dir).node(name)));
   const shareFile = ({ name }: Member): string => nodePaths(clusterPaths(dir).node(name)).matShare;
-  const currentShare = readCurrentThreshold(localValidators.map(shareFile));
+  const currentShareHeader = readCurrentThreshold(localValidators.map(shareFile));
   const threshold =
     requestedThreshold ??
-    (currentShare && adjustThreshold(currentShare.threshold, currentShare.validators, validators.length));
+    (currentShareHeader && adjustThreshold(currentShareHeader.threshold, currentShareHeader.validators, validators.length));
   const tokenKey = await dealTokenKey(members, (length) => random.bytes(length), threshold, fromHex(routeSecret));
-  const drafts = localValidators.map((node) => secretFile(shareFile(node), tokenKey.shares.get(node.name) ?? ''));
-  return { ...tokenKey, thresholdBefore: currentShare?.threshold, drafts, routeSecret };
+  const shareFiles = localValidators.map((node) => secretFile(shareFile(node), tokenKey.shares.get(node.name) ?? ''));
+  return { ...tokenKey, thresholdBefore: currentShareHeader?.threshold, drafts: shareFiles, routeSecret };
 };
 
 /** Returns advice for a threshold below the default, or undefined if the threshold is fine. */

@@ -20,7 +20,7 @@ import { syncFolder } from '../../storage/sqlite/bulkFile.ts';
 import { FileError, systemCodeOf } from '../errors.ts';
 
 /** A file that has been prepared but not yet written. */
-export interface FileDraft {
+export interface PendingFile {
   readonly file: string;
   readonly content: string | Uint8Array;
   readonly mode: number;
@@ -32,9 +32,9 @@ export interface FileDraft {
 }
 
 /** Describes a file that only its owner may read. */
-export const secretFile = (file: string, content: FileDraft['content']): FileDraft => ({ file, content, mode: 0o600 });
+export const secretFile = (file: string, content: PendingFile['content']): PendingFile => ({ file, content, mode: 0o600 });
 
-export const readableFile = (file: string, content: FileDraft['content']): FileDraft => ({
+export const readableFile = (file: string, content: PendingFile['content']): PendingFile => ({
   file,
   content,
   mode: 0o644,
@@ -43,7 +43,7 @@ export const readableFile = (file: string, content: FileDraft['content']): FileD
 export const jsonText = (value: unknown): string => `${JSON.stringify(value, null, 2)}\n`;
 
 /** Creates or replaces one file atomically. Readers see the old or the new content, even after a power cut. */
-export const writeFileAtomic = ({ file, content, mode }: FileDraft): void => {
+export const writeFileAtomic = ({ file, content, mode }: PendingFile): void => {
   const temporaryFile = `${file}.new`;
   rmSync(temporaryFile, { force: true });
   try {
@@ -71,11 +71,11 @@ const abandonedAfterMs = 60_000;
  * and `applyPendingChange` finishes the job after an interruption. Missing folders are created with owner-only
  * permissions.
  */
-export const writeFilesAtomic = (dir: string, drafts: readonly FileDraft[]): void => {
+export const writeFilesAtomic = (dir: string, pendingFiles: readonly PendingFile[]): void => {
   const stagingDir = mkdtempSync(join(dir, stagingDirPrefix));
   removeAbandonedStagingDirs(dir, stagingDir);
   try {
-    stageFiles(stagingDir, dir, drafts);
+    stageFiles(stagingDir, dir, pendingFiles);
     commitChange(stagingDir, dir);
   } catch (error) {
     rmSync(stagingDir, { recursive: true, force: true });
@@ -84,9 +84,9 @@ export const writeFilesAtomic = (dir: string, drafts: readonly FileDraft[]): voi
   applyPendingChange(dir);
 };
 
-const stageFiles = (stagingDir: string, dir: string, drafts: readonly FileDraft[]): void => {
-  const stagedFileByContent = new Map<FileDraft['content'], string>();
-  for (const { file, content, mode, isShared } of drafts) {
+const stageFiles = (stagingDir: string, dir: string, pendingFiles: readonly PendingFile[]): void => {
+  const stagedFileByContent = new Map<PendingFile['content'], string>();
+  for (const { file, content, mode, isShared } of pendingFiles) {
     const stagedFile = join(stagingDir, encodeURIComponent(relative(dir, file)));
     const existingCopy = isShared ? stagedFileByContent.get(content) : undefined;
     if (existingCopy === undefined || !tryLink(existingCopy, stagedFile))
@@ -170,8 +170,8 @@ const moveInto = (from: string, file: string): void => {
 };
 
 /** Removes staging folders left by crashed processes. Their age is measured with the file system's clock. */
-const removeAbandonedStagingDirs = (dir: string, ownFolder: string): void => {
-  const nowMs = statSync(ownFolder).mtimeMs;
+const removeAbandonedStagingDirs = (dir: string, currentStagingDir: string): void => {
+  const nowMs = statSync(currentStagingDir).mtimeMs;
   for (const name of readdirSync(dir).filter((entry) => entry.startsWith(stagingDirPrefix))) {
     const { mtimeMs = nowMs } = statSync(join(dir, name), { throwIfNoEntry: false }) ?? {};
     if (nowMs - mtimeMs > abandonedAfterMs) rmSync(join(dir, name), { recursive: true, force: true });
@@ -181,7 +181,7 @@ const removeAbandonedStagingDirs = (dir: string, ownFolder: string): void => {
 /**
  * Captures the files that a change will touch, and returns a function that restores them and removes any new folders.
  */
-export const prepareUndo = (dir: string, drafts: readonly FileDraft[]): (() => void) => {
+export const prepareUndo = (dir: string, pendingFiles: readonly PendingFile[]): (() => void) => {
   const contentByInode = new Map<number, Uint8Array>();
   const readContent = (file: string): Uint8Array => {
     const { ino } = statSync(file);
@@ -189,10 +189,10 @@ export const prepareUndo = (dir: string, drafts: readonly FileDraft[]): (() => v
     contentByInode.set(ino, content);
     return content;
   };
-  const replacedDrafts = drafts.filter(({ file }) => existsSync(file));
-  const newDrafts = drafts.filter(({ file }) => !existsSync(file));
-  const originals = replacedDrafts.map((draft) => ({ ...draft, content: readContent(draft.file) }));
-  const createdPaths = newDrafts.map(({ file }) => (existsSync(dirname(file)) ? file : dirname(file)));
+  const replacedFiles = pendingFiles.filter(({ file }) => existsSync(file));
+  const newFiles = pendingFiles.filter(({ file }) => !existsSync(file));
+  const originals = replacedFiles.map((pendingFile) => ({ ...pendingFile, content: readContent(pendingFile.file) }));
+  const createdPaths = newFiles.map(({ file }) => (existsSync(dirname(file)) ? file : dirname(file)));
   return () => {
     if (originals.length > 0) writeFilesAtomic(dir, originals);
     for (const path of new Set(createdPaths)) rmSync(path, { recursive: true, force: true });

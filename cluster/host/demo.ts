@@ -31,12 +31,12 @@ export const addDemo = (
   const folderNodes: readonly string[] = validators < demoFolderNodes.length ? [] : demoFolderNodes;
   for (const name of nodes) {
     const nodeDir = clusterPaths(dir).node(name);
-    const additions: Partial<NodeConfigJson> = {
+    const demoSettings: Partial<NodeConfigJson> = {
       ...(hasRadios && { hardware: simulatedRadio }),
       ...(folderNodes.includes(name) && { folder: { path: relative(nodeDir, demoFolder(dir, name)) } }),
     };
     const file = nodePaths(nodeDir).config;
-    writeFileAtomic(readableFile(file, jsonText({ ...readValidatedJson(file, nodeConfigSchema), ...additions })));
+    writeFileAtomic(readableFile(file, jsonText({ ...readValidatedJson(file, nodeConfigSchema), ...demoSettings })));
   }
   for (const name of folderNodes) makeDirectory(demoFolder(dir, name));
   const [firstNode] = folderNodes;

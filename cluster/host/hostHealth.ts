@@ -29,7 +29,7 @@ export interface HostHealth {
   markAgreed(): void;
 }
 
-const noAgreementCheck: Check = {
+const notConvergedCheck: Check = {
   name: 'agreement',
   ready: false,
   reason: 'the nodes have not agreed on an epoch yet',
@@ -56,9 +56,9 @@ export const serveHostHealth = async (
     );
   reportUnknownHealth();
   const checks = async (): Promise<readonly Check[]> => {
-    if (healthSource === undefined) return [notStartedCheck, noAgreementCheck];
+    if (healthSource === undefined) return [notStartedCheck, notConvergedCheck];
     const tree = checkTree(withReadiness(healthSource.cluster.tree()));
-    if (!isAgreed) return [tree, noAgreementCheck];
+    if (!isAgreed) return [tree, notConvergedCheck];
     const { cluster, gatherer } = healthSource;
     const nodes = cluster.tree().children.flatMap(({ id }) => (isNatsServer(id) ? [] : id));
     // The nodes' counters are refreshed here, because the checks run before every Prometheus scrape.

@@ -8,7 +8,7 @@ import { handleOffer, handlePush, type SnapshotReceiver } from '../../actors/mem
 import type { Bus, BusRequest } from '../../bus/bus.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { envelopeSchema } from '../../protocol/membership/envelope.ts';
-import { assertBuiltOn, isSuccessor } from '../../protocol/membership/successor.ts';
+import { assertExtendsSnapshot, isSuccessor } from '../../protocol/membership/successor.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
 import { verifyAllowingSlowClock, verifySuccessor } from '../../protocol/membership/verify.ts';
 import type { VerbRequest } from '../../protocol/verbs.ts';
@@ -19,7 +19,7 @@ import { StoreError } from '../../storage/errors.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { messageOf, systemCodeOf } from '../errors.ts';
 import { type ClusterFiles, clusterPaths } from '../files/clusterFiles.ts';
-import { membershipDrafts } from '../files/membershipFiles.ts';
+import { prepareMembershipFiles } from '../files/membershipFiles.ts';
 import { type NodeFiles, nodePaths } from '../files/nodeFiles.ts';
 import { type LoadedCluster, mergeClusterConfig, readNode } from '../files/readCluster.ts';
 import { installCertificates } from '../files/servers/certificateFiles.ts';
@@ -49,14 +49,14 @@ export const followMembership = ({ loadedCluster, bus, clock, log, onChange }: F
   const expectations = { systemKey: loadedCluster.config.systemKey, clusterId: loadedCluster.config.cluster };
   let currentSnapshot = loadedCluster.snapshot;
   const applySnapshot: SnapshotReceiver['adoptSnapshot'] = (envelope, from) => {
-    const timedExpectations = { ...expectations, nowMs: clock.now() };
+    const verifyOptions = { ...expectations, nowMs: clock.now() };
     // A snapshot offered by a node is accepted even if it seems to come from the future. That node has checked it
     // against the cluster time, whereas this machine's clock may be years behind.
     const nextSnapshot =
       from === 'admin'
-        ? verifySuccessor(envelope, timedExpectations, currentSnapshot)
-        : verifyAllowingSlowClock(envelope, timedExpectations);
-    if (from === 'admin') assertBuiltOn(nextSnapshot, currentSnapshot);
+        ? verifySuccessor(envelope, verifyOptions, currentSnapshot)
+        : verifyAllowingSlowClock(envelope, verifyOptions);
+    if (from === 'admin') assertExtendsSnapshot(nextSnapshot, currentSnapshot);
     if (!isSuccessor(nextSnapshot, currentSnapshot)) return false;
     // The snapshot is stored before it takes effect, because the next start and the next change read it from the files.
     storeMembership(loadedCluster.dir, nextSnapshot, envelope, log);
@@ -83,7 +83,7 @@ export const followMembership = ({ loadedCluster, bus, clock, log, onChange }: F
 /** @throws StoreError; the old membership then stays in effect, and the nodes offer the new one again */
 const storeMembership = (dir: string, nextSnapshot: Snapshot, envelope: unknown, log: Log): void => {
   try {
-    writeFilesAtomic(dir, membershipDrafts(dir, nextSnapshot, envelopeSchema.parse(envelope)));
+    writeFilesAtomic(dir, prepareMembershipFiles(dir, nextSnapshot, envelopeSchema.parse(envelope)));
   } catch (error) {
     throw new StoreError(
       systemCodeOf(error) === 'ENOSPC' ? 'STORE_FULL' : 'STORE_FAILED',

@@ -30,7 +30,7 @@ import { serveCounters } from './nodeCounters.ts';
 import type { RunningCluster } from './runningCluster.ts';
 
 /** Rejected messages with the same reason within this window are logged as one burst. */
-const burstWindowMs = 5_000;
+const logThrottleWindowMs = 5_000;
 
 export interface MemoryClusterOptions {
   readonly loadedCluster: LoadedCluster;
@@ -52,7 +52,7 @@ export const startMemoryCluster = (options: MemoryClusterOptions): MemoryCluster
   const hub = new MemoryHub({ clock });
   const { cluster } = loadedCluster.config;
   const bus = hub.connect({ cluster, node: 'host', role: 'host', clock, random, metrics });
-  const treeExit = deferred<ExitReason>();
+  const rootSupervisorExit = deferred<ExitReason>();
   const programs = loadedCluster.nodes.map((files) => defineInlineNode({ files, hub, clock, random, env, isServed }));
   const system = createHostSystem({
     loadedCluster,
@@ -62,10 +62,10 @@ export const startMemoryCluster = (options: MemoryClusterOptions): MemoryCluster
     log: silentLog,
     metrics,
     programs,
-    onExit: treeExit.resolve,
+    onExit: rootSupervisorExit.resolve,
   });
   const started = system.start();
-  const shutdown = treeExit.promise.then(async (reason) => {
+  const shutdown = rootSupervisorExit.promise.then(async (reason) => {
     await bus.drain();
     return reason;
   });
@@ -118,7 +118,7 @@ class InlineNode implements ChildHandle {
     this.id = files.config.name;
     const metrics = createMetrics(nodeMetrics);
     const log = silentLog;
-    const rejectionLog = createBurstLog(log, clock, burstWindowMs);
+    const rejectionLog = createBurstLog(log, clock, logThrottleWindowMs);
     const bus = hub.connect(buildBusOptions(files, { clock, random, metrics, rejectionLog }));
     const identity = buildNodeIdentity(files);
     const config = buildNodeConfig(files, clock, env);

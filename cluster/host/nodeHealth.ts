@@ -3,7 +3,7 @@
  * `ready: false` fails the readiness probe, and a ready check with a `reason` is a warning.
  */
 import { clockFact, membersFact, presenceFact } from '../../actors/facts.ts';
-import { lateKeysReason } from '../../actors/identity/fleet.ts';
+import { getKeyDelayReason } from '../../actors/identity/fleet.ts';
 import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';
 import { duplicateDetector, duplicateNodeText, duplicateStopReason } from '../../actors/membership/duplicateNodes.ts';
 import type { NodeWorld } from '../../actors/world.ts';
@@ -24,7 +24,7 @@ import {
 import type { System } from '../../runtime/system/system.ts';
 import { version } from '../../runtime/version.ts';
 import type { Metrics } from '../../runtime/world/world.ts';
-import { findAnyFileLoss } from '../../storage/sqlite/fileClaim.ts';
+import { findAnyFileOwnershipError } from '../../storage/sqlite/fileClaim.ts';
 import type { HealthJson } from '../files/configSchema.ts';
 import { readDiskSpace } from '../files/diskSpace.ts';
 import { duplicateNameCheckPrefix, findStoppedChildren, startChildFix, summarizeChecks } from '../status/health.ts';
@@ -100,13 +100,13 @@ export const runNodeChecks = (
 ): readonly HealthCheck[] => {
   const members = system.facts.get(membersFact);
   // Deleted or replaced database files are checked only for a node with a data directory, since others own no files.
-  const fileLoss = dir === undefined ? undefined : findAnyFileLoss();
+  const missingDatabaseError = dir === undefined ? undefined : findAnyFileOwnershipError();
   const commonChecks = [
     checkTree(system.tree()),
     checkMember(system, members),
     ...checkDuplicateNames(system),
     ...checkStoppedActors(world, system),
-    checkDisk(world.store.failure ?? fileLoss, dir),
+    checkDisk(world.store.failure ?? missingDatabaseError, dir),
     // A stopped server is reported although the node works without it, because the cluster has lost redundancy.
     ...(server === undefined
       ? []
@@ -132,7 +132,7 @@ export const runNodeChecks = (
  * and would otherwise become unready together.
  */
 const checkKeys = (system: NodeSystem): Check => {
-  const reason = lateKeysReason(system);
+  const reason = getKeyDelayReason(system);
   return { name: 'keys', ready: true, ...(reason !== undefined && { reason }) };
 };
 
@@ -160,22 +160,22 @@ const checkMember = ({ memory }: NodeSystem, members: Members | null | undefined
 };
 
 /** The consequence of stopping each of these actors. They are checked here because no other check covers them. */
-const stoppedActorEffects: Readonly<Record<string, string>> = {
+const impactByStoppedActor: Readonly<Record<string, string>> = {
   membership: 'membership changes are not applied',
   presence: 'the reachability of members is not tracked',
   resync: 'the clock cannot be resynchronized',
   keyRotation: 'keys are not rotated',
 };
 /** Devices also report a stopped `identity` supervisor, which the signing check covers on validators. */
-const stoppedDeviceActorEffects = { ...stoppedActorEffects, identity: 'keys are not rotated' };
+const deviceImpactByStoppedActor = { ...impactByStoppedActor, identity: 'keys are not rotated' };
 
 const checkStoppedActors = ({ identity }: HealthCheckWorld, system: NodeSystem): readonly HealthCheck[] => {
   const stoppedChildren = findStoppedChildren(system.tree());
-  const effects = identity.role === 'validator' ? stoppedActorEffects : stoppedDeviceActorEffects;
-  return Object.entries(effects).flatMap(([name, effect]) => {
+  const effects = identity.role === 'validator' ? impactByStoppedActor : deviceImpactByStoppedActor;
+  return Object.entries(effects).flatMap(([name, impact]) => {
     const actor = stoppedChildren.find(({ id }) => id === `${identity.name}/${name}`);
     if (actor === undefined) return [];
-    const reason = `${effect}: ${actor.id} is ${actor.status}`;
+    const reason = `${impact}: ${actor.id} is ${actor.status}`;
     return { name: `actor ${name}`, ready: true, reason, fix: startChildFix(actor.id) };
   });
 };
@@ -194,7 +194,7 @@ const signingActorPattern = /\/(identity|mat|signer)$/;
 
 const signingFailure = (reason: string, fix: Fix): HealthCheck => ({ name: 'signing', ready: false, reason, fix });
 
-const redealFix: Fix = { advice: 'generate new key shares on the admin workstation', command: ['mat', 'redeal'] };
+const rotateKeySharesFix: Fix = { advice: 'generate new key shares on the admin workstation', command: ['mat', 'redeal'] };
 
 /** Checks whether this validator can issue tokens. */
 const checkSigning = (
@@ -205,10 +205,10 @@ const checkSigning = (
   if (members === undefined) return checkResult('signing', 'not started');
   const share = identity.groupShare();
   if (share === undefined)
-    return signingFailure('cannot sign tokens: this node has no share of the token key', redealFix);
+    return signingFailure('cannot sign tokens: this node has no share of the token key', rotateKeySharesFix);
   const { groupKey, threshold } = readShareHeader(share);
   if (members.groupKey !== undefined && !equalBytes(groupKey, members.groupKey))
-    return signingFailure("cannot sign tokens: this node's share belongs to an earlier token key", redealFix);
+    return signingFailure("cannot sign tokens: this node's share belongs to an earlier token key", rotateKeySharesFix);
   const actors = flattenTree(system.tree()).filter(({ id }) => signingActorPattern.test(id));
   const stoppedActor = actors.find(({ status }) => status !== 'running');
   if (stoppedActor !== undefined)

@@ -77,15 +77,15 @@ export class LogReader {
   /** Reads a node's files backwards until it has enough lines or they are too old. */
   #readLastLines(node: string, files: readonly LogFile[], linesMax: number): readonly LogLine[] {
     const newestFirst: LogLine[] = [];
-    let newerMs = Number.POSITIVE_INFINITY;
+    let lineTimeMs = Number.POSITIVE_INFINITY;
     for (const [rotationIndex, file] of files.entries()) {
       for (const { text, end } of readLinesReversed(file, { isComplete: rotationIndex > 0 })) {
         if (!this.#positions.has(node)) this.#positions.set(node, { inode: file.inode, offset: end });
         if (newestFirst.length >= linesMax) return newestFirst.reverse();
         const fields = parseFields(text);
-        newerMs = parseTime(fields, newerMs);
-        if (newerMs < this.#filter.sinceMs) return newestFirst.reverse();
-        if (matchesFilter(fields, node, this.#filter)) newestFirst.push({ timeMs: newerMs, text });
+        lineTimeMs = parseTime(fields, lineTimeMs);
+        if (lineTimeMs < this.#filter.sinceMs) return newestFirst.reverse();
+        if (matchesFilter(fields, node, this.#filter)) newestFirst.push({ timeMs: lineTimeMs, text });
       }
     }
     return newestFirst.reverse();

@@ -27,7 +27,7 @@ export interface VerifiedMembership {
 }
 
 /** Number of validators to query. One of them has the newest snapshot unless most are unreachable. */
-const sourcesMax = 4;
+const queriedValidatorsMax = 4;
 const fetchTimeoutMs = 5_000;
 
 export const fetchMembership = async (
@@ -49,7 +49,7 @@ export const fetchNewestMembership = async (
   expectations: SnapshotExpectations,
   time?: ClusterTime,
 ): Promise<VerifiedMembership> => {
-  const validators = localMembership.snapshot.members.filter(({ role }) => role === 'validator').slice(0, sourcesMax);
+  const validators = localMembership.snapshot.members.filter(({ role }) => role === 'validator').slice(0, queriedValidatorsMax);
   const replies = await Promise.allSettled(validators.map(({ name }) => fetchMembership(bus, name, expectations)));
   const nodeMemberships = replies.flatMap((reply) => (reply.status === 'fulfilled' ? [reply.value] : []));
   const issuedAtMs = Number(localMembership.snapshot.issuedAtNs / 1_000_000n);
@@ -187,7 +187,7 @@ export const isRejection = ({ error }: PushResult): boolean =>
  */
 const findConnectionError = async (bus: Requester, node: string): Promise<IsochronError | undefined> => {
   try {
-    await askVerb(bus, node, 'epoch.get', {}, { timeoutMs: connectedTimeoutMs });
+    await askVerb(bus, node, 'epoch.get', {}, { timeoutMs: connectionCheckTimeoutMs });
   } catch (error) {
     if (error instanceof IsochronError && error.code === 'NO_RESPONDERS') return error;
   }
@@ -195,7 +195,7 @@ const findConnectionError = async (bus: Requester, node: string): Promise<Isochr
 };
 
 /** The timeout of the connection check. A timeout means that the node is connected but slow, so the push proceeds. */
-const connectedTimeoutMs = 1_000;
+const connectionCheckTimeoutMs = 1_000;
 
 /**
  * Pushes a snapshot to all nodes. Removed nodes go first, while their server still accepts them. `host`, which runs the

@@ -11,7 +11,7 @@ import type { Verb } from '../../protocol/verbs.ts';
 import { delay } from '../../timing/waiting.ts';
 import { callerName, type OperatorConnection } from '../connect.ts';
 import { type ClusterFiles, clusterPaths, readClusterFiles, readClusterMembership } from '../files/clusterFiles.ts';
-import { membershipDrafts, readRouteSecret, singleServerDrafts } from '../files/membershipFiles.ts';
+import { prepareMembershipFiles, readRouteSecret, prepareSingleServerFiles } from '../files/membershipFiles.ts';
 import type { SignedMembership } from '../files/nextMembership.ts';
 import { prepareUndo, writeFilesAtomic } from '../files/write.ts';
 import { type Caller, commandFor, findCluster } from '../findCluster.ts';
@@ -70,8 +70,8 @@ export const saveNewestMembership = ({
 }: Pick<Membership, 'files' | 'present'>): boolean => {
   const { envelope, snapshot } = currentMembership;
   if (compareSnapshots(snapshot, readClusterMembership(files).snapshot) <= 0) return false;
-  const drafts = membershipDrafts(files.dir, snapshot, envelopeSchema.parse(envelope));
-  writeFilesAtomic(files.dir, [...drafts, ...singleServerDrafts(files, snapshot)]);
+  const pendingFiles = prepareMembershipFiles(files.dir, snapshot, envelopeSchema.parse(envelope));
+  writeFilesAtomic(files.dir, [...pendingFiles, ...prepareSingleServerFiles(files, snapshot)]);
   return true;
 };
 
@@ -80,7 +80,7 @@ export interface ReplaceResult {
   /** Whether an `isochron up` process runs this machine's nodes. */
   readonly hasHost: boolean;
   /** Whether the single server runs on another machine and needs the updated `nats.conf`. */
-  readonly hasOldServer: boolean;
+  readonly needsManualServerReload: boolean;
 }
 
 /**
@@ -107,20 +107,20 @@ export const ensurePermission = async (
 export const replaceMembership = async (
   caller: Caller,
   { connection, files, present: currentMembership }: Membership,
-  { drafts, envelope, routeSecret, snapshot }: SignedMembership,
+  { drafts: pendingFiles, envelope, routeSecret, snapshot }: SignedMembership,
 ): Promise<ReplaceResult> => {
   await ensurePermission(caller, { connection, files, present: currentMembership }, 'membership.push');
-  const serverDrafts = singleServerDrafts(files, snapshot);
+  const serverConfigFiles = prepareSingleServerFiles(files, snapshot);
   const hasNewSecret =
     routeSecret !== undefined && routeSecret !== readRouteSecret(files.dir, currentMembership.snapshot);
-  const allDrafts = [
-    ...drafts,
-    ...membershipDrafts(files.dir, snapshot, envelope, drafts, routeSecret),
-    ...serverDrafts,
+  const allPendingFiles = [
+    ...pendingFiles,
+    ...prepareMembershipFiles(files.dir, snapshot, envelope, pendingFiles, routeSecret),
+    ...serverConfigFiles,
   ];
-  const undo = prepareUndo(files.dir, allDrafts);
-  writeFilesAtomic(files.dir, allDrafts);
-  if (connection === undefined) return { nodes: [], hasHost: false, hasOldServer: false };
+  const undo = prepareUndo(files.dir, allPendingFiles);
+  writeFilesAtomic(files.dir, allPendingFiles);
+  if (connection === undefined) return { nodes: [], hasHost: false, needsManualServerReload: false };
   const push = { envelope, present: currentMembership.snapshot, next: snapshot, by: callerName() };
   const { hasHost, isRefused, nodes } = await pushMembership(connection.bus, push);
   if (isRefused) {
@@ -128,8 +128,8 @@ export const replaceMembership = async (
     const { code = 'MEMBERSHIP_REFUSED', message = '' } = nodes.find(isRejection)?.error ?? {};
     throw new IsochronError(code, 409, `the nodes rejected this change: ${message}; nothing has changed`);
   }
-  const hasOldServer = !hasHost && serverDrafts.length > 0 && !reloadSingleServer(files.dir);
-  const isOperatorKeyReplaced = !hasOldServer && existsSync(clusterPaths(files.dir).formerOperator);
+  const needsManualServerReload = !hasHost && serverConfigFiles.length > 0 && !reloadSingleServer(files.dir);
+  const isOperatorKeyReplaced = !needsManualServerReload && existsSync(clusterPaths(files.dir).formerOperator);
   const { servers: serverUrls } = files.config.nats;
   const remainingKeys = new Set(snapshot.members.map(({ natsKey }) => natsKey));
   const hasRemovedUser =
@@ -139,7 +139,7 @@ export const replaceMembership = async (
     const serverCount = Math.max(serverUrls.length, validatorNamesOf(currentMembership.snapshot).length);
     await delay(caller.clock, routeRecoveryMs(serverCount));
   }
-  return { nodes: isOperatorKeyReplaced ? await retryWithNewKey(caller, push, nodes) : nodes, hasHost, hasOldServer };
+  return { nodes: isOperatorKeyReplaced ? await retryWithNewKey(caller, push, nodes) : nodes, hasHost, needsManualServerReload };
 };
 
 /**

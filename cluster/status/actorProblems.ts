@@ -20,24 +20,24 @@ const backlogMin = 100;
 /** Minimum size at which a growing mailbox is reported. Smaller mailboxes fluctuate all the time. */
 const growingMailboxMin = 20;
 /** How long after a restart the actor is still listed as restarted. */
-const restartNoticeMs = 600_000;
+const restartReportWindowMs = 600_000;
 /** The same period for a restart after a deliberate kill. It is shorter, because such a restart is expected. */
-const killNoticeMs = 60_000;
+const killReportWindowMs = 60_000;
 /** Exit reasons that are intentional and need no report. */
 const intentionalExits: readonly string[] = ['normal', 'shutdown'];
 
-/** @param earlierMailbox the mailbox size a minute ago, or undefined if it is unknown */
-export const actorProblemOf = (actor: TreeNode, earlierMailbox?: number): ActorProblem | undefined => {
+/** @param previousMailboxSize the mailbox size a minute ago, or undefined if it is unknown */
+export const actorProblemOf = (actor: TreeNode, previousMailboxSize?: number): ActorProblem | undefined => {
   const { status, restarts, mailbox, oldestMs = 0, uptimeMs, lastExit, killedBy } = actor;
   const reasonSuffix = lastExit === undefined ? '' : `: ${lastExit.detail ?? lastExit.type}`;
   if (status === 'failed') return { rank: 4, text: `has failed and will not be restarted${reasonSuffix}` };
   if (status === 'restarting') return { rank: 4, text: `is down and restarting${reasonSuffix}` };
   if (oldestMs > blockedAfterMs) return { rank: 3, text: `is blocked: ${queuedText(mailbox)}`, sinceMs: oldestMs };
-  if (earlierMailbox !== undefined && mailbox >= growingMailboxMin && mailbox > 2 * earlierMailbox)
-    return { rank: 2, text: `cannot keep up: ${queuedText(mailbox)}, up from ${earlierMailbox} a minute ago` };
+  if (previousMailboxSize !== undefined && mailbox >= growingMailboxMin && mailbox > 2 * previousMailboxSize)
+    return { rank: 2, text: `cannot keep up: ${queuedText(mailbox)}, up from ${previousMailboxSize} a minute ago` };
   if (mailbox > backlogMin) return { rank: 2, text: `is behind: ${queuedText(mailbox)}` };
-  const noticeMs = killedBy === undefined ? restartNoticeMs : killNoticeMs;
-  const isRecent = restarts > 0 && uptimeMs < noticeMs && !intentionalExits.includes(lastExit?.type ?? 'normal');
+  const reportWindowMs = killedBy === undefined ? restartReportWindowMs : killReportWindowMs;
+  const isRecent = restarts > 0 && uptimeMs < reportWindowMs && !intentionalExits.includes(lastExit?.type ?? 'normal');
   if (!isRecent || status !== 'running') return undefined;
   const times = restarts === 1 ? 'once' : `${restarts} times`;
   const text = killedBy === undefined ? `${times}${reasonSuffix}` : `after a manual kill by ${killedBy}`;

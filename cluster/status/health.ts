@@ -127,10 +127,10 @@ const groupFindings = (reports: readonly ReportedCheck[]): readonly Finding[] =>
     const [firstReport] = group;
     if (firstReport === undefined) return [];
     // Reports from `host` and about duplicates already name the affected nodes, so they get no prefix.
-    const reasonNamesNodes = firstReport.reporter === 'host' || firstReport.name.startsWith(duplicateNameCheckPrefix);
+    const reasonIncludesNodeNames = firstReport.reporter === 'host' || firstReport.name.startsWith(duplicateNameCheckPrefix);
     return {
       status: group.some((report) => checkStatus(report) === 'failed') ? 'failed' : 'warning',
-      cause: reasonNamesNodes ? reason : `${formatNameList(group.map(({ reporter }) => reporter))}: ${reason}`,
+      cause: reasonIncludesNodeNames ? reason : `${formatNameList(group.map(({ reporter }) => reporter))}: ${reason}`,
       fix: firstReport.fix ?? defaultFix(firstReport.name, firstReport.reporter),
     };
   });
@@ -189,13 +189,13 @@ const unavailableNodeFix = ({ name, process, tree }: NodeView): Fix => {
   return process.status === 'stopped' ? startChildFix(name) : showLogFix(name);
 };
 
-const nodesHealth = (view: ClusterView, withCodes: boolean): ComponentResult => {
+const nodesHealth = (view: ClusterView, includeErrorCodes: boolean): ComponentResult => {
   const { nodes, hostPid, hostFailure } = view;
   const status = nodes.some(isResponding) ? 'warning' : 'failed';
   const partitionFix = { advice: 'repair the network; the sides then merge automatically', command: ['servers'] };
   const findings: Finding[] = [
     ...partitionProblems(view).map((cause): Finding => ({ status, cause, fix: partitionFix })),
-    ...describeAbsentNodes(view, withCodes).map(
+    ...describeAbsentNodes(view, includeErrorCodes).map(
       ({ node, text }): Finding => ({ status, cause: text, fix: unavailableNodeFix(node) }),
     ),
     // A node's failed check is only a warning for the cluster, because the other nodes keep working.
@@ -211,22 +211,22 @@ const nodesHealth = (view: ClusterView, withCodes: boolean): ComponentResult => 
   return toComponentResult(findings, { status: 'ok', detail: `${nodes.length} of ${nodes.length} responding` });
 };
 
-const timeActorPattern = /\/(election|beacon)$/;
+const electionOrBeaconPattern = /\/(election|beacon)$/;
 
 const timeHealth = (view: ClusterView): ComponentResult => {
   const { head: leader } = leaderOf(view);
   const status = hasClusterTime(view) ? 'warning' : 'failed';
-  const compareFix = { advice: 'if this persists, compare the nodes and check their connections', command: ['epoch'] };
-  const startFix = { advice: 'start a validator, or restore the connection to one', command: ['ps'] };
+  const compareEpochsFix = { advice: 'if this persists, compare the nodes and check their connections', command: ['epoch'] };
+  const startValidatorFix = { advice: 'start a validator, or restore the connection to one', command: ['ps'] };
   const findings = [
-    ...(leader === null ? [{ cause: 'no leader', fix: startFix }] : []),
-    ...timeDisagreements(view).map((cause) => ({ cause, fix: compareFix })),
+    ...(leader === null ? [{ cause: 'no leader', fix: startValidatorFix }] : []),
+    ...timeDisagreements(view).map((cause) => ({ cause, fix: compareEpochsFix })),
   ];
   // Stopped election and beacon actors are reported only if there is a time problem, which they probably caused.
   const stoppedActors =
     findings.length === 0 ? [] : view.nodes.flatMap(({ tree }) => (tree ? findStoppedChildren(tree) : []));
   const causes = stoppedActors
-    .filter(({ id }) => timeActorPattern.test(id))
+    .filter(({ id }) => electionOrBeaconPattern.test(id))
     .map(({ id, status: state }) => ({ cause: `${id} is ${state}`, fix: startChildFix(id) }));
   return toComponentResult(
     [...causes, ...findings].map((finding) => ({ ...finding, status })),
@@ -309,7 +309,7 @@ const radiosHealth = (view: ClusterView): ComponentResult => {
   return toComponentResult(groupFindings(reports), statusWithoutFindings(reports, []));
 };
 
-const healthEvaluators: Readonly<Record<ComponentName, (view: ClusterView, withCodes: boolean) => ComponentResult>> = {
+const healthEvaluators: Readonly<Record<ComponentName, (view: ClusterView, includeErrorCodes: boolean) => ComponentResult>> = {
   nodes: nodesHealth,
   time: timeHealth,
   routes: routesHealth,
@@ -320,20 +320,20 @@ const healthEvaluators: Readonly<Record<ComponentName, (view: ClusterView, withC
   radios: radiosHealth,
 };
 
-/** @param withCodes whether causes include bus error codes */
-export const healthReportOf = (view: ClusterView, withCodes = true): HealthReport => {
+/** @param includeErrorCodes whether causes include bus error codes */
+export const healthReportOf = (view: ClusterView, includeErrorCodes = true): HealthReport => {
   const { cluster, nodes, atMs } = view;
   const components = componentNames
-    .map((name) => ({ name, ...healthEvaluators[name](view, withCodes) }))
+    .map((name) => ({ name, ...healthEvaluators[name](view, includeErrorCodes) }))
     .filter((component) => collectReports(view, component.name).length > 0 || isCoreComponent(component));
   // Cluster time does not depend on system clocks, so a wrong clock does not degrade the cluster.
   const isDegraded = components.some(({ name, findings }) => name !== 'clocks' && findings.length > 0);
   const { head: leader, term } = leaderOf(view);
   const referenceEpoch = nodes.find(({ name }) => name === leader)?.epoch ?? nodes.find(({ epoch }) => epoch)?.epoch;
-  const healthWithClusterTime = isDegraded ? 'degraded' : 'healthy';
+  const healthIfSynchronized = isDegraded ? 'degraded' : 'healthy';
   return {
     cluster,
-    health: hasClusterTime(view) ? healthWithClusterTime : 'down',
+    health: hasClusterTime(view) ? healthIfSynchronized : 'down',
     head: leader,
     term,
     leadsMs: leaderTenureMs(view),

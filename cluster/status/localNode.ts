@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { isInUse } from '../../storage/sqlite/database.ts';
-import { isClusterDir, realDir } from '../files/clusterFiles.ts';
+import { isClusterDir, resolveRealDir } from '../files/clusterFiles.ts';
 import { nodePaths } from '../files/nodeFiles.ts';
 import type { Caller } from '../findCluster.ts';
 
@@ -19,11 +19,11 @@ const isNodeDir = (dir: string): boolean => {
 export const findNodeDir = ({ cwd, env, globals }: Pick<Caller, 'cwd' | 'env' | 'globals'>): string | undefined => {
   const explicitDir = globals.dir ?? (globals.nats === undefined ? env.ISOCHRON_DIR || undefined : undefined);
   if (explicitDir !== undefined)
-    return isNodeDir(resolve(cwd, explicitDir)) ? realDir(resolve(cwd, explicitDir)) : undefined;
+    return isNodeDir(resolve(cwd, explicitDir)) ? resolveRealDir(resolve(cwd, explicitDir)) : undefined;
   if (globals.nats !== undefined) return undefined;
   let nodeDir: string | undefined;
   for (let dir = resolve(cwd); !isClusterDir(dir); dir = dirname(dir)) {
-    if (nodeDir === undefined && isNodeDir(dir)) nodeDir = realDir(dir);
+    if (nodeDir === undefined && isNodeDir(dir)) nodeDir = resolveRealDir(dir);
     if (dirname(dir) === dir) return nodeDir;
   }
   return undefined;

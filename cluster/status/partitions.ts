@@ -73,8 +73,8 @@ const probeServer = async (
   try {
     const bus = await deadline(clock, connectTimeoutMs, () => pendingBus);
     const members = missingNodes.flatMap(({ name, role }) => (role === undefined ? [] : [{ name, role }]));
-    const respondingNodes = async (viaBus: Bus): Promise<readonly NodeView[]> => {
-      const { nodes } = await new Gatherer({ bus: viaBus, clock, members }).gather({ trees: true });
+    const respondingNodes = async (queryBus: Bus): Promise<readonly NodeView[]> => {
+      const { nodes } = await new Gatherer({ bus: queryBus, clock, members }).gather({ trees: true });
       return nodes.filter((node) => isResponding(node) && members.some(({ name }) => name === node.name));
     };
     const remoteNodes = await respondingNodes(bus);

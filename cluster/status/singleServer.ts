@@ -6,7 +6,7 @@ import { readdirSync, readFileSync, readlinkSync, realpathSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
 import type { Bus } from '../../bus/bus.ts';
 import { BusDeniedError } from '../../bus/errors.ts';
-import type { VerbSpec } from '../../protocol/declaration.ts';
+import type { RpcMethodSpec } from '../../protocol/declaration.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
 import { verbs } from '../../protocol/verbs.ts';
@@ -14,14 +14,14 @@ import { sendSignal } from '../../runtime/isolation/childProcess.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { pollUntil } from '../../timing/waiting.ts';
 import { type ClusterFiles, clusterPaths } from '../files/clusterFiles.ts';
-import { singleServerDrafts } from '../files/membershipFiles.ts';
+import { prepareSingleServerFiles } from '../files/membershipFiles.ts';
 import { writeFilesAtomic } from '../files/write.ts';
 
 type Requester = Pick<Bus, 'ask'>;
 
 const probeTimeoutMs = 2_000;
 
-const operatorMethods = Object.entries<VerbSpec>(verbs).flatMap(([verb, { askedBy }]) =>
+const operatorMethods = Object.entries<RpcMethodSpec>(verbs).flatMap(([verb, { askedBy }]) =>
   askedBy.includes('operator') ? [verb] : [],
 );
 
@@ -89,9 +89,9 @@ export const renewPermissions = async (
   files: ClusterFiles,
   snapshot: Snapshot,
 ): Promise<boolean> => {
-  const drafts = singleServerDrafts(files, snapshot);
-  if (drafts.length === 0) return false;
-  writeFilesAtomic(files.dir, drafts);
+  const pendingFiles = prepareSingleServerFiles(files, snapshot);
+  if (pendingFiles.length === 0) return false;
+  writeFilesAtomic(files.dir, pendingFiles);
   if (!reloadSingleServer(files.dir)) return false;
   const isReloaded = async (): Promise<boolean> => (await findDeniedMethods(bus)).length === 0;
   return (await pollUntil(clock, isReloaded, { intervalMs: pollIntervalMs, timeoutMs: reloadTimeoutMs })) === true;

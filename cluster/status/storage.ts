@@ -34,12 +34,12 @@ export interface StorageReport extends StreamsHealth {
 const jszSchema = z.object({ config: z.object({ sync_always: z.boolean().default(false) }) });
 const timeoutMs = 2_000;
 const monitorTimeoutMs = 10_000;
-const noStreams: StreamsHealth = { streams: 0, replicas: null, underReplicated: [], nearlyFull: [] };
+const emptyStreamsHealth: StreamsHealth = { streams: 0, replicas: null, underReplicated: [], nearlyFull: [] };
 
 const fetchStorageReport = async (
   login: CommandLogin,
   targetReplicas: typeof defaultReplicasFor,
-  readSyncSettings: () => Promise<readonly boolean[]>,
+  readFsyncSettings: () => Promise<readonly boolean[]>,
 ): Promise<StorageReport> => {
   const connection = await connectJetStream({ ...login, node: 'operator' });
   try {
@@ -49,16 +49,16 @@ const fetchStorageReport = async (
     const health = await inspectStreams(connection, settings).then(
       (streamsHealth) => ({ ...streamsHealth, error: null }),
       (error: unknown) => ({
-        ...noStreams,
+        ...emptyStreamsHealth,
         error: messageWithRemedy(error),
         ...(isUnavailable(error) && { isUnavailable: true as const }),
       }),
     );
     // An old server cannot fsync every write. With a JetStream domain, the version proves nothing, because other
     // servers hold the data.
-    const canSync = login.domain !== undefined || isAtLeast(version, isClustered ? fsyncVersionMin : [2, 10]);
-    const syncSettings = canSync ? await readSyncSettings() : [false];
-    return { ...health, version, isClustered, fsync: syncSettings.length === 0 ? null : syncSettings.every(Boolean) };
+    const supportsFsync = login.domain !== undefined || isAtLeast(version, isClustered ? fsyncVersionMin : [2, 10]);
+    const fsyncSettings = supportsFsync ? await readFsyncSettings() : [false];
+    return { ...health, version, isClustered, fsync: fsyncSettings.length === 0 ? null : fsyncSettings.every(Boolean) };
   } finally {
     await connection.close();
   }
@@ -67,27 +67,27 @@ const fetchStorageReport = async (
 /**
  * Inspects the user's own servers. They reveal their fsync setting only to the system account and on the monitoring
  * port.
- * @param monitors the URLs of the servers' monitoring ports
+ * @param monitoringUrls the URLs of the servers' monitoring ports
  * @throws UsageError if a monitoring port cannot be read, or the errors of the connection
  */
 export const inspectServerStorage = (
   login: CommandLogin,
-  monitors: readonly string[],
+  monitoringUrls: readonly string[],
   clock: Clock,
 ): Promise<StorageReport> =>
   fetchStorageReport(login, defaultReplicasFor, () =>
-    Promise.all(monitors.map((monitor) => readSyncSetting(monitor, clock))),
+    Promise.all(monitoringUrls.map((monitoringUrl) => readFsyncSetting(monitoringUrl, clock))),
   );
 
-const readSyncSetting = async (monitor: string, clock: Clock): Promise<boolean> => {
+const readFsyncSetting = async (monitoringUrl: string, clock: Clock): Promise<boolean> => {
   try {
-    const url = `${monitor.replace(/\/$/, '')}/jsz`;
+    const url = `${monitoringUrl.replace(/\/$/, '')}/jsz`;
     const report = await deadline(clock, monitorTimeoutMs, async (signal) => (await fetch(url, { signal })).json());
     return jszSchema.parse(report).config.sync_always;
   } catch (cause) {
     const reason = cause instanceof z.ZodError ? 'unexpected reply' : errorText((cause as Error).cause ?? cause);
     throw new UsageError(
-      `--monitor: expected the monitoring port of a JetStream server, such as http://n1:8222, got '${monitor}' (${reason})`,
+      `--monitor: expected the monitoring port of a JetStream server, such as http://n1:8222, got '${monitoringUrl}' (${reason})`,
       { cause },
     );
   }
@@ -113,7 +113,7 @@ export const inspectClusterStorage = async (dir: string, server: string): Promis
     return await fetchStorageReport(
       login,
       () => replicaCountFor(nats.servers ?? []),
-      () => fetchSyncSettings({ ...connectionOptions, seed }),
+      () => fetchFsyncSettings({ ...connectionOptions, seed }),
     );
   } catch (error) {
     if (error instanceof BusDeniedError) return undefined;
@@ -131,11 +131,11 @@ export const inspectNodeStorage = async (dir: string, config: NodeConfigJson): P
   const { url, servers: allServers = [url], tls } = config.nats;
   const servers = jetStreamServers(config, dir, allServers);
   const login = { servers: servers.join(), seed: readNkey(memberKey).seed, ...tlsOption(dir, tls) };
-  const ownerLogin = { ...login, servers: readServerFile(dir)?.url ?? url, seed: readNkey(natsKey).seed };
+  const serverOwnerCredentials = { ...login, servers: readServerFile(dir)?.url ?? url, seed: readNkey(natsKey).seed };
   return fetchStorageReport(
     login,
     () => replicaCountFor(servers),
-    () => fetchSyncSettings(ownerLogin),
+    () => fetchFsyncSettings(serverOwnerCredentials),
   );
 };
 
@@ -145,26 +145,26 @@ const replicaCountFor = (servers: readonly string[]): number => (servers.length 
  * Reads each server's fsync setting through the system account. Only the process that runs a server has those
  * credentials, so the list is empty if the connection fails.
  */
-const fetchSyncSettings = async (ownerLogin: CommandLogin & { readonly seed: string }): Promise<readonly boolean[]> => {
-  const { seed } = deriveSystemAccountKey(ownerLogin.seed);
-  const connection = await connectJetStream({ ...ownerLogin, seed, node: 'operator' }).catch(() => undefined);
+const fetchFsyncSettings = async (serverOwnerCredentials: CommandLogin & { readonly seed: string }): Promise<readonly boolean[]> => {
+  const { seed } = deriveSystemAccountKey(serverOwnerCredentials.seed);
+  const connection = await connectJetStream({ ...serverOwnerCredentials, seed, node: 'operator' }).catch(() => undefined);
   if (connection === undefined) return [];
   try {
-    const syncSettings: boolean[] = [];
+    const fsyncSettings: boolean[] = [];
     const options = { strategy: 'stall', stall: 100, maxWait: timeoutMs } as const;
     for await (const reply of await connection.requestMany('$SYS.REQ.SERVER.PING.JSZ', '', options)) {
       const { data } = z.object({ data: jszSchema }).safeParse(reply.json());
-      if (data !== undefined) syncSettings.push(data.data.config.sync_always);
+      if (data !== undefined) fsyncSettings.push(data.data.config.sync_always);
     }
-    return syncSettings;
+    return fsyncSettings;
   } finally {
     await connection.close();
   }
 };
 
 /** Returns the report of an inspection that has failed. */
-export const unknownStorage = (reason: string): StorageReport => ({
-  ...noStreams,
+export const unknownStorageReport = (reason: string): StorageReport => ({
+  ...emptyStreamsHealth,
   version: '',
   isClustered: false,
   fsync: null,

@@ -52,7 +52,7 @@ export interface TimelineHistory {
 export class Timeline {
   readonly #spans = new Map<string, Span[]>();
   #changes: readonly TimelineChange[] = [];
-  #spreads: readonly ClockOffsetRange[] = [];
+  #offsetRanges: readonly ClockOffsetRange[] = [];
   #lastView: ClusterView | undefined;
   #restarts: ReadonlyMap<string, number> = new Map();
 
@@ -67,17 +67,17 @@ export class Timeline {
   }
 
   get spreads(): readonly ClockOffsetRange[] {
-    return this.#spreads;
+    return this.#offsetRanges;
   }
 
   get history(): TimelineHistory {
-    return { spans: [...this.#spans], changes: this.#changes, spreads: this.#spreads, restarts: [...this.#restarts] };
+    return { spans: [...this.#spans], changes: this.#changes, spreads: this.#offsetRanges, restarts: [...this.#restarts] };
   }
 
   /** Prepends the history from before the first view that was added. */
   prependHistory({ spans, changes, spreads = [], restarts = [] }: TimelineHistory): void {
     this.#restarts = new Map(restarts);
-    this.#spreads = [...spreads, ...this.#spreads];
+    this.#offsetRanges = [...spreads, ...this.#offsetRanges];
     for (const [name, earlierSpans] of spans)
       this.#spans.set(name, [...earlierSpans, ...(this.#spans.get(name) ?? [])]);
     this.#changes = [...this.#changes, ...changes].slice(0, changesMax);
@@ -87,8 +87,8 @@ export class Timeline {
     const { atMs, nodes } = view;
     const skews = nodes.flatMap((node) => skewOf(view, node) ?? []);
     if (skews.length < 2) return;
-    const recentSpreads = this.#spreads.filter((spread) => spread.atMs > atMs - retentionMs);
-    this.#spreads = [...recentSpreads, { atMs, from: Math.min(...skews), to: Math.max(...skews) }];
+    const recentOffsetRanges = this.#offsetRanges.filter((offsetRange) => offsetRange.atMs > atMs - retentionMs);
+    this.#offsetRanges = [...recentOffsetRanges, { atMs, from: Math.min(...skews), to: Math.max(...skews) }];
   }
 
   add(view: ClusterView): void {

@@ -101,8 +101,8 @@ export const leaderOf = ({ nodes }: ClusterView): { readonly head: string | null
   );
   const votes = new Map<string, number>();
   for (const name of followedLeaders) votes.set(name, (votes.get(name) ?? 0) + 1);
-  const [mostFollowed] = [...votes].sort(([, a], [, b]) => b - a).map(([name]) => name);
-  return { head: mostFollowed ?? null, term };
+  const [majorityLeader] = [...votes].sort(([, a], [, b]) => b - a).map(([name]) => name);
+  return { head: majorityLeader ?? null, term };
 };
 
 /** Returns how long the leader has led, or null if it does not claim to lead, for example after a restart. */
@@ -129,8 +129,8 @@ export const epochAndPhaseAt = (
   const { epochStartMs, epochDurationMs, offsetMs, atMs } = epoch;
   const phaseAtReply = (atMs + offsetMs - epochStartMs) / epochDurationMs;
   // A phase far outside 0 to 1 means that the node's system clock differs from ours, so the phase is reported as 0.
-  const isComparable = phaseAtReply > -skewEpochFractionMax && phaseAtReply < 1 + skewEpochFractionMax;
-  const position = isComparable ? Math.max(0, phaseAtReply) + (nowMs - atMs) / epochDurationMs : 0;
+  const isPhasePlausible = phaseAtReply > -skewEpochFractionMax && phaseAtReply < 1 + skewEpochFractionMax;
+  const position = isPhasePlausible ? Math.max(0, phaseAtReply) + (nowMs - atMs) / epochDurationMs : 0;
   const elapsedEpochs = Math.max(0, Math.floor(position));
   return { epoch: epoch.epoch + elapsedEpochs, phase: Math.min(1, Math.max(0, position - elapsedEpochs)) };
 };
@@ -150,13 +150,13 @@ const epochsAgree = (a: EpochReply, b: EpochReply): boolean =>
 export const isAgreed = (view: ClusterView): boolean => disagreements(view).length === 0;
 
 /** Lists the reasons why the cluster does not agree. The list is empty if it does. */
-export const disagreements = (view: ClusterView, withCodes = true): readonly string[] => {
+export const disagreements = (view: ClusterView, includeErrorCodes = true): readonly string[] => {
   if (view.nodes.length === 0) return ['no nodes are known'];
   return [
     ...(leaderOf(view).head === null ? ['no leader'] : []),
     ...partitionProblems(view),
     ...timeDisagreements(view),
-    ...describeAbsentNodes(view, withCodes).map(({ text }) => text),
+    ...describeAbsentNodes(view, includeErrorCodes).map(({ text }) => text),
   ];
 };
 
@@ -177,10 +177,10 @@ export const timeDisagreements = (view: ClusterView): readonly string[] => {
  * Explains why nodes report no time, skipping nodes on the other side of a partition. `node` is the first node that
  * each text refers to.
  */
-export const describeAbsentNodes = (view: ClusterView, withCodes: boolean) => {
+export const describeAbsentNodes = (view: ClusterView, includeErrorCodes: boolean) => {
   const partitionedNames = new Set((view.remotePartitions ?? []).flatMap(({ nodes }) => nodes.map(({ name }) => name)));
   const absentNodes = view.nodes.filter(({ name, epoch }) => epoch === undefined && !partitionedNames.has(name));
-  return groupProblems(absentNodes.map((node) => ({ ...node, problem: describeAbsence(node, withCodes) })));
+  return groupProblems(absentNodes.map((node) => ({ ...node, problem: describeAbsence(node, includeErrorCodes) })));
 };
 
 interface Problem {
@@ -191,7 +191,7 @@ interface Problem {
 
 /** Up to this many nodes with the same problem are reported individually. */
 const individualReportsMax = 5;
-const plurals: Readonly<Record<string, string>> = { is: 'are', does: 'do', follows: 'follow', has: 'have' };
+const pluralVerbForms: Readonly<Record<string, string>> = { is: 'are', does: 'do', follows: 'follow', has: 'have' };
 
 /** Returns one sentence per node, or a summary such as `697 nodes are not connected: device-2, device-3 …`. */
 export const problemSentences = (problems: readonly Problem[]): readonly string[] =>
@@ -210,7 +210,7 @@ const groupProblems = <T extends Problem>(problems: readonly T[]): readonly { no
     if (group.length <= individualReportsMax) return group;
     const [verb = '', ...rest] = problemText.split(' ');
     const names = formatNameList(group.map(({ node }) => node.name));
-    const text = `${group.length} nodes ${[plurals[verb] ?? verb, ...rest].join(' ')}: ${names}`;
+    const text = `${group.length} nodes ${[pluralVerbForms[verb] ?? verb, ...rest].join(' ')}: ${names}`;
     return group.slice(0, 1).map(({ node }) => ({ node, text }));
   });
 };
@@ -245,7 +245,7 @@ const unreachableMachinesMin = 2;
 
 export const partitionProblems = (view: ClusterView): readonly string[] => {
   const { nodes, remotePartitions = [], unreachableServers = [] } = view;
-  const lostValidatorCount = nodes.filter((node) => node.role === 'validator' && !isResponding(node)).length;
+  const unreachableValidatorCount = nodes.filter((node) => node.role === 'validator' && !isResponding(node)).length;
   const confirmedPartitions = remotePartitions.map((partition) => {
     const { head: leader } = leaderOf({ ...view, nodes: partition.nodes });
     const leaderClause = partition.nodes.some(({ name }) => name === leader) ? `, with ${leader} as its leader` : '';
@@ -254,7 +254,7 @@ export const partitionProblems = (view: ClusterView): readonly string[] => {
   });
   if (
     confirmedPartitions.length > 0 ||
-    Math.min(lostValidatorCount, unreachableServers.length) < unreachableMachinesMin
+    Math.min(unreachableValidatorCount, unreachableServers.length) < unreachableMachinesMin
   )
     return confirmedPartitions;
   const servers = unreachableServers.map((url) => `--nats ${url}`).join(' or ');
@@ -290,15 +290,15 @@ const thisMachineLabel = 'this machine';
 export const findSkewedClocks = ({ nodes }: Pick<ClusterView, 'nodes'>) => {
   const nodeClocks = nodes.flatMap(({ name, aheadMs }) => (aheadMs === undefined ? [] : [{ name, aheadMs }]));
   const clocks = [{ name: thisMachineLabel, aheadMs: 0 }, ...nodeClocks];
-  const isNear = (a: number, b: number): boolean => Math.abs(a - b) <= reportedSkewMsMin;
-  const countAgreeing = (ms: number): number => clocks.filter(({ aheadMs }) => isNear(aheadMs, ms)).length;
-  const majorityMs = clocks.reduce(
+  const isWithinSkewLimit = (a: number, b: number): boolean => Math.abs(a - b) <= reportedSkewMsMin;
+  const countAgreeing = (ms: number): number => clocks.filter(({ aheadMs }) => isWithinSkewLimit(aheadMs, ms)).length;
+  const referenceOffsetMs = clocks.reduce(
     (majorityOffsetMs, { aheadMs }) =>
       countAgreeing(aheadMs) > countAgreeing(majorityOffsetMs) ? aheadMs : majorityOffsetMs,
     0,
   );
   return clocks.flatMap(({ name, aheadMs }) =>
-    isNear(aheadMs, majorityMs) ? [] : [{ name, offMs: aheadMs - majorityMs }],
+    isWithinSkewLimit(aheadMs, referenceOffsetMs) ? [] : [{ name, offMs: aheadMs - referenceOffsetMs }],
   );
 };
 
@@ -310,10 +310,10 @@ const durationUnits = [
 
 /** Formats a clock offset as `8 hours ahead of` or `90 seconds behind`. */
 export const formatClockOffset = (offsetMs: number): string => {
-  const distanceMs = Math.abs(offsetMs);
-  const largestUnit = durationUnits.find(({ unitMs }) => distanceMs >= 2 * unitMs);
+  const absoluteOffsetMs = Math.abs(offsetMs);
+  const largestUnit = durationUnits.find(({ unitMs }) => absoluteOffsetMs >= 2 * unitMs);
   const { unit, unitMs } = largestUnit ?? { unit: 'seconds', unitMs: 1_000 };
-  return `${Math.round(distanceMs / unitMs)} ${unit} ${offsetMs > 0 ? 'ahead of' : 'behind'}`;
+  return `${Math.round(absoluteOffsetMs / unitMs)} ${unit} ${offsetMs > 0 ? 'ahead of' : 'behind'}`;
 };
 
 /** The error code for other nodes in a view that a node has gathered without a NATS connection. */
@@ -324,7 +324,7 @@ export const isUp = ({ id, status, state }: TreeNode): boolean =>
   status === 'running' && (id.includes('/') || state !== 'starting');
 
 /** Explains a node's absence, for example `device-1 is stopped` or `device-1 is not responding (ASK_TIMEOUT)`. */
-export const describeAbsence = (node: NodeView, withCode = true): string => {
+export const describeAbsence = (node: NodeView, includeErrorCode = true): string => {
   const { name, process, trouble: failure } = node;
   if (process?.lastExit?.type === 'error' && !isUp(process))
     return `${name} is down after an error: ${process.lastExit.detail}`;
@@ -333,7 +333,7 @@ export const describeAbsence = (node: NodeView, withCode = true): string => {
   // The node is starting, has lost its server connection or is not running.
   if (failure?.code === 'NO_RESPONDERS') return `${name} is not connected`;
   if (failure?.code === offlineCode) return `${name} is unreachable while this node has no NATS connection`;
-  return `${name} is not responding${failure === undefined || !withCode ? '' : ` (${failure.code})`}`;
+  return `${name} is not responding${failure === undefined || !includeErrorCode ? '' : ` (${failure.code})`}`;
 };
 
 export const restartsOf = ({ process, tree }: NodeView): number => process?.restarts ?? tree?.restarts ?? 0;

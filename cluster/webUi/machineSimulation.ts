@@ -16,7 +16,7 @@ import type { HubConnection, ProgramHub } from './programs.ts';
 
 const idBytes = 8;
 /** The delay before a report is sent, which batches consecutive steps. */
-const batchMs = 10;
+const reportBatchDelayMs = 10;
 /** The maximum number of events and timers kept for replay. Replaying this many takes a second or two. */
 const inputsMax = 10_000;
 
@@ -157,7 +157,7 @@ class SimulationRun {
   }
 
   readonly #scheduleReport = (): void => {
-    if (!this.#isReportScheduled) this.#clock.after(batchMs, () => this.#report());
+    if (!this.#isReportScheduled) this.#clock.after(reportBatchDelayMs, () => this.#report());
     this.#isReportScheduled = true;
   };
 

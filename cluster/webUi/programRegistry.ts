@@ -20,7 +20,7 @@ import { runsMax, type StoredRun } from './runStore.ts';
 
 const actorsMax = 10_000;
 /** The limit on all retained data, in characters of JSON. */
-const charactersMax = 64_000_000;
+const retainedCharactersMax = 64_000_000;
 /** Limits on the finished runs that are retained, and on the finished actors within each run. */
 const endedRunsMax = 100;
 const finishedActorsMax = 20;
@@ -88,15 +88,15 @@ export class ProgramRegistry {
    * @param withRestored whether to include runs restored from disk; a client that looks up actors by name would mistake
    * them for live ones
    */
-  listen(listener: (update: Partial<ProgramUpdate>) => void, withRestored = true): () => void {
-    const isIncluded = ({ isRestored = false }: Run): boolean => withRestored || !isRestored;
+  listen(listener: (update: Partial<ProgramUpdate>) => void, includeRestoredRuns = true): () => void {
+    const isIncluded = ({ isRestored = false }: Run): boolean => includeRestoredRuns || !isRestored;
     const runs = [...this.#runs.values()].filter(isIncluded);
     listener({
       programs: runs.map(summarizeRun),
       definitions: Object.fromEntries(runs.flatMap(({ definitions }) => [...definitions])),
       envelopes: [...this.#actors.values()].flatMap(({ run, envelope }) => (isIncluded(run) ? [envelope] : [])),
     });
-    this.#listeners.set(listener, withRestored);
+    this.#listeners.set(listener, includeRestoredRuns);
     return () => void this.#listeners.delete(listener);
   }
 
@@ -131,12 +131,12 @@ export class ProgramRegistry {
     const latestByActor = new Map<string, ProgramEnvelope>();
     const findActorName = (id: string): string | undefined =>
       (latestByActor.get(id) ?? this.#actors.get(id)?.envelope)?.name;
-    const ownSteps: ProgramEnvelope[] = [];
+    const programSteps: ProgramEnvelope[] = [];
     for (const envelope of envelopes.filter(({ actor }) => belongsToProgram(actor))) {
       const previous = latestByActor.get(envelope.actor) ?? this.#actors.get(envelope.actor)?.envelope;
       const step = this.#addStep(envelope, program.name, findActorName);
       latestByActor.set(envelope.actor, applyEnvelope(previous, step));
-      ownSteps.push(step);
+      programSteps.push(step);
     }
     for (const [id, envelope] of latestByActor) {
       this.#removeActor(id);
@@ -144,7 +144,7 @@ export class ProgramRegistry {
       if (isRunning(envelope)) run.finishedActorIds.delete(id);
       else run.finishedActorIds.add(id);
     }
-    this.#notify({ definitions, envelopes: ownSteps });
+    this.#notify({ definitions, envelopes: programSteps });
     this.#enforceLimits(run);
     // A run without an open inbox is ended here: its last report may arrive after the disconnect, and a short-lived
     // application never opens an inbox at all.
@@ -352,19 +352,19 @@ export class ProgramRegistry {
       finishedActorIds.delete(id);
       this.#removeActorAndHistory(id);
     }
-    if (this.#size > charactersMax) this.#evictUnusedDefinitions();
+    if (this.#size > retainedCharactersMax) this.#evictUnusedDefinitions();
     // The longest histories are halved before any actor is evicted.
     for (const history of [...this.#histories.values()].sort((a, b) => b.size - a.size)) {
-      if (this.#size <= charactersMax) break;
+      if (this.#size <= retainedCharactersMax) break;
       const targetSize = history.size / 2;
       while (history.size > targetSize) this.#evictOldestStep(history);
     }
     for (const id of this.#actors.keys()) {
-      if (this.#actors.size <= actorsMax && this.#size <= charactersMax) break;
+      if (this.#actors.size <= actorsMax && this.#size <= retainedCharactersMax) break;
       this.#removeActorAndHistory(id);
       evictedIds.push(id);
     }
-    if (this.#size > charactersMax) this.#evictUnusedDefinitions();
+    if (this.#size > retainedCharactersMax) this.#evictUnusedDefinitions();
     if (evictedIds.length > 0) this.#notify({ forgotten: evictedIds });
   }
 

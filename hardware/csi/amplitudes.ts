@@ -5,7 +5,7 @@
  */
 import { fieldParameters } from '../../protocol/parameters.ts';
 import { estimateEntropy } from '../../protocol/radio/entropy.ts';
-import { selectPlaces } from '../../protocol/radio/quantise.ts';
+import { selectUsableSubcarriers } from '../../protocol/radio/quantise.ts';
 import type { CsiFrame } from '../ports.ts';
 import { pilotTones } from './tones.ts';
 
@@ -220,7 +220,7 @@ export class ChannelHistory {
     if (toneCount < 2) return null;
     const { quantizationAlpha, subcarrierCount } = fieldParameters;
     const config = { subcarrierSeed, subcarrierCount: Math.min(subcarrierCount, toneCount), quantizationAlpha };
-    const selectedIndices = selectPlaces(config, usable);
+    const selectedIndices = selectUsableSubcarriers(config, usable);
     const vectors = this.#windows.map(({ values }) => selectedIndices.map((index) => values[index] ?? 0));
     return estimateEntropy(vectors, quantizationAlpha).freshBits;
   }

@@ -14,7 +14,7 @@ import { errorText } from '../../protocol/errors.ts';
 import { encodingSniffBytes } from '../../protocol/text.ts';
 import { type CsiFrame, type CsiSource, SourceError } from '../ports.ts';
 import { isArrayFile, openArrayFile } from '../saved/open.ts';
-import { binaryFormatHint, type ConvertText, createTextConverter, explainNonCapture } from './firstBytes.ts';
+import { binaryFormatHint, type TextConverter, createTextConverter, describeUnsupportedFile } from './firstBytes.ts';
 import { atheros } from './formats/atheros.ts';
 import { esp32 } from './formats/esp32.ts';
 import { feitcsi } from './formats/feitcsi.ts';
@@ -83,7 +83,7 @@ const unknownFormatError = (name: string, { buffer, end }: ReadBuffer): SourceEr
   const details = { bytes: end };
   if (end === 0) return new SourceError('CAPTURE_EMPTY', `${name} is empty`, details);
   const reason =
-    explainNonCapture(buffer.subarray(0, end)) ??
+    describeUnsupportedFile(buffer.subarray(0, end)) ??
     `unknown capture format (supported: ${formatNames.join(', ')}). For raw samples, add the type and rate: '…?type=ci16_le&rate=20e6'`;
   return new SourceError('CAPTURE_UNKNOWN_FORMAT', `${name}: ${reason}`, details);
 };
@@ -96,7 +96,7 @@ class CaptureSource implements CsiSource {
   readonly format: CsiSource['format'];
   readonly counts: CsiSource['counts'];
   remarks: readonly string[] = [];
-  #hasCheckedRemarks = false;
+  #hasCheckedWarnings = false;
   #bytesSinceLineBreak = 0;
   readonly #reader: CaptureRecordReader;
   readonly #scanner: RecordScanner;
@@ -145,9 +145,9 @@ class CaptureSource implements CsiSource {
 
   #finalizeFrames(newFrames: readonly CsiFrame[], isFinal: boolean): readonly CsiFrame[] {
     const frames = this.#reader.releaseFrames?.(newFrames, isFinal) ?? newFrames;
-    const [firstFrame] = this.#hasCheckedRemarks ? [] : frames;
+    const [firstFrame] = this.#hasCheckedWarnings ? [] : frames;
     if (firstFrame === undefined) return frames;
-    this.#hasCheckedRemarks = true;
+    this.#hasCheckedWarnings = true;
     const remark = this.#reader.warningFor?.(firstFrame);
     if (remark !== undefined) this.remarks = [remark];
     return frames;
@@ -164,7 +164,7 @@ class CaptureSource implements CsiSource {
 const binaryFormats: readonly CaptureFormat[] = [pcap, pcapng, picoscenes, intel5300, feitcsi, atheros];
 
 /** Formats that have a magic number, and so cannot be confused with an archive or another known file type. */
-const magicFormats: readonly CaptureFormat[] = [pcap, pcapng, picoscenes];
+const formatsWithMagicNumber: readonly CaptureFormat[] = [pcap, pcapng, picoscenes];
 
 const formatNames: readonly string[] = [...binaryFormats, esp32].map(({ name }) => name);
 
@@ -179,7 +179,7 @@ interface DetectedFormat {
 /** Detects the format of a capture whose first record is intact. */
 const detectFormatAtStart = (bytes: CaptureBytes): DetectedFormat | undefined => {
   const isOtherFileType = binaryFormatHint(bytes.buffer.subarray(0, bytes.end)) !== undefined;
-  for (const candidate of isOtherFileType ? magicFormats : [...binaryFormats, esp32]) {
+  for (const candidate of isOtherFileType ? formatsWithMagicNumber : [...binaryFormats, esp32]) {
     const reader = candidate.open(bytes, 0);
     if (reader !== undefined) return { format: candidate.format, reader };
   }
@@ -201,7 +201,7 @@ export const detectFormat = (bytes: CaptureBytes): DetectedFormat | undefined =>
   const formatAtStart = detectFormatAtStart(bytes);
   if (formatAtStart !== undefined) return formatAtStart;
   if (!bytes.isAtEnd && bytes.end < detectionBytesMax) return undefined;
-  if (explainNonCapture(bytes.buffer.subarray(0, bytes.end)) !== undefined) return undefined;
+  if (describeUnsupportedFile(bytes.buffer.subarray(0, bytes.end)) !== undefined) return undefined;
   // Search the whole window for one format before trying the next. A PicoScenes frame contains data that looks like
   // FeitCSI, which could otherwise match at an earlier offset.
   for (const candidate of binaryFormats) {
@@ -240,7 +240,7 @@ class ChunkReader {
   readonly name: string;
   readonly #iterator: AsyncIterator<Uint8Array>;
   #remainingBytes: Uint8Array = new Uint8Array();
-  #convert: ConvertText | undefined;
+  #convert: TextConverter | undefined;
   /** Bytes received so far, counted before any conversion. */
   bytes = 0;
 

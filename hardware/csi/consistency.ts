@@ -17,7 +17,7 @@ const rssiMaxDbm = ({ details: { device }, format }: CsiFrame): number => {
 };
 
 /** Returns the reason why a frame is implausible, or undefined if it is plausible. */
-export const findImplausibility = (frame: CsiFrame): string | undefined =>
+export const checkPlausibility = (frame: CsiFrame): string | undefined =>
   frame.rssiDbm !== undefined && frame.rssiDbm > 0 && frame.rssiDbm > rssiMaxDbm(frame)
     ? positiveRssiReason
     : undefined;

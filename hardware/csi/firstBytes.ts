@@ -10,7 +10,7 @@ import { explainUnknownText } from './otherText.ts';
 // ── Text conversion to UTF-8 with LF. PowerShell and Notepad write UTF-16, and some terminals use a bare CR.
 
 /** Converts successive chunks of a text. */
-export type ConvertText = (chunk: Uint8Array) => Uint8Array;
+export type TextConverter = (chunk: Uint8Array) => Uint8Array;
 
 /**
  * Detects UTF-16. A byte order mark counts only if text follows it, because raw samples may begin with the same bytes
@@ -35,13 +35,13 @@ const hasBareCarriageReturns = (firstBytes: Uint8Array): boolean =>
   firstBytes.some((byte, index) => byte === carriageReturn && (firstBytes[index + 1] ?? 0) >= space) &&
   firstBytes.every((byte) => byte >= tab);
 
-const withLineFeeds: ConvertText = (chunk) => chunk.map((byte) => (byte === carriageReturn ? lineFeed : byte));
+const withLineFeeds: TextConverter = (chunk) => chunk.map((byte) => (byte === carriageReturn ? lineFeed : byte));
 
 /**
  * Returns a converter, or `undefined` if the text needs none.
  * @param firstBytes the first chunk, at least `encodingSniffBytes` long unless the file is shorter
  */
-export const createTextConverter = (firstBytes: Uint8Array): ConvertText | undefined => {
+export const createTextConverter = (firstBytes: Uint8Array): TextConverter | undefined => {
   const encoding = detectEncoding(firstBytes);
   if (encoding === undefined) return hasBareCarriageReturns(firstBytes) ? withLineFeeds : undefined;
   const decoder = new TextDecoder(encoding);
@@ -51,12 +51,12 @@ export const createTextConverter = (firstBytes: Uint8Array): ConvertText | undef
 // ── Files that are not captures
 
 const compressedHint = (tool: string): string => `it is compressed: ${tool} it first`;
-const savedByHint = (tool: string): string => `it was saved by ${tool}: use the original capture instead`;
+const exportedFileHint = (tool: string): string => `it was saved by ${tool}: use the original capture instead`;
 /**
  * The hint for a NumPy or MATLAB file that is passed as a stream or with options. A plain file name is handled by
  * hardware/saved.
  */
-const passFileNameHint = 'it was saved by NumPy or MATLAB: pass only the file name, without options or a pipe';
+const arrayFileHint = 'it was saved by NumPy or MATLAB: pass only the file name, without options or a pipe';
 const hdf5Hint =
   "it is HDF5, as saved by MATLAB 7.3 and h5py. Save it again: in MATLAB with save('walk.mat', '-v7'), in Python with numpy.savez('walk.npz', csi=h5py.File('walk.mat')['csi'][()])";
 const workbookHint = 'it is a spreadsheet workbook: save the sheet as CSV';
@@ -72,11 +72,11 @@ const magicNumbers: readonly { readonly pattern: RegExp; readonly reason: string
   { pattern: /^377abcaf271c/, reason: 'it is compressed: unpack it with 7z x first' },
   { pattern: /^526172211a07/, reason: 'it is compressed: unpack it with unrar x first' },
   { pattern: /^4d41544c414220372e33|^894844460d0a/, reason: hdf5Hint },
-  { pattern: /^4d41544c4142/, reason: passFileNameHint },
-  { pattern: /^934e554d5059/, reason: passFileNameHint },
+  { pattern: /^4d41544c4142/, reason: arrayFileHint },
+  { pattern: /^934e554d5059/, reason: arrayFileHint },
   // Python pickle protocols 2 to 5, followed by the opcode of an object, a list or a class.
-  { pattern: /^800[23](5d|7d|28|63|58)|^800[45]95.{10}0000/, reason: savedByHint('Python, as a pickle') },
-  { pattern: /^50415231|^4152524f5731|^53514c697465/, reason: savedByHint('a database, as Parquet, Arrow or SQLite') },
+  { pattern: /^800[23](5d|7d|28|63|58)|^800[45]95.{10}0000/, reason: exportedFileHint('Python, as a pickle') },
+  { pattern: /^50415231|^4152524f5731|^53514c697465/, reason: exportedFileHint('a database, as Parquet, Arrow or SQLite') },
   { pattern: /^d0cf11e0a1b11ae1/, reason: workbookHint },
   { pattern: /^255044462d/, reason: 'it is a PDF' },
   { pattern: /^89504e470d0a|^ffd8ffe[01]/, reason: 'it is an image' },
@@ -90,7 +90,7 @@ export const isTar = (firstBytes: Buffer): boolean => firstBytes.toString('latin
 const zipBasedFormats: readonly { readonly name: string; readonly reason: string }[] = [
   { name: 'xl/', reason: workbookHint },
   { name: 'opendocument.spreadsheet', reason: workbookHint },
-  { name: '.npy', reason: passFileNameHint },
+  { name: '.npy', reason: arrayFileHint },
 ];
 
 /** Returns the reason for rejecting an archive or another known binary format, even if it contains capture lines. */
@@ -114,7 +114,7 @@ const isText = (text: string): boolean =>
  * Explains why a file with these first bytes holds neither a capture nor samples. Returns `undefined` if the content is
  * not recognised.
  */
-export const explainNonCapture = (firstBytes: Buffer): string | undefined => {
+export const describeUnsupportedFile = (firstBytes: Buffer): string | undefined => {
   if (hasLittleEndianLength(firstBytes))
     return 'it is an Intel 5300 log with little-endian record lengths: write each length in big-endian order, as log_to_file does';
   const reason = binaryFormatHint(firstBytes);

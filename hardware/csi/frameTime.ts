@@ -9,8 +9,8 @@ const clockWrapUs = 2 ** 32;
  * The range of plausible Unix times in µs (2001 to 2100). Device clocks count from boot, so their values are far
  * smaller.
  */
-const unixUsMin = 1e15;
-const unixUsMax = 4.1e15;
+const unixTimeMinUs = 1e15;
+const unixTimeMaxUs = 4.1e15;
 
 /**
  * Tracks the seconds since the first frame. When several files are read in sequence, the gaps between them are not
@@ -39,7 +39,7 @@ export class ElapsedTimeTracker {
 }
 
 const isUnixTimeUs = (timestampUs: number | undefined): timestampUs is number =>
-  timestampUs !== undefined && timestampUs > unixUsMin && timestampUs < unixUsMax;
+  timestampUs !== undefined && timestampUs > unixTimeMinUs && timestampUs < unixTimeMaxUs;
 
 /** Parses a Unix time in s, ms, µs or ns. The number of digits determines the unit. */
 const parseUnixTime = (text: string): number | undefined => {

@@ -7,7 +7,7 @@ import type { CsiFrame } from '../ports.ts';
 import { isAlwaysUsedTone, pilotTones } from './tones.ts';
 
 /** The last tone that any packet uses, by the number of tones on each side of the carrier (802.11-2020, 802.11ax). */
-const lastUsedTones = [
+const outermostUsedTones = [
   { halfWidth: 32, lastTone: 28 },
   { halfWidth: 64, lastTone: 58 },
   { halfWidth: 128, lastTone: 122 },
@@ -43,7 +43,7 @@ const optionalTone = 2;
 const classifyFftTones = (frame: CsiFrame): Uint8Array => {
   const { format, tones } = frame;
   const outermostTone = tones.reduce((max, tone) => Math.max(max, Math.abs(tone)), 0);
-  const lastTone = lastUsedTones.find(({ halfWidth }) => outermostTone <= halfWidth)?.lastTone ?? outermostTone;
+  const lastTone = outermostUsedTones.find(({ halfWidth }) => outermostTone <= halfWidth)?.lastTone ?? outermostTone;
   const isWide = outermostTone > 32;
   const receiverStateStart = format === 'nexmon' ? receiverStateIndex(frame) : tones.length;
   return Uint8Array.from(tones, (tone, index) => {

@@ -26,7 +26,7 @@ const knownTextFormats: readonly { readonly pattern: RegExp; readonly reason: st
 ];
 
 /** Matches the titles that scripts give to per-tone amplitude or phase columns. */
-const amplitudeTitlePattern =
+const amplitudeColumnPattern =
   /^(?:.*[^a-z])?(?:amp|amplitudes?|mag|magnitudes?|phases?|sub|subcarriers?|sc)[ _-]*-?\d+\b/i;
 /** Splits a line into cells. If the line has other separators, a comma is treated as a decimal separator. */
 const splitCells = (line: string): readonly string[] =>
@@ -38,7 +38,7 @@ const splitCells = (line: string): readonly string[] =>
     : line.trim().split(/[\s,]+/);
 const sampledLinesMax = 40;
 /** Maximum number of cells in a sample row: time, I and Q. */
-const sampleRowCellsMax = 3;
+const sampleColumnsMax = 3;
 /** A row with at least this many numbers is assumed to have one per tone. */
 const tonesMin = 16;
 
@@ -54,14 +54,14 @@ export const areAmplitudes = (numbers: readonly number[] | Float64Array): boolea
   numbers.every((value: number) => value >= 0);
 
 /** Matches the title of a column that holds all the amplitudes or phases of a frame. */
-const listTitlePattern = /^(?:csi[ _-]?)?(?:amplitudes?|magnitudes?|phases?)\b/i;
+const listColumnPattern = /^(?:csi[ _-]?)?(?:amplitudes?|magnitudes?|phases?)\b/i;
 
-const findAmplitudeTitle = (line: string): string | undefined => {
+const findAmplitudeColumn = (line: string): string | undefined => {
   const titles = line.split(/[,;\t|]/).map((title) => title.replace(/^[\s"']+|[\s"']+$/g, ''));
-  const listTitle = titles.find((title) => listTitlePattern.test(title));
-  if (listTitle !== undefined) return listTitle;
-  const toneTitles = titles.filter((title) => amplitudeTitlePattern.test(title));
-  return toneTitles.length >= tonesMin ? toneTitles[0] : undefined;
+  const listColumnName = titles.find((title) => listColumnPattern.test(title));
+  if (listColumnName !== undefined) return listColumnName;
+  const subcarrierColumnNames = titles.filter((title) => amplitudeColumnPattern.test(title));
+  return subcarrierColumnNames.length >= tonesMin ? subcarrierColumnNames[0] : undefined;
 };
 
 /**
@@ -69,7 +69,7 @@ const findAmplitudeTitle = (line: string): string | undefined => {
  * @param text the start of the file
  */
 export const explainAmplitudeTable = (text: string): string | undefined => {
-  const title = findAmplitudeTitle(text.trimStart().split('\n', 1)[0] ?? '');
+  const title = findAmplitudeColumn(text.trimStart().split('\n', 1)[0] ?? '');
   return (
     title && `it is a text table of amplitudes (${title.slice(0, 32)} …) without the channel values: ${useOriginalHint}`
   );
@@ -98,7 +98,7 @@ export const explainUnknownText = (text: string): string => {
   if (rows.some((cells) => cells.filter((cell) => isNumber(cell) || isComplex(cell)).length >= tonesMin))
     return 'it appears to contain channel values without the other columns: use the unmodified output of the device or its tool';
   const isSample = (cells: readonly string[]): boolean =>
-    cells.length <= sampleRowCellsMax && cells.every((cell) => isNumber(cell) || isComplex(cell) || isHexWord(cell));
+    cells.length <= sampleColumnsMax && cells.every((cell) => isNumber(cell) || isComplex(cell) || isHexWord(cell));
   if (rows.length > 1 && rows.filter(isSample).length > rows.length / 2) return textSamplesHint;
   return 'it is a text file with no ESP32 lines (CSI_DATA,…)';
 };

@@ -63,7 +63,7 @@ export interface CaptureFormat {
 export const incompleteRecord = (bytes: number): ParsedRecord => ({ kind: 'incomplete', bytes });
 export const headerRecord = (bytes: number): ParsedRecord => ({ kind: 'header', bytes });
 export const nonCsiRecord = (bytes: number): ParsedRecord => ({ kind: 'other', bytes });
-export const lostSync = (reason: string): ParsedRecord => ({ kind: 'outOfSync', reason });
+export const outOfSyncRecord = (reason: string): ParsedRecord => ({ kind: 'outOfSync', reason });
 export const damagedRecord = (bytes: number, reason: string): ParsedRecord => ({ kind: 'damaged', bytes, reason });
 
 /** Reads a 64-bit number; exact up to 2⁵³. */
@@ -113,7 +113,7 @@ export const readSenderMac = (buffer: Buffer, offset: number, end: number): stri
 const pcTimeRangeUs = { min: 1e15, max: 4.1e15 };
 
 /** Returns `details.pcTime` for the Unix time at which the PC saved a record. */
-export const pcTimeDetail = (unixUs: number): { readonly pcTime?: string } => {
+export const hostTimestampField = (unixUs: number): { readonly pcTime?: string } => {
   if (unixUs < pcTimeRangeUs.min || unixUs > pcTimeRangeUs.max) return {};
   const seconds = new Date(unixUs / 1_000).toISOString().slice(0, 19);
   return { pcTime: `${seconds}.${String(Math.floor(unixUs % 1e6)).padStart(6, '0')}Z` };

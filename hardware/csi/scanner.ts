@@ -3,7 +3,7 @@
  * damage.
  */
 import type { CaptureCounts, CsiFrame } from '../ports.ts';
-import { findImplausibility } from './consistency.ts';
+import { checkPlausibility } from './consistency.ts';
 import {
   type CaptureBytes,
   type CaptureRecordReader,
@@ -47,7 +47,7 @@ export class ReadBuffer implements CaptureBytes {
 
 const validateRecord = (record: ParsedRecord): ParsedRecord => {
   if (record.kind !== 'frame') return record;
-  const problem = findImplausibility(record.frame);
+  const problem = checkPlausibility(record.frame);
   return problem === undefined ? record : damagedRecord(record.bytes, problem);
 };
 
@@ -64,7 +64,7 @@ export class RecordScanner {
    * Whether the scanner is inside a damaged range, which is counted only once even if several offsets in it look like
    * records.
    */
-  #isInDamagedRange = false;
+  #isInCorruptRange = false;
 
   /** @param readBuffer the bytes read to recognise the format */
   constructor(reader: CaptureRecordReader, readBuffer: ReadBuffer, onHeader?: HeaderListener) {
@@ -116,17 +116,17 @@ export class RecordScanner {
   #countRecord(record: ParsedRecord): void {
     if (record.kind === 'frame') this.counts.frames++;
     else if (record.kind === 'other') this.counts.others++;
-    else if (record.kind === 'damaged') this.#countDamage(record.reason);
+    else if (record.kind === 'damaged') this.#countCorruptRecord(record.reason);
     else if (record.kind !== 'header') {
       // There is no record here. Continue with the next byte, because good records may follow.
-      if (!this.#isInDamagedRange) this.#countDamage(record.kind === 'incomplete' ? 'truncated' : record.reason);
+      if (!this.#isInCorruptRange) this.#countCorruptRecord(record.kind === 'incomplete' ? 'truncated' : record.reason);
       this.#isOutOfSync = true;
     }
-    this.#isInDamagedRange = this.#isOutOfSync;
+    this.#isInCorruptRange = this.#isOutOfSync;
     this.#readBuffer.offset += record.kind === 'incomplete' || record.kind === 'outOfSync' ? 1 : record.bytes;
   }
 
-  #countDamage(reason: string): void {
+  #countCorruptRecord(reason: string): void {
     this.counts.damaged[reason] = (this.counts.damaged[reason] ?? 0) + 1;
   }
 

@@ -20,7 +20,7 @@ export const fftOrder = (toneCount: number): Int16Array =>
 const mirroredTones = (...positiveRanges: readonly (readonly [from: number, to: number])[]): Int16Array =>
   toneRanges(...positiveRanges.map(([from, to]) => [-to, -from] as const).reverse(), ...positiveRanges);
 
-const wideVhtTones = mirroredTones([6, 126], [130, 250]);
+const vht160MhzTones = mirroredTones([6, 126], [130, 250]);
 
 /** The used tones, by tone count. 80 MHz VHT and 20 MHz HE share the same 242 tones. */
 const tonesByCount: ReadonlyMap<number, Int16Array> = new Map([
@@ -38,7 +38,7 @@ const tonesByCount: ReadonlyMap<number, Int16Array> = new Map([
  * around the carrier.
  */
 export const usedTonesForCount = (toneCount: number, isVht = false): Int16Array => {
-  if (toneCount === 484 && isVht) return wideVhtTones;
+  if (toneCount === 484 && isVht) return vht160MhzTones;
   const half = Math.floor(toneCount / 2);
   return tonesByCount.get(toneCount) ?? toneRanges([-half, -1], [1, toneCount - half]);
 };

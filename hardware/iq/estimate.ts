@@ -13,7 +13,7 @@ import {
   longTrainingSigns,
   shortPeriod,
   symbolGuardSamples,
-  symbolTones,
+  fftSize,
   toFrequencyDomain,
   toTimeDomain,
   usedTones,
@@ -25,7 +25,7 @@ import {
  */
 const longFftAdvanceSamples = longGuardSamples / 2;
 const patternFftAdvanceSamples = symbolGuardSamples / 2;
-const patternSymbolSamples = symbolGuardSamples + symbolTones;
+const patternSymbolSamples = symbolGuardSamples + fftSize;
 
 /**
  * Earliest possible start of the long field, relative to the end of the best window. The start is usually at 32…48. It
@@ -33,9 +33,9 @@ const patternSymbolSamples = symbolGuardSamples + symbolTones;
  */
 const searchStartOffset = -4;
 /** Samples needed for an estimate without a training pattern. */
-export const estimateSamplesMin = searchStartOffset + 3 * symbolTones;
+export const estimateSamplesMin = searchStartOffset + 3 * fftSize;
 /** Samples needed to search for the long field. */
-export const searchSamples = searchStartOffset + 2 * symbolTones;
+export const searchSamples = searchStartOffset + 2 * fftSize;
 
 /** Minimum SNR of an estimate (3 dB). Pure noise reaches it with a probability of 10⁻⁸. */
 const snrMin = 2;
@@ -146,7 +146,7 @@ export const lacksQuadrature = (iq: Float32Array, end: number): boolean => {
 const strongestPath = (impulseResponse: Float64Array): number => {
   let strongestIndex = 0;
   let maxPower = -1;
-  for (let n = 0; n < symbolTones; n++) {
+  for (let n = 0; n < fftSize; n++) {
     const power = (impulseResponse[2 * n] as number) ** 2 + (impulseResponse[2 * n + 1] as number) ** 2;
     if (power <= maxPower) continue;
     strongestIndex = n;
@@ -156,10 +156,10 @@ const strongestPath = (impulseResponse: Float64Array): number => {
 };
 
 /** Returns the squared correlation between the known long training symbol and the samples that begin at `from`. */
-const longCorrelation = (iq: Float64Array, from: number): number => {
+const correlateWithLongSymbol = (iq: Float64Array, from: number): number => {
   let re = 0;
   let im = 0;
-  for (let n = 0; n < 2 * symbolTones; n += 2) {
+  for (let n = 0; n < 2 * fftSize; n += 2) {
     const expectedRe = longSymbol[n] as number;
     const expectedIm = longSymbol[n + 1] as number;
     const sampleRe = iq[2 * from + n] as number;
@@ -171,8 +171,8 @@ const longCorrelation = (iq: Float64Array, from: number): number => {
 };
 
 /** 64th roots of unity. If a window begins `n` samples early, root `k · n` corrects the phase of tone `k`. */
-const rootsOfUnity = Float64Array.from({ length: 2 * symbolTones }, (_, i) => {
-  const angle = (2 * Math.PI * (i >> 1)) / symbolTones;
+const rootsOfUnity = Float64Array.from({ length: 2 * fftSize }, (_, i) => {
+  const angle = (2 * Math.PI * (i >> 1)) / fftSize;
   return i % 2 === 0 ? Math.cos(angle) : Math.sin(angle);
 });
 
@@ -180,15 +180,15 @@ const rootsOfUnity = Float64Array.from({ length: 2 * symbolTones }, (_, i) => {
 export class ChannelEstimator {
   readonly #pattern: readonly Int8Array[];
   readonly #scratch: Float64Array;
-  readonly #firstSymbol = new Float64Array(2 * symbolTones);
-  readonly #secondSymbol = new Float64Array(2 * symbolTones);
+  readonly #firstSymbol = new Float64Array(2 * fftSize);
+  readonly #secondSymbol = new Float64Array(2 * fftSize);
   /** Length of the training pattern after the long field, in samples. */
   readonly patternSamples: number;
 
   constructor(pattern: readonly Int8Array[]) {
     this.#pattern = pattern;
     this.patternSamples = pattern.length * patternSymbolSamples;
-    this.#scratch = new Float64Array(2 * (longFftAdvanceSamples + 2 * symbolTones + this.patternSamples));
+    this.#scratch = new Float64Array(2 * (longFftAdvanceSamples + 2 * fftSize + this.patternSamples));
   }
 
   /**
@@ -198,30 +198,30 @@ export class ChannelEstimator {
    */
   estimate(iq: Float32Array, end: number, samples: number, radiansPerSample: number): Preamble | EstimateFailure {
     const start = this.#findLongField(iq, end, radiansPerSample);
-    if (start + 2 * symbolTones > samples) return 'cut';
+    if (start + 2 * fftSize > samples) return 'cut';
     const fineRotation = this.#refineRotation(iq, start, radiansPerSample);
-    const followingSymbols = Math.floor((samples - start - 2 * symbolTones) / patternSymbolSamples);
+    const followingSymbols = Math.floor((samples - start - 2 * fftSize) / patternSymbolSamples);
     const symbols = Math.min(this.#pattern.length, followingSymbols);
-    const sampleCount = longFftAdvanceSamples + 2 * symbolTones + patternSymbolSamples * symbols;
+    const sampleCount = longFftAdvanceSamples + 2 * fftSize + patternSymbolSamples * symbols;
     derotate(iq, start - longFftAdvanceSamples, this.#scratch, sampleCount, fineRotation);
     const csi = new Float64Array(2 * usedTones.length);
     const snr = this.#estimateResponse(csi);
-    const firstPower = longCorrelation(this.#scratch, longFftAdvanceSamples);
-    const secondPower = longCorrelation(this.#scratch, longFftAdvanceSamples + symbolTones);
+    const firstPower = correlateWithLongSymbol(this.#scratch, longFftAdvanceSamples);
+    const secondPower = correlateWithLongSymbol(this.#scratch, longFftAdvanceSamples + fftSize);
     if (
       smoothness(csi) < smoothnessMin ||
       Math.min(firstPower, secondPower) < symbolPowerRatioMin * Math.max(firstPower, secondPower)
     )
       return 'other';
     if (snr < snrMin) return 'weak';
-    const { energy } = autocorrelation(this.#scratch, longFftAdvanceSamples, 2 * symbolTones, 0);
+    const { energy } = autocorrelation(this.#scratch, longFftAdvanceSamples, 2 * fftSize, 0);
     return {
       startSample: start,
       rotation: fineRotation,
       csi,
       snrDb: Math.min(10 * Math.log10(snr), snrDbMax),
-      power: energy / (2 * symbolTones),
-      correlation: Math.sqrt((firstPower + secondPower) / (energy * symbolTones)),
+      power: energy / (2 * fftSize),
+      correlation: Math.sqrt((firstPower + secondPower) / (energy * fftSize)),
       pattern: symbols > 0 ? this.#matchPattern(csi, symbols) : undefined,
     };
   }
@@ -231,9 +231,9 @@ export class ChannelEstimator {
    * far apart as short symbols.
    */
   #refineRotation(iq: Float32Array, start: number, radiansPerSample: number): number {
-    derotate(iq, start - longFftAdvanceSamples, this.#scratch, 2 * symbolTones, radiansPerSample);
-    const { re, im } = autocorrelation(this.#scratch, 0, symbolTones, symbolTones);
-    return radiansPerSample + Math.atan2(im, re) / symbolTones;
+    derotate(iq, start - longFftAdvanceSamples, this.#scratch, 2 * fftSize, radiansPerSample);
+    const { re, im } = autocorrelation(this.#scratch, 0, fftSize, fftSize);
+    return radiansPerSample + Math.atan2(im, re) / fftSize;
   }
 
   /**
@@ -241,8 +241,8 @@ export class ChannelEstimator {
    * symbol, cyclically shifted. The strongest path in the impulse response gives the shift.
    */
   #findLongField(iq: Float32Array, end: number, radiansPerSample: number): number {
-    derotate(iq, end + searchStartOffset + symbolTones, this.#scratch, symbolTones, radiansPerSample);
-    toFrequencyDomain(this.#firstSymbol, this.#scratch.subarray(0, 2 * symbolTones));
+    derotate(iq, end + searchStartOffset + fftSize, this.#scratch, fftSize, radiansPerSample);
+    toFrequencyDomain(this.#firstSymbol, this.#scratch.subarray(0, 2 * fftSize));
     this.#secondSymbol.fill(0);
     for (let i = 0; i < usedTones.length; i++) {
       const index = 2 * fftIndex(usedTones[i] as number);
@@ -255,8 +255,8 @@ export class ChannelEstimator {
 
   /** Least squares estimate: the mean of both symbols, corrected by the signs that were sent. Returns the SNR. */
   #estimateResponse(csi: Float64Array): number {
-    toFrequencyDomain(this.#firstSymbol, this.#scratch.subarray(0, 2 * symbolTones));
-    toFrequencyDomain(this.#secondSymbol, this.#scratch.subarray(2 * symbolTones, 4 * symbolTones));
+    toFrequencyDomain(this.#firstSymbol, this.#scratch.subarray(0, 2 * fftSize));
+    toFrequencyDomain(this.#secondSymbol, this.#scratch.subarray(2 * fftSize, 4 * fftSize));
     let sum = 0;
     let differencePower = 0;
     for (let i = 0; i < usedTones.length; i++) {
@@ -268,7 +268,7 @@ export class ChannelEstimator {
       const secondIm = this.#secondSymbol[index + 1] as number;
       sum += (firstRe + secondRe) ** 2 + (firstIm + secondIm) ** 2;
       differencePower += (firstRe - secondRe) ** 2 + (firstIm - secondIm) ** 2;
-      const rootIndex = 2 * fftIndex((tone * longFftAdvanceSamples) % symbolTones);
+      const rootIndex = 2 * fftIndex((tone * longFftAdvanceSamples) % fftSize);
       const re = rootsOfUnity[rootIndex] as number;
       const im = rootsOfUnity[rootIndex + 1] as number;
       const scale = (longTrainingSigns[i] as number) / 2;
@@ -288,14 +288,14 @@ export class ChannelEstimator {
     let receivedEnergy = 0;
     for (let symbol = 0; symbol < symbols; symbol++) {
       const from =
-        2 * (longFftAdvanceSamples + 2 * symbolTones + patternSymbolSamples * symbol + patternFftAdvanceSamples);
-      toFrequencyDomain(this.#firstSymbol, this.#scratch.subarray(from, from + 2 * symbolTones));
+        2 * (longFftAdvanceSamples + 2 * fftSize + patternSymbolSamples * symbol + patternFftAdvanceSamples);
+      toFrequencyDomain(this.#firstSymbol, this.#scratch.subarray(from, from + 2 * fftSize));
       let re = 0;
       let im = 0;
       for (let i = 0; i < usedTones.length; i++) {
         const tone = usedTones[i] as number;
         const index = 2 * fftIndex(tone);
-        const rootIndex = 2 * fftIndex((tone * patternFftAdvanceSamples) % symbolTones);
+        const rootIndex = 2 * fftIndex((tone * patternFftAdvanceSamples) % fftSize);
         const cos = rootsOfUnity[rootIndex] as number;
         const sin = rootsOfUnity[rootIndex + 1] as number;
         const rawRe = this.#firstSymbol[index] as number;

@@ -2,7 +2,7 @@
 
 import { iqCsiOptions } from '../../protocol/libraryOptions.ts';
 import { warnAboutUnknownOptions } from '../../protocol/optionNames.ts';
-import { pcTimeDetail, wifiChannelNumber } from '../csi/records.ts';
+import { hostTimestampField, wifiChannelNumber } from '../csi/records.ts';
 import {
   type CaptureCounts,
   type CsiFrame,
@@ -136,6 +136,6 @@ const toFrame = (
     powerDbfs: roundTo(powerToDb(power), 1),
     correlation: roundTo(correlation, 3),
     ...(pattern === undefined ? {} : { pattern: roundTo(pattern, 3) }),
-    ...(unixUs === undefined ? {} : pcTimeDetail(unixUs + ((startSample - firstSample) * usPerSecond) / rateHz)),
+    ...(unixUs === undefined ? {} : hostTimestampField(unixUs + ((startSample - firstSample) * usPerSecond) / rateHz)),
   },
 });

@@ -3,7 +3,7 @@
 import { readFile, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { errorText } from '../../protocol/errors.ts';
-import { octalAddressProblem } from '../../protocol/text.ts';
+import { checkForOctalAddress } from '../../protocol/text.ts';
 import { createChannel } from '../channel.ts';
 import { createTextConverter, isTar } from '../csi/firstBytes.ts';
 import type { HeaderStore } from '../csi/streamHeader.ts';
@@ -14,9 +14,9 @@ import { PipedSource } from './pipedSource.ts';
 import { type RecordedFile, RecordedSource } from './recording.ts';
 import { RtlTcpSource } from './rtlTcp.ts';
 import { parseSigmfFile, sigmfBytesMax, withCorrectedDatatype } from './sigmf.ts';
-import { describeArchive } from './sigmfArchive.ts';
+import { loadArchiveMetadata } from './sigmfArchive.ts';
 import { type ChannelResponse, SimulatedSource } from './simulated.ts';
-import { describeWav, isWav } from './wav.ts';
+import { loadWavMetadata, isWav } from './wav.ts';
 
 /** The environment that a radio source needs from its caller. */
 export interface SourceWorld {
@@ -109,7 +109,7 @@ const readMetadataFile = async (path: string): Promise<string> => {
 };
 
 /** @param path the path of either the metadata file or the data file */
-const describeSigmf = async (path: string): Promise<RecordedFile> => {
+const loadSigmfMetadata = async (path: string): Promise<RecordedFile> => {
   const basePath = path.replace(/\.(sigmf-(meta|data)|json)$/, '');
   const metadataPath = path.endsWith('.sigmf-data') ? `${basePath}.sigmf-meta` : path;
   const sigmf = parseSigmfFile(metadataPath, await readMetadataFile(metadataPath));
@@ -155,7 +155,7 @@ const rtlTcpPort = 1234;
 const openRtlTcp = (address: string, options: QueryOptions, clock: SourceClock): SampleSource => {
   const { host, port } = /^\/\/(?<host>\[[^\]]+\]|[^:/]+)(?::(?<port>\d{1,5}))?\/?$/.exec(address)?.groups ?? {};
   if (host === undefined) throw invalidOptionError('address', 'expected rtl_tcp://<host>:<port>');
-  const addressProblem = octalAddressProblem(host);
+  const addressProblem = checkForOctalAddress(host);
   if (addressProblem !== undefined) throw invalidOptionError('address', `expected ${addressProblem}`);
   const requestedTuning = {
     centerHz: options.number('freq', 0, centerHzMax),
@@ -208,8 +208,8 @@ export const openSamples = (source: string, world: SourceWorld, detectedType?: S
   if (location === 'sim:') return openSimulated(options, world);
   if (location.startsWith('sim:')) throw invalidOptionError('address', `expected sim: or sim:?seed=7, got ${location}`);
   if (detectedType === 'description' || /\.sigmf-(meta|data)$/.test(location))
-    return openWithMetadata(options, () => describeSigmf(location));
+    return openWithMetadata(options, () => loadSigmfMetadata(location));
   const fileType = options.has('type') ? undefined : (detectedType ?? fileTypeByExtension(location));
-  if (fileType === 'archive') return openWithMetadata(options, () => describeArchive(location));
-  return fileType === 'wav' ? openWithMetadata(options, () => describeWav(location)) : openRaw(location, options);
+  if (fileType === 'archive') return openWithMetadata(options, () => loadArchiveMetadata(location));
+  return fileType === 'wav' ? openWithMetadata(options, () => loadWavMetadata(location)) : openRaw(location, options);
 };

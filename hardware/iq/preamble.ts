@@ -5,7 +5,7 @@
 import FFT from 'fft.js';
 
 /** Number of tones, and of samples, in a symbol. */
-export const symbolTones = 64;
+export const fftSize = 64;
 /** Period of the short training field, in samples. */
 export const shortPeriod = 16;
 export const shortFieldSamples = 160;
@@ -22,7 +22,7 @@ export const usedTones: Int16Array = Int16Array.from({ length: 2 * outermostTone
 );
 
 /** Index of a tone in FFT order: the carrier first, negative tones last. */
-export const fftIndex = (tone: number): number => (tone + symbolTones) % symbolTones;
+export const fftIndex = (tone: number): number => (tone + fftSize) % fftSize;
 
 /** The long training symbol, ±1 for each of `usedTones` (equation 17-8). */
 export const longTrainingSigns: Int8Array = Int8Array.from([
@@ -36,9 +36,9 @@ const shortTrainingSigns = [
   ...[-20, -12, -8, 4, 8].map((tone) => ({ tone, sign: -1 })),
 ];
 /** Scales the short symbol to the same power as 52 tones of ±1. */
-const shortScale = Math.sqrt(13 / 6);
+const shortSymbolScale = Math.sqrt(13 / 6);
 
-const fft = new FFT(symbolTones);
+const fft = new FFT(fftSize);
 
 /** FFT of a symbol; real and imaginary parts alternate. `input` and `output` must be different arrays. */
 export const toFrequencyDomain = (output: Float64Array, input: Float64Array): void => fft.transform(output, input);
@@ -47,27 +47,27 @@ export const toTimeDomain = (output: Float64Array, input: Float64Array): void =>
 
 /** One period of the signal with these tones. Scaled so that `usedTones` with amplitude 1 have a mean power of 1. */
 export const toSamples = (tones: Float64Array): Float64Array => {
-  const samples = new Float64Array(2 * symbolTones);
+  const samples = new Float64Array(2 * fftSize);
   toTimeDomain(samples, tones);
-  const scale = symbolTones / Math.sqrt(usedTones.length);
+  const scale = fftSize / Math.sqrt(usedTones.length);
   return samples.map((value) => value * scale);
 };
 
 /** Returns `length` samples of a signal with period 64, aligned so that they end on a full period. */
 const repeatPeriod = (period: Float64Array, length: number): Float64Array => {
-  const start = 2 * (symbolTones - (length % symbolTones));
+  const start = 2 * (fftSize - (length % fftSize));
   return Float64Array.from({ length: 2 * length }, (_, i) => period[(start + i) % period.length] ?? 0);
 };
 
 const shortSymbol = (): Float64Array => {
-  const tones = new Float64Array(2 * symbolTones);
+  const tones = new Float64Array(2 * fftSize);
   for (const { tone, sign } of shortTrainingSigns)
-    tones.fill(sign * shortScale, 2 * fftIndex(tone), 2 * fftIndex(tone) + 2);
+    tones.fill(sign * shortSymbolScale, 2 * fftIndex(tone), 2 * fftIndex(tone) + 2);
   return toSamples(tones);
 };
 
 const symbolFromSigns = (signs: Int8Array): Float64Array => {
-  const tones = new Float64Array(2 * symbolTones);
+  const tones = new Float64Array(2 * fftSize);
   usedTones.forEach((tone, i) => {
     tones[2 * fftIndex(tone)] = signs[i] ?? 0;
   });
@@ -101,8 +101,8 @@ export const patternSigns = (pattern: Uint8Array): readonly Int8Array[] => {
 export const pilotSamples = (pattern: Uint8Array = new Uint8Array()): Float64Array => {
   const parts = [
     repeatPeriod(shortSymbol(), shortFieldSamples),
-    repeatPeriod(longSymbol, longGuardSamples + 2 * symbolTones),
-    ...patternSigns(pattern).map((signs) => repeatPeriod(symbolFromSigns(signs), symbolGuardSamples + symbolTones)),
+    repeatPeriod(longSymbol, longGuardSamples + 2 * fftSize),
+    ...patternSigns(pattern).map((signs) => repeatPeriod(symbolFromSigns(signs), symbolGuardSamples + fftSize)),
   ];
   return Float64Array.from(parts.flatMap((part) => [...part]));
 };

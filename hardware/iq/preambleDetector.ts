@@ -15,21 +15,21 @@ import {
   type Preamble,
   searchSamples,
 } from './estimate.ts';
-import { patternSigns, shortPeriod, symbolTones } from './preamble.ts';
+import { patternSigns, shortPeriod, fftSize } from './preamble.ts';
 
-const cellSamples = shortPeriod;
+const samplesPerBlock = shortPeriod;
 /**
  * Number of cells per window. The short field covers at least nine whole cells, and the first serves only as a
  * reference.
  */
-const windowCells = 8;
+const blocksPerWindow = 8;
 
 /**
  * Autocorrelation with a lag of 16 samples (Schmidl & Cox 1997), which is high in the short training field and low in
  * noise and data. Sums are computed per cell of 16 samples, and a window adds up 8 cells. Unlike a sliding sum, this
  * cannot drift after a strong signal or get stuck at NaN.
  */
-class AutocorrelationCells {
+class BlockAutocorrelator {
   /** The complex correlation of each cell with the previous cell, as alternating real and imaginary parts. */
   readonly #correlation: Float64Array;
   readonly #energy: Float64Array;
@@ -46,15 +46,15 @@ class AutocorrelationCells {
 
   /** Computes the sums for all complete cells in the first `samples` complex samples. */
   measure(iq: Float32Array, samples: number): void {
-    const completeCells = Math.floor(samples / cellSamples);
-    for (let cell = this.#count; cell < completeCells; cell++) {
-      const from = 2 * cellSamples * cell;
+    const completeBlocks = Math.floor(samples / samplesPerBlock);
+    for (let block = this.#count; block < completeBlocks; block++) {
+      const from = 2 * samplesPerBlock * block;
       let re = 0;
       let im = 0;
       let energy = 0;
       // The first cell has no predecessor. It is compared with itself, and no window begins there.
-      const lag = cell === 0 ? 0 : 2 * cellSamples;
-      for (let index = from; index < from + 2 * cellSamples; index += 2) {
+      const lag = block === 0 ? 0 : 2 * samplesPerBlock;
+      for (let index = from; index < from + 2 * samplesPerBlock; index += 2) {
         const i = iq[index] as number;
         const q = iq[index + 1] as number;
         const previousI = iq[index - lag] as number;
@@ -63,44 +63,44 @@ class AutocorrelationCells {
         im += previousI * q - previousQ * i;
         energy += i * i + q * q;
       }
-      this.#correlation[2 * cell] = re;
-      this.#correlation[2 * cell + 1] = im;
-      this.#energy[cell] = energy;
+      this.#correlation[2 * block] = re;
+      this.#correlation[2 * block + 1] = im;
+      this.#energy[block] = energy;
     }
-    this.#count = completeCells;
+    this.#count = completeBlocks;
   }
 
-  /** Squared correlation of the window that ends with `cell`, 0…1. */
-  squaredCorrelation(cell: number): number {
+  /** Squared correlation of the window that ends with `block`, 0…1. */
+  squaredCorrelation(block: number): number {
     let re = 0;
     let im = 0;
     let energy = 0;
-    for (let index = cell - windowCells + 1; index <= cell; index++) {
+    for (let index = block - blocksPerWindow + 1; index <= block; index++) {
       re += this.#correlation[2 * index] as number;
       im += this.#correlation[2 * index + 1] as number;
       energy += this.#energy[index] as number;
     }
-    const laggedEnergy = energy - (this.#energy[cell] as number) + (this.#energy[cell - windowCells] as number);
+    const laggedEnergy = energy - (this.#energy[block] as number) + (this.#energy[block - blocksPerWindow] as number);
     const power = energy * laggedEnergy;
     return power > 0 ? (re * re + im * im) / power : 0;
   }
 
-  /** Phase rotation per sample in the window that ends with `cell`, radians. */
-  phaseRotation(cell: number): number {
+  /** Phase rotation per sample in the window that ends with `block`, radians. */
+  phaseRotation(block: number): number {
     let re = 0;
     let im = 0;
-    for (let index = cell - windowCells + 1; index <= cell; index++) {
+    for (let index = block - blocksPerWindow + 1; index <= block; index++) {
       re += this.#correlation[2 * index] as number;
       im += this.#correlation[2 * index + 1] as number;
     }
     return Math.atan2(im, re) / shortPeriod;
   }
 
-  /** Removes the first `cells` cells. */
-  dropFirst(cells: number): void {
-    this.#correlation.copyWithin(0, 2 * cells, 2 * this.#count);
-    this.#energy.copyWithin(0, cells, this.#count);
-    this.#count -= cells;
+  /** Removes the first `blockCount` cells. */
+  dropFirst(blockCount: number): void {
+    this.#correlation.copyWithin(0, 2 * blockCount, 2 * this.#count);
+    this.#energy.copyWithin(0, blockCount, this.#count);
+    this.#count -= blockCount;
   }
 
   clear(): void {
@@ -120,12 +120,12 @@ const squaredCorrelationMin = 0.16;
 /**
  * Number of cells between the first window above the threshold and the window that lies entirely in the short field.
  */
-const riseCells = 10;
+const risingEdgeBlocks = 10;
 /** Number of windows after the best one that are still above the threshold. */
-const fallCells = windowCells - 2;
+const fallingEdgeBlocks = blocksPerWindow - 2;
 
 /** Number of cells retained for the next window: the window's cells plus one reference cell. */
-const retainedCells = windowCells + 1;
+const retainedBlocks = blocksPerWindow + 1;
 
 /** The reason why a candidate was not a usable preamble. */
 export type RejectReason = EstimateFailure | 'carrier' | 'without Q';
@@ -135,21 +135,21 @@ export class PreambleDetector {
   /** Samples needed after the best window before it is examined. */
   readonly #lookaheadSamples: number;
   readonly #iq: Float32Array;
-  readonly #cells: AutocorrelationCells;
+  readonly #autocorrelator: BlockAutocorrelator;
   readonly #onReject: (reason: RejectReason) => void;
   #sampleCount = 0;
   /** Index in the stream of the first sample in the buffer. */
   #bufferStart = 0;
   /** The next cell that a window may end with. */
-  #nextCell = windowCells;
+  #nextBlock = blocksPerWindow;
 
   /** @param onReject called for every candidate that is not a usable preamble */
   constructor(trainingPattern: Uint8Array, onReject: (reason: RejectReason) => void) {
     this.#estimator = new ChannelEstimator(patternSigns(trainingPattern));
     this.#lookaheadSamples = estimateSamplesMin + this.#estimator.patternSamples;
-    const retainedSamples = this.#lookaheadSamples + (retainedCells + riseCells + 1) * cellSamples;
+    const retainedSamples = this.#lookaheadSamples + (retainedBlocks + risingEdgeBlocks + 1) * samplesPerBlock;
     this.#iq = new Float32Array(2 * (sliceSamples + retainedSamples));
-    this.#cells = new AutocorrelationCells(Math.ceil((sliceSamples + retainedSamples) / cellSamples));
+    this.#autocorrelator = new BlockAutocorrelator(Math.ceil((sliceSamples + retainedSamples) / samplesPerBlock));
     this.#onReject = onReject;
   }
 
@@ -157,8 +157,8 @@ export class PreambleDetector {
   restart(firstSample: number): void {
     this.#sampleCount = 0;
     this.#bufferStart = firstSample;
-    this.#nextCell = windowCells;
-    this.#cells.clear();
+    this.#nextBlock = blocksPerWindow;
+    this.#autocorrelator.clear();
   }
 
   /** Processes the next contiguous samples. Yields each preamble as soon as later samples cannot change it. */
@@ -167,7 +167,7 @@ export class PreambleDetector {
       const slice = iq.subarray(from, from + 2 * sliceSamples);
       this.#iq.set(slice, 2 * this.#sampleCount);
       this.#sampleCount += slice.length / 2;
-      this.#cells.measure(this.#iq, this.#sampleCount);
+      this.#autocorrelator.measure(this.#iq, this.#sampleCount);
       yield* this.#findPreambles(false);
       this.#compact();
     }
@@ -179,67 +179,67 @@ export class PreambleDetector {
   }
 
   *#findPreambles(isEndOfStream: boolean): Generator<Preamble, void> {
-    for (; this.#nextCell < this.#cells.count; this.#nextCell++) {
-      if (!(this.#cells.squaredCorrelation(this.#nextCell) >= squaredCorrelationMin)) continue;
-      if (!isEndOfStream && this.#sampleCount < (this.#nextCell + riseCells) * cellSamples + this.#lookaheadSamples)
+    for (; this.#nextBlock < this.#autocorrelator.count; this.#nextBlock++) {
+      if (!(this.#autocorrelator.squaredCorrelation(this.#nextBlock) >= squaredCorrelationMin)) continue;
+      if (!isEndOfStream && this.#sampleCount < (this.#nextBlock + risingEdgeBlocks) * samplesPerBlock + this.#lookaheadSamples)
         return;
-      const bestCell = this.#findBestWindow();
-      if (bestCell > this.#nextCell && bestCell === this.#nextCell + riseCells - 1) {
+      const peakBlock = this.#findPeakWindow();
+      if (peakBlock > this.#nextBlock && peakBlock === this.#nextBlock + risingEdgeBlocks - 1) {
         // The correlation is still rising at the end of the searched range, so continue the search for its peak from
         // there.
-        this.#nextCell = bestCell - 1;
+        this.#nextBlock = peakBlock - 1;
         continue;
       }
-      const preamble = this.#examineCandidate(bestCell);
+      const preamble = this.#examineCandidate(peakBlock);
       if (preamble !== undefined) yield preamble;
     }
   }
 
   /**
    * Returns the window with the highest correlation. It lies entirely in the short field, provided that the window
-   * ending with `#nextCell` is the first one that overlaps the field.
+   * ending with `#nextBlock` is the first one that overlaps the field.
    */
-  #findBestWindow(): number {
-    let bestCell = this.#nextCell;
+  #findPeakWindow(): number {
+    let bestCell = this.#nextBlock;
     let maxCorrelation = 0;
-    const end = Math.min(this.#nextCell + riseCells, this.#cells.count);
-    for (let cell = this.#nextCell; cell < end; cell++) {
-      const correlation = this.#cells.squaredCorrelation(cell);
+    const end = Math.min(this.#nextBlock + risingEdgeBlocks, this.#autocorrelator.count);
+    for (let block = this.#nextBlock; block < end; block++) {
+      const correlation = this.#autocorrelator.squaredCorrelation(block);
       if (correlation <= maxCorrelation) continue;
-      bestCell = cell;
+      bestCell = block;
       maxCorrelation = correlation;
     }
     return bestCell;
   }
 
-  #examineCandidate(cell: number): Preamble | undefined {
-    const end = (cell + 1) * cellSamples;
-    const result = this.#analyse(cell, end);
+  #examineCandidate(block: number): Preamble | undefined {
+    const end = (block + 1) * samplesPerBlock;
+    const result = this.#analyse(block, end);
     if (typeof result === 'string') {
       this.#onReject(result);
-      this.#nextCell = cell + fallCells;
+      this.#nextBlock = block + fallingEdgeBlocks;
       return undefined;
     }
     // Skip windows that would find this preamble again.
-    this.#nextCell = Math.floor((result.startSample + 2 * symbolTones) / cellSamples) + windowCells;
+    this.#nextBlock = Math.floor((result.startSample + 2 * fftSize) / samplesPerBlock) + blocksPerWindow;
     return { ...result, startSample: this.#bufferStart + result.startSample };
   }
 
-  #analyse(cell: number, end: number): Preamble | RejectReason {
+  #analyse(block: number, end: number): Preamble | RejectReason {
     if (isCarrier(this.#iq, end)) return 'carrier';
     if (lacksQuadrature(this.#iq, end)) return 'without Q';
     if (end + searchSamples > this.#sampleCount) return 'cut';
-    return this.#estimator.estimate(this.#iq, end, this.#sampleCount, this.#cells.phaseRotation(cell));
+    return this.#estimator.estimate(this.#iq, end, this.#sampleCount, this.#autocorrelator.phaseRotation(block));
   }
 
-  /** Drops all samples and cells that the window ending with `#nextCell` does not need. */
+  /** Drops all samples and cells that the window ending with `#nextBlock` does not need. */
   #compact(): void {
-    const cells = Math.min(this.#nextCell, this.#cells.count) - retainedCells;
-    if (cells <= 0) return;
-    this.#iq.copyWithin(0, 2 * cells * cellSamples, 2 * this.#sampleCount);
-    this.#sampleCount -= cells * cellSamples;
-    this.#bufferStart += cells * cellSamples;
-    this.#nextCell -= cells;
-    this.#cells.dropFirst(cells);
+    const blockCount = Math.min(this.#nextBlock, this.#autocorrelator.count) - retainedBlocks;
+    if (blockCount <= 0) return;
+    this.#iq.copyWithin(0, 2 * blockCount * samplesPerBlock, 2 * this.#sampleCount);
+    this.#sampleCount -= blockCount * samplesPerBlock;
+    this.#bufferStart += blockCount * samplesPerBlock;
+    this.#nextBlock -= blockCount;
+    this.#autocorrelator.dropFirst(blockCount);
   }
 }

@@ -47,7 +47,7 @@ interface SegmentByteRange {
 
 const segmentByteRanges = (
   { segments, datatype, channels, trailingBytes }: SampleRecording,
-  { path, size }: FilePart,
+  { path, size }: FileSlice,
 ): SegmentByteRange[] => {
   const strideBytes = datatype.bytesPerSample * channels;
   const end = size - trailingBytes;
@@ -81,7 +81,7 @@ const extractChannel = (iq: Float32Array, channels: number, channel: number): Fl
 };
 
 /** The part of a file with the samples and their headers: all of it, or one file in an archive. */
-class FilePart {
+class FileSlice {
   readonly #file: FileHandle;
   readonly #startOffset: number;
   readonly path: string;
@@ -105,12 +105,12 @@ class FilePart {
 
 /** Hashes the whole file while its samples are read, so that no byte is read twice. */
 class FileDigest {
-  readonly #file: FilePart;
+  readonly #file: FileSlice;
   readonly #expectedHash: string;
   readonly #hash: Hasher = createSha512();
   #position = 0;
 
-  constructor(file: FilePart, expected: string) {
+  constructor(file: FileSlice, expected: string) {
     this.#file = file;
     this.#expectedHash = expected;
   }
@@ -165,7 +165,7 @@ const errorCodeOrText = (error: unknown): string =>
 export class RecordedSource implements SampleSource {
   readonly #loadMetadata: () => Promise<RecordedFile>;
   readonly #channel: number;
-  #openFile: { file: FilePart; recording: SampleRecording; rateHz: number } | undefined;
+  #openFile: { file: FileSlice; recording: SampleRecording; rateHz: number } | undefined;
   remarks: readonly string[] = [];
 
   /**
@@ -203,7 +203,7 @@ export class RecordedSource implements SampleSource {
     }
     const file = await openFile(path);
     const { from, bytes } = part ?? { from: 0, bytes: (await file.stat()).size };
-    return { file: new FilePart(path, file, from, bytes), recording, rateHz };
+    return { file: new FileSlice(path, file, from, bytes), recording, rateHz };
   }
 
   /** Has no effect, because the settings of a recording are fixed. */
@@ -278,7 +278,7 @@ const openFile = async (path: string): Promise<FileHandle> => {
 };
 
 /** Reads until `bytes` is full. */
-const readFully = async (bytes: Uint8Array, file: FilePart, position: number): Promise<void> => {
+const readFully = async (bytes: Uint8Array, file: FileSlice, position: number): Promise<void> => {
   for (let filledBytes = 0; filledBytes < bytes.length; ) {
     const bytesRead = await file.read(bytes, filledBytes, bytes.length - filledBytes, position + filledBytes);
     if (bytesRead === 0)

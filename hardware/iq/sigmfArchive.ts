@@ -95,7 +95,7 @@ const readArchiveMetadata = async (path: string, file: FileHandle): Promise<Reco
 };
 
 /** @throws SourceError unless the archive has exactly one recording */
-export const describeArchive = async (path: string): Promise<RecordedFile> => {
+export const loadArchiveMetadata = async (path: string): Promise<RecordedFile> => {
   const file = await open(path, 'r');
   try {
     return await readArchiveMetadata(path, file);

@@ -3,7 +3,7 @@
 import { sleepUnlessAborted } from '../../timing/waiting.ts';
 import { Noise } from '../noise.ts';
 import { type SampleBlock, type SampleSource, type SourceClock, SourceError, type Tuning } from '../ports.ts';
-import { pilotSamples, symbolTones, toSamples, usedTones } from './preamble.ts';
+import { pilotSamples, fftSize, toSamples, usedTones } from './preamble.ts';
 
 /** Response of a channel, such as one end of a `SimulatedChannel`. */
 export interface ChannelResponse {
@@ -35,12 +35,12 @@ const signalLevel = 0.1;
 const msPerSecond = 1_000;
 /** Size of the simulated buffer, ms; older samples are lost. */
 const bufferMs = 500;
-const halfSymbol = symbolTones / 2;
+const halfSymbol = fftSize / 2;
 
 /** Impulse response of a channel: echo `n` has a delay of n − 32 samples. */
 const toImpulseResponse = (response: Float64Array): Float64Array => {
-  const period = toSamples(response).map((value) => (value * Math.sqrt(usedTones.length)) / symbolTones);
-  return Float64Array.from(period, (_, i) => period[(i + symbolTones) % (2 * symbolTones)] ?? 0);
+  const period = toSamples(response).map((value) => (value * Math.sqrt(usedTones.length)) / fftSize);
+  return Float64Array.from(period, (_, i) => period[(i + fftSize) % (2 * fftSize)] ?? 0);
 };
 
 /** Echoes weaker than this (90 dB below the signal) are skipped to save time. */
@@ -120,10 +120,10 @@ export class SimulatedSource implements SampleSource {
     const { clock } = this.#options;
     if (clock === undefined) return 0;
     const samplesPerMs = this.#tuning.rateHz / msPerSecond;
-    const untilCompleteMs = (this.#nextSample + blockSamples) / samplesPerMs - clock.elapsed();
-    if (untilCompleteMs > 0) await sleepUnlessAborted(clock, untilCompleteMs, signal);
-    if (untilCompleteMs > -bufferMs) return 0;
-    const lostSamples = Math.floor(-untilCompleteMs * samplesPerMs);
+    const blockReadyInMs = (this.#nextSample + blockSamples) / samplesPerMs - clock.elapsed();
+    if (blockReadyInMs > 0) await sleepUnlessAborted(clock, blockReadyInMs, signal);
+    if (blockReadyInMs > -bufferMs) return 0;
+    const lostSamples = Math.floor(-blockReadyInMs * samplesPerMs);
     this.#nextSample += lostSamples;
     return lostSamples;
   }

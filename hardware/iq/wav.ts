@@ -125,7 +125,7 @@ const readWavMetadata = async (path: string, file: FileHandle): Promise<Recorded
  * Reads the metadata of a WAV file.
  * @throws SourceError if it does not contain two-channel samples
  */
-export const describeWav = async (path: string): Promise<RecordedFile> => {
+export const loadWavMetadata = async (path: string): Promise<RecordedFile> => {
   const file = await open(path, 'r');
   try {
     return await readWavMetadata(path, file);

@@ -191,11 +191,11 @@ function* encodeColumnMajor(
   offset: number,
   step: number,
 ): Generator<Buffer> {
-  const [rows = 0, ...otherSizes] = sizes;
-  const columnCount = product(otherSizes);
+  const [rows = 0, ...trailingDimensions] = sizes;
+  const columnCount = product(trailingDimensions);
   const { bytes } = outputTypes[type];
   // The input is row-major, so compute the input index of each column in MATLAB's column-major order.
-  const inputIndices = Array.from({ length: columnCount }, (_, index) => rowMajorIndex(index, otherSizes));
+  const inputIndices = Array.from({ length: columnCount }, (_, index) => rowMajorIndex(index, trailingDimensions));
   for (let from = 0; from < columnCount; from += rowsPerBatch) {
     const columns = inputIndices.slice(from, from + rowsPerBatch);
     const block = Buffer.alloc(bytes * rows * columns.length);

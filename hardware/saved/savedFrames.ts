@@ -134,13 +134,13 @@ const inferTones = (frames: readonly Float64Array[], count: number): Int16Array 
 };
 
 /** Number of frames sampled to determine the tone order. */
-const framesSampled = 32;
+const sampledFrameCount = 32;
 
 const framesFromArray = (array: SavedArray, { isSingleFrame = false } = {}): SavedFrames => {
   const axes = findAxes(array, isSingleFrame);
   const valuesAt = createFrameExtractor(array, axes);
   const count = axisLength(array, axes.frames);
-  const sampleFrames = Array.from({ length: Math.min(count, framesSampled) }, (_, index) => valuesAt(index));
+  const sampleFrames = Array.from({ length: Math.min(count, sampledFrameCount) }, (_, index) => valuesAt(index));
   const tones = inferTones(sampleFrames, axisLength(array, axes.tones));
   const axisLabels = array.sizes.map((size, axis) => {
     const axisName = (['frames', 'receivers', 'transmitters', 'tones'] as const).find((name) => axes[name] === axis);
@@ -318,7 +318,7 @@ export const extractFrames = (variables: readonly SavedVariable[]): SavedFrames 
 /** Explains what a real-valued array probably contains. Amplitudes are never negative, and phases are not integers. */
 const explainRealArray = ({ name, real, sizes }: SavedArray): string => {
   const array = `its largest array, ${name} (${sizes.join(' × ')})`;
-  const sample = Array.from({ length: Math.min(real.length, numbersSampled) }, (_, index) => real[index] ?? 0);
+  const sample = Array.from({ length: Math.min(real.length, sampledValueCount) }, (_, index) => real[index] ?? 0);
   if (sample.every((value) => !(value < 0)))
     return `${array}, has no complex values, only amplitudes or features: use the original capture instead`;
   const lastDimension = sizes.at(-1) ?? 0;
@@ -331,4 +331,4 @@ const explainRealArray = ({ name, real, sizes }: SavedArray): string => {
 };
 
 /** Number of values sampled to guess what a real-valued array contains. */
-const numbersSampled = 65_536;
+const sampledValueCount = 65_536;

@@ -3,32 +3,32 @@
  * shares and upgrading shares stored by older versions.
  */
 import { z } from 'zod';
-import { base64, callerSchema, hex, operatorRoles, type Verbs } from '../declaration.ts';
+import { base64, callerSchema, hex, operatorRoles, type RpcMethodTable } from '../declaration.ts';
 import { envelopeSchema } from '../membership/envelope.ts';
 import {
   backupId,
-  base64Bytes,
+  fixedBase64Schema,
   base64Length,
-  clientName,
+  clientNameSchema,
   deliveryId,
-  operatorMethod,
+  operatorMethodOptions,
   timestampSchema,
-  validatorMethod,
+  validatorMethodOptions,
 } from './fields.ts';
 import { publicKeyBytes, sharesMax, sharesMin } from './limits.ts';
 
 /** An administrator's approval of a key (`approvalBytes`), stored so that others can verify it later. */
 const signedKeySchema = z.object({
   replaced: base64.max(base64Length(publicKeyBytes)).describe('The previous key, or empty if there was none.'),
-  challenge: base64Bytes(16),
-  signature: base64Bytes(64),
+  challenge: fixedBase64Schema(16),
+  signature: fixedBase64Schema(64),
   admin_proof: envelopeSchema.optional().describe("Absent if the administrator's client did not send it."),
 });
 export type SignedKey = z.infer<typeof signedKeySchema>;
 
 const clientKeySchema = z.object({
-  client_id: clientName,
-  public_key: base64Bytes(publicKeyBytes),
+  client_id: clientNameSchema,
+  public_key: fixedBase64Schema(publicKeyBytes),
   approved: z.boolean().describe('Whether the validators report the key as signed by an administrator.'),
   signed: signedKeySchema
     .optional()
@@ -36,15 +36,15 @@ const clientKeySchema = z.object({
 });
 export type ClientKey = z.infer<typeof clientKeySchema>;
 
-export const dealerVerbs = {
+export const dealerMethods = {
   'delivery.keys': {
     summary: "Returns the clients' public keys and their administrator approvals.",
-    request: z.object({ clients: z.array(clientName).min(1).max(sharesMax) }),
+    request: z.object({ clients: z.array(clientNameSchema).min(1).max(sharesMax) }),
     reply: z.object({
       clients: z.array(clientKeySchema).describe('The keys in request order. Unknown clients are omitted.'),
     }),
     askedBy: operatorRoles,
-    ...validatorMethod,
+    ...validatorMethodOptions,
   },
   'delivery.deposit': {
     summary:
@@ -59,19 +59,19 @@ export const dealerVerbs = {
       by: callerSchema,
     }),
     reply: z.object({ missing: z.int().min(0).describe('Number of shares still missing.') }),
-    ...operatorMethod,
+    ...operatorMethodOptions,
   },
   'delivery.reseal': {
     summary: "Replaces a share with one that is sealed for the client's current key.",
     request: z.object({
       delivery_id: deliveryId,
-      public_key: base64Bytes(publicKeyBytes),
+      public_key: fixedBase64Schema(publicKeyBytes),
       sealed_at: timestampSchema,
       share: base64,
       by: callerSchema,
     }),
     reply: z.object({ delivery_id: deliveryId }),
-    ...operatorMethod,
+    ...operatorMethodOptions,
   },
   'delivery.secret': {
     summary: 'Returns the public data of a shared secret, which an administrator needs to sign a new holder set.',
@@ -79,16 +79,16 @@ export const dealerVerbs = {
     reply: z.object({
       threshold: z.int().min(sharesMin).max(sharesMax),
       points: base64.describe('Commitments that new shares are verified against, 33 bytes each.'),
-      sealed: base64Bytes(32).describe('SHA-256 of the encrypted secret.'),
+      sealed: fixedBase64Schema(32).describe('SHA-256 of the encrypted secret.'),
       manifest: envelopeSchema.optional().describe('The signed manifest from when the secret was first shared.'),
       circle: envelopeSchema.optional().describe('The signed holder set, if the backup was created by resharing.'),
       reshare: z
-        .object({ reshare_id: hex(16), threshold: z.int(), to: z.array(clientName), signed: z.boolean() })
+        .object({ reshare_id: hex(16), threshold: z.int(), to: z.array(clientNameSchema), signed: z.boolean() })
         .optional()
         .describe('The resharing in progress.'),
     }),
     askedBy: operatorRoles,
-    ...validatorMethod,
+    ...validatorMethodOptions,
   },
   'delivery.upgrade': {
     summary:
@@ -99,6 +99,6 @@ export const dealerVerbs = {
       away: z.array(z.string()).describe('Validators that did not reply and therefore still have their backups.'),
       seen: z.array(backupId).describe('Secrets that were exposed to a validator and should be rotated.'),
     }),
-    ...operatorMethod,
+    ...operatorMethodOptions,
   },
-} as const satisfies Verbs;
+} as const satisfies RpcMethodTable;

@@ -4,10 +4,10 @@ import { base64, hex, operatorRoles } from '../declaration.ts';
 
 export const base64Length = (bytes: number): number => Math.ceil(bytes / 3) * 4;
 /** A base64 string that encodes exactly `length` bytes. */
-export const base64Bytes = (length: number) =>
+export const fixedBase64Schema = (length: number) =>
   base64.length(base64Length(length), `expected ${length} bytes in base64`);
 
-export const clientName = z
+export const clientNameSchema = z
   .string()
   .regex(/^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$/, 'expected 1 to 64 letters, digits or . _ @ -')
   .describe('Client name, such as alice.');
@@ -15,5 +15,5 @@ export const backupId = hex(16);
 export const deliveryId = hex(16);
 export const timestampSchema = z.int().min(0).max(Number.MAX_SAFE_INTEGER);
 
-export const validatorMethod = { answeredBy: ['validator'], any: false } as const;
-export const operatorMethod = { askedBy: operatorRoles, ...validatorMethod, audited: true } as const;
+export const validatorMethodOptions = { answeredBy: ['validator'], any: false } as const;
+export const operatorMethodOptions = { askedBy: operatorRoles, ...validatorMethodOptions, audited: true } as const;

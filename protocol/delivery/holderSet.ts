@@ -11,7 +11,7 @@ import { z } from 'zod';
 import { concatBytes, fromBase64, utf8 } from '../bytes.ts';
 import { equalBytes, hmacSha256, sha256 } from '../crypto.ts';
 import { openCurve } from './curve.ts';
-import { clientName } from './fields.ts';
+import { clientNameSchema } from './fields.ts';
 import type { Share } from './limits.ts';
 import { DeliveryError, keyBytes, publicKeyBytes, ShareError, sharesMin } from './limits.ts';
 import { extractKeyShare, verifyShareValue } from './reshare.ts';
@@ -28,7 +28,7 @@ const invitationSchema = z.object({
   threshold: z.int().min(sharesMin),
   /** Index of this holder's share. */
   place: z.int(),
-  to: z.array(z.object({ client_id: clientName, public_key: bytesSchema })).min(sharesMin),
+  to: z.array(z.object({ client_id: clientNameSchema, public_key: bytesSchema })).min(sharesMin),
   /** The signed holder set, as JSON. */
   signed: z.string().optional(),
 });
@@ -96,26 +96,26 @@ export const readReshareInvitation = (bytes: Uint8Array, share: Share, trust: Tr
   const { admin, document, signer } = verifyDocument('circle', JSON.parse(signedHolderSet), trust);
   if (admin === undefined) throw unsignedError();
   const { backup_id, signed_at, threshold, to: recipients } = document;
-  const invalidHolderSet = (reason: string): DeliveryError =>
+  const invalidHolderSetError = (reason: string): DeliveryError =>
     new DeliveryError('SIGNATURE_INVALID', `the list of new holders cannot be used: ${reason}`);
   if (reshare_id !== document.reshare_id || backup_id !== share.backupId)
-    throw invalidHolderSet('it belongs to a different resharing');
+    throw invalidHolderSetError('it belongs to a different resharing');
   const signedAt = BigInt(signed_at) * 1_000_000n;
   if (signedAt < admin.validFromNs || signedAt > admin.validToNs)
-    throw invalidHolderSet("the administrator's authorisation was not valid at the time of signing");
+    throw invalidHolderSetError("the administrator's authorisation was not valid at the time of signing");
   if (Math.abs(trust.nowMs - signed_at) > signatureAgeMsMax) {
     const formatDate = (ms: number): string => new Date(ms).toISOString().slice(0, 10);
-    throw invalidHolderSet(
+    throw invalidHolderSetError(
       `it was signed on ${formatDate(signed_at)} and today is ${formatDate(trust.nowMs)}; ask an administrator to sign it again with 'isochron delivery reshare'`,
     );
   }
-  if (!matchesSecret(document, share)) throw invalidHolderSet('it belongs to a different secret than this share');
+  if (!matchesSecret(document, share)) throw invalidHolderSetError('it belongs to a different secret than this share');
   const holders = recipients.map(({ client_id, public_key }) => {
     const key = fromBase64(public_key);
     return { client_id, public_key: key, fingerprint: fingerprintOf(key) };
   });
   if (new Set(holders.map(({ fingerprint }) => fingerprint)).size < recipients.length)
-    throw invalidHolderSet('the same key is listed under two names');
+    throw invalidHolderSetError('the same key is listed under two names');
   return { reshare_id, backup_id, threshold, place: shareIndex, to: holders, signed_at, signer };
 };
 

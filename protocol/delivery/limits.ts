@@ -36,11 +36,11 @@ export const secretBytesMax = 65_536;
 export const sharesMin = 2;
 export const sharesMax = 255;
 /** Length of one encrypted sub-share, which an old holder sends to a new holder during a resharing. */
-export const resharePartBytes = 114;
+export const sealedSubShareBytes = 114;
 /** Maximum length of a failure reason, in characters. */
 export const reasonCharsMax = 200;
 /** Maximum number of backups in one batch request. */
-export const batchMax = 50;
+export const batchSizeMax = 50;
 /** The only sealing algorithm so far (docs/wire.md). */
 export const sealAlgorithm = 'ecies-secp256k1-aes256gcm-1';
 

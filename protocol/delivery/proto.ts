@@ -126,8 +126,8 @@ export const grpcMethods = {
 export type GrpcMethod = keyof typeof grpcMethods;
 
 /** Trailing metadata keys for an error's code and its JSON details. */
-export const grpcErrorCode = 'isochron-code';
-export const grpcErrorDetails = 'isochron-details';
+export const grpcErrorCodeKey = 'isochron-code';
+export const grpcErrorDetailsKey = 'isochron-details';
 
 /** Loader options that represent bytes and numbers in the same way as the messages in `verbs.ts`. */
 export const grpcOptions = { keepCase: true, longs: Number, bytes: String, defaults: true, arrays: true } as const;
@@ -157,7 +157,7 @@ export const grpcDescriptor = () => ({
 export const grpcHealthService = 'grpc.health.v1.Health';
 
 /** Values of `ServingStatus`. */
-export const grpcHealth = { SERVING: 1, NOT_SERVING: 2 } as const;
+export const grpcServingStatus = { SERVING: 1, NOT_SERVING: 2 } as const;
 
 /** Describes the standard gRPC health service (`health.proto`), used by load balancers and `grpc_health_probe`. */
 export const grpcHealthDescriptor = () => {
@@ -166,7 +166,7 @@ export const grpcHealthDescriptor = () => {
     Health: { methods: { Check: types, Watch: { ...types, responseStream: true } } },
     HealthCheckRequest: { fields: { service: { type: 'string', id: 1 } } },
     HealthCheckResponse: { fields: { status: { type: 'ServingStatus', id: 1 } } },
-    ServingStatus: { values: { UNKNOWN: 0, ...grpcHealth, SERVICE_UNKNOWN: 3 } },
+    ServingStatus: { values: { UNKNOWN: 0, ...grpcServingStatus, SERVICE_UNKNOWN: 3 } },
   };
   return {
     options: { syntax: 'proto3' },

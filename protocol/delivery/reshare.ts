@@ -17,7 +17,7 @@ import { concatBytes, toHex, utf8 } from '../bytes.ts';
 import { aesGcmOpen, aesGcmSeal, equalBytes, sha256 } from '../crypto.ts';
 import type { RandomBytes } from '../identity/identity.ts';
 import { openCurve } from './curve.ts';
-import { clientName } from './fields.ts';
+import { clientNameSchema } from './fields.ts';
 import type { Share } from './limits.ts';
 import { keyBytes, publicKeyBytes, ShareError } from './limits.ts';
 import { openShare, type ShareContext, sealShare } from './seal.ts';
@@ -26,7 +26,7 @@ const { Point } = secp256k1;
 const { Fn } = Point;
 
 /** One Shamir share of the key for each holder, and the commitments that verify them. */
-export interface Dealing {
+export interface FeldmanShares {
   /** The coefficients times G, 33 bytes each. The first commits to the key itself and never changes. */
   readonly points: Uint8Array;
   /** The 32-byte values, for indexes starting at 1. */
@@ -36,7 +36,7 @@ export interface Dealing {
 const randomScalar = (random: RandomBytes): Uint8Array => Fn.toBytes(Fn.create(BigInt(`0x${toHex(random(keyBytes))}`)));
 
 /** Splits a key, or a share of a key, with Feldman's scheme. */
-export const feldmanSplit = (key: Uint8Array, total: number, threshold: number, random: RandomBytes): Dealing => {
+export const feldmanSplit = (key: Uint8Array, total: number, threshold: number, random: RandomBytes): FeldmanShares => {
   const coefficients = [key, ...Array.from({ length: threshold - 1 }, () => randomScalar(random))].map((item) =>
     Fn.fromBytes(item),
   );
@@ -129,7 +129,7 @@ export const sealSecret = (
   total: number,
   threshold: number,
   random: RandomBytes,
-): ResharableSecret & Dealing => {
+): ResharableSecret & FeldmanShares => {
   const key = randomScalar(random);
   const sealed = aesGcmSeal(key, zeroNonce, secret, emptyBytes);
   const dealing = feldmanSplit(key, total, threshold, random);
@@ -221,7 +221,7 @@ interface ReshareRecipients {
 const subShareSchema = z.object({
   /** Index of the share that was split. */
   place: z.int(),
-  client_id: clientName,
+  client_id: clientNameSchema,
   points: bytesSchema,
   /** The sub-share, sealed for the new holder. */
   sealed: bytesSchema,

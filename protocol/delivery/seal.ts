@@ -93,14 +93,14 @@ export const openShare = (
   if (sealed.length < sealOverheadBytes || sealed[0] !== formatVersion) throw new DecryptionError();
   const ephemeralKey = sealed.subarray(1, 1 + publicKeyBytes);
   const info = hkdfInfo(ephemeralKey, recipientKey, context);
-  const { key, nonce, macKey } = deriveKeys(agreeWith(curve, secret, ephemeralKey), info);
+  const { key, nonce, macKey } = deriveKeys(computeSharedSecret(curve, secret, ephemeralKey), info);
   const body = sealed.subarray(0, -macBytes);
   if (!equalBytes(hmacSha256(macKey, info, body), sealed.subarray(-macBytes))) throw new DecryptionError();
   return aesGcmOpen(key, nonce, body.subarray(1 + publicKeyBytes), info);
 };
 
 /** Performs the key agreement. An invalid ephemeral key causes a `DecryptionError`, like any other forgery. */
-const agreeWith = (curve: Curve, secret: Uint8Array, ephemeralKey: Uint8Array): Uint8Array => {
+const computeSharedSecret = (curve: Curve, secret: Uint8Array, ephemeralKey: Uint8Array): Uint8Array => {
   try {
     return curve.agree(secret, ephemeralKey);
   } catch (cause) {
@@ -113,7 +113,7 @@ const agreeWith = (curve: Curve, secret: Uint8Array, ephemeralKey: Uint8Array): 
 const domainSeparator = (purpose: string): Uint8Array => utf8(`isochron/delivery.${purpose}/v1`);
 
 /** The HPKE `info` value for sending a new secret to the server. */
-export const backupInfo: Uint8Array = utf8('isochron/backup/v1');
+export const backupHpkeInfo: Uint8Array = utf8('isochron/backup/v1');
 
 /** The fields common to all signed requests. */
 export interface SignedFields {
@@ -124,15 +124,15 @@ export interface SignedFields {
   readonly timestamp: number;
 }
 
-export type SignedKind = 'request' | 'batch' | 'confirm' | 'status' | 'contribute';
+export type SignedRequestKind = 'request' | 'batch' | 'confirm' | 'status' | 'contribute';
 
 /**
  * Returns the bytes that a client signs.
  * @param fields the request-specific fields, in the order given in docs/wire.md
  */
-export const requestBytes = (
+export const requestSigningInput = (
   cluster: string,
-  kind: SignedKind,
+  kind: SignedRequestKind,
   { client_id, nonce, timestamp }: SignedFields,
   fields: readonly (string | Uint8Array)[],
 ): Uint8Array =>
@@ -150,7 +150,7 @@ export const requestBytes = (
  * @param replacedKey the current key, or empty for a new client
  * @param challenge a single-use value issued by the server
  */
-export const approvalBytes = (
+export const approvalSigningInput = (
   cluster: string,
   clientId: string,
   publicKey: Uint8Array,
@@ -160,7 +160,7 @@ export const approvalBytes = (
   lengthPrefixed([domainSeparator('approval'), utf8(cluster), utf8(clientId), publicKey, replacedKey, challenge]);
 
 /** Returns the bytes that the server signs for a sealed share. They include the request nonce to prevent replay. */
-export const replyBytes = (cluster: string, context: ShareContext, nonce: string, sealed: Uint8Array): Uint8Array =>
+export const replySigningInput = (cluster: string, context: ShareContext, nonce: string, sealed: Uint8Array): Uint8Array =>
   lengthPrefixed([
     domainSeparator('answer'),
     utf8(cluster),
@@ -170,7 +170,7 @@ export const replyBytes = (cluster: string, context: ShareContext, nonce: string
   ]);
 
 /** Returns the bytes that a validator signs to certify its delivery server's key until `untilMs`. */
-export const serverKeyBytes = (cluster: string, key: Uint8Array, untilMs: number): Uint8Array =>
+export const serverKeySigningInput = (cluster: string, key: Uint8Array, untilMs: number): Uint8Array =>
   lengthPrefixed([domainSeparator('key'), utf8(cluster), key, u64Bytes(untilMs)]);
 
 /** Computes the confirmation proof, which requires the decrypted share. */

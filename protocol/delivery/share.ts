@@ -163,13 +163,13 @@ export const shareToText = (share: Share): string =>
  * @throws ShareError
  */
 export const shareFromText = (text: string): Share =>
-  firstShareIn(text, (problem) => emitWarningOnce('ISOCHRON_SEVERAL_SHARES', 'shareFromText: the text', problem));
+  parseFirstShare(text, (problem) => emitWarningOnce('ISOCHRON_SEVERAL_SHARES', 'shareFromText: the text', problem));
 
 /**
  * Returns the first share in a text, and calls `warn` if there are others.
  * @throws ShareError
  */
-export const firstShareIn = (text: string, warn: (problem: string) => void): Share => {
+export const parseFirstShare = (text: string, warn: (problem: string) => void): Share => {
   const [firstShare, ...otherShares] = sharesFromText(text);
   if (!isIntact(firstShare)) throw firstShare;
   if (otherShares.length > 0) warn(`contains ${otherShares.length + 1} shares, and only the first is used`);
@@ -189,19 +189,19 @@ export const sharesFromText = (text: string): readonly [ParsedShare, ...ParsedSh
   // Also search the raw email, because parts without a transfer encoding were not returned above.
   const rawTextShares = mailParts.length === 0 ? [] : parsePrefixedShares([text]).filter(isIntact);
   const distinctShares = new Map<unknown, ParsedShare>();
-  for (const parsed of [...prefixedShares, ...rawTextShares, ...parseWordShares(text, prefixedShares.length > 0)]) {
+  for (const parsed of [...prefixedShares, ...rawTextShares, ...parseMnemonicShares(text, prefixedShares.length > 0)]) {
     const key = isIntact(parsed) ? shareSummary(parsed) : parsed;
     if (!distinctShares.has(key)) distinctShares.set(key, parsed);
   }
   const [firstShare, ...otherShares] = distinctShares.values();
   const expected =
     text.length > inputCharsMax
-      ? tooLongText
+      ? tooLongMessage
       : `expected a line that begins with ${sharePrefix}, or the words of a printed share`;
   return [firstShare ?? new ShareError('share', expected), ...otherShares];
 };
 
-const tooLongText = `expected at most ${inputCharsMax} characters`;
+const tooLongMessage = `expected at most ${inputCharsMax} characters`;
 
 const catchShareError = <T>(parse: () => T): T | ShareError => {
   try {
@@ -213,37 +213,37 @@ const catchShareError = <T>(parse: () => T): T | ShareError => {
 };
 
 /** This many leading characters identify a share, because they include its index and random bytes. */
-const identifyingChars = 24;
+const uniquePrefixLength = 24;
 
 const parsePrefixedShares = (texts: readonly string[]): readonly ParsedShare[] => {
   const mentionedBackupIds = texts.flatMap(findBackupIds);
   const sections = texts
     .flatMap((text) => text.split(sharePrefixPattern).slice(1))
     .map((section) => ({
-      start: unwrapPastedText(section).slice(0, identifyingChars),
+      start: unwrapPastedText(section).slice(0, uniquePrefixLength),
       parsed: catchShareError(() => shareFromLines(section, mentionedBackupIds)),
     }));
   // Ignore a garbled share if it also appears intact, because the HTML part of an email often contains such a copy.
-  const intactStarts = new Set(sections.filter(({ parsed }) => isIntact(parsed)).map(({ start }) => start));
+  const validSharePrefixes = new Set(sections.filter(({ parsed }) => isIntact(parsed)).map(({ start }) => start));
   return sections
-    .filter(({ parsed, start }) => isIntact(parsed) || !intactStarts.has(start))
+    .filter(({ parsed, start }) => isIntact(parsed) || !validSharePrefixes.has(start))
     .map(({ parsed }) => parsed);
 };
 
 /** The length of the shortest mnemonic share. Text with fewer words is not parsed. */
-const shareWordsMin = 20;
+const mnemonicWordsMin = 20;
 
 /**
  * Parses shares written as mnemonic words. It tries the whole text as one share, then each paragraph, and then each
  * line.
  */
-const parseWordShares = (text: string, hasPrefix: boolean, separators = [/\n\s*\n/, /\n/]): readonly ParsedShare[] => {
+const parseMnemonicShares = (text: string, hasPrefix: boolean, separators = [/\n\s*\n/, /\n/]): readonly ParsedShare[] => {
   const bytes = hasPrefix ? undefined : catchShareError(() => fromWords(text));
   if (bytes instanceof Uint8Array) return [shareFromWords(bytes)];
   const [separator, ...finerSeparators] = separators;
   const parts = (separator === undefined ? [] : text.split(separator))
-    .filter((part) => (part.match(/[a-z]{4,}/gi) ?? []).length >= shareWordsMin)
-    .flatMap((part) => parseWordShares(part, sharePrefixPattern.test(part), finerSeparators));
+    .filter((part) => (part.match(/[a-z]{4,}/gi) ?? []).length >= mnemonicWordsMin)
+    .flatMap((part) => parseMnemonicShares(part, sharePrefixPattern.test(part), finerSeparators));
   return bytes === undefined || parts.some(isIntact) ? parts : [bytes];
 };
 
@@ -263,7 +263,7 @@ const findBackupIds = (text: string): readonly string[] =>
  * heading
  */
 const shareFromLines = (text: string, mentionedBackupIds: readonly string[]): Share => {
-  if (text.length > inputCharsMax) throw new ShareError('share', tooLongText);
+  if (text.length > inputCharsMax) throw new ShareError('share', tooLongMessage);
   const lines = text.split(/\r\n?|\n/).map(unwrapPastedText);
   const hasSummary = findBackupIds(text).length > 0;
   const lastLineIndex = lines.findIndex((line) => !/^[\w+/]*$/.test(line));
@@ -289,7 +289,7 @@ const shareFromLines = (text: string, mentionedBackupIds: readonly string[]): Sh
 const resharedMarker = 1;
 
 /** Maximum value length for the word form. Longer shares would take an hour to type. */
-const wordFormBytesMax = 255;
+const mnemonicBytesMax = 255;
 
 /**
  * Encodes a share as words, without the commitments. A 32-byte key takes 45 words. Returns undefined if the secret is
@@ -304,7 +304,7 @@ export const shareToWords = ({
   total,
   value,
 }: Share): readonly string[] | undefined => {
-  if (bytes[0] === 2 || value.length > wordFormBytesMax) return undefined;
+  if (bytes[0] === 2 || value.length > mnemonicBytesMax) return undefined;
   const header = Uint8Array.of(...(isReshared ? [resharedMarker] : []), threshold, total, index);
   return toWords(concatBytes(header, fromHex(backupId), value));
 };

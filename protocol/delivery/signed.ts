@@ -12,9 +12,9 @@ import type { AdminProof } from '../membership/types.ts';
 import { verifyAdminProof } from '../membership/verify.ts';
 import { decodeNkeyPublic, toBase32 } from '../nkeys.ts';
 import type { SignedKey } from './dealerVerbs.ts';
-import { clientName } from './fields.ts';
+import { clientNameSchema } from './fields.ts';
 import { DeliveryError, sharesMax, sharesMin } from './limits.ts';
-import { approvalBytes } from './seal.ts';
+import { approvalSigningInput } from './seal.ts';
 
 /** Returns a fingerprint for comparing keys by phone: 80 bits of the digest, in groups of four characters. */
 export const fingerprintOf = (publicKey: Uint8Array): string =>
@@ -22,7 +22,7 @@ export const fingerprintOf = (publicKey: Uint8Array): string =>
     .toLowerCase()
     .replace(/.{4}(?!$)/g, '$&-');
 
-const recipientSchema = z.object({ client_id: clientName, public_key: base64 });
+const recipientSchema = z.object({ client_id: clientNameSchema, public_key: base64 });
 const thresholdSchema = z.int().min(sharesMin).max(sharesMax);
 const unixMsSchema = z.int().min(0);
 
@@ -127,12 +127,12 @@ export const verifyDocument = <K extends DocumentKind>(
  * Clients up to version 0.2 did not send the authorisation, so those in `known` are then tried instead.
  */
 export const findApprovingAdmin = (
-  { cluster, systemKey, known: knownAdmins = [] }: KeyTrust,
+  { cluster, systemKey, known: knownAdmins = [] }: KeyTrustOptions,
   { clientId, publicKey }: { readonly clientId: string; readonly publicKey: Uint8Array },
   { admin_proof, challenge, replaced: replacedKey, signature }: SignedKey,
 ): AdminProof | undefined => {
   try {
-    const signedBytes = approvalBytes(cluster, clientId, publicKey, fromBase64(replacedKey), fromBase64(challenge));
+    const signedBytes = approvalSigningInput(cluster, clientId, publicKey, fromBase64(replacedKey), fromBase64(challenge));
     const candidates = admin_proof === undefined ? knownAdmins : [verifyAdminProof(admin_proof, { systemKey })];
     return candidates.find(
       ({ clusterId, peerId }) =>
@@ -144,7 +144,7 @@ export const findApprovingAdmin = (
   }
 };
 
-export interface KeyTrust {
+export interface KeyTrustOptions {
   readonly cluster: string;
   /** The cluster's public system key (`U…`). */
   readonly systemKey: string;

@@ -7,25 +7,25 @@
  * without reconstructing the secret.
  */
 import { z } from 'zod';
-import { allRoles, base64, callerSchema, hex, observerRoles, type Verbs } from '../declaration.ts';
+import { allRoles, base64, callerSchema, hex, observerRoles, type RpcMethodTable } from '../declaration.ts';
 import { envelopeSchema } from '../membership/envelope.ts';
-import { dealerVerbs } from './dealerVerbs.ts';
+import { dealerMethods } from './dealerVerbs.ts';
 import {
   backupId,
-  base64Bytes,
+  fixedBase64Schema,
   base64Length,
-  clientName,
+  clientNameSchema,
   deliveryId,
-  operatorMethod,
+  operatorMethodOptions,
   timestampSchema,
-  validatorMethod,
+  validatorMethodOptions,
 } from './fields.ts';
 import {
-  batchMax,
+  batchSizeMax,
   curveSignatureBytes,
   publicKeyBytes,
   reasonCharsMax,
-  resharePartBytes,
+  sealedSubShareBytes,
   sealAlgorithm,
   secretBytesMax,
   sharesMax,
@@ -37,9 +37,9 @@ const statusSchema = z.enum(statuses, `expected one of ${statuses.join(', ')}`);
 const reasonSchema = z.string().max(reasonCharsMax);
 
 const signatureFields = {
-  nonce: base64Bytes(16).describe('A random value that is unique to this request.'),
+  nonce: fixedBase64Schema(16).describe('A random value that is unique to this request.'),
   timestamp: timestampSchema.describe('When the request was signed.'),
-  signature: base64Bytes(curveSignatureBytes).describe(
+  signature: fixedBase64Schema(curveSignatureBytes).describe(
     "The client's signature over the fields listed in docs/wire.md.",
   ),
 };
@@ -49,75 +49,75 @@ const algorithmSchema = z
   .optional()
   .describe('The algorithm that seals the share.');
 
-const shareRequest = z.object({
-  client_id: clientName,
+const shareRequestSchema = z.object({
+  client_id: clientNameSchema,
   backup_id: backupId,
-  client_public_key: base64Bytes(publicKeyBytes).describe('Must match the registered key.'),
+  client_public_key: fixedBase64Schema(publicKeyBytes).describe('Must match the registered key.'),
   ...signatureFields,
   algorithm: algorithmSchema,
 });
-export type ShareRequest = z.infer<typeof shareRequest>;
+export type ShareRequest = z.infer<typeof shareRequestSchema>;
 
-const shareReply = z.object({
+const shareReplySchema = z.object({
   delivery_id: deliveryId,
   encrypted_share: base64,
-  signature: base64Bytes(64).describe('Ed25519 signature by `server_key`.'),
+  signature: fixedBase64Schema(64).describe('Ed25519 signature by `server_key`.'),
   timestamp: timestampSchema.describe('When the share was sealed.'),
   share: z.int().min(1).max(sharesMax).describe('Index of the share in its backup.'),
-  server_key: base64Bytes(32),
+  server_key: fixedBase64Schema(32),
   server_key_until: timestampSchema,
-  server_key_proof: base64Bytes(64).describe("Signature by the validator's member key that certifies `server_key`."),
+  server_key_proof: fixedBase64Schema(64).describe("Signature by the validator's member key that certifies `server_key`."),
   algorithm: algorithmSchema,
   system_key: z.string().max(64).optional().describe("The cluster's public system key (`U…`)."),
-  system_key_proof: base64Bytes(32)
+  system_key_proof: fixedBase64Schema(32)
     .optional()
     .describe("A MAC from the share's creator that authenticates `system_key`."),
 });
-export type ShareReply = z.infer<typeof shareReply>;
+export type ShareReply = z.infer<typeof shareReplySchema>;
 
-const batchRequest = z.object({
-  client_id: clientName,
-  backup_ids: z.array(backupId).min(1).max(batchMax),
-  client_public_key: base64Bytes(publicKeyBytes).describe('Must match the registered key.'),
+const batchRequestSchema = z.object({
+  client_id: clientNameSchema,
+  backup_ids: z.array(backupId).min(1).max(batchSizeMax),
+  client_public_key: fixedBase64Schema(publicKeyBytes).describe('Must match the registered key.'),
   ...signatureFields,
   algorithm: algorithmSchema,
 });
-export type BatchRequest = z.infer<typeof batchRequest>;
+export type BatchRequest = z.infer<typeof batchRequestSchema>;
 
 const rejectedShareSchema = z.object({ backup_id: backupId, code: z.string(), message: z.string() });
-const batchReply = z.object({
-  shares: z.array(shareReply.extend({ backup_id: backupId })),
+const batchReplySchema = z.object({
+  shares: z.array(shareReplySchema.extend({ backup_id: backupId })),
   refused: z
     .array(rejectedShareSchema)
     .describe(
       'Undelivered shares, each with the error code that an individual request would return. Retry shares that failed with `BATCH_FULL`.',
     ),
 });
-export type BatchReply = z.infer<typeof batchReply>;
+export type BatchReply = z.infer<typeof batchReplySchema>;
 
 const confirmationSchema = z.object({
   delivery_id: deliveryId,
-  client_id: clientName,
+  client_id: clientNameSchema,
   received_successfully: z.boolean(),
-  proof: base64Bytes(32)
+  proof: fixedBase64Schema(32)
     .optional()
     .describe('Proof that the client has read the share. Required if `received_successfully` is true.'),
   reason: reasonSchema.optional().describe('Why the share was not received.'),
   ...signatureFields,
-  evidence: base64Bytes(curveSignatureBytes)
+  evidence: fixedBase64Schema(curveSignatureBytes)
     .optional()
     .describe("For a share created by resharing, a signature made with the share's value."),
 });
 export type Confirmation = z.infer<typeof confirmationSchema>;
-const confirmationReply = z.object({ confirmed: z.boolean(), message: z.string() });
-export type ConfirmationReply = z.infer<typeof confirmationReply>;
+const confirmationReplySchema = z.object({ confirmed: z.boolean(), message: z.string() });
+export type ConfirmationReply = z.infer<typeof confirmationReplySchema>;
 
-const statusQuery = z.object({ delivery_id: deliveryId, client_id: clientName, ...signatureFields });
-export type StatusQuery = z.infer<typeof statusQuery>;
+const statusQuerySchema = z.object({ delivery_id: deliveryId, client_id: clientNameSchema, ...signatureFields });
+export type StatusQuery = z.infer<typeof statusQuerySchema>;
 
 const deliveryRecordSchema = z.object({
   delivery_id: deliveryId,
-  client_id: clientName,
+  client_id: clientNameSchema,
   backup_id: backupId,
   status: statusSchema,
   created_at: timestampSchema,
@@ -136,11 +136,11 @@ const deliveryRecordSchema = z.object({
 export type DeliveryRecord = z.infer<typeof deliveryRecordSchema>;
 
 const contributionSchema = z.object({
-  client_id: clientName,
+  client_id: clientNameSchema,
   reshare_id: hex(16),
   points: base64.describe('Commitments that the parts are verified against, 33 bytes each.'),
   parts: z
-    .array(base64Bytes(resharePartBytes))
+    .array(fixedBase64Schema(sealedSubShareBytes))
     .min(sharesMin)
     .max(sharesMax)
     .describe("One part for each new client, sealed for that client's key."),
@@ -148,14 +148,14 @@ const contributionSchema = z.object({
   marks: base64.optional().describe('A 16-byte MAC for each new client that authenticates the system key.'),
 });
 export type Contribution = z.infer<typeof contributionSchema>;
-const contributionReply = z.object({
+const contributionReplySchema = z.object({
   taken: z.int().min(0).max(sharesMax).describe('Number of clients that have contributed.'),
   needed: z.int().min(0).max(sharesMax),
 });
-export type ContributionReply = z.infer<typeof contributionReply>;
+export type ContributionReply = z.infer<typeof contributionReplySchema>;
 
 const holderSchema = z.object({
-  client_id: clientName,
+  client_id: clientNameSchema,
   since: timestampSchema.describe('When the key was registered, or when the client was removed.'),
   state: z
     .enum(['approved', 'registered', 'removed'])
@@ -202,7 +202,7 @@ const backupName = z
   .regex(/^[^\p{Cc}\p{Cf}\p{Zl}\p{Zp}]*$/u, 'expected one line of text');
 
 /** Maximum number of deliveries in one reply. */
-export const deliveriesListedMax = 500;
+export const deliveriesPerReplyMax = 500;
 
 const deliveryCountsSchema = z.object({
   PENDING: z.int().min(0),
@@ -215,7 +215,7 @@ export type DeliveryCounts = z.infer<typeof deliveryCountsSchema>;
 const secondsSchema = z.number().min(0);
 
 const approvalSchema = z.object({
-  signature: base64Bytes(64).describe('Signature over the fields listed in docs/wire.md.'),
+  signature: fixedBase64Schema(64).describe('Signature over the fields listed in docs/wire.md.'),
   admin_proof: z
     .unknown()
     .optional()
@@ -224,35 +224,35 @@ const approvalSchema = z.object({
 export type Approval = z.infer<typeof approvalSchema>;
 
 /** Any role may call these methods because the holder signs each request. */
-const clientMethod = { askedBy: allRoles, ...validatorMethod } as const;
-const observerMethod = { askedBy: observerRoles, ...validatorMethod } as const;
+const clientMethodOptions = { askedBy: allRoles, ...validatorMethodOptions } as const;
+const observerMethodOptions = { askedBy: observerRoles, ...validatorMethodOptions } as const;
 
-export const deliveryVerbs = {
-  ...dealerVerbs,
+export const deliveryMethods = {
+  ...dealerMethods,
   'delivery.register': {
     summary: 'Registers the public key of a client that will hold shares.',
     request: z.object({
-      client_id: clientName,
-      public_key: base64Bytes(publicKeyBytes),
+      client_id: clientNameSchema,
+      public_key: fixedBase64Schema(publicKeyBytes),
       replace: z.boolean().optional().describe("Allows replacing the client's existing key. Requires `approval`."),
       approval: approvalSchema.optional().describe("An administrator's signature."),
       by: callerSchema,
     }),
     reply: z.object({
-      client_id: clientName,
+      client_id: clientNameSchema,
       held: z
         .array(backupId)
         .optional()
         .describe('If a key was replaced, the backups in which the client had a share.'),
       names: backupNamesSchema,
     }),
-    ...operatorMethod,
+    ...operatorMethodOptions,
   },
   'delivery.create': {
     summary: 'Splits a secret into shares and stores one for each client.',
     request: z.object({
       threshold: z.int().min(sharesMin).max(sharesMax).describe('Number of shares needed to recover the secret.'),
-      to: z.array(clientName).min(sharesMin).max(sharesMax),
+      to: z.array(clientNameSchema).min(sharesMin).max(sharesMax),
       secret: z
         .base64()
         .max(base64Length(secretBytesMax + 64))
@@ -262,40 +262,40 @@ export const deliveryVerbs = {
     }),
     reply: z.object({
       backup_id: backupId,
-      deliveries: z.array(z.object({ client_id: clientName, delivery_id: deliveryId })),
-      unapproved: z.array(clientName).optional().describe('Clients whose key was not signed by an administrator.'),
+      deliveries: z.array(z.object({ client_id: clientNameSchema, delivery_id: deliveryId })),
+      unapproved: z.array(clientNameSchema).optional().describe('Clients whose key was not signed by an administrator.'),
     }),
-    ...operatorMethod,
+    ...operatorMethodOptions,
   },
   'delivery.request': {
     summary: "Returns a client's share, sealed for its key.",
-    request: shareRequest,
-    reply: shareReply,
-    ...clientMethod,
+    request: shareRequestSchema,
+    reply: shareReplySchema,
+    ...clientMethodOptions,
   },
   'delivery.batch': {
     summary: "Fetches a client's shares for several backups with a single signed request.",
-    request: batchRequest,
-    reply: batchReply,
-    ...clientMethod,
+    request: batchRequestSchema,
+    reply: batchReplySchema,
+    ...clientMethodOptions,
   },
   'delivery.confirm': {
     summary: 'Reports whether a client could read its share, with a proof.',
     request: confirmationSchema,
-    reply: confirmationReply,
-    ...clientMethod,
+    reply: confirmationReplySchema,
+    ...clientMethodOptions,
   },
   'delivery.status': {
     summary: 'Returns the status of a delivery to its client.',
-    request: statusQuery,
+    request: statusQuerySchema,
     reply: deliveryRecordSchema,
-    ...clientMethod,
+    ...clientMethodOptions,
   },
   'delivery.contribute': {
     summary: "Submits a holder's contribution to a resharing.",
     request: contributionSchema,
-    reply: contributionReply,
-    ...clientMethod,
+    reply: contributionReplySchema,
+    ...clientMethodOptions,
   },
   'delivery.reshare': {
     summary: 'Starts resharing a backup to other clients without recovering the secret, or reports resharing progress.',
@@ -308,7 +308,7 @@ export const deliveryVerbs = {
         .optional()
         .describe('Number of new shares needed to recover the secret.'),
       to: z
-        .array(clientName)
+        .array(clientNameSchema)
         .min(sharesMin)
         .max(sharesMax)
         .optional()
@@ -326,17 +326,17 @@ export const deliveryVerbs = {
         ),
       next_backup_id: backupId.optional().describe('The backup ID of the new shares.'),
       threshold: z.int().min(sharesMin).max(sharesMax).optional(),
-      to: z.array(clientName).optional(),
+      to: z.array(clientNameSchema).optional(),
       needed: z.int().min(0).optional().describe('Number of clients that must contribute.'),
-      from: z.array(clientName).optional().describe('Clients that can contribute.'),
-      taken: z.array(clientName).optional().describe('Clients that have contributed.'),
-      refused: z.array(clientName).optional().describe('Clients whose contribution did not match their share.'),
+      from: z.array(clientNameSchema).optional().describe('Clients that can contribute.'),
+      taken: z.array(clientNameSchema).optional().describe('Clients that have contributed.'),
+      refused: z.array(clientNameSchema).optional().describe('Clients whose contribution did not match their share.'),
       unproven: z
-        .array(clientName)
+        .array(clientNameSchema)
         .optional()
         .describe('Clients that confirmed their new share without a proof because they run an older release.'),
     }),
-    ...operatorMethod,
+    ...operatorMethodOptions,
   },
   'delivery.verify': {
     summary: 'Asks the holders of one backup, or of all backups, to prove that they can still read their shares.',
@@ -345,45 +345,45 @@ export const deliveryVerbs = {
       asked: z.int().min(0),
       waiting: z.int().min(0).describe('Number of shares that are not confirmed yet.'),
     }),
-    ...operatorMethod,
+    ...operatorMethodOptions,
   },
   'delivery.remove': {
     summary:
       'Stops delivering shares to a client. Its name stays reserved, and only an administrator can register it again.',
-    request: z.object({ client_id: clientName, by: callerSchema }),
+    request: z.object({ client_id: clientNameSchema, by: callerSchema }),
     reply: z.object({
-      client_id: clientName,
+      client_id: clientNameSchema,
       held: z.array(backupId).describe('Current backups in which the client has a share.'),
       waiting: z.array(backupId).describe('Backups for which delivery to this client was cancelled.'),
       names: backupNamesSchema,
     }),
-    ...operatorMethod,
+    ...operatorMethodOptions,
   },
   'delivery.holders': {
     summary: 'Lists the clients, sorted by name.',
-    request: z.object({ after: clientName.optional().describe('The `next` value from the previous reply.') }),
+    request: z.object({ after: clientNameSchema.optional().describe('The `next` value from the previous reply.') }),
     reply: z.object({
       holders: z.array(holderSchema),
-      next: clientName.optional().describe('The cursor for the next page. Absent on the last page.'),
+      next: clientNameSchema.optional().describe('The cursor for the next page. Absent on the last page.'),
     }),
-    ...observerMethod,
+    ...observerMethodOptions,
   },
   'delivery.ready': {
     summary: 'Succeeds if this validator can deliver shares now, and returns an error otherwise.',
     request: z.object({}),
     reply: z.object({}),
     askedBy: ['validator'],
-    ...validatorMethod,
+    ...validatorMethodOptions,
   },
   'delivery.list': {
     summary: 'Lists deliveries, newest first. The reply includes the history if a single delivery is selected.',
     request: z.object({
       id: hex(16).optional().describe('A delivery ID or backup ID.'),
-      client_id: clientName.optional(),
+      client_id: clientNameSchema.optional(),
       status: statusSchema.optional(),
       overdue: z.boolean().optional().describe('Lists only deliveries with an outstanding proof request.'),
       before: z.int().min(0).optional().describe('The `next` value from the previous reply.'),
-      limit: z.int().min(1).max(deliveriesListedMax).optional(),
+      limit: z.int().min(1).max(deliveriesPerReplyMax).optional(),
     }),
     reply: z.object({
       counts: deliveryCountsSchema,
@@ -394,21 +394,21 @@ export const deliveryVerbs = {
       next: z.int().min(0).optional().describe('The cursor for the next page. Absent on the last page.'),
       client: z
         .object({
-          public_key: base64Bytes(publicKeyBytes).optional().describe('Absent if the client is not registered.'),
-          challenge: base64Bytes(16).describe(
+          public_key: fixedBase64Schema(publicKeyBytes).optional().describe('Absent if the client is not registered.'),
+          challenge: fixedBase64Schema(16).describe(
             'A single-use challenge that an administrator must sign to change the key.',
           ),
         })
         .optional()
         .describe('The client specified in the request.'),
     }),
-    ...observerMethod,
+    ...observerMethodOptions,
   },
   'delivery.retry': {
     summary: 'Retries a failed delivery.',
     request: z.object({ delivery_id: deliveryId, by: callerSchema }),
     reply: deliveryRecordSchema,
-    ...operatorMethod,
+    ...operatorMethodOptions,
   },
   'delivery.repair': {
     summary: 'Checks the stored deliveries for corruption and inconsistencies, and repairs them where possible.',
@@ -419,7 +419,7 @@ export const deliveryVerbs = {
     reply: z.object({
       found: z.array(z.object({ problem: z.string(), count: z.int().min(1), mended: z.boolean() })),
     }),
-    ...operatorMethod,
+    ...operatorMethodOptions,
   },
   'delivery.restore': {
     summary: 'Lists the daily backups of the delivery database, newest first, or restores one.',
@@ -439,7 +439,7 @@ export const deliveryVerbs = {
         ),
       names: backupNamesSchema,
     }),
-    ...operatorMethod,
+    ...operatorMethodOptions,
   },
   'delivery.name': {
     summary: 'Sets the display name of a backup.',
@@ -449,7 +449,7 @@ export const deliveryVerbs = {
       by: callerSchema,
     }),
     reply: z.object({ backup_id: backupId }),
-    ...operatorMethod,
+    ...operatorMethodOptions,
   },
   'delivery.log': {
     summary: 'Returns the secret-sharing audit log, oldest first.',
@@ -458,14 +458,14 @@ export const deliveryVerbs = {
         .partial()
         .optional()
         .describe('The last event from the previous reply, or a start time.'),
-      client_id: clientName.optional(),
+      client_id: clientNameSchema.optional(),
       backup_id: backupId.optional(),
-      limit: z.int().min(1).max(deliveriesListedMax).optional(),
+      limit: z.int().min(1).max(deliveriesPerReplyMax).optional(),
     }),
     reply: z.object({
       events: z.array(deliveryEventSchema).describe('The events. An empty list marks the end of the log.'),
     }),
-    ...observerMethod,
+    ...observerMethodOptions,
   },
   'delivery.follow': {
     summary: 'Asks another validator to catch up with the delivery log and report its position.',
@@ -490,7 +490,7 @@ export const deliveryVerbs = {
         .describe('Whether the validator supports log commands. Absent in versions that write SQL to the log.'),
     }),
     askedBy: ['validator'],
-    ...validatorMethod,
+    ...validatorMethodOptions,
   },
   'delivery.profile': {
     summary: 'Returns the time spent in each delivery step.',
@@ -506,6 +506,6 @@ export const deliveryVerbs = {
       kept: z.int().min(0).optional().describe('Number of shares and resharing parts that validators can read.'),
       steps: z.array(z.object({ step: z.string(), count: z.int().min(0), mean: secondsSchema, p99: secondsSchema })),
     }),
-    ...observerMethod,
+    ...observerMethodOptions,
   },
-} as const satisfies Verbs;
+} as const satisfies RpcMethodTable;

@@ -44,9 +44,9 @@ export const fromWords = (text: string): Uint8Array | undefined => {
   const unknownCount = inputWords.filter((word) => indexOfWord(word) === undefined).length;
   if (inputWords.length < wordsMin || inputWords.length > wordsMax || 2 * unknownCount >= inputWords.length)
     return undefined;
-  const bytesInTypedOrder =
+  const bytesInInputOrder =
     unknownCount === 0 ? decodeIfChecksumValid(inputWords.map((word) => indexOfWord(word) ?? 0)) : undefined;
-  return bytesInTypedOrder ?? decode(sortNumberedWords(tokens) ?? inputWords);
+  return bytesInInputOrder ?? decode(sortNumberedWords(tokens) ?? inputWords);
 };
 
 const isNumber = (token = ''): boolean => /^\d/.test(token);

@@ -115,5 +115,5 @@ export const pseudonymOf = (featureKey: Uint8Array, epoch: number, counter: numb
   hmacSha256(featureKey, labels.pseudonym, u32Bytes(epoch), u32Bytes(counter)).slice(0, pseudonymBytes);
 
 /** Computes the proof for `mat.issue` that a device holds the key behind its pseudonym. */
-export const matProof = (featureKey: Uint8Array, epoch: number, pseudonym: Uint8Array): Uint8Array =>
+export const computeTokenRequestProof = (featureKey: Uint8Array, epoch: number, pseudonym: Uint8Array): Uint8Array =>
   hmacSha256(featureKey, labels.proof, u32Bytes(epoch), pseudonym);

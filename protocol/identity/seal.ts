@@ -3,7 +3,7 @@
  * HKDF-SHA256 and AES-256-GCM. Existing libraries need the private key, but an identity only exposes key agreement.
  */
 import { concatBytes, utf8 } from '../bytes.ts';
-import { aesGcmOpen, aesGcmSeal, createAgreer, hmacSha256 } from '../crypto.ts';
+import { aesGcmOpen, aesGcmSeal, createKeyAgreement, hmacSha256 } from '../crypto.ts';
 import { DecryptionError } from '../cryptoTypes.ts';
 import type { FeatureKeys } from './featureKeys.ts';
 import type { RandomBytes } from './identity.ts';
@@ -69,7 +69,7 @@ export const sealFor = (
   context: SealContext,
   random: RandomBytes,
 ): Uint8Array => {
-  const { publicKey: ephemeralKey, agree } = createAgreer(random(32));
+  const { publicKey: ephemeralKey, agree } = createKeyAgreement(random(32));
   const { key, nonce } = keySchedule(sharedSecret(agree(publicKey), ephemeralKey, publicKey), context);
   return concatBytes(ephemeralKey, aesGcmSeal(key, nonce, plaintext, context.aad ?? emptyBytes));
 };
@@ -91,12 +91,12 @@ export const openSealed = (
 ): Uint8Array => {
   if (sealed.length < publicKeyBytes) throw new DecryptionError();
   const ephemeralKey = sealed.slice(0, publicKeyBytes);
-  const { key, nonce } = keySchedule(sharedSecret(agreeWith(agree, ephemeralKey), ephemeralKey, publicKey), context);
+  const { key, nonce } = keySchedule(sharedSecret(computeDhSecret(agree, ephemeralKey), ephemeralKey, publicKey), context);
   return aesGcmOpen(key, nonce, sealed.subarray(publicKeyBytes), context.aad ?? emptyBytes);
 };
 
 /** Performs the key agreement. A small-order ephemeral key causes a `DecryptionError`, like any other forgery. */
-const agreeWith = (agree: SealRecipient['agree'], ephemeralKey: Uint8Array): Uint8Array => {
+const computeDhSecret = (agree: SealRecipient['agree'], ephemeralKey: Uint8Array): Uint8Array => {
   try {
     return agree(ephemeralKey);
   } catch (cause) {

@@ -3,12 +3,12 @@
  * HPKE. It is safe to use one key for both signing and decryption (https://eprint.iacr.org/2021/509).
  */
 import { ed25519 } from '@noble/curves/ed25519.js';
-import { createAgreer } from '../crypto.ts';
+import { createKeyAgreement } from '../crypto.ts';
 import type { RandomBytes } from './identity.ts';
 import { openSealed, type SealContext, sealFor } from './seal.ts';
 
 /** @param publicKey a 32-byte Ed25519 key */
-export const sealToSigner = (
+export const encryptToSigningKey = (
   publicKey: Uint8Array,
   plaintext: Uint8Array,
   context: SealContext,
@@ -16,5 +16,5 @@ export const sealToSigner = (
 ): Uint8Array => sealFor(ed25519.utils.toMontgomery(publicKey), plaintext, context, random);
 
 /** @throws DecryptionError if the key or context is wrong, or if the data was modified */
-export const openAsSigner = (seed: Uint8Array, sealed: Uint8Array, context: SealContext): Uint8Array =>
-  openSealed(sealed, createAgreer(ed25519.utils.toMontgomerySecret(seed)), context);
+export const decryptWithSigningKey = (seed: Uint8Array, sealed: Uint8Array, context: SealContext): Uint8Array =>
+  openSealed(sealed, createKeyAgreement(ed25519.utils.toMontgomerySecret(seed)), context);

@@ -9,12 +9,12 @@ import { z } from 'zod';
 import {
   base64,
   callerSchema,
-  epochNumber,
+  epochSchema,
   hex,
   nodeName,
   nodeRoles,
   operatorRoles,
-  type Verbs,
+  type RpcMethodTable,
 } from '../declaration.ts';
 import { agreeReplySchema, agreeRequestSchema, confirmRequestSchema } from '../radio/agreement.ts';
 import { subcarriersMax } from '../time/featureConfig.ts';
@@ -24,7 +24,7 @@ const featureBytesMax = 1_024;
 
 const keyRequestSchema = z.object({
   deviceMac: hex(6).describe("The device's MAC address: 6 bytes, lower-case hex."),
-  epoch: epochNumber,
+  epoch: epochSchema,
   own: z
     .literal(true)
     .optional()
@@ -105,11 +105,11 @@ export type EnrolRequest = z.infer<typeof enrolRequestSchema>;
 export const channelSources = ['sampler', 'test', 'request'] as const;
 
 export const keyMaterialReplySchema = z.object({
-  epoch: epochNumber,
+  epoch: epochSchema,
   deviceMac: hex(6),
   validator: nodeName.describe('The validator that derived the keys. Its MAC address is an input to the derivation.'),
   nonce: hex(16),
-  counter: epochNumber.describe('Ci: the number of times keys were already derived for the device in this epoch.'),
+  counter: epochSchema.describe('Ci: the number of times keys were already derived for the device in this epoch.'),
   planDigest: hex(32).describe('Digest of the feature configuration that was used in the derivation.'),
   pseudonym: hex(12),
   digest: hex(32).describe('A check value that matches on both ends if they derived the same keys.'),
@@ -149,7 +149,7 @@ const memberMethodOptions = { askedBy: nodeRoles, answeredBy: ['validator'], any
 /** Settings for methods that a device calls on its home validator, with which it derives its keys. */
 const homeValidatorMethodOptions = { askedBy: ['device'], answeredBy: ['validator'], any: false } as const;
 
-export const identityVerbs = {
+export const identityMethods = {
   'keys.derive': {
     summary: "Returns a device's keys for an epoch, deriving them if they do not exist.",
     request: deriveRequestSchema,
@@ -229,4 +229,4 @@ export const identityVerbs = {
     reply: keyMaterialReplySchema,
     ...homeValidatorMethodOptions,
   },
-} as const satisfies Verbs;
+} as const satisfies RpcMethodTable;

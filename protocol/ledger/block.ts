@@ -138,7 +138,7 @@ export const decodeBlock = (bytes: Uint8Array): Block => {
   const reader = new WireReader(bytes);
   const header = readHeader(reader);
   const payload = reader.bytes(header.payloadBytes, 'payload');
-  reader.requireNothingAfter();
+  reader.requireNoTrailingBytes();
   if (!equalBytes(sha256(payload), header.payloadRoot)) {
     throw new WireError(
       'WIRE_FIELD',
@@ -266,7 +266,7 @@ export interface BlockLink {
 }
 
 /** Looks up a known validator set's hash by its number. */
-type SetHashLookup = (number: number) => { readonly hash: Uint8Array } | undefined;
+type ValidatorSetHashLookup = (number: number) => { readonly hash: Uint8Array } | undefined;
 
 /**
  * Walks the headers backwards from `last` and checks that each is the parent of the next. Returns undefined if they are
@@ -275,7 +275,7 @@ type SetHashLookup = (number: number) => { readonly hash: Uint8Array } | undefin
 export const findHeaderChainFault = (
   headers: HeaderBatch,
   last: { height: number; hash: Uint8Array },
-  lookUpSet: SetHashLookup,
+  getValidatorSet: ValidatorSetHashLookup,
 ) => {
   let expectedHash = last.hash;
   let { height } = last;
@@ -283,7 +283,7 @@ export const findHeaderChainFault = (
     if (!isSameHash(blockHash(headerBytesAt(headers.bytes, i)), expectedHash)) return createFault('wrong_hash', height);
     if (headers.height(i) !== height) return createFault('wrong_height', height);
     // The hashes of this header and the next have been verified, so the rules between them can be checked.
-    const successorFault = i + 1 < headers.count ? findSuccessorFault(headers, i + 1, lookUpSet) : undefined;
+    const successorFault = i + 1 < headers.count ? findSuccessorFault(headers, i + 1, getValidatorSet) : undefined;
     if (successorFault !== undefined) return createFault(successorFault, height + 1);
     expectedHash = headers.parent(i);
   }
@@ -293,7 +293,7 @@ export const findHeaderChainFault = (
 const createFault = (reason: ChainFault, height: number): HeaderFault => ({ reason, height });
 
 /** Checks the rules that link a header to its predecessor. */
-const findSuccessorFault = (headers: HeaderBatch, i: number, lookUpSet: SetHashLookup): ChainFault | undefined => {
+const findSuccessorFault = (headers: HeaderBatch, i: number, lookUpSet: ValidatorSetHashLookup): ChainFault | undefined => {
   if (headers.view(i) <= headers.view(i - 1)) return 'wrong_view';
   const set = headers.set(i);
   const previousSet = headers.set(i - 1);

@@ -237,7 +237,7 @@ export const encodeProven = ({ header, proof }: ProvenHeader): Uint8Array =>
 export const decodeProven = (bytes: Uint8Array): ProvenHeader => {
   const reader = new WireReader(bytes);
   const provenHeader = { header: readHeader(reader), proof: readProof(reader) };
-  reader.requireNothingAfter();
+  reader.requireNoTrailingBytes();
   return provenHeader;
 };
 
@@ -273,8 +273,8 @@ export const findCertificateFault = (
   lookUpRecovery?: RecoveryLookup,
 ): ProofFault | undefined => {
   const { recovery, height } = certificate;
-  const regularSet = lookUpSet(certificate.set);
-  const set = regularSet && recovery ? lookUpRecovery?.(recovery, regularSet, height) : regularSet;
+  const validatorSet = lookUpSet(certificate.set);
+  const set = validatorSet && recovery ? lookUpRecovery?.(recovery, validatorSet, height) : validatorSet;
   if (set === undefined) return 'unknown_set';
   const voters = signerIndexes(certificate.signers);
   if (voters.some((voter) => set.validators[voter] === undefined)) return 'bad_signer';

@@ -76,7 +76,7 @@ export const subtreeRoot = (leaves: readonly Uint8Array[]): Uint8Array => {
 };
 
 /** Verifies an inclusion proof for the subtree at position `index` on its level. */
-export const isInTree = (
+export const verifyInclusionProof = (
   root: Uint8Array,
   { subtree, index, siblings }: { subtree: Uint8Array; index: number; siblings: readonly Uint8Array[] },
 ): boolean => {

@@ -116,7 +116,7 @@ export interface RecoveryTrust {
 }
 
 /** @throws RecoveryError if the bytes are malformed, or the admin proof was not valid at the time of signing */
-const openRecovery = (bytes: Uint8Array, systemKey: string) => {
+const parseRecoveryEnvelope = (bytes: Uint8Array, systemKey: string) => {
   try {
     const envelope = envelopeSchema.parse(JSON.parse(fromUtf8(bytes)));
     const { payload, signers } = openEnvelope(envelope);
@@ -135,7 +135,7 @@ const openRecovery = (bytes: Uint8Array, systemKey: string) => {
  * @throws RecoveryError
  */
 export const verifyRecovery = (bytes: Uint8Array, set: ValidatorSet, trust: RecoveryTrust): RecoveryVoters => {
-  const { type, json, signers, voters } = openRecovery(bytes, trust.systemKey);
+  const { type, json, signers, voters } = parseRecoveryEnvelope(bytes, trust.systemKey);
   const { clusterId, peerId } = voters.adminProof;
   if (type !== recoveryPayloadType || !signers.includes(peerId))
     throw new RecoveryError('the authorisation was not signed by an administrator');

@@ -8,7 +8,7 @@
 import { concatBytes, fromUtf8, u32Bytes, utf8 } from '../bytes.ts';
 import { equalBytes, sha256 } from '../crypto.ts';
 import { WireError, WireReader } from '../tlv.ts';
-import { isInTree, leafHash, MerkleTree, subtreeRoot } from './merkle.ts';
+import { verifyInclusionProof, leafHash, MerkleTree, subtreeRoot } from './merkle.ts';
 
 // ── Entries ─────────────────────────────────────────────────────────────────
 
@@ -112,7 +112,7 @@ export const encodePart = (chunk: Uint8Array, offset: number): Uint8Array =>
  * Decodes a partial chunk, or returns undefined for a complete chunk.
  * @throws WireError
  */
-export const decodePart = (bytes: Uint8Array): { readonly length: number; readonly part: Uint8Array } | undefined => {
+export const decodePartialChunk = (bytes: Uint8Array): { readonly length: number; readonly part: Uint8Array } | undefined => {
   if (bytes[0] !== partialChunkMarker || bytes[1] !== partialChunkMarker) return undefined;
   const reader = new WireReader(bytes);
   reader.u16('mark');
@@ -154,7 +154,7 @@ export const verifyChunk = (root: Uint8Array, chunk: StateChunk): readonly Uint8
   if (![...groupByBucket(entries).keys()].every(isInChunk)) return undefined;
   const leaves = hashBuckets(chunk);
   const proof = { subtree: subtreeRoot(leaves), index: firstBucket / bucketCount, siblings };
-  return isInTree(root, proof) ? leaves : undefined;
+  return verifyInclusionProof(root, proof) ? leaves : undefined;
 };
 
 export const isChunkValid = (root: Uint8Array, chunk: StateChunk): boolean => verifyChunk(root, chunk) !== undefined;

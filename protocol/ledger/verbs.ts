@@ -5,7 +5,7 @@
  * which is a range of hash buckets (`state.ts`).
  */
 import { z } from 'zod';
-import { allRoles, callerSchema, emptySchema, hex, nodeName, operatorRoles, type Verbs } from '../declaration.ts';
+import { allRoles, callerSchema, emptySchema, hex, nodeName, operatorRoles, type RpcMethodTable } from '../declaration.ts';
 import { envelopeSchema } from '../membership/envelope.ts';
 import { strategies } from './config.ts';
 
@@ -56,12 +56,12 @@ export const questionSchema = z.discriminatedUnion('want', [
 export type SyncPeerRequest = z.infer<typeof questionSchema>;
 
 /** Reasons for which a peer may decline a request. None of them counts as misbehaviour. */
-const refusalReasons = ['busy', 'pruned', 'unknown'] as const;
+const rejectionReasons = ['busy', 'pruned', 'unknown'] as const;
 
 /** The requested bytes, or the reason why the request was declined. */
 export const replySchema = z.object({
   bytes: bytesField('The requested data').optional(),
-  refused: z.enum(refusalReasons).optional(),
+  refused: z.enum(rejectionReasons).optional(),
   first: heightSchema.optional().describe('The lowest block height stored on this node.'),
   afterMs: z.int().optional().describe('How long to wait before retrying after `busy`.'),
   deflated: z.boolean().optional().describe('Whether `bytes` are compressed (raw deflate, RFC 1951).'),
@@ -75,7 +75,7 @@ export const headersMax = 3_900;
 // ── Consensus ──
 
 /** The consensus messages that the leader sends to the other validators. */
-export const roundSchema = z.discriminatedUnion('step', [
+export const roundRequestSchema = z.discriminatedUnion('step', [
   z
     .object({ step: z.literal('lock'), view: heightSchema })
     .describe("Requests the validator's locked block and a promise not to vote in an earlier view."),
@@ -105,7 +105,7 @@ export const roundReplySchema = z.object({
   block: bytesField('The locked block').optional(),
 });
 
-export type RoundRequest = z.infer<typeof roundSchema>;
+export type RoundRequest = z.infer<typeof roundRequestSchema>;
 export type RoundReply = z.infer<typeof roundReplySchema>;
 
 /** Number of views per term. At one block per minute, a leader takes two years to use them up. */
@@ -163,7 +163,7 @@ export type BlockSummary = z.infer<typeof blockSummarySchema>;
 
 // ── RPC methods ──
 
-export const ledgerVerbs = {
+export const ledgerMethods = {
   'ledger.status': {
     summary: "Returns this validator's ledger height and sync progress.",
     request: emptySchema,
@@ -228,10 +228,10 @@ export const ledgerVerbs = {
   },
   'ledger.round': {
     summary: 'Carries one consensus step, in which the leader requests votes or announces a committed block.',
-    request: roundSchema,
+    request: roundRequestSchema,
     reply: roundReplySchema,
     askedBy: ['validator'],
     answeredBy: ['validator'],
     any: false,
   },
-} as const satisfies Verbs;
+} as const satisfies RpcMethodTable;

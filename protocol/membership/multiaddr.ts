@@ -3,7 +3,7 @@
  * address is converted to a NATS server URL.
  */
 import { IsochronError } from '../errors.ts';
-import { octalAddressProblem, toAsciiDomains } from '../text.ts';
+import { checkForOctalAddress, toAsciiDomains } from '../text.ts';
 
 /** An address is malformed, or uses a transport that NATS does not support. */
 export class AddressError extends IsochronError {
@@ -66,8 +66,8 @@ export const parseMultiaddr = (text: string): ServerAddress | DnsaddrReferral =>
   if (root !== '' || (peerIdIndex >= 0 && (node === undefined || rest.length > peerIdIndex + 2)))
     throw new AddressError(text, expectedFormat);
   if (kind === 'dnsaddr' && path.length === 0 && isDomain(host)) return { domain: host, node };
-  const ambiguity = octalAddressProblem(host);
-  if (ambiguity !== undefined) throw new AddressError(text, ambiguity);
+  const octalAddressError = checkForOctalAddress(host);
+  if (octalAddressError !== undefined) throw new AddressError(text, octalAddressError);
   if (!hostPatterns[hostKindByProtocol[kind] ?? '']?.test(host)) throw new AddressError(text, expectedFormat);
   return { url: buildServerUrl(text, kind === 'ip6' ? `[${host}]` : host, path), node };
 };

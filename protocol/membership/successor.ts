@@ -27,7 +27,7 @@ export const nextSnapshot = (current: Snapshot, nowMs: number, change: Partial<S
 type MemberChanges = Pick<SnapshotFields, 'members' | 'revoked' | 'rankMax'>;
 
 /** Returns the highest rank that any validator has ever had. */
-export const rankMaxOf = ({ members, rankMax = 0 }: Pick<SnapshotFields, 'members' | 'rankMax'>): number =>
+export const highestAssignedRank = ({ members, rankMax = 0 }: Pick<SnapshotFields, 'members' | 'rankMax'>): number =>
   Math.max(rankMax, ...members.map(({ rank = 0 }) => rank));
 
 /**
@@ -35,7 +35,7 @@ export const rankMaxOf = ({ members, rankMax = 0 }: Pick<SnapshotFields, 'member
  * @throws MembershipError if all ranks have been used
  */
 export const nextRank = (current: SnapshotFields): number => {
-  const rank = rankMaxOf(current) + 1;
+  const rank = highestAssignedRank(current) + 1;
   if (rank <= highestRank) return rank;
   throw new MembershipError(
     'MEMBERSHIP_RANKS_USED',
@@ -45,7 +45,7 @@ export const nextRank = (current: SnapshotFields): number => {
 };
 
 /** @throws MembershipError when there is no such member */
-export const memberNamed = ({ members }: SnapshotFields, name: string): Member => {
+export const getMemberByName = ({ members }: SnapshotFields, name: string): Member => {
   const member = members.find((candidate) => candidate.name === name);
   if (member !== undefined) return member;
   const memberNames = members.map((candidate) => candidate.name).join(', ');
@@ -71,10 +71,10 @@ export const withMember = ({ members }: SnapshotFields, member: Member): MemberC
  * @throws MembershipError for an unknown name or the last validator
  */
 export const withoutMember = (current: SnapshotFields, name: string): MemberChanges => {
-  const removedMember = memberNamed(current, name);
+  const removedMember = getMemberByName(current, name);
   const members = current.members.filter((candidate) => candidate !== removedMember);
   if (removedMember.role === 'validator') assertHasValidator(members, name);
-  return { members, rankMax: rankMaxOf(current) };
+  return { members, rankMax: highestAssignedRank(current) };
 };
 
 /**
@@ -82,7 +82,7 @@ export const withoutMember = (current: SnapshotFields, name: string): MemberChan
  * @throws MembershipError for an unknown name or the last validator
  */
 export const withRevokedMember = (current: SnapshotFields, name: string): MemberChanges => {
-  const { natsKey, peerId } = memberNamed(current, name);
+  const { natsKey, peerId } = getMemberByName(current, name);
   return { ...withoutMember(current, name), revoked: [...(current.revoked ?? []), peerId, natsKey] };
 };
 
@@ -92,10 +92,10 @@ export const withRevokedMember = (current: SnapshotFields, name: string): Member
  * @throws MembershipError for an unknown name
  */
 export const withUpdatedMember = (current: SnapshotFields, member: Member, isRevoked = false): MemberChanges => {
-  const { natsKey, peerId } = memberNamed(current, member.name);
+  const { natsKey, peerId } = getMemberByName(current, member.name);
   return {
     members: current.members.map((candidate) => (candidate.name === member.name ? member : candidate)),
-    rankMax: rankMaxOf(current),
+    rankMax: highestAssignedRank(current),
     ...(isRevoked ? { revoked: [...(current.revoked ?? []), peerId, natsKey] } : {}),
   };
 };
@@ -178,7 +178,7 @@ export const compareSnapshots = (a: ComparableSnapshot, b: ComparableSnapshot): 
  */
 export const isSuccessor = (next: Snapshot, current: Snapshot): boolean => {
   if (equalBytes(next.hash, current.hash) && next.weight <= current.weight) return false;
-  assertSameEpochs(next, current);
+  assertSameEpochSchedule(next, current);
   if (compareSnapshots(next, current) > 0) return true;
   if (adminGeneration(next) < adminGeneration(current))
     throw new MembershipError(
@@ -196,7 +196,7 @@ export const isSuccessor = (next: Snapshot, current: Snapshot): boolean => {
  * Checks that both snapshots count epochs in the same way. A different genesis time or epoch length means that they
  * belong to different clusters.
  */
-const assertSameEpochs = (next: Snapshot, current: Snapshot): void => {
+const assertSameEpochSchedule = (next: Snapshot, current: Snapshot): void => {
   for (const { field, updated, previous } of [
     { field: 'genesis_ms', updated: next.genesisMs, previous: current.genesisMs },
     { field: 'delta_t_ms', updated: next.deltaTMs, previous: current.deltaTMs },
@@ -215,7 +215,7 @@ const assertSameEpochs = (next: Snapshot, current: Snapshot): void => {
  * alone decides, so that both sides of a network partition converge.
  * @throws MembershipError
  */
-export const assertBuiltOn = (next: Snapshot, current: Snapshot): void => {
+export const assertExtendsSnapshot = (next: Snapshot, current: Snapshot): void => {
   if (equalBytes(next.hash, current.hash)) return;
   assertHasValidator(next.members);
   if (adminGeneration(next) > adminGeneration(current)) return;

@@ -7,9 +7,9 @@ import {
   hex,
   nodeName,
   nodeRoles,
-  publicQuery,
+  publicQueryOptions,
   supervisingRoles,
-  type Verbs,
+  type RpcMethodTable,
 } from '../declaration.ts';
 
 const summaryFields = {
@@ -22,12 +22,12 @@ const summaryFields = {
   hash: hex(32).describe('SHA-256 of the signed payload.'),
 };
 
-export const membershipVerbs = {
+export const membershipMethods = {
   'membership.get': {
     summary: 'Returns the current signed membership envelope.',
     request: emptySchema,
     reply: z.object({ envelope: z.unknown() }),
-    ...publicQuery,
+    ...publicQueryOptions,
   },
   'membership.status': {
     summary: "Returns this node's membership snapshot and how many members it can reach.",
@@ -53,7 +53,7 @@ export const membershipVerbs = {
         .nullable()
         .describe('Null until the node has a valid snapshot.'),
     }),
-    ...publicQuery,
+    ...publicQueryOptions,
   },
   'membership.push': {
     summary:
@@ -83,7 +83,7 @@ export const membershipVerbs = {
     answeredBy: supervisingRoles,
     any: false,
   },
-} as const satisfies Verbs;
+} as const satisfies RpcMethodTable;
 
 // ── Presence ─────────────────────────────────────────────────────────────────
 
@@ -128,7 +128,7 @@ const presenceStatusSchema = z.object({
 
 export type PresenceStatus = z.infer<typeof presenceStatusSchema>;
 
-export const presenceVerbs = {
+export const presenceMethods = {
   'presence.ping': {
     summary: 'Checks whether a member is responsive.',
     request: z.object({
@@ -160,6 +160,6 @@ export const presenceVerbs = {
     summary: 'Returns the state of each member as seen by this node.',
     request: emptySchema,
     reply: presenceStatusSchema,
-    ...publicQuery,
+    ...publicQueryOptions,
   },
-} as const satisfies Verbs;
+} as const satisfies RpcMethodTable;

@@ -76,7 +76,7 @@ export const verifySnapshot = (envelope: unknown, expected: SnapshotExpectations
   const trustedSignatureCount = signers.includes(expected.systemKey) ? 2 : 1;
   const snapshot = { ...parseSnapshot(json, adminProof), hash: sha256(payload), weight: trustedSignatureCount };
   assertIssuer(snapshot);
-  assertCurrent(snapshot, expected.nowMs === undefined ? snapshot.issuedAtNs : msToNs(expected.nowMs));
+  assertValidAtTime(snapshot, expected.nowMs === undefined ? snapshot.issuedAtNs : msToNs(expected.nowMs));
   return snapshot;
 };
 
@@ -158,7 +158,7 @@ const assertIssuer = ({ adminProof, clusterId, issuerPeerId }: Snapshot): void =
  * Checks that the snapshot is neither expired nor future-dated, and that its admin proof is valid now and was when it
  * was issued.
  */
-const assertCurrent = ({ adminProof, expiresAtNs, issuedAtNs }: Snapshot, nowNs: bigint): void => {
+const assertValidAtTime = ({ adminProof, expiresAtNs, issuedAtNs }: Snapshot, nowNs: bigint): void => {
   assertProofValidAt(adminProof, issuedAtNs);
   assertProofValidAt(adminProof, nowNs);
   if (issuedAtNs > nowNs + skewNs) {
@@ -253,7 +253,7 @@ const parseSnapshot = (json: SnapshotJson, adminProof: AdminProof): Omit<Snapsho
       members,
       ...(revoked.length === 0 ? {} : { revoked }),
       ...(typeof json.rank_max === 'number' ? { rankMax: json.rank_max } : {}),
-      ...(json.logins ? { logins: validateLogins(json.logins, members, revoked) } : {}),
+      ...(json.logins ? { logins: validateOperatorKeys(json.logins, members, revoked) } : {}),
       ...(json.token_shares ? { tokenShares: parseTokenShares(json.token_shares) } : {}),
       ...(json.settings ? { settings: parseSettings(json.settings) } : {}),
       adminProof,
@@ -267,7 +267,7 @@ const parseSettings = ({ ca, certificates, ...settings }: NonNullable<SnapshotJs
 });
 
 /** Checks that the operator and viewer keys are well formed, and are neither a node's key nor a revoked key. */
-const validateLogins = (logins: Logins, members: readonly Member[], revoked: readonly string[]): Logins => {
+const validateOperatorKeys = (logins: Logins, members: readonly Member[], revoked: readonly string[]): Logins => {
   const takenKeys = new Set([...revoked, ...members.flatMap(({ natsKey, peerId }) => [natsKey, peerId])]);
   for (const [name, key] of Object.entries(logins)) {
     decodeNkeyPublic(key, `logins.${name}`);

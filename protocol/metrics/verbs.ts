@@ -1,6 +1,6 @@
 /** The RPC method with which `isochron up` reads the counters of its nodes (docs/health.md). */
 import { z } from 'zod';
-import { emptySchema, nodeRoles, type Verbs } from '../declaration.ts';
+import { emptySchema, nodeRoles, type RpcMethodTable } from '../declaration.ts';
 
 const labelsSchema = z.record(z.string(), z.string());
 const familySchema = z.object({ name: z.string(), help: z.string() });
@@ -17,7 +17,7 @@ const histogramSchema = familySchema.extend({
   series: z.array(z.object({ labels: labelsSchema, buckets: bucketsSchema, sum: z.number(), count: z.number() })),
 });
 
-export const metricsVerbs = {
+export const metricsMethods = {
   'health.counters': {
     summary: "Returns this node's counters and histograms.",
     request: emptySchema,
@@ -26,4 +26,4 @@ export const metricsVerbs = {
     answeredBy: nodeRoles,
     any: false,
   },
-} as const satisfies Verbs;
+} as const satisfies RpcMethodTable;

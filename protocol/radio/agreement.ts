@@ -13,16 +13,16 @@
 import { z } from 'zod';
 import { fromBase64, lengthPrefixed, toBase64, u32Bytes, utf8 } from '../bytes.ts';
 import { equalBytes, hkdfSha256, hmacSha256 } from '../crypto.ts';
-import { epochNumber, hex } from '../declaration.ts';
+import { epochSchema, hex } from '../declaration.ts';
 import type { FeatureBits, KeyContext } from '../identity/featureKeys.ts';
 import type { RandomBytes } from '../identity/identity.ts';
-import { makeSketch, openSketch, sketchBitsMax } from './bch.ts';
+import { makeSketch, recoverFromSketch, sketchBitsMax } from './bch.ts';
 import {
   inferAntennaCounts,
   isSameWindow,
   isWithinAntennaCounts,
   type LinkVector,
-  placeCountOf,
+  vectorLength,
   type WindowId,
 } from './history.ts';
 import {
@@ -33,7 +33,7 @@ import {
   packBits,
   type QuantiserConfig,
   quantise,
-  selectPlaces,
+  selectUsableSubcarriers,
   unpackBits,
 } from './quantise.ts';
 
@@ -72,18 +72,18 @@ export interface AgreementParty {
 }
 
 /** The device's first request. In all agreement messages, bitmaps are packed with the most significant bit first. */
-interface PlacesOffer {
+interface SubcarrierOffer {
   readonly windows: readonly WindowId[];
   /** One bit per subcarrier and antenna pair, set if the channel was measured there in all of these windows. */
   readonly usable: Uint8Array;
   readonly mac: Uint8Array;
 }
 
-export interface PlacesAnswer extends PlacesOffer {
+export interface SubcarrierReply extends SubcarrierOffer {
   /** One flag per window and position, set if this side extracted a key bit there. */
   readonly mask: Uint8Array;
 }
-export interface BitsSketch extends PlacesAnswer {
+export interface SketchMessage extends SubcarrierReply {
   /** The helper data of the secure sketch, with which the validator corrects a differing bit. */
   readonly helper: Uint8Array;
   /** HMAC of the common bits. */
@@ -96,11 +96,11 @@ export interface BitsSketch extends PlacesAnswer {
  * Builds the device's first request.
  * @throws AgreementError NO_WINDOW
  */
-export const offerPlaces = (device: AgreementParty): PlacesOffer => {
+export const createSubcarrierOffer = (device: AgreementParty): SubcarrierOffer => {
   const selectedWindows = device.windows.slice(0, offeredWindowsMax);
   if (selectedWindows.length === 0) throw new AgreementError('NO_WINDOW');
   const windows = selectedWindows.map(({ epoch, window }) => ({ epoch, window }));
-  const offer = { windows, usable: packBits(findUsablePlaces(selectedWindows)) };
+  const offer = { windows, usable: packBits(findUsableSubcarriers(selectedWindows)) };
   return { ...offer, mac: offerMac(device, offer) };
 };
 
@@ -108,35 +108,35 @@ export const offerPlaces = (device: AgreementParty): PlacesOffer => {
  * Builds the validator's reply from the first offered windows that it has also measured.
  * @throws AgreementError
  */
-export const answerPlaces = (validator: AgreementParty, offer: PlacesOffer): PlacesAnswer => {
+export const replyToSubcarrierOffer = (validator: AgreementParty, offer: SubcarrierOffer): SubcarrierReply => {
   requireMac(offer.mac, offerMac(validator, offer));
   const windows = offer.windows
     .filter((id) => validator.windows.some((vector) => isSameWindow(vector, id)))
     .slice(0, agreedWindowsMax);
   const selectedWindows = selectWindows(validator, windows);
-  const usable = commonUsablePlaces(selectedWindows, offer.usable);
+  const usable = commonUsableSubcarriers(selectedWindows, offer.usable);
   const answer = {
     windows,
     usable: packBits(usable),
     mask: packBits(quantiseAll(validator, selectedWindows, usable).mask),
   };
-  return { ...answer, mac: answerMac(validator, offer, answer) };
+  return { ...answer, mac: replyMac(validator, offer, answer) };
 };
 
 /**
  * Builds the device's second request and returns it with the common bits.
  * @throws AgreementError
  */
-export const sketchBits = (
+export const createSketchMessage = (
   device: AgreementParty,
-  offer: PlacesOffer,
-  answer: PlacesAnswer,
+  offer: SubcarrierOffer,
+  answer: SubcarrierReply,
   random: RandomBytes,
-): { readonly sketch: BitsSketch; readonly bits: FeatureBits } => {
-  requireMac(answer.mac, answerMac(device, offer, answer));
+): { readonly sketch: SketchMessage; readonly bits: FeatureBits } => {
+  requireMac(answer.mac, replyMac(device, offer, answer));
   const { windows, usable } = answer;
   const selectedWindows = selectWindows(device, windows);
-  const localBits = quantiseAll(device, selectedWindows, commonUsablePlaces(selectedWindows, usable));
+  const localBits = quantiseAll(device, selectedWindows, commonUsableSubcarriers(selectedWindows, usable));
   const bits = selectCommonBits(localBits, answer.mask);
   const proof = createAuthenticator(device)('proof', bits);
   const sketch = { windows, usable, mask: packBits(localBits.mask), helper: packBits(makeSketch(bits, random)), proof };
@@ -147,14 +147,14 @@ export const sketchBits = (
  * Recovers the device's bits on the validator from the second request.
  * @throws AgreementError
  */
-export const recoverBits = (validator: AgreementParty, sketch: BitsSketch): FeatureBits => {
+export const recoverBits = (validator: AgreementParty, sketch: SketchMessage): FeatureBits => {
   requireMac(sketch.mac, sketchMac(validator, sketch));
   const selectedWindows = selectWindows(validator, sketch.windows);
   const localBits = selectCommonBits(
-    quantiseAll(validator, selectedWindows, commonUsablePlaces(selectedWindows, sketch.usable)),
+    quantiseAll(validator, selectedWindows, commonUsableSubcarriers(selectedWindows, sketch.usable)),
     sketch.mask,
   );
-  const bits = openSketch(unpackBits(sketch.helper, localBits.length), localBits);
+  const bits = recoverFromSketch(unpackBits(sketch.helper, localBits.length), localBits);
   if (bits === undefined || !equalBytes(createAuthenticator(validator)('proof', bits), sketch.proof))
     throw new AgreementError('NOT_RECIPROCAL');
   return featureBitsOf(bits);
@@ -173,10 +173,10 @@ const selectWindows = (party: AgreementParty, ids: readonly WindowId[]): readonl
 };
 
 /** Returns the places where the channel was measured in all windows. */
-const findUsablePlaces = (windows: readonly LinkVector[]): Bits => {
-  const places = Math.min(...windows.map(({ usable }) => usable.length));
-  return Uint8Array.from({ length: places }, (_, place) =>
-    windows.every(({ usable }) => usable[place] === 1) ? 1 : 0,
+const findUsableSubcarriers = (windows: readonly LinkVector[]): Bits => {
+  const positionCount = Math.min(...windows.map(({ usable }) => usable.length));
+  return Uint8Array.from({ length: positionCount }, (_, position) =>
+    windows.every(({ usable }) => usable[position] === 1) ? 1 : 0,
   );
 };
 
@@ -189,8 +189,8 @@ const bitwiseAnd = (a: Bits, b: Bits): Bits => a.map((bit, i) => bit & (b[i] ?? 
  * antenna count.
  * @throws AgreementError TOO_FEW_PLACES
  */
-const commonUsablePlaces = (windows: readonly LinkVector[], peerBitmap: Uint8Array): Bits => {
-  const localBits = findUsablePlaces(windows);
+const commonUsableSubcarriers = (windows: readonly LinkVector[], peerBitmap: Uint8Array): Bits => {
+  const localBits = findUsableSubcarriers(windows);
   const subcarrierCount = windows[0]?.tones ?? localBits.length;
   const localAntennas = inferAntennaCounts(localBits.length, subcarrierCount);
   const peerAntennas = inferAntennaCounts(8 * peerBitmap.length, subcarrierCount);
@@ -198,17 +198,17 @@ const commonUsablePlaces = (windows: readonly LinkVector[], peerBitmap: Uint8Arr
     validator: Math.min(localAntennas.validator, peerAntennas.validator),
     device: Math.min(localAntennas.device, peerAntennas.device),
   };
-  const commonPlaces = bitwiseAnd(localBits, unpackBits(peerBitmap, localBits.length)).subarray(
+  const commonSubcarriers = bitwiseAnd(localBits, unpackBits(peerBitmap, localBits.length)).subarray(
     0,
-    placeCountOf(commonAntennas, subcarrierCount),
+    vectorLength(commonAntennas, subcarrierCount),
   );
   const measuredCount = countOnes(
-    localBits.filter((_, place) => isWithinAntennaCounts(commonAntennas, place, subcarrierCount)),
+    localBits.filter((_, position) => isWithinAntennaCounts(commonAntennas, position, subcarrierCount)),
   );
-  const places = countOnes(commonPlaces);
+  const places = countOnes(commonSubcarriers);
   if (places === 0 || places < measuredOverlapMin * measuredCount)
     throw new AgreementError('TOO_FEW_PLACES', { places, measured: measuredCount });
-  return commonPlaces;
+  return commonSubcarriers;
 };
 
 /**
@@ -216,10 +216,10 @@ const commonUsablePlaces = (windows: readonly LinkVector[], peerBitmap: Uint8Arr
  * @throws AgreementError TOO_FEW_PLACES
  */
 const quantiseAll = ({ config }: AgreementParty, windows: readonly LinkVector[], usable: Bits) => {
-  const places = selectPlaces(config, usable);
+  const selectedIndices = selectUsableSubcarriers(config, usable);
   const quantisedWindows = windows.map(({ values }) =>
     quantise(
-      places.map((place) => values[place] ?? 0),
+      selectedIndices.map((position) => values[position] ?? 0),
       config.quantizationAlpha,
     ),
   );
@@ -252,15 +252,15 @@ const createAuthenticator = ({ linkSecret, terms: context }: AgreementParty) => 
     hmacSha256(key, lengthPrefixed([utf8(purpose), ...parts]));
 };
 
-const windowBytes = (windows: readonly WindowId[]): Uint8Array =>
+const encodeWindowIds = (windows: readonly WindowId[]): Uint8Array =>
   lengthPrefixed(windows.flatMap(({ epoch, window }) => [u32Bytes(epoch), u32Bytes(window)]));
 
-const offerMac = (party: AgreementParty, { windows, usable }: Omit<PlacesOffer, 'mac'>): Uint8Array =>
-  createAuthenticator(party)('offer', windowBytes(windows), usable);
-const answerMac = (party: AgreementParty, offer: PlacesOffer, { windows, usable, mask }: Omit<PlacesAnswer, 'mac'>) =>
-  createAuthenticator(party)('answer', offer.mac, windowBytes(windows), usable, mask);
-const sketchMac = (party: AgreementParty, { windows, usable, mask, helper, proof }: Omit<BitsSketch, 'mac'>) =>
-  createAuthenticator(party)('sketch', windowBytes(windows), usable, mask, helper, proof);
+const offerMac = (party: AgreementParty, { windows, usable }: Omit<SubcarrierOffer, 'mac'>): Uint8Array =>
+  createAuthenticator(party)('offer', encodeWindowIds(windows), usable);
+const replyMac = (party: AgreementParty, offer: SubcarrierOffer, { windows, usable, mask }: Omit<SubcarrierReply, 'mac'>) =>
+  createAuthenticator(party)('answer', offer.mac, encodeWindowIds(windows), usable, mask);
+const sketchMac = (party: AgreementParty, { windows, usable, mask, helper, proof }: Omit<SketchMessage, 'mac'>) =>
+  createAuthenticator(party)('sketch', encodeWindowIds(windows), usable, mask, helper, proof);
 
 const requireMac = (mac: Uint8Array, expected: Uint8Array): void => {
   if (!equalBytes(mac, expected)) throw new AgreementError('HELPER_FORGED');
@@ -272,12 +272,12 @@ const requireMac = (mac: Uint8Array, expected: Uint8Array): void => {
 const bitmapBase64LengthMax = 10_924;
 const bitmapSchema = z.base64().max(bitmapBase64LengthMax);
 const mac = z.base64().length(44).describe('HMAC-SHA256 with a key derived from the link secret.');
-const windowSchema = z.object({ epoch: epochNumber, window: z.int().min(0).max(0xffff_ffff) });
+const windowSchema = z.object({ epoch: epochSchema, window: z.int().min(0).max(0xffff_ffff) });
 const agreedWindowsSchema = z.array(windowSchema).min(1).max(agreedWindowsMax);
 
 const agreementContextSchema = z.object({
   deviceMac: hex(6).describe("The calling device's MAC address: 6 bytes, lower-case hex."),
-  epoch: epochNumber,
+  epoch: epochSchema,
   nonce: hex(16).describe('Unique to each agreement, and the same in both requests.'),
   planDigest: hex(32).describe('Digest of the current feature configuration.'),
 });
@@ -319,7 +319,7 @@ export type ConfirmRequest = z.infer<typeof confirmRequestSchema>;
 /** An agreement message with its bytes in base64. */
 type Json<M> = { [F in keyof M]: M[F] extends Uint8Array ? string : M[F] };
 
-export const agreementToJson = <M extends PlacesOffer>(message: M): Json<M> =>
+export const agreementToJson = <M extends SubcarrierOffer>(message: M): Json<M> =>
   Object.fromEntries(
     Object.entries(message).map(([name, value]) => [name, value instanceof Uint8Array ? toBase64(value) : value]),
   ) as Json<M>;
@@ -327,15 +327,15 @@ export const agreementToJson = <M extends PlacesOffer>(message: M): Json<M> =>
 const decodeBase64Fields = <F extends string>(json: Readonly<Record<F, string>>, ...fields: readonly F[]) =>
   Object.fromEntries(fields.map((field) => [field, fromBase64(json[field], field)])) as Record<F, Uint8Array>;
 
-export const offerFromJson = ({ windows, ...json }: Json<PlacesOffer>): PlacesOffer => ({
+export const offerFromJson = ({ windows, ...json }: Json<SubcarrierOffer>): SubcarrierOffer => ({
   windows,
   ...decodeBase64Fields(json, 'usable', 'mac'),
 });
-export const answerFromJson = ({ windows, ...json }: Json<PlacesAnswer>): PlacesAnswer => ({
+export const replyFromJson = ({ windows, ...json }: Json<SubcarrierReply>): SubcarrierReply => ({
   windows,
   ...decodeBase64Fields(json, 'usable', 'mac', 'mask'),
 });
-export const sketchFromJson = ({ windows, ...json }: Json<BitsSketch>): BitsSketch => ({
+export const sketchFromJson = ({ windows, ...json }: Json<SketchMessage>): SketchMessage => ({
   windows,
   ...decodeBase64Fields(json, 'usable', 'mac', 'mask', 'helper', 'proof'),
 });

@@ -78,7 +78,7 @@ export const makeSketch = (bits: Bits, random: RandomBytes): Bits => {
  * Recovers the sketched bits from bits that differ in at most one position. Returns undefined if it detects more
  * errors.
  */
-export const openSketch = (sketch: Bits, bits: Bits): Bits | undefined => {
+export const recoverFromSketch = (sketch: Bits, bits: Bits): Bits | undefined => {
   const polynomial = polynomialFor(bits.length);
   const remainder = computeSyndrome(xor(sketch, bits), polynomial);
   const correctedBits = bits.slice();

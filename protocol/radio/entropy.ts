@@ -30,13 +30,13 @@ const nearbyAttackerCorrelation = 0.95;
  * Below this entropy, a channel is considered static. A static room, or a recording with added noise, has under 0.1
  * bits.
  */
-export const freshBitsMin = 0.5;
+export const entropyBitsMin = 0.5;
 
 /**
  * Computes the most-common-value estimate (SP 800-90B §6.3.1).
  * @param maxCount how often the most common of `total` values occurred
  */
-export const mostCommonValueBits = (maxCount: number, total: number): number => {
+export const mostCommonValueEntropy = (maxCount: number, total: number): number => {
   if (total < 2) return 0;
   const fraction = maxCount / total;
   const bound = Math.min(1, fraction + zScore99 * Math.sqrt((fraction * (1 - fraction)) / (total - 1)));
@@ -51,7 +51,7 @@ const patternEntropyBits = (patterns: readonly string[]): number => {
     counts.set(pattern, count);
     maxCount = Math.max(maxCount, count);
   }
-  return mostCommonValueBits(maxCount, patterns.length);
+  return mostCommonValueEntropy(maxCount, patterns.length);
 };
 
 export interface EntropyEstimate {
@@ -79,7 +79,7 @@ export const estimateEntropy = (
 ): EntropyEstimate => {
   const quantisedWindows = windows.map((values) => quantiseWindow(values, alpha));
   const average = sumDeviations(quantisedWindows);
-  const guesser = new MaskGuesser(quantisedWindows);
+  const predictor = new MaskOnlyPredictor(quantisedWindows);
   const entropyOfGuesses = (guess: (window: QuantisedWindow, last: QuantisedWindow, index: number) => string) =>
     patternEntropyBits(
       quantisedWindows.slice(1).map((window, i) => guess(window, quantisedWindows[i] ?? window, i + 1)),
@@ -88,14 +88,14 @@ export const estimateEntropy = (
   const freshBits = Math.min(
     plainBits,
     entropyOfGuesses((window) => errorPattern(window, average)),
-    entropyOfGuesses((window) => errorPattern(window, guesser.guess(window.mask))),
+    entropyOfGuesses((window) => errorPattern(window, predictor.guess(window.mask))),
     entropyOfGuesses((window, last) => errorPattern(window, last.deviations)),
     entropyOfGuesses((window, last, index) =>
       errorPattern(window, (findMostSimilarWindow(quantisedWindows, index) ?? last).deviations),
     ),
   );
   const nearBits = entropyOfGuesses((window, last) =>
-    errorPattern(window, nearbyAmplitudes(window, last, correlation)),
+    errorPattern(window, simulateAttackerAmplitudes(window, last, correlation)),
   );
   return { windows: quantisedWindows.length, plainBits, freshBits, nearBits: Math.min(freshBits, nearBits) };
 };
@@ -154,7 +154,7 @@ const sumDeviations = (quantisedWindows: readonly QuantisedWindow[]): Float64Arr
 };
 
 /** Simulates a nearby attacker's amplitudes by mixing this window with another one. */
-const nearbyAmplitudes = (window: QuantisedWindow, otherWindow: QuantisedWindow, correlation: number): Float64Array =>
+const simulateAttackerAmplitudes = (window: QuantisedWindow, otherWindow: QuantisedWindow, correlation: number): Float64Array =>
   window.deviations.map(
     (value, i) => correlation * value + Math.sqrt(1 - correlation ** 2) * (otherWindow.deviations[i] ?? 0),
   );
@@ -167,7 +167,7 @@ const runLengthMax = 16;
 const correlationMin = 0.5;
 
 /** A run of adjacent subcarriers that all yielded a bit. */
-interface PlaceRun {
+interface SubcarrierRun {
   readonly from: number;
   readonly to: number;
   /** Number of places since the previous run, or 0 for an antenna's first run. */
@@ -209,8 +209,8 @@ const findCorrelatedNeighbours = (quantisedWindows: QuantisedWindows): readonly 
     return sumOfProducts > correlationMin * Math.sqrt(previousSumOfSquares * sumOfSquares);
   });
 
-const findRuns = (mask: Uint8Array, isCorrelatedWithPrevious: readonly boolean[]): readonly PlaceRun[] => {
-  const runs: PlaceRun[] = [];
+const findRuns = (mask: Uint8Array, isCorrelatedWithPrevious: readonly boolean[]): readonly SubcarrierRun[] => {
+  const runs: SubcarrierRun[] = [];
   let isFirstRunOfAntenna = true;
   for (let index = 0; index < mask.length; index++) {
     if (isCorrelatedWithPrevious[index] !== true) isFirstRunOfAntenna = true;
@@ -228,12 +228,12 @@ const findRuns = (mask: Uint8Array, isCorrelatedWithPrevious: readonly boolean[]
  * places have the same bit, and the bit usually flips across a gap. The flip probability, and the probability that a
  * run of a given length is high, are learned from all of the link's windows.
  */
-class MaskGuesser {
+class MaskOnlyPredictor {
   readonly #isCorrelatedWithPrevious: readonly boolean[];
   /** The probability that the bit flips across a gap, by gap length. */
-  readonly #bitFlips = new FrequenciesByLength();
+  readonly #bitFlipFrequencies = new FrequenciesByLength();
   /** The probability that a run's bits are 1, by run length. */
-  readonly #highRuns = new FrequenciesByLength();
+  readonly #highRunFrequencies = new FrequenciesByLength();
 
   constructor(quantisedWindows: QuantisedWindows) {
     this.#isCorrelatedWithPrevious = findCorrelatedNeighbours(quantisedWindows);
@@ -241,8 +241,8 @@ class MaskGuesser {
       let last = 0;
       for (const { from, to, gap } of findRuns(mask, this.#isCorrelatedWithPrevious)) {
         const bit = bits[from] ?? 0;
-        if (gap > 0) this.#bitFlips.count(gap, bit !== last);
-        this.#highRuns.count(to - from + 1, bit === 1);
+        if (gap > 0) this.#bitFlipFrequencies.count(gap, bit !== last);
+        this.#highRunFrequencies.count(to - from + 1, bit === 1);
         last = bits[to] ?? 0;
       }
     }
@@ -256,8 +256,8 @@ class MaskGuesser {
     const backPointers: (readonly [number, number])[] = [];
     let logLikelihoods: readonly [number, number] = [0, 0];
     for (const { from, to, gap } of runs) {
-      const flipProbability = gap === 0 ? 0.5 : this.#bitFlips.probability(gap);
-      const highProbability = this.#highRuns.probability(to - from + 1);
+      const flipProbability = gap === 0 ? 0.5 : this.#bitFlipFrequencies.probability(gap);
+      const highProbability = this.#highRunFrequencies.probability(to - from + 1);
       const logStay = Math.log(1 - flipProbability);
       const logFlip = Math.log(flipProbability);
       const best = [
@@ -272,7 +272,7 @@ class MaskGuesser {
     }
     let bit: 0 | 1 = logLikelihoods[1] > logLikelihoods[0] ? 1 : 0;
     for (let index = runs.length - 1; index >= 0; index--) {
-      const { from, to } = runs[index] as PlaceRun;
+      const { from, to } = runs[index] as SubcarrierRun;
       guessedBits.fill(bit === 1 ? 1 : -1, from, to + 1);
       bit = backPointers[index]?.[bit] === 1 ? 1 : 0;
     }

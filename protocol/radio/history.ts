@@ -9,8 +9,8 @@
  */
 import { toHex } from '../bytes.ts';
 import { equalBytes, sha256 } from '../crypto.ts';
-import { type EntropyEstimate, estimateEntropy, freshBitsMin, mostCommonValueBits } from './entropy.ts';
-import { AgreementError, type AgreementFault, type QuantiserConfig, selectPlaces, unpackBits } from './quantise.ts';
+import { type EntropyEstimate, estimateEntropy, entropyBitsMin, mostCommonValueEntropy } from './entropy.ts';
+import { AgreementError, type AgreementErrorCode, type QuantiserConfig, selectUsableSubcarriers, unpackBits } from './quantise.ts';
 
 /** The channel measurements of one time window, as the radio sampler reports them. */
 export interface MeasuredWindow {
@@ -56,8 +56,8 @@ export interface LinkVector extends WindowId {
 const antennaPairIndex = (validator: number, device: number): number => device * validatorAntennasMax + validator;
 
 /** Infers the antenna counts from the number of places in a vector. */
-export const inferAntennaCounts = (places: number, subcarrierCount: number): AntennaCounts => {
-  const lastPairIndex = Math.max(0, Math.floor(places / subcarrierCount) - 1);
+export const inferAntennaCounts = (positionCount: number, subcarrierCount: number): AntennaCounts => {
+  const lastPairIndex = Math.max(0, Math.floor(positionCount / subcarrierCount) - 1);
   return {
     validator: (lastPairIndex % validatorAntennasMax) + 1,
     device: Math.floor(lastPairIndex / validatorAntennasMax) + 1,
@@ -65,16 +65,16 @@ export const inferAntennaCounts = (places: number, subcarrierCount: number): Ant
 };
 
 /** Returns the number of places in a vector for these antenna counts. */
-export const placeCountOf = ({ validator, device }: AntennaCounts, subcarrierCount: number): number =>
+export const vectorLength = ({ validator, device }: AntennaCounts, subcarrierCount: number): number =>
   subcarrierCount * (antennaPairIndex(validator - 1, device - 1) + 1);
 
 /** Checks whether a place belongs to an antenna pair within the given antenna counts. */
 export const isWithinAntennaCounts = (
   { validator, device }: AntennaCounts,
-  place: number,
+  position: number,
   subcarrierCount: number,
 ): boolean => {
-  const pair = Math.floor(place / subcarrierCount);
+  const pair = Math.floor(position / subcarrierCount);
   return pair % validatorAntennasMax < validator && pair / validatorAntennasMax < device;
 };
 
@@ -91,7 +91,7 @@ const distinctFrames = (frames: readonly Float64Array[]): readonly Float64Array[
  * @param framesMin the required number of distinct frames
  * @throws AgreementError TOO_FEW_FRAMES
  */
-export const linkVectorOf = (
+export const computeLinkVector = (
   measurement: MeasuredWindow,
   role: 'device' | 'validator',
   framesMin: number,
@@ -102,7 +102,7 @@ export const linkVectorOf = (
   const subcarrierCount = usable.length / (receivers * transmitters);
   const isDevice = role === 'device';
   const validatorAntennaCount = Math.min(isDevice ? transmitters : receivers, validatorAntennasMax);
-  const places = placeCountOf(
+  const positionCount = vectorLength(
     { validator: validatorAntennaCount, device: isDevice ? receivers : transmitters },
     subcarrierCount,
   );
@@ -110,8 +110,8 @@ export const linkVectorOf = (
     epoch,
     window,
     tones: subcarrierCount,
-    usable: new Uint8Array(places),
-    values: new Float32Array(places),
+    usable: new Uint8Array(positionCount),
+    values: new Float32Array(positionCount),
   };
   for (let sourceIndex = 0; sourceIndex < usable.length; sourceIndex++) {
     const pair = Math.floor(sourceIndex / subcarrierCount);
@@ -152,9 +152,9 @@ export class LinkHistory {
   #windows: readonly LinkVector[] = [];
   readonly #usedWindows = new WeakSet<LinkVector>();
   /** For each window whose mask has been sent to the peer, the bitmap of subcarriers that the mask was computed for. */
-  readonly #revealedPlaces = new WeakMap<LinkVector, Uint8Array>();
+  readonly #revealedSubcarriers = new WeakMap<LinkVector, Uint8Array>();
   /** Why the last window was rejected. */
-  #lastRejection: AgreementFault | undefined;
+  #lastRejection: AgreementErrorCode | undefined;
 
   /** @param role the role of this end */
   constructor(role: 'device' | 'validator') {
@@ -168,7 +168,7 @@ export class LinkHistory {
   add(measurement: MeasuredWindow, sampleCount: number): void {
     if (this.#windows.some((storedWindow) => isSameWindow(storedWindow, measurement))) return;
     try {
-      const vector = linkVectorOf(measurement, this.#role, Math.ceil(sampleCount / 2));
+      const vector = computeLinkVector(measurement, this.#role, Math.ceil(sampleCount / 2));
       const isRepeated = this.#windows.some(({ values }) => isEqual(values, vector.values));
       this.#lastRejection = isRepeated ? 'WINDOW_REPEATED' : undefined;
       if (!isRepeated) this.#windows = [...this.#windows.slice(1 - historyWindowsMax), vector];
@@ -182,7 +182,7 @@ export class LinkHistory {
    * Returns the unused windows of this and the previous epoch, newest first.
    * @throws AgreementError with the reason if there are none
    */
-  unspent(epoch: number): readonly LinkVector[] {
+  unusedWindows(epoch: number): readonly LinkVector[] {
     const windows = this.#windows.filter(
       (storedWindow) => isRecent(storedWindow, epoch) && !this.#usedWindows.has(storedWindow),
     );
@@ -196,7 +196,7 @@ export class LinkHistory {
   }
 
   /** Marks windows as used, so that no second key is derived from them. */
-  spend(ids: readonly WindowId[]): void {
+  markUsed(ids: readonly WindowId[]): void {
     for (const window of this.#select(ids)) this.#usedWindows.add(window);
   }
 
@@ -206,13 +206,13 @@ export class LinkHistory {
    * bits.
    * @throws AgreementError TOO_FEW_WINDOWS, WINDOW_UNKNOWN
    */
-  revealOnce(ids: readonly WindowId[], usable: Uint8Array): void {
+  recordMaskDisclosure(ids: readonly WindowId[], usable: Uint8Array): void {
     const windows = this.#select(ids);
     if (windows.length < agreedWindowsMin)
       throw new AgreementError('TOO_FEW_WINDOWS', { windows: windows.length, windowsMin: agreedWindowsMin });
-    if (windows.some((window) => !equalBytes(this.#revealedPlaces.get(window) ?? usable, usable)))
+    if (windows.some((window) => !equalBytes(this.#revealedSubcarriers.get(window) ?? usable, usable)))
       throw new AgreementError('WINDOW_UNKNOWN');
-    for (const window of windows) this.#revealedPlaces.set(window, usable);
+    for (const window of windows) this.#revealedSubcarriers.set(window, usable);
   }
 
   #select(ids: readonly WindowId[]): readonly LinkVector[] {
@@ -224,10 +224,10 @@ export class LinkHistory {
    * @throws AgreementError TOO_FEW_PLACES
    */
   estimate(config: QuantiserConfig, usable: Uint8Array): EntropyEstimate {
-    const places = selectPlaces(config, usable);
-    const completeWindows = this.#windows.filter((window) => places.every((place) => window.usable[place] === 1));
+    const selectedIndices = selectUsableSubcarriers(config, usable);
+    const completeWindows = this.#windows.filter((window) => selectedIndices.every((position) => window.usable[position] === 1));
     return estimateEntropy(
-      completeWindows.map(({ values }) => places.map((place) => values[place] ?? 0)),
+      completeWindows.map(({ values }) => selectedIndices.map((position) => values[position] ?? 0)),
       config.quantizationAlpha,
     );
   }
@@ -236,11 +236,11 @@ export class LinkHistory {
    * Like `estimate`, but takes a packed bitmap, and throws if the channel changes too little to yield secret bits.
    * @throws AgreementError STATIC_CHANNEL, or TOO_FEW_WINDOWS if there are too few windows to tell
    */
-  requireFresh(config: QuantiserConfig, usable: Uint8Array): EntropyEstimate {
+  requireMinEntropy(config: QuantiserConfig, usable: Uint8Array): EntropyEstimate {
     const estimate = this.estimate(config, unpackBits(usable, 8 * usable.length));
     const { freshBits, windows } = estimate;
-    if (freshBits >= freshBitsMin) return estimate;
-    if (mostCommonValueBits(1, windows - 1) < freshBitsMin) throw new AgreementError('TOO_FEW_WINDOWS', { windows });
-    throw new AgreementError('STATIC_CHANNEL', { freshBits: Number(freshBits.toFixed(2)), freshBitsMin, windows });
+    if (freshBits >= entropyBitsMin) return estimate;
+    if (mostCommonValueEntropy(1, windows - 1) < entropyBitsMin) throw new AgreementError('TOO_FEW_WINDOWS', { windows });
+    throw new AgreementError('STATIC_CHANNEL', { freshBits: Number(freshBits.toFixed(2)), freshBitsMin: entropyBitsMin, windows });
   }
 }

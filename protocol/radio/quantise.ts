@@ -14,9 +14,9 @@ import { selectSubcarriers, subcarriersMin } from '../time/featureConfig.ts';
 /** Each element is one bit, 0 or 1. */
 export type Bits = Uint8Array;
 
-export type AgreementFault = keyof typeof agreementFaultMessages;
+export type AgreementErrorCode = keyof typeof agreementErrorMessages;
 
-const agreementFaultMessages = {
+const agreementErrorMessages = {
   NO_WINDOW: 'there is no unused measurement window for this link and epoch; wait for the next one',
   WINDOW_UNKNOWN: 'this node has not measured the requested window, or has already derived keys from it',
   TOO_FEW_WINDOWS: 'too few windows have been measured so far; wait for more',
@@ -31,8 +31,8 @@ const agreementFaultMessages = {
 } as const;
 
 export class AgreementError extends IsochronError {
-  constructor(code: AgreementFault, details: ErrorDetails = {}) {
-    super(code, 409, agreementFaultMessages[code], { details });
+  constructor(code: AgreementErrorCode, details: ErrorDetails = {}) {
+    super(code, 409, agreementErrorMessages[code], { details });
   }
 }
 
@@ -52,11 +52,11 @@ export interface Quantised {
  * than the configuration requires, all are used.
  * @throws AgreementError TOO_FEW_PLACES
  */
-export const selectPlaces = (config: QuantiserConfig, usable: Uint8Array): readonly number[] => {
-  const places = Array.from(usable.keys()).filter((place) => usable[place] === 1);
+export const selectUsableSubcarriers = (config: QuantiserConfig, usable: Uint8Array): readonly number[] => {
+  const usableIndices = Array.from(usable.keys()).filter((position) => usable[position] === 1);
   const placesMin = Math.min(config.subcarrierCount, subcarriersMin);
-  if (places.length < placesMin) throw new AgreementError('TOO_FEW_PLACES', { places: places.length, placesMin });
-  return selectSubcarriers(config, places.length).map((index) => places[index] ?? 0);
+  if (usableIndices.length < placesMin) throw new AgreementError('TOO_FEW_PLACES', { places: usableIndices.length, placesMin });
+  return selectSubcarriers(config, usableIndices.length).map((index) => usableIndices[index] ?? 0);
 };
 
 export const quantise = (values: ArrayLike<number>, alpha: number): Quantised => {
@@ -78,7 +78,7 @@ export const quantise = (values: ArrayLike<number>, alpha: number): Quantised =>
 };
 
 /** Returns the bits at the positions where `mask` is 1. */
-export const applyMask = (bits: Bits, mask: Bits): Bits => bits.filter((_, place) => mask[place] === 1);
+export const applyMask = (bits: Bits, mask: Bits): Bits => bits.filter((_, position) => mask[position] === 1);
 
 /** Packs bits, most significant first, and pads the last byte with zeros. */
 export const packBits = (bits: Bits): Uint8Array => {
@@ -116,10 +116,10 @@ export const quantiseVector = (
   if (invalidIndex !== -1)
     throw new FeatureVectorError(`expected a number at index ${invalidIndex}, got ${String(vector[invalidIndex])}`);
   const { mask, bits } = quantise(vector, quantizationAlpha);
-  const keptBits = applyMask(bits, mask);
-  if (keptBits.length === 0)
+  const maskedBits = applyMask(bits, mask);
+  if (maskedBits.length === 0)
     throw new FeatureVectorError(`expected values more than ${quantizationAlpha} σ from their mean, found none`);
-  return featureBitsOf(keptBits);
+  return featureBitsOf(maskedBits);
 };
 
 export const featureBitsOf = (bits: Bits): FeatureBits => ({ count: bits.length, packed: packBits(bits) });

@@ -1,6 +1,6 @@
 /** The RPC methods of a node's radio (docs/hardware.md). */
 import { z } from 'zod';
-import { emptySchema, epochNumber, nodeName, nodeRoles, observerRoles, type Verbs } from '../declaration.ts';
+import { emptySchema, epochSchema, nodeName, nodeRoles, observerRoles, type RpcMethodTable } from '../declaration.ts';
 import { captureMsMax } from './limits.ts';
 
 const captureMsDefault = 1_000;
@@ -34,7 +34,7 @@ export const hardwareStatusSchema = z.object({
   state: z.string().describe('State of the sampler, such as `attached.measuring.armed`.'),
   trouble: z.string().nullable().describe('`deviceLost`, `overrun`, `gap`, `tooFewFrames`, `lowSnr`, `antennaLost`.'),
   reason: z.string().nullable().describe('A description of the fault reported in `trouble`.'),
-  epoch: epochNumber.nullable().describe('Epoch of the last measured window.'),
+  epoch: epochSchema.nullable().describe('Epoch of the last measured window.'),
   window: z.int().nullable().describe('Index of the last measured window within its epoch.'),
   ...statisticsFields,
 });
@@ -48,7 +48,7 @@ const captureRequestSchema = z.object({
 });
 export type CaptureRequest = z.infer<typeof captureRequestSchema>;
 
-export const radioVerbs = {
+export const radioMethods = {
   'hardware.status': {
     summary: "Returns the state and reception quality of this node's radio.",
     request: emptySchema,
@@ -65,4 +65,4 @@ export const radioVerbs = {
     answeredBy: nodeRoles,
     any: false,
   },
-} as const satisfies Verbs;
+} as const satisfies RpcMethodTable;

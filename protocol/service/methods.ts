@@ -3,7 +3,7 @@
  * methods. Request validation and docs/openapi.yaml are derived from this table.
  */
 import { z } from 'zod';
-import { base64, emptySchema, epochNumber, hex } from '../declaration.ts';
+import { base64, emptySchema, epochSchema, hex } from '../declaration.ts';
 import { localHealthReportSchema } from '../health.ts';
 import { keyMaterialReplySchema, requireKeySelector } from '../identity/verbs.ts';
 import { verbs } from '../verbs.ts';
@@ -22,7 +22,7 @@ const deviceMacSchema = z
   .transform((text) => text.replaceAll(':', '').toLowerCase())
   .describe("The device's MAC address, with or without colons.");
 const getKeysRequestSchema = z
-  .object({ deviceMac: deviceMacSchema, epoch: epochNumber, pseudonym: verbs['keys.get'].request.shape.pseudonym })
+  .object({ deviceMac: deviceMacSchema, epoch: epochSchema, pseudonym: verbs['keys.get'].request.shape.pseudonym })
   .partial()
   .superRefine(requireKeySelector);
 const deriveKeysRequestSchema = verbs['keys.derive'].request
@@ -31,7 +31,7 @@ const deriveKeysRequestSchema = verbs['keys.derive'].request
 const issueTokenRequestSchema = z
   .object({
     pseudonym: hex(12),
-    epoch: epochNumber,
+    epoch: epochSchema,
     sessionKey: hex(32).describe('The session key Ks, which proves ownership of the pseudonym.'),
   })
   .describe('A reply that contains keys can be passed back unchanged.');

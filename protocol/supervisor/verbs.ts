@@ -7,8 +7,8 @@ import {
   observerRoles,
   operatorRoles,
   supervisingRoles,
-  type VerbSpec,
-  type Verbs,
+  type RpcMethodSpec,
+  type RpcMethodTable,
 } from '../declaration.ts';
 import { healthCheckSchema } from '../health.ts';
 import { deadLettersMax } from './withoutSchemas.ts';
@@ -125,7 +125,7 @@ const listedActorSchema = z.object({
 });
 
 /** Default number of dead letters per reply. This many fit in one message, even with the largest events. */
-const deadLettersDefault = 100;
+const defaultDeadLetterLimit = 100;
 
 const deadLetterSchema = z.object({
   atMs: z.number().describe('When the message became a dead letter, Unix ms.'),
@@ -280,12 +280,12 @@ const controlMethod = (summary: string) =>
     answeredBy: supervisingRoles,
     any: false,
     audited: true,
-  }) as const satisfies VerbSpec;
+  }) as const satisfies RpcMethodSpec;
 
 /** Settings for read-only methods, which viewers may also call. */
 const readOnlyMethodOptions = { askedBy: observerRoles, answeredBy: supervisingRoles, any: false } as const;
 
-export const supervisorVerbs = {
+export const supervisorMethods = {
   'supervisor.tree': {
     summary: 'Returns the supervision tree.',
     request: emptySchema,
@@ -313,7 +313,7 @@ export const supervisorVerbs = {
         .min(1)
         .max(deadLettersMax)
         .optional()
-        .describe(`Maximum number of dead letters to return. Default: ${deadLettersDefault}.`),
+        .describe(`Maximum number of dead letters to return. Default: ${defaultDeadLetterLimit}.`),
       id: actorIdSchema.optional().describe('Returns only dead letters addressed to this child.'),
     }),
     reply: deadLettersReplySchema,
@@ -417,7 +417,7 @@ export const supervisorVerbs = {
       id: actorIdSchema,
       key: actorKeySchema,
       after: z.int().min(0).optional().describe('Returns only dead letters with a higher number.'),
-      limit: z.int().min(1).max(deadLettersMax).optional().describe(`Default: ${deadLettersDefault}.`),
+      limit: z.int().min(1).max(deadLettersMax).optional().describe(`Default: ${defaultDeadLetterLimit}.`),
     }),
     reply: z.object({
       total: z.int().describe('Number of dead letters for this key, or for all actors of the definition.'),
@@ -471,4 +471,4 @@ export const supervisorVerbs = {
     reply: z.object({ subject: z.string(), ttlMs: z.int() }),
     ...readOnlyMethodOptions,
   },
-} as const satisfies Verbs;
+} as const satisfies RpcMethodTable;

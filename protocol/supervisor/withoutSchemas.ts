@@ -4,10 +4,10 @@
 export const stateText = (value: unknown): string => {
   if (typeof value === 'string') return value;
   if (typeof value !== 'object' || value === null) return '?';
-  return Object.entries(value).map(parallelRegionText).join(' | ');
+  return Object.entries(value).map(formatParallelRegion).join(' | ');
 };
 
-const parallelRegionText = ([region, childValue]: [string, unknown]): string => {
+const formatParallelRegion = ([region, childValue]: [string, unknown]): string => {
   if (typeof childValue === 'string') return `${region}.${childValue}`;
   const regionCount = Object.keys(childValue as object).length;
   if (regionCount === 0) return region;
@@ -19,17 +19,17 @@ export const deadLettersMax = 1_000;
 /**
  * Function names that carry no information. JavaScript names an anonymous function after the property that holds it.
  */
-const inferredNames = new Set(['', 'actions', 'entry', 'exit', 'guard', 'src', 'anonymous']);
+const genericFunctionNames = new Set(['', 'actions', 'entry', 'exit', 'guard', 'src', 'anonymous']);
 const sourceLengthMax = 44;
 
 /**
  * Returns the name of an action or guard. For a short anonymous function, returns its source, such as `event.mode ===
  * 'a'`.
  */
-export const functionText = (fn: { readonly name: unknown }): string => {
+export const describeFunction = (fn: { readonly name: unknown }): string => {
   // A class may define its own static `name`, which need not be a string.
   const name = typeof fn.name === 'string' ? fn.name : '';
-  if (!inferredNames.has(name)) return name;
+  if (!genericFunctionNames.has(name)) return name;
   const source = String(fn).replace(/\s+/g, ' ').trim();
   // Extract the body of `(…) => expression`, or else the expression in `{ return expression }`.
   const expression = /^[^>]*=>(?! ?\{) ?(.+)$/.exec(source)?.[1];

@@ -1,16 +1,16 @@
 /** The RPC methods for cluster time and leader election (docs/time.md). */
 import { z } from 'zod';
-import { emptySchema, epochNumber, hex, nodeName, publicQuery, type Verbs } from '../declaration.ts';
+import { emptySchema, epochSchema, hex, nodeName, publicQueryOptions, type RpcMethodTable } from '../declaration.ts';
 
 export const epochReplySchema = z.object({
-  epoch: epochNumber,
+  epoch: epochSchema,
   epochStartMs: z.number().describe('Start of this epoch in cluster time, as Unix ms.'),
   epochDurationMs: z.int(),
   synchronized: z.boolean(),
-  toleratedEpochs: z.array(epochNumber).describe('Empty before the first synchronisation.'),
+  toleratedEpochs: z.array(epochSchema).describe('Empty before the first synchronisation.'),
   clusterHead: nodeName.nullable(),
-  term: epochNumber.describe('Highest election term seen.'),
-  configVersion: epochNumber.nullable(),
+  term: epochSchema.describe('Highest election term seen.'),
+  configVersion: epochSchema.nullable(),
   offsetMs: z.number().describe('The cluster clock minus the local clock.'),
   lastBeaconMs: z
     .number()
@@ -23,7 +23,7 @@ export const epochReplySchema = z.object({
 export type EpochReply = z.infer<typeof epochReplySchema>;
 
 export const featureConfigReplySchema = z.object({
-  version: epochNumber,
+  version: epochSchema,
   configId: hex(16),
   pilotPlan: z.object({
     frameDurationMs: z.int(),
@@ -42,7 +42,7 @@ export type FeatureConfigReply = z.infer<typeof featureConfigReplySchema>;
 
 export const electionReplySchema = z.object({
   clusterHead: nodeName.nullable(),
-  term: epochNumber,
+  term: epochSchema,
   state: z.string(),
   sinceMs: z.number().describe('How long the validator has been in this state.'),
   hadHead: z.boolean().describe('Whether this validator has seen a leader since it started.'),
@@ -53,30 +53,30 @@ export const electionReplySchema = z.object({
 });
 export type ElectionReply = z.infer<typeof electionReplySchema>;
 
-export const timeVerbs = {
+export const timeMethods = {
   'epoch.get': {
     summary: 'Returns the current epoch as seen by this node.',
     request: emptySchema,
     reply: epochReplySchema,
-    ...publicQuery,
+    ...publicQueryOptions,
   },
   'epoch.valid': {
     summary: 'Checks whether an epoch is within tolerance.',
-    request: z.object({ epoch: epochNumber }),
+    request: z.object({ epoch: epochSchema }),
     reply: z.object({ valid: z.boolean() }),
-    ...publicQuery,
+    ...publicQueryOptions,
   },
   'config.get': {
     summary: 'Returns the current feature configuration.',
     request: emptySchema,
     reply: featureConfigReplySchema,
-    ...publicQuery,
+    ...publicQueryOptions,
   },
   'election.get': {
     summary: 'Returns the leader and its term as seen by this validator.',
     request: emptySchema,
     reply: electionReplySchema,
-    ...publicQuery,
+    ...publicQueryOptions,
     answeredBy: ['validator'],
   },
-} as const satisfies Verbs;
+} as const satisfies RpcMethodTable;

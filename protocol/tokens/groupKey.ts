@@ -82,10 +82,10 @@ export const dealGroupKey = async (options: {
       `${threshold} is not possible with ${validators} validators, expected 1 to ${validators}`,
     );
   }
-  return threshold === 1 ? dealSeed(validators, random) : dealFrost(await loadFrost(), validators, threshold, random);
+  return threshold === 1 ? dealSeedShares(validators, random) : dealFrostShares(await loadFrost(), validators, threshold, random);
 };
 
-const dealSeed = (validators: number, random: RandomBytes): DealtGroupKey => {
+const dealSeedShares = (validators: number, random: RandomBytes): DealtGroupKey => {
   const seed = random(32);
   const groupKey = ed25519Public(seed);
   const encodeShare = (index: number) =>
@@ -93,7 +93,7 @@ const dealSeed = (validators: number, random: RandomBytes): DealtGroupKey => {
   return { groupKey, threshold: 1, shares: shareIndexes(validators).map(encodeShare) };
 };
 
-const dealFrost = (frost: FROST, validators: number, threshold: number, random: RandomBytes): DealtGroupKey => {
+const dealFrostShares = (frost: FROST, validators: number, threshold: number, random: RandomBytes): DealtGroupKey => {
   const toIdentifier = (index: number): string => frost.Identifier.fromNumber(index);
   const identifiers = shareIndexes(validators).map(toIdentifier);
   const rng = (length = 32) => Uint8Array.from(random(length));
@@ -284,7 +284,7 @@ export const dealTokenKey = async (
   };
   const { groupKey } = dealing;
   const routes = new Map(
-    validators.map(({ kexKey, name }) => [name, sealFor(kexKey, routeSecret, routesContext, random)]),
+    validators.map(({ kexKey, name }) => [name, sealFor(kexKey, routeSecret, routeSecretSealContext, random)]),
   );
   return {
     groupKey,
@@ -294,7 +294,7 @@ export const dealTokenKey = async (
   };
 };
 
-const routesContext: SealContext = { info: utf8('isochron/route-secret/v1') };
+const routeSecretSealContext: SealContext = { info: utf8('isochron/route-secret/v1') };
 
 /**
  * Decrypts the NATS route secret. Returns undefined if the membership has none for this validator.
@@ -306,7 +306,7 @@ export const openRouteSecret = (
   recipient: SealRecipient,
 ): Uint8Array | undefined => {
   const sealedSecret = routes?.get(name);
-  return sealedSecret && openSealed(sealedSecret, recipient, routesContext);
+  return sealedSecret && openSealed(sealedSecret, recipient, routeSecretSealContext);
 };
 
 /**

@@ -30,7 +30,7 @@ export const matReasons = [
 export type MatReason = (typeof matReasons)[number];
 
 /** The verifier state that validation depends on. */
-export interface MatVerifierState {
+export interface TokenVerifierState {
   readonly clusterId: string;
   /** When epoch 0 started, in Unix milliseconds. */
   readonly genesisMs: number;
@@ -65,7 +65,7 @@ export const decodeTokenBase64 = (base64: string): Uint8Array => {
 };
 
 /** Decodes a token. Returns undefined for invalid bytes, which validation then reports as `malformed`. */
-export const decodeMat = (token: Uint8Array): Mat | undefined => {
+export const decodeToken = (token: Uint8Array): Mat | undefined => {
   try {
     const message = decodeMessage(token);
     return message.type === 'mat' ? message : undefined;
@@ -74,32 +74,32 @@ export const decodeMat = (token: Uint8Array): Mat | undefined => {
   }
 };
 
-const matIdBytes = 16;
+const tokenIdBytes = 16;
 const prefixBytes = 4;
 
 /** Returns the prefix of a cluster's token IDs. Clusters with the same name differ in their genesis time. */
 const computeClusterPrefix = ({
   clusterId,
   genesisMs,
-}: Pick<MatVerifierState, 'clusterId' | 'genesisMs'>): Uint8Array =>
+}: Pick<TokenVerifierState, 'clusterId' | 'genesisMs'>): Uint8Array =>
   sha256(utf8(`${clusterId}\0${genesisMs}`)).slice(0, prefixBytes);
 
 /**
  * Generates a token ID. Its prefix is used only to distinguish a foreign token from a forged one when it is rejected.
  */
-export const generateMatId = (
-  cluster: Pick<MatVerifierState, 'clusterId' | 'genesisMs'>,
+export const generateTokenId = (
+  cluster: Pick<TokenVerifierState, 'clusterId' | 'genesisMs'>,
   random: RandomBytes,
-): Uint8Array => concatBytes(computeClusterPrefix(cluster), random(matIdBytes - prefixBytes));
+): Uint8Array => concatBytes(computeClusterPrefix(cluster), random(tokenIdBytes - prefixBytes));
 
 /** Checks whether the ID has this cluster's prefix. */
 export const hasClusterPrefix = (
-  cluster: Pick<MatVerifierState, 'clusterId' | 'genesisMs'>,
+  cluster: Pick<TokenVerifierState, 'clusterId' | 'genesisMs'>,
   matId: Uint8Array,
 ): boolean => equalBytes(matId.subarray(0, prefixBytes), computeClusterPrefix(cluster));
 
 /** Validates a token and returns the first reason that applies, in the order of `matReasons`. */
-export const validateMat = (mat: Mat | undefined, verifier: MatVerifierState): MatReason => {
+export const validateToken = (mat: Mat | undefined, verifier: TokenVerifierState): MatReason => {
   if (mat === undefined) return 'malformed';
   const isSigned = verifier.groupKeys.some((key) => verifyMessage(mat, verifier.clusterId, key));
   if (!isSigned && !hasClusterPrefix(verifier, mat.matId)) return 'wrong_cluster';
@@ -109,7 +109,7 @@ export const validateMat = (mat: Mat | undefined, verifier: MatVerifierState): M
 };
 
 /** Checks whether a correctly signed token is currently valid. */
-const checkValidNow = (mat: Mat, verifier: MatVerifierState): MatReason => {
+const checkValidNow = (mat: Mat, verifier: TokenVerifierState): MatReason => {
   const { isStale, nowMs, region, toleratedEpochs } = verifier;
   // Reject the token if the verifier does not know the time, because it can check neither the epoch nor the expiry.
   if (toleratedEpochs.length === 0) return 'stale_view';

@@ -8,29 +8,29 @@ import { z } from 'zod';
 import {
   base64,
   callerSchema,
-  epochNumber,
+  epochSchema,
   hex,
   nodeName,
   operatorRoles,
-  publicQuery,
-  type Verbs,
+  publicQueryOptions,
+  type RpcMethodTable,
 } from '../declaration.ts';
 import { matReasons } from './mats.ts';
-import { verifierStateVerb } from './verifierState.ts';
+import { verifierStateMethod } from './verifierState.ts';
 
-const matSchema = z.object({
+const tokenSchema = z.object({
   matId: hex(16),
   issuers: z.array(nodeName).describe('The validators that signed the token.'),
   devicePseudonym: hex(12),
-  epoch: epochNumber,
+  epoch: epochSchema,
   ttlMs: z.int(),
   region: z.string(),
   issuedAtMs: z.number().describe('Cluster time, Unix ms.'),
 });
-const matReplySchema = z.object({ mat: matSchema, token: base64.describe('The encoded token (docs/wire.md).') });
-export type MatReply = z.infer<typeof matReplySchema>;
+const tokenReplySchema = z.object({ mat: tokenSchema, token: base64.describe('The encoded token (docs/wire.md).') });
+export type TokenReply = z.infer<typeof tokenReplySchema>;
 
-const issuedTokenSchema = matSchema.extend({
+const issuedTokenSchema = tokenSchema.extend({
   device: nodeName
     .optional()
     .describe(
@@ -56,7 +56,7 @@ const revokeRequestSchema = z
     message: 'expected exactly one of matId, device or devicePseudonym',
   });
 
-const pseudonymSchema = z.object({ devicePseudonym: hex(12), epoch: epochNumber });
+const pseudonymSchema = z.object({ devicePseudonym: hex(12), epoch: epochSchema });
 const deviceMacSchema = hex(6)
   .optional()
   .describe(
@@ -83,11 +83,11 @@ export type SignRequest = z.infer<typeof signRequestSchema>;
 
 const validatorMethodOptions = { askedBy: ['validator'], answeredBy: ['validator'], any: false } as const;
 
-export const tokenVerbs = {
+export const tokenMethods = {
   'mat.issue': {
     summary: 'Issues a token to a device that proves it has its keys.',
     request: issueRequestSchema,
-    reply: matReplySchema,
+    reply: tokenReplySchema,
     askedBy: ['validator', 'device'],
     answeredBy: ['validator'],
     any: true,
@@ -105,7 +105,7 @@ export const tokenVerbs = {
       .refine(({ device, devicePseudonym }) => (device === undefined) !== (devicePseudonym === undefined), {
         error: 'expected either devicePseudonym or device',
       }),
-    reply: matReplySchema,
+    reply: tokenReplySchema,
     askedBy: operatorRoles,
     answeredBy: ['validator'],
     any: true,
@@ -115,10 +115,10 @@ export const tokenVerbs = {
     summary: 'Checks whether a token is currently valid, and returns the reason if it is not.',
     request: z.object({ token: z.string().describe('Base64') }),
     reply: z.object({ valid: z.boolean(), reason: z.enum(matReasons) }),
-    ...publicQuery,
+    ...publicQueryOptions,
     answeredBy: ['validator'],
   },
-  'mat.state': verifierStateVerb,
+  'mat.state': verifierStateMethod,
   'mat.list': {
     summary: 'Lists the valid tokens known to this validator, including tokens issued by other validators.',
     request: z.object({
@@ -196,4 +196,4 @@ export const tokenVerbs = {
     reply: z.object({ part: hex(32) }),
     ...validatorMethodOptions,
   },
-} as const satisfies Verbs;
+} as const satisfies RpcMethodTable;

@@ -1,16 +1,16 @@
 /**
  * A copy of the state with which validators verify tokens, and the RPC method that fetches it. The copy applies the
- * validators' own rules (`validateMat`), so a token can be verified without a request.
+ * validators' own rules (`validateToken`), so a token can be verified without a request.
  *
  * Successive replies can come from different validators, one of which may lag. Revocations are therefore merged instead
  * of replaced. Group keys are tracked per validator, because a new validator lacks the previous key.
  */
 import { z } from 'zod';
 import { fromHex } from '../bytes.ts';
-import { epochNumber, hex, nodeName, publicQuery, type VerbSpec } from '../declaration.ts';
+import { epochSchema, hex, nodeName, publicQueryOptions, type RpcMethodSpec } from '../declaration.ts';
 import { IsochronError } from '../errors.ts';
 import { epochAt, epochsAround } from '../time/epochs.ts';
-import { decodeMat, hasClusterPrefix, type MatReason, Revocations, validateMat } from './mats.ts';
+import { decodeToken, hasClusterPrefix, type MatReason, Revocations, validateToken } from './mats.ts';
 
 /** Maximum number of revocations per reply, which is about a third of the default NATS message limit. */
 export const revocationsPerReplyMax = 5_000;
@@ -22,7 +22,7 @@ const requestSchema = z.object({
   after: hex(16).optional().describe('Lists only the revocations whose ID sorts after this one.'),
 });
 
-export const verifierStateVerb = {
+export const verifierStateMethod = {
   summary: 'Returns the keys, time and revocations that are needed to verify tokens offline.',
   request: requestSchema,
   reply: z.object({
@@ -39,15 +39,15 @@ export const verifierStateVerb = {
     validatorMacs: z.array(hex(6)),
     stale: z.boolean().describe('Whether this validator may have missed a revocation.'),
     revocationsHash: hex(32),
-    revocations: z.array(z.object({ matId: hex(16), epoch: epochNumber })).max(revocationsPerReplyMax),
+    revocations: z.array(z.object({ matId: hex(16), epoch: epochSchema })).max(revocationsPerReplyMax),
     more: z.boolean().describe('Whether more revocations follow.'),
   }),
-  ...publicQuery,
+  ...publicQueryOptions,
   answeredBy: ['validator'],
-} as const satisfies VerbSpec;
+} as const satisfies RpcMethodSpec;
 
-export type VerifierStateRequest = z.infer<typeof verifierStateVerb.request>;
-export type VerifierStateReply = z.infer<typeof verifierStateVerb.reply>;
+export type VerifierStateRequest = z.infer<typeof verifierStateMethod.request>;
+export type VerifierStateReply = z.infer<typeof verifierStateMethod.reply>;
 
 interface ReplicaOptions {
   readonly cluster: string;
@@ -137,7 +137,7 @@ export class VerifierStateReplica {
     const recentReplies = [...this.#repliesByValidator.values()]
       .filter((timedReply) => latest.sentAtMs - timedReply.sentAtMs <= reply.ttlMs / 2)
       .map((timedReply) => timedReply.reply);
-    return validateMat(decodeMat(token), {
+    return validateToken(decodeToken(token), {
       clusterId: this.#options.cluster,
       genesisMs: reply.genesisMs,
       members: { byMac: (mac) => (reply.validatorMacs.includes(mac) ? { role: 'validator' } : undefined) },

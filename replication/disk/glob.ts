@@ -10,8 +10,8 @@
 type Token = string | ReadonlySet<string>;
 /** The three wildcard tokens, spelled as the equivalent regular expressions. */
 const starToken = '[^/]*';
-const directoriesToken = '(.*/)?';
-const anythingToken = '.*';
+const globstarDirsToken = '(.*/)?';
+const matchAllToken = '.*';
 
 export interface Pattern {
   readonly isNegated: boolean;
@@ -92,8 +92,8 @@ const tokenize = (text: string): readonly Token[] => {
       const startsComponent = text[offset - 1] === '/' || literalTextPattern.test(text.slice(0, offset));
       const isGlobstar = end - offset > 1 && startsComponent && (next === '' || next.startsWith('/') || next === '\\/');
       const includesSlash = isGlobstar && next.startsWith('/');
-      if (includesSlash) tokens.push(directoriesToken);
-      else tokens.push(isGlobstar ? anythingToken : starToken);
+      if (includesSlash) tokens.push(globstarDirsToken);
+      else tokens.push(isGlobstar ? matchAllToken : starToken);
       offset = includesSlash ? end + 1 : end;
     } else if (byte === '[') {
       const { bytes, end } = parseBracket(text, offset);
@@ -151,7 +151,7 @@ const matchTokens = (tokens: readonly Token[], text: string): boolean => {
     if (token === starToken) {
       starIndex = tokenIndex++;
       starPosition = position;
-    } else if (token === directoriesToken || token === anythingToken) {
+    } else if (token === globstarDirsToken || token === matchAllToken) {
       globstarIndex = tokenIndex++;
       globstarPosition = position;
       starIndex = -1;
@@ -164,7 +164,7 @@ const matchTokens = (tokens: readonly Token[], text: string): boolean => {
       tokenIndex = starIndex + 1;
     } else {
       const next =
-        tokens[globstarIndex] === directoriesToken ? text.indexOf('/', globstarPosition) + 1 : globstarPosition + 1;
+        tokens[globstarIndex] === globstarDirsToken ? text.indexOf('/', globstarPosition) + 1 : globstarPosition + 1;
       if (globstarIndex < 0 || next === 0 || next > text.length) return false;
       tokenIndex = globstarIndex + 1;
       globstarPosition = next;

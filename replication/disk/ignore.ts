@@ -8,7 +8,7 @@
 import { join } from 'node:path';
 import { FileError, systemCodeOf } from '../../cluster/errors.ts';
 import { readText } from '../../cluster/files/read.ts';
-import { withoutInvisible } from '../../protocol/text.ts';
+import { stripInvisibleCharacters } from '../../protocol/text.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { parentOf, privateDirName, serverFolder } from '../messages/paths.ts';
 import { matchesPattern, type Pattern, parsePattern, toByteString } from './glob.ts';
@@ -60,8 +60,8 @@ const windowsSeparatorPattern = /(?<!\\)\\(?:[\w.]|$)/;
  * Returns the intended pattern for a line with quotes, leading spaces or Windows backslashes. In git such a line
  * matches nothing, which could leak a secret.
  */
-const intendedPattern = (text: string): string => {
-  const trimmedText = withoutInvisible(text).replace(/^\s+|\t+$/g, '');
+const correctPatternTypos = (text: string): string => {
+  const trimmedText = stripInvisibleCharacters(text).replace(/^\s+|\t+$/g, '');
   const [, unquoted = trimmedText] = /^["'`“„‘](.+)["'`”’]$/.exec(trimmedText) ?? [];
   return windowsSeparatorPattern.test(unquoted) ? unquoted.replaceAll('\\', '/') : unquoted;
 };
@@ -70,11 +70,11 @@ const parseLine = (line: string): readonly Pattern[] => {
   if (line.startsWith('#')) return [];
   if (line.length > lineLengthMax) throw new SyntaxError(`the line is longer than ${lineLengthMax} characters`);
   const text = trimmedLinePattern.exec(line)?.[0] ?? '';
-  const intendedText = intendedPattern(text);
-  const hasIntendedForm = intendedText !== text && !/^[#!]/.test(intendedText) && !text.startsWith('!');
+  const correctedText = correctPatternTypos(text);
+  const wasCorrected = correctedText !== text && !/^[#!]/.test(correctedText) && !text.startsWith('!');
   // The line also applies as written, as it would in git, unless a trailing backslash makes it invalid.
-  const validLiterals = text.endsWith('\\') ? [] : [text];
-  const variants = hasIntendedForm ? [intendedText, ...validLiterals] : [text];
+  const verbatimPatterns = text.endsWith('\\') ? [] : [text];
+  const variants = wasCorrected ? [correctedText, ...verbatimPatterns] : [text];
   return variants
     .filter((variant) => variant !== '')
     .map((variant) => parsePattern(toByteString(variant.normalize('NFC'))));

@@ -33,7 +33,7 @@ export class MaskTracker {
   readonly #absolutePath: (path: string) => string;
   readonly #readMountPoints: () => readonly string[];
   /** Directories found so far that are on a different device from their parent. */
-  readonly #otherDeviceDirs = new Set<string>();
+  readonly #detectedMountPoints = new Set<string>();
   /** Targets of the symlinks that have replaced a synced file or directory, by path. */
   readonly #maskingLinks = new Map<string, string>();
   /** Targets of the symlinks that the user has confirmed as replacements for the original files, by path. */
@@ -54,12 +54,12 @@ export class MaskTracker {
     const previousJson = JSON.stringify(this.masks);
     const mountedDisks = this.#findMountedDisks();
     const unmountedPaths = [...this.disks.keys()].filter((path) => !mountedDisks.has(path));
-    const otherDisks = [...mountedDisks].filter(([path, disk]) => this.disks.get(path) !== disk);
+    const unknownDisks = [...mountedDisks].filter(([path, disk]) => this.disks.get(path) !== disk);
     for (const [path, target] of this.#maskingLinks)
       if (this.#readLinkTarget(path) !== target) this.#maskingLinks.delete(path);
     this.masks = [
       ...unmountedPaths.map((path) => ({ path, cause: 'unmounted' as const })),
-      ...otherDisks.map(([path]) => ({ path, cause: 'otherDisk' as const })),
+      ...unknownDisks.map(([path]) => ({ path, cause: 'otherDisk' as const })),
       ...[...this.#maskingLinks.keys()].map((path) => ({ path, cause: 'link' as const })),
     ];
     return JSON.stringify(this.masks) !== previousJson;
@@ -71,8 +71,8 @@ export class MaskTracker {
 
   /** Records a directory that a scan found on a different device from the folder root. */
   trackOtherDisk(path: string): void {
-    if (!this.#otherDeviceDirs.has(path) && !this.has(path) && this.#isOnDifferentDevice(path)) {
-      this.#otherDeviceDirs.add(path);
+    if (!this.#detectedMountPoints.has(path) && !this.has(path) && this.#isOnDifferentDevice(path)) {
+      this.#detectedMountPoints.add(path);
       this.refresh();
     }
   }
@@ -125,7 +125,7 @@ export class MaskTracker {
       const path = relative(this.#root, mountPoint).split(sep).join('/').normalize('NFC');
       return path === '' || path.startsWith('..') ? [] : [path];
     });
-    const otherDisks = [...this.#otherDeviceDirs, ...this.disks.keys()].filter((path) =>
+    const otherDisks = [...this.#detectedMountPoints, ...this.disks.keys()].filter((path) =>
       this.#isOnDifferentDevice(path),
     );
     return new Map([...new Set([...mountPoints, ...otherDisks])].map((path) => [path, this.#diskIdAt(path)]));

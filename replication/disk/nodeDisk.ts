@@ -200,17 +200,17 @@ export class NodeDisk implements Disk {
         lstatSync(this.#absolutePath(path), { throwIfNoEntry: false }) === undefined &&
         !this.#findUnicodeVariant(path)
       )
-        return !this.#isBehindLink(path);
-      return this.#hasRealAncestors(path) ? this.#hasCaseMismatch(this.#absolutePath(path)) : !this.#isBehindLink(path);
+        return !this.#isUnderExternalSymlink(path);
+      return this.#hasOnlyDirectoryAncestors(path) ? this.#hasCaseMismatch(this.#absolutePath(path)) : !this.#isUnderExternalSymlink(path);
     } catch (error) {
-      return isNotFoundError(error) && !this.#isBehindLink(path);
+      return isNotFoundError(error) && !this.#isUnderExternalSymlink(path);
     }
   }
 
   /** Whether an ancestor has been replaced by a symlink that points outside the folder. */
-  #isBehindLink(path: string): boolean {
+  #isUnderExternalSymlink(path: string): boolean {
     const parent = parentOf(path);
-    return parent !== '' && (this.#masks.isMaskingLink(parent) || this.#isBehindLink(parent));
+    return parent !== '' && (this.#masks.isMaskingLink(parent) || this.#isUnderExternalSymlink(parent));
   }
 
   stat(path: string): DiskEntry | undefined {
@@ -221,7 +221,7 @@ export class NodeDisk implements Disk {
     if (
       stats === undefined ||
       !isSyncableType(stats) ||
-      !this.#hasRealAncestors(path) ||
+      !this.#hasOnlyDirectoryAncestors(path) ||
       this.#hasCaseMismatch(absolutePath)
     )
       return undefined;
@@ -237,7 +237,7 @@ export class NodeDisk implements Disk {
       isPrivate,
       target: kind === 'link' ? readlinkSync(absolutePath) : '',
       stamp:
-        kind === 'folder' ? folderStamp(isPrivate) : `${stats.ino}:${stats.size}:${stats.mtimeNs}:${stats.ctimeNs}`,
+        kind === 'folder' ? directoryFingerprint(isPrivate) : `${stats.ino}:${stats.size}:${stats.mtimeNs}:${stats.ctimeNs}`,
     };
   }
 
@@ -383,8 +383,8 @@ export class NodeDisk implements Disk {
   /** Returns the mode for a file. An executable file gets the execute bit wherever it has the read bit. */
   #modeFor(mode: number, { isExecutable, isPrivate }: TargetFile): number {
     const baseMode = this.#withReadPermissions(mode, isPrivate);
-    const executeBitsOfReaders = (baseMode >> 2) & executeBits;
-    return isExecutable ? baseMode | executeBitsOfReaders : baseMode & ~executeBits;
+    const executeBitsWhereReadable = (baseMode >> 2) & executeBits;
+    return isExecutable ? baseMode | executeBitsWhereReadable : baseMode & ~executeBits;
   }
 
   #withReadPermissions(mode: number, isPrivate: boolean | undefined): number {
@@ -459,7 +459,7 @@ export class NodeDisk implements Disk {
       return false;
     const name = path.slice(path.lastIndexOf('/') + 1);
     const variant = [name, name.normalize('NFD')].find(
-      (spelling) => tryLstat(join(this.#absolutePath(parent), spelling)) !== undefined,
+      (nameVariant) => tryLstat(join(this.#absolutePath(parent), nameVariant)) !== undefined,
     );
     if (variant === undefined) return false;
     const names = this.#onDiskNames.get(parent) ?? new Map<string, string>();
@@ -468,12 +468,12 @@ export class NodeDisk implements Disk {
   }
 
   /** Whether every ancestor is a directory rather than a symlink, which could lead outside the synced folder. */
-  #hasRealAncestors(path: string): boolean {
+  #hasOnlyDirectoryAncestors(path: string): boolean {
     const parent = parentOf(path);
     if (parent === '') return true;
     return (
       lstatSync(this.#absolutePath(parent), { throwIfNoEntry: false })?.isDirectory() === true &&
-      this.#hasRealAncestors(parent)
+      this.#hasOnlyDirectoryAncestors(parent)
     );
   }
 }
@@ -486,4 +486,4 @@ const entryKind = (stats: BigIntStats): DiskEntry['kind'] => {
   return stats.isDirectory() ? 'folder' : 'link';
 };
 
-const folderStamp = (isPrivate: boolean): string => (isPrivate ? 'private folder' : 'folder');
+const directoryFingerprint = (isPrivate: boolean): string => (isPrivate ? 'private folder' : 'folder');

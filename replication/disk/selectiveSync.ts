@@ -6,8 +6,8 @@ import { isWithin, parentOf, pathProblem } from '../messages/paths.ts';
 import { toReplicatedPath } from '../process/regionFile.ts';
 import { ignoreFile, localIgnoreFile, readIgnoreFile } from './ignore.ts';
 
-const onlyBlockStart = '# --only ';
-const onlyBlockEnd = '# end of --only\n';
+const selectiveSyncHeader = '# --only ';
+const selectiveSyncFooter = '# end of --only\n';
 
 /** Escapes a path for use as a pattern. Line breaks become `?`, because a pattern must fit on one line. */
 const escapePattern = (path: string): string => path.replace(/[\\*?[]| $/g, '\\$&').replace(/[\r\n]/g, '?');
@@ -27,12 +27,12 @@ export const restrictToSubfolders = (root: string, subfolders: readonly string[]
   const file = join(root, localIgnoreFile);
   const text = readIgnoreFile(file);
   if (typeof text !== 'string') throw text;
-  const [beforeBlockEnd = '', afterBlockEnd] = text.split(onlyBlockEnd);
+  const [beforeBlockEnd = '', afterBlockEnd] = text.split(selectiveSyncFooter);
   const userRules = afterBlockEnd ?? beforeBlockEnd;
-  writeFileAtomic(readableFile(file, `${includesRoot ? '' : formatOnlyBlock(paths)}${userRules}`));
+  writeFileAtomic(readableFile(file, `${includesRoot ? '' : formatSelectiveSyncRules(paths)}${userRules}`));
 };
 
-const formatOnlyBlock = (paths: readonly string[]): string => {
+const formatSelectiveSyncRules = (paths: readonly string[]): string => {
   const topLevelPaths = [...new Set(paths)].filter(
     (path, _, uniquePaths) => !uniquePaths.some((ancestor) => ancestor !== path && isWithin(path, ancestor)),
   );
@@ -42,17 +42,17 @@ const formatOnlyBlock = (paths: readonly string[]): string => {
   };
   const ancestors = [...new Set(topLevelPaths.flatMap(ancestorsOf))].sort().map(escapePattern);
   const lines = [
-    `${onlyBlockStart}${topLevelPaths.map(escapePattern).join(', ')}`,
+    `${selectiveSyncHeader}${topLevelPaths.map(escapePattern).join(', ')}`,
     '/*',
     `!/${ignoreFile}`,
     ...ancestors.flatMap((folder) => [`!/${folder}/`, `/${folder}/*`]),
     ...topLevelPaths.map((path) => `!/${escapePattern(path)}`),
   ];
-  return `${lines.join('\n')}\n${onlyBlockEnd}`;
+  return `${lines.join('\n')}\n${selectiveSyncFooter}`;
 };
 
 /** Returns the subfolders selected by `--only` as text, or undefined if everything is synced. */
 export const selectedSubfolders = (root: string): string | undefined => {
   const [firstLine = ''] = String(readIgnoreFile(join(root, localIgnoreFile))).split('\n');
-  return firstLine.startsWith(onlyBlockStart) ? firstLine.slice(onlyBlockStart.length) : undefined;
+  return firstLine.startsWith(selectiveSyncHeader) ? firstLine.slice(selectiveSyncHeader.length) : undefined;
 };

@@ -55,7 +55,7 @@ export class StagingArea {
   readonly #folder: string;
   readonly #fsync: (fd: number) => Promise<void>;
   /** Background fsyncs of downloads that are still in progress, by content hash. */
-  readonly #pendingSyncs = new Map<string, Promise<void>>();
+  readonly #pendingFsyncs = new Map<string, Promise<void>>();
 
   constructor(folder: string, sync: (fd: number) => Promise<void>, isReadOnly: boolean) {
     this.#folder = folder;
@@ -94,17 +94,17 @@ export class StagingArea {
       closeSync(fd);
     }
     // Flush in the background, so that the final fsync is short.
-    if (bytes.length === pieceBytes && !this.#pendingSyncs.has(hash))
-      this.#pendingSyncs.set(hash, this.#syncInBackground(hash));
+    if (bytes.length === pieceBytes && !this.#pendingFsyncs.has(hash))
+      this.#pendingFsyncs.set(hash, this.#fsyncInBackground(hash));
   }
 
   /** Waits until the whole download is durable. */
   async flush(hash: string): Promise<void> {
-    await this.#pendingSyncs.get(hash);
-    await this.#syncNow(hash);
+    await this.#pendingFsyncs.get(hash);
+    await this.#fsyncNow(hash);
   }
 
-  async #syncNow(hash: string): Promise<void> {
+  async #fsyncNow(hash: string): Promise<void> {
     const fd = openSync(this.absolutePath(hash), 'r+');
     try {
       await this.#fsync(fd);
@@ -113,19 +113,19 @@ export class StagingArea {
     }
   }
 
-  async #syncInBackground(hash: string): Promise<void> {
+  async #fsyncInBackground(hash: string): Promise<void> {
     try {
-      await this.#syncNow(hash);
+      await this.#fsyncNow(hash);
     } catch {
       // Discard the download. The kernel reports a failed writeback only once, so a later fsync would falsely succeed.
       this.drop(hash);
     }
-    this.#pendingSyncs.delete(hash);
+    this.#pendingFsyncs.delete(hash);
   }
 
   /** Renames a partial download so that it can be resumed under the new name. */
   async rename(from: string, to: string): Promise<void> {
-    await this.#pendingSyncs.get(from);
+    await this.#pendingFsyncs.get(from);
     renameSync(this.absolutePath(from), this.absolutePath(to));
   }
 

@@ -51,9 +51,9 @@ export const estimateCapacity = (usedBytes: number, dir: string, configuredMb = 
 };
 
 /** The largest limit that nats-server accepts. It applies when a disk does not report its size. */
-const limitMaxMb = 1_000_000_000;
+const storageLimitMaxMb = 1_000_000_000;
 export const storageLimitMb = ({ capacityBytes }: Capacity): number =>
-  Math.min(limitMaxMb, Math.floor(capacityBytes / bytesPerMb));
+  Math.min(storageLimitMaxMb, Math.floor(capacityBytes / bytesPerMb));
 
 /**
  * Whether the limit `limitMb` must change. The limit is raised even when usage is low, because a rejected upload is

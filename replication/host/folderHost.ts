@@ -69,11 +69,11 @@ export class FolderHost implements Host {
   #capacity: Capacity;
   #limitMb: number;
   /** The storage limit with which nats-server was last started, and which is therefore in `nats.conf`. */
-  #startedLimitMb: number;
+  #appliedLimitMb: number;
   /**
    * Set after a failed write. Until it is restarted, nats-server 2.9 deadlocks and 2.15 rejects writes to the stream.
    */
-  #mayBeBlocked = false;
+  #isStallSuspected = false;
   #server: ManagedServer | undefined;
   #connection: NatsConnection | undefined;
   /**
@@ -89,7 +89,7 @@ export class FolderHost implements Host {
     this.#hostFile = options.file;
     this.#capacity = capacity;
     this.#limitMb = storageLimitMb(capacity);
-    this.#startedLimitMb = this.#limitMb;
+    this.#appliedLimitMb = this.#limitMb;
   }
 
   /** @throws what `startNatsServer` throws */
@@ -135,9 +135,9 @@ export class FolderHost implements Host {
 
   async #startServer(): Promise<ManagedServer> {
     const onLog = (line: string): void => {
-      if (failedWritePattern.test(line)) this.#mayBeBlocked = true;
+      if (failedWritePattern.test(line)) this.#isStallSuspected = true;
     };
-    this.#mayBeBlocked = false;
+    this.#isStallSuspected = false;
     try {
       const server = await startNatsServer({
         directory: this.dir,
@@ -145,12 +145,12 @@ export class FolderHost implements Host {
         clock: this.clock,
         onLog,
       });
-      this.#startedLimitMb = this.#limitMb;
+      this.#appliedLimitMb = this.#limitMb;
       return server;
     } catch (error) {
       // A new limit cannot be saved on a full disk. Revert to the limit in `nats.conf`, so that the next attempt can
       // start the server and replicas can learn that the disk is full.
-      if (isDiskFull(error)) this.#limitMb = this.#startedLimitMb;
+      if (isDiskFull(error)) this.#limitMb = this.#appliedLimitMb;
       throw error;
     }
   }
@@ -202,7 +202,7 @@ export class FolderHost implements Host {
    */
   async #probeStreams(connection: NatsConnection): Promise<void> {
     const { signal } = this.#stopController;
-    const timesOut = (subject: string): Promise<boolean> =>
+    const doesProbeTimeOut = (subject: string): Promise<boolean> =>
       connection.request(subject, undefined, { timeout: probeMs }).then(
         () => false,
         (error: unknown) => error instanceof TimeoutError,
@@ -210,9 +210,9 @@ export class FolderHost implements Host {
     for (let missedProbes = 0; !signal.aborted; ) {
       if (missedProbes === 0) await sleepUnlessAborted(this.clock, probeMs, signal);
       const server = this.#server;
-      const results = await Promise.all(Object.keys(this.#hostFile.shares).flatMap(streamProbeSubjects).map(timesOut));
+      const results = await Promise.all(Object.keys(this.#hostFile.shares).flatMap(streamProbeSubjects).map(doesProbeTimeOut));
       missedProbes = results.includes(true) && server !== undefined && server === this.#server ? missedProbes + 1 : 0;
-      if (missedProbes >= probesMissedMax) this.#mayBeBlocked = true;
+      if (missedProbes >= probesMissedMax) this.#isStallSuspected = true;
     }
   }
 
@@ -232,18 +232,18 @@ export class FolderHost implements Host {
     }
   }
 
-  async #updateCapacity(isCountScheduled: boolean): Promise<void> {
+  async #updateCapacity(isFullScanDue: boolean): Promise<void> {
     const { dir, report } = this.#options;
     const previousCapacity = this.#capacity;
     try {
       const estimate = estimateCapacity(previousCapacity.usedBytes, dir, this.#hostFile.roomMb);
       if (estimate.isDiskFull) {
-        this.#mayBeBlocked = true;
+        this.#isStallSuspected = true;
         this.#capacity = estimate;
-      } else if (isCountScheduled || previousCapacity.isDiskFull || needsNewLimit(this.#limitMb, estimate))
+      } else if (isFullScanDue || previousCapacity.isDiskFull || needsNewLimit(this.#limitMb, estimate))
         this.#capacity = await measureCapacity(dir, this.#hostFile.roomMb);
     } catch (error) {
-      if (isCountScheduled) report(`cannot determine the free disk space: ${errorText(error)}`, true);
+      if (isFullScanDue) report(`cannot determine the free disk space: ${errorText(error)}`, true);
     }
   }
 
@@ -254,7 +254,7 @@ export class FolderHost implements Host {
   async #restartIfNeeded(): Promise<boolean> {
     const server = this.#server;
     if (server === undefined || this.#capacity.isDiskFull) return false;
-    if (!this.#mayBeBlocked && !needsNewLimit(this.#limitMb, this.#capacity)) return false;
+    if (!this.#isStallSuspected && !needsNewLimit(this.#limitMb, this.#capacity)) return false;
     this.#limitMb = storageLimitMb(this.#capacity);
     await server.stop();
     return true;

@@ -17,7 +17,7 @@ import {
   invitationLifetimeMs,
   joinSchema,
 } from '../messages/hosting.ts';
-import type { HostFile, ServedShare } from './hostFile.ts';
+import type { HostFile, HostedSyncGroup } from './hostFile.ts';
 
 export interface Host {
   readonly file: HostFile;
@@ -28,9 +28,9 @@ export interface Host {
   reconfigure(file: HostFile): void;
 }
 
-const emptyShare: ServedShare = { people: {}, invitations: [] };
+const emptyShare: HostedSyncGroup = { people: {}, invitations: [] };
 
-const updateShare = (host: Host, share: string, changes: Partial<ServedShare>): void => {
+const updateShare = (host: Host, share: string, changes: Partial<HostedSyncGroup>): void => {
   const { file } = host;
   const currentShare = file.shares[share] ?? emptyShare;
   host.reconfigure({ ...file, shares: { ...file.shares, [share]: { ...currentShare, ...changes } } });
@@ -77,11 +77,11 @@ export const handleInvite = (
   host: Host,
   share: string,
   invitation: Omit<HostInvitation, 'untilMs'>,
-  settings: Partial<ServedShare> = {},
+  settings: Partial<HostedSyncGroup> = {},
 ): HostReply<'invite'> => {
   const { people: members, invitations } = host.file.shares[share] ?? emptyShare;
   const { region } = invitation;
-  if (region !== undefined && members[region] !== undefined) throw regionTakenError(share, region);
+  if (region !== undefined && members[region] !== undefined) throw replicaNameTakenError(share, region);
   const nowMs = host.clock.now();
   const expiresAtMs = nowMs + invitationLifetimeMs;
   const validInvitations = invitations.filter((candidate) => candidate.untilMs > nowMs);
@@ -95,7 +95,7 @@ export const handleInvite = (
 const handleRemove = (host: Host, share: string, region: string): HostReply<'remove'> => {
   const { people: members = {} } = host.file.shares[share] ?? {};
   const member = members[region];
-  if (member === undefined || member.isRemoved) throw unknownRegionError(share, region, Object.keys(members));
+  if (member === undefined || member.isRemoved) throw unknownReplicaError(share, region, Object.keys(members));
   // Revoke all open invitations, because the removed member may have seen one.
   updateShare(host, share, {
     people: { ...members, [region]: { ...member, isRemoved: true } },
@@ -105,15 +105,15 @@ const handleRemove = (host: Host, share: string, region: string): HostReply<'rem
   return {};
 };
 
-const unknownRegionError = (share: string, region: string, regions: readonly string[]): ReplicationError =>
+const unknownReplicaError = (share: string, region: string, replicaNames: readonly string[]): ReplicationError =>
   new ReplicationError(
     'REGION_UNKNOWN',
-    `'${share}' has no replica named '${region}'; its replicas are: ${regions.join(', ') || 'none'}`,
+    `'${share}' has no replica named '${region}'; its replicas are: ${replicaNames.join(', ') || 'none'}`,
   );
 
 // ── Join requests
 
-const regionTakenError = (share: string, region: string): ReplicationError =>
+const replicaNameTakenError = (share: string, region: string): ReplicationError =>
   new ReplicationError(
     'REGION_TAKEN',
     `'${share}' already has or once had a replica named '${region}': choose another --region`,
@@ -153,7 +153,7 @@ const nameCharsMax = 32;
  */
 const assignMemberName = (
   share: string,
-  members: ServedShare['people'],
+  members: HostedSyncGroup['people'],
   key: string,
   requestedName: string,
   isNameExplicit: boolean,
@@ -161,7 +161,7 @@ const assignMemberName = (
   const existingName = Object.entries(members).find(([, member]) => member.key === key)?.[0];
   if (existingName !== undefined) return existingName;
   if (members[requestedName] === undefined) return requestedName;
-  if (isNameExplicit) throw regionTakenError(share, requestedName);
+  if (isNameExplicit) throw replicaNameTakenError(share, requestedName);
   for (let suffix = 2; ; suffix++) {
     const name = `${requestedName.slice(0, nameCharsMax - `-${suffix}`.length)}-${suffix}`;
     if (members[name] === undefined) return name;

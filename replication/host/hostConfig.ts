@@ -10,12 +10,12 @@ import type { AccountExport, ServerAccount, ServerConfig } from '../../bus/nats/
 import { nkeyOf } from '../../protocol/identity/identity.ts';
 import { decodeNkeySeed } from '../../protocol/nkeys.ts';
 import { type AccessLevel, caName, hostSubject, joinSubject, peerInbox } from '../messages/hosting.ts';
-import { type HostFile, hostTlsFiles, type ServedShare } from './hostFile.ts';
+import { type HostFile, hostTlsFiles, type HostedSyncGroup } from './hostFile.ts';
 
 /** The account of the process that runs the server. */
 const hostAccount = 'host';
 /** The account for clients that hold only an invitation. */
-const invitedAccount = 'door';
+const inviteeAccount = 'door';
 /**
  * Returns the subject on which the host receives member requests. Each NATS account is mapped to its own subject, so
  * the subject proves the caller's sync group and access level.
@@ -62,7 +62,7 @@ const stateServiceExports = (share: string, region: string): readonly AccountExp
     ['state', 'clock'].map((entryKind) => serviceExport(`$KV.replication-${share}.${prefix}${entryKind}.${region}`)),
   );
 
-const buildShareAccounts = ([share, { people: members }]: readonly [string, ServedShare]): readonly ServerAccount[] => {
+const buildShareAccounts = ([share, { people: members }]: readonly [string, HostedSyncGroup]): readonly ServerAccount[] => {
   const usersWithAccess = (accessLevel: AccessLevel) =>
     Object.entries(members).flatMap(([name, { isRemoved, key, may: memberAccess }]) =>
       memberAccess === accessLevel && !isRemoved ? [{ name, natsKey: key }] : [],
@@ -144,7 +144,7 @@ export const hostConfig = (dir: string, host: HostFile, staticSettings: StaticSe
         ),
       },
       {
-        name: invitedAccount,
+        name: inviteeAccount,
         users: allInvitations.map(({ key }) => ({ name: 'invited', natsKey: key, publish: [`${joinSubject}${key}`] })),
         imports: [{ ...joinService, account: hostAccount }],
       },

@@ -13,10 +13,10 @@ import { createAuthority, extractCompressedPublicKey } from '../../cluster/files
 import { jsonText, readableFile, secretFile, writeFileAtomic, writeFilesAtomic } from '../../cluster/files/write.ts';
 import { generateNkey } from '../../protocol/identity/identity.ts';
 import type { Random } from '../../runtime/world/world.ts';
-import { regionPattern } from '../messages/change.ts';
+import { replicaNamePattern } from '../messages/change.ts';
 import { caName, certificateHostName, invitationSchema } from '../messages/hosting.ts';
 
-const nameSchema = z.string().regex(regionPattern);
+const nameSchema = z.string().regex(replicaNamePattern);
 
 const memberSchema = z.object({
   /** The replica's public nkey. */
@@ -42,7 +42,7 @@ const shareSchema = z.object({
   secret: z.string().optional(),
   isEncrypted: z.boolean().optional(),
 });
-export type ServedShare = z.infer<typeof shareSchema>;
+export type HostedSyncGroup = z.infer<typeof shareSchema>;
 
 const hostSchema = z.object({
   port: z.number(),

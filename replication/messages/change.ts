@@ -95,11 +95,11 @@ export const isSameFile = (left: FileMetadata, right: FileMetadata): boolean =>
 // ── Wire format
 
 /** Valid region and share names. They are used in subjects and stream names. */
-export const regionPattern = /^[a-z0-9](?:[a-z0-9-]{0,30}[a-z0-9])?$/;
+export const replicaNamePattern = /^[a-z0-9](?:[a-z0-9-]{0,30}[a-z0-9])?$/;
 
 const linkTargetCharsMax = 4_096;
 const countSchema = z.int().min(0);
-const vectorClockSchema = z.record(z.string().regex(regionPattern), countSchema);
+const vectorClockSchema = z.record(z.string().regex(replicaNamePattern), countSchema);
 const listIndexSchema = (list: readonly unknown[]) =>
   z
     .int()
@@ -108,7 +108,7 @@ const listIndexSchema = (list: readonly unknown[]) =>
 
 const wireChangeSchema = z.tuple([
   listIndexSchema(changeTypes),
-  z.string().regex(regionPattern),
+  z.string().regex(replicaNamePattern),
   vectorClockSchema,
   /** The `ms` and `count` of the hybrid timestamp. Its `region` is the second field of the tuple. */
   countSchema,

@@ -33,7 +33,7 @@ const packedRefsFilePattern = repositoryFilePattern('packed-refs');
 const disposablePackedRefPattern = /^#|^\w+ refs\/(?:heads|remotes)\//;
 
 /** Returns the non-empty lines of an inlined file, or undefined if its content is not inlined. */
-export const inlineLines = ({ data }: FileMetadata): readonly string[] | undefined =>
+export const inlinedContentLines = ({ data }: FileMetadata): readonly string[] | undefined =>
   data &&
   new TextDecoder()
     .decode(data)
@@ -44,16 +44,16 @@ export const inlineLines = ({ data }: FileMetadata): readonly string[] | undefin
 export const isGitInternal = (path: string): boolean => repositoryOf(path) !== undefined && !isGitBranch(path);
 
 /** Whether nothing is lost when `winner` replaces this version of a file that git writes. */
-export const isDisposable = (file: FileMetadata, winner: FileMetadata): boolean => {
+export const isSafeToDiscard = (file: FileMetadata, winner: FileMetadata): boolean => {
   const { kind, path, size } = file;
   if (!isGitInternal(path)) return false;
   if (kind !== 'file' || size === 0 || scratchFilePattern.test(path)) return true;
-  const lines = inlineLines(file);
+  const lines = inlinedContentLines(file);
   if (lines === undefined) return false;
   // A HEAD that names a branch is disposable. A detached HEAD is not, because it may be the only reference to its
   // commit.
   if (headFilePattern.test(path)) return lines[0]?.startsWith('ref: ') === true;
-  const winnerLines = new Set(inlineLines(winner));
+  const winnerLines = new Set(inlinedContentLines(winner));
   return (
     packedRefsFilePattern.test(path) &&
     lines.every((line) => disposablePackedRefPattern.test(line) || winnerLines.has(line))

@@ -9,7 +9,7 @@ import { utf8 } from '../../protocol/bytes.ts';
 import { sha256 } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { type Nkey, nkeyOf } from '../../protocol/identity/identity.ts';
-import { regionPattern } from './change.ts';
+import { replicaNamePattern } from './change.ts';
 
 /** The subject on which members send requests to the host. The NATS account of every sync group imports it. */
 export const hostSubject = 'isochron.host';
@@ -39,7 +39,7 @@ const accessLevelSchema = z.enum(['write', 'read']);
 /** A replica's access level in a share. */
 export type AccessLevel = z.infer<typeof accessLevelSchema>;
 
-const nameSchema = z.string().regex(regionPattern);
+const nameSchema = z.string().regex(replicaNamePattern);
 const publicNkeySchema = z.string().regex(/^U[A-Z2-7]{55}$/);
 
 /** An invitation as the server stores it. The server knows only the public key derived from the secret. */
@@ -71,7 +71,7 @@ export const joinSchema = z.object({
   /** The replica's public key, used both for signing changes and for authentication. */
   key: publicNkeySchema,
 });
-export type RegionJoinRequest = z.infer<typeof joinSchema>;
+export type ReplicaJoinRequest = z.infer<typeof joinSchema>;
 
 const joinReplySchema = z.object({ region: nameSchema, share: nameSchema, shareKey: z.string().optional() });
 

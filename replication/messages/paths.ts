@@ -57,7 +57,7 @@ export const isGitObject = (path: string): boolean =>
   /\.git\/(?:modules\/.*\/)?(?:objects(?!\/info\/|\/pack\/multi-pack-index)|reftable(?!\/tables))(?:\/|$)/.test(path);
 
 /** Returns the order in which repository files must appear: objects, then the refs that point to them, then `HEAD`. */
-export const gitOrder = (path: string): number => {
+export const gitWriteOrder = (path: string): number => {
   if (isGitObject(path)) return 0;
   return path.endsWith('/HEAD') ? 2 : 1;
 };
@@ -65,7 +65,7 @@ export const gitOrder = (path: string): number => {
 export const isGitBranch = (path: string): boolean => /\.git\/(?:modules\/.*\/)?refs\/heads\//.test(path);
 
 /** Deletions are ordered after all other repository files. */
-export const deletionOrder = 3;
+export const gitDeletionOrder = 3;
 
 // ── Path components
 

@@ -25,7 +25,7 @@ const openDocumentSchema = z
   .refine(({ lock, path }) => isLockForDocument(lock, baseNameOf(path)));
 export type OpenDocumentLock = z.infer<typeof openDocumentSchema>;
 
-const regionStateSchema = z.object({
+const replicaStateSchema = z.object({
   region: z.string(),
   /** When the state was published, in Unix ms. */
   atMs: z.number(),
@@ -75,19 +75,19 @@ const regionStateSchema = z.object({
    */
   turn: z.number().optional(),
 });
-export type RegionState = z.infer<typeof regionStateSchema>;
+export type ReplicaState = z.infer<typeof replicaStateSchema>;
 
 /** A replica counts as offline if its state is older than this. A connected replica publishes at least every 30 s. */
 const offlineAfterMs = 90_000;
 
 /** Whether the replica is running and connected. */
-export const isOnline = ({ atMs, isStopped }: Pick<RegionState, 'atMs' | 'isStopped'>, nowMs: number): boolean =>
+export const isOnline = ({ atMs, isStopped }: Pick<ReplicaState, 'atMs' | 'isStopped'>, nowMs: number): boolean =>
   isStopped !== true && atMs > nowMs - offlineAfterMs;
 
 /** Parses a state entry. Returns undefined if it is missing or malformed. */
-export const parseRegionState = (text = ''): RegionState | undefined => {
+export const parseReplicaState = (text = ''): ReplicaState | undefined => {
   try {
-    return regionStateSchema.parse(JSON.parse(text));
+    return replicaStateSchema.parse(JSON.parse(text));
   } catch {
     // The entry comes from another machine, and a malformed entry must not stop this replica from syncing.
     return undefined;

@@ -156,14 +156,14 @@ export const createForkChanges = (
   const versionsToCopy = isCopy ? losingVersions(versions).filter(({ file }) => file.kind !== 'deleted') : liveVersions;
   const copies = versionsToCopy.map((version) => {
     const forkPath = forkCopyPath(originalPathOf(path), version.region);
-    return createCopyChange(version, region, choosePath(forkPath, version));
+    return createConflictCopyChange(version, region, choosePath(forkPath, version));
   });
-  const remainingFile = isCopy ? winner.file : contentlessMetadata(path, 'deleted', winner.file.modifiedMs);
-  return [...copies, createResolutionChange(versions, region, remainingFile)];
+  const fileAtOriginalPath = isCopy ? winner.file : contentlessMetadata(path, 'deleted', winner.file.modifiedMs);
+  return [...copies, createResolutionChange(versions, region, fileAtOriginalPath)];
 };
 
 /** Ensures that the clock has an entry for the sender, as every change requires. A missing entry is added as 0. */
-const withSenderEntry = (region: string, clock: VectorClock): VectorClock => ({
+const ensureSenderInClock = (region: string, clock: VectorClock): VectorClock => ({
   ...clock,
   [region]: clock[region] ?? 0,
 });
@@ -172,10 +172,10 @@ const withSenderEntry = (region: string, clock: VectorClock): VectorClock => ({
  * Attributes a version to another replica so that it can be republished. The result does not conflict with the
  * original.
  */
-export const republishedAs = (version: ChangeEvent, region: string): ChangeEvent => ({
+export const reattributeTo = (version: ChangeEvent, region: string): ChangeEvent => ({
   ...version,
   region,
-  clock: withSenderEntry(region, version.clock),
+  clock: ensureSenderInClock(region, version.clock),
   updatedAt: { ...version.updatedAt, region },
 });
 
@@ -184,7 +184,7 @@ const copyIdChars = 24;
  * Creates a conflict copy with its own synthetic clock. Creating the copy is idempotent, and no other version replaces
  * it. Editing or deleting it also replaces the duplicates that other replicas created.
  */
-export const createCopyChange = (
+export const createConflictCopyChange = (
   version: ChangeEvent,
   region: string,
   path: string,
@@ -194,7 +194,7 @@ export const createCopyChange = (
   return {
     type: 'CREATE',
     region,
-    clock: withSenderEntry(region, { [`copy-${copyId}`]: 1 }),
+    clock: ensureSenderInClock(region, { [`copy-${copyId}`]: 1 }),
     updatedAt: { ...version.updatedAt, region },
     file: { ...version.file, path },
   };
@@ -211,7 +211,7 @@ export const createResolutionChange = (versions: Versions, region: string, file:
     // file before they receive its conflict copies.
     type: 'UPDATE',
     region,
-    clock: withSenderEntry(region, versions.map((version) => version.clock).reduce(mergeClocks)),
+    clock: ensureSenderInClock(region, versions.map((version) => version.clock).reduce(mergeClocks)),
     updatedAt: { ms, count: count + 1, region },
     file,
   };

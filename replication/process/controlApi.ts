@@ -28,7 +28,7 @@ import {
   type TaskContext,
 } from '../replica/history/rewinding.ts';
 import { openReplica } from '../replica/replica.ts';
-import { buildRegionStatus, type Conflict, type RegionStatus, type VersionView } from '../replica/status.ts';
+import { buildReplicaStatus, type Conflict, type RegionStatus, type VersionView } from '../replica/status.ts';
 import {
   listConflicts,
   listOldVersions,
@@ -41,8 +41,8 @@ import { listenOnSocket, requestOverSocket } from './controlSocket.ts';
 import { copyDatabaseToTemp } from './databaseCopy.ts';
 import type { IssuedInvitation } from './invitation.ts';
 import type { RemovalResult, ShareMembers } from './members.ts';
-import { databasePathIn, openExclusive, type RegionFile, readRegionFile } from './regionFile.ts';
-import { previewOutside, restoreOutside } from './restoreOutside.ts';
+import { databasePathIn, openExclusive, type ReplicaConfig, readReplicaConfig } from './regionFile.ts';
+import { previewExternalRestore, restoreToExternalPath } from './restoreOutside.ts';
 
 /** A request to a replica. The `ask` field holds the request type. */
 export const controlRequestSchema = z.discriminatedUnion('ask', [
@@ -127,24 +127,24 @@ const requireDisk = ({ disk, ...replicaContext }: HandlerContext): RestoreContex
 const isOutsideFolder = ({ to = '' }: { readonly to?: string | undefined }): boolean => isAbsolute(to);
 
 const handlers: { readonly [Q in ControlRequest['ask']]: Handler<Q> } = {
-  status: (replicaContext, _request, { clock }) => buildRegionStatus(replicaContext, clock.now()),
+  status: (replicaContext, _request, { clock }) => buildReplicaStatus(replicaContext, clock.now()),
   news: ({ replica }) => recentActivity(replica),
   conflicts: ({ replica }) => listConflicts(replica),
   conflict: (replicaContext, { path }) => loadConflict(requireDisk(replicaContext), path),
-  resolve: async ({ replica }, { path, take: winningRegionOrId }) => ({
+  resolve: async ({ replica }, { path, take: winnerReplicaOrVersionId }) => ({
     path,
-    region: (await resolveConflict(replica, path, winningRegionOrId)).region,
+    region: (await resolveConflict(replica, path, winnerReplicaOrVersionId)).region,
   }),
   versions: ({ replica }, { name, path }) => listOldVersions(replica, path, name),
   text: (replicaContext, { hash, path }) => loadVersionText(requireDisk(replicaContext), path, hash),
   restore: (replicaContext, request, context) =>
-    (isOutsideFolder(request) ? restoreOutside : restoreVersions)(
+    (isOutsideFolder(request) ? restoreToExternalPath : restoreVersions)(
       { ...requireDisk(replicaContext), publishMissingBlobs: context.onChanged },
       request,
       context,
     ),
   preview: (replicaContext, request, context) =>
-    (isOutsideFolder(request) ? previewOutside : previewRestore)(requireDisk(replicaContext), request, context),
+    (isOutsideFolder(request) ? previewExternalRestore : previewRestore)(requireDisk(replicaContext), request, context),
   allowDeletions: async ({ allowDeletions, peers }) => {
     if (peers === undefined)
       throw new ReplicationError(
@@ -175,7 +175,7 @@ const loadMembershipModules = async ({ coordinator }: HandlerContext, { folder }
   if (coordinator === undefined)
     throw new ReplicationError('FOLDER_AWAY', 'this folder is not being synced right now: start it first');
   const [{ issueInvitation }, members] = await Promise.all([import('./invitation.ts'), import('./members.ts')]);
-  return { coordinator, issueInvitation, regionFile: readRegionFile(folder), ...members };
+  return { coordinator, issueInvitation, regionFile: readReplicaConfig(folder), ...members };
 };
 
 const dispatchRequest = (replicaContext: HandlerContext, request: ControlRequest, context: RequestContext): unknown =>
@@ -239,7 +239,7 @@ export const callReplica = async <Q extends ControlRequest>(
   { clock }: { readonly clock: Clock },
 ): Promise<ControlReplies[Q['ask']]> => {
   const folder = resolve(folderPath);
-  const regionFile = readRegionFile(folder);
+  const regionFile = readReplicaConfig(folder);
   let lockError: StoreError | undefined;
   const tryRequest = async (): Promise<Reply | undefined> => {
     const text = await requestOverSocket(folder, JSON.stringify(request));
@@ -260,7 +260,7 @@ export const callReplica = async <Q extends ControlRequest>(
 
 const queryDatabase = async (
   folder: string,
-  regionFile: RegionFile,
+  regionFile: ReplicaConfig,
   request: ControlRequest,
   clock: Clock,
 ): Promise<unknown> => {

@@ -10,7 +10,7 @@ import type { Clock } from '../../timing/clock.ts';
 import { every } from '../../timing/waiting.ts';
 import { hashOf } from '../messages/content.ts';
 import { privateDirName } from '../messages/paths.ts';
-import { readRegionFile } from './regionFile.ts';
+import { readReplicaConfig } from './regionFile.ts';
 
 /** Maximum length of a socket path: 103 bytes on macOS and 107 on Linux. */
 const socketPathBytesMax = 103;
@@ -24,7 +24,7 @@ const isWindows = process.platform === 'win32';
  * the replica's secret key.
  */
 const candidateSocketPaths = (folder: string): readonly string[] => {
-  const { key } = readRegionFile(folder);
+  const { key } = readReplicaConfig(folder);
   const name = `isochron-${hashOf(utf8(`${key} ${realpathSync(folder)}`)).slice(0, socketNameHashChars)}`;
   if (isWindows) return [`\\\\.\\pipe\\${name}`];
   return [join(folder, privateDirName, 'socket'), join(tmpdir(), name)].filter(

@@ -25,7 +25,7 @@ import type { Coordinator } from '../server/coordinator.ts';
 import { encryptedCoordinator } from '../server/coordinatorEncrypted.ts';
 import { type KeyOwner, ShareKeyring } from '../server/keyring.ts';
 import { natsCoordinator } from '../server/natsCoordinator.ts';
-import { type RegionFile, resolveHostedServers } from './regionFile.ts';
+import { type ReplicaConfig, resolveHostedServers } from './regionFile.ts';
 
 export const natsUrlDefault = 'nats://127.0.0.1:4222';
 
@@ -50,7 +50,7 @@ export const pinnedTls = (caKey: Uint8Array): BusTls => ({
 });
 
 /** The connection settings stored in a folder. */
-type ServerSettings = Pick<RegionFile, 'region' | 'key' | 'nats' | 'authority'>;
+type ServerSettings = Pick<ReplicaConfig, 'region' | 'key' | 'nats' | 'authority'>;
 
 /** @throws what `findCluster` throws, FileError, UsageError */
 const resolveConnectionOptions = (
@@ -83,7 +83,7 @@ const resolveConnectionOptions = (
  */
 export const createShareCoordinator = (
   caller: CallerSettings & Pick<Caller, 'clock' | 'random'>,
-  regionFile: RegionFile,
+  regionFile: ReplicaConfig,
   onKeys?: KeyOwner['onKeys'],
   syncSettings?: SyncSettings,
 ): Coordinator => {
@@ -100,7 +100,7 @@ export const createShareCoordinator = (
 /** Wraps a coordinator with encryption if the folder has a share key. */
 export const withEncryption = (
   coordinator: Coordinator,
-  { key, oldKeys = [], region, share, shareKey }: Omit<RegionFile, 'nats'>,
+  { key, oldKeys = [], region, share, shareKey }: Omit<ReplicaConfig, 'nats'>,
   random: Random,
   onKeys?: KeyOwner['onKeys'],
 ): Coordinator => {
@@ -117,7 +117,7 @@ export const formatServerAddresses = (nats = ''): string => {
 };
 
 /** Returns the replica's server URLs without credentials. */
-export const serverUrlsWithoutCredentials = (caller: CallerSettings, regionFile: RegionFile): string =>
+export const serverUrlsWithoutCredentials = (caller: CallerSettings, regionFile: ReplicaConfig): string =>
   splitServerUrls(resolveConnectionOptions(caller, regionFile).servers).map(withoutCredentials).join(',');
 
 /** JetStream settings that apply only while a folder is syncing. Commands that just query the server omit them. */

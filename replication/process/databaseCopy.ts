@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { privateDirName } from '../messages/paths.ts';
 import { isDiskFull } from '../replica/disk.ts';
-import { regionDatabaseName } from '../replica/records.ts';
+import { replicaDatabaseName } from '../replica/records.ts';
 import { databasePathIn } from './regionFile.ts';
 
 /**
@@ -30,8 +30,8 @@ export const copyDatabaseToTemp = (folder: string): string => {
 const tempDirs = [tmpdir(), '/dev/shm'].filter((dir, index) => index === 0 || existsSync(dir));
 
 const copyDatabaseInto = (folder: string, tempDir: string): string => {
-  const sourcePath = databasePathIn(folder)(regionDatabaseName);
-  const copyPath = databasePathIn(tempDir)(regionDatabaseName);
+  const sourcePath = databasePathIn(folder)(replicaDatabaseName);
+  const copyPath = databasePathIn(tempDir)(replicaDatabaseName);
   const readFingerprint = (): string =>
     databaseSuffixes
       .map((suffix) => statSync(`${sourcePath}${suffix}`, { bigint: true, throwIfNoEntry: false }))

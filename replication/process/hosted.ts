@@ -13,7 +13,7 @@ import { type HostReply, invitationCredentials, invitationExpiredText } from '..
 import type { Coordinator } from '../server/coordinator.ts';
 import { requestJoin } from '../server/hostLink.ts';
 import { pinnedTls } from './credentials.ts';
-import type { RegionFile } from './regionFile.ts';
+import type { ReplicaConfig } from './regionFile.ts';
 
 const retryMs = 100;
 /** Timeout for the server to accept new credentials. It normally takes 250 ms, but longer on a slow machine. */
@@ -21,14 +21,14 @@ const admissionTimeoutMs = 15_000;
 
 interface JoinParameters {
   /** The replica's name, key, servers and pinned CA. */
-  readonly regionFile: RegionFile;
+  readonly regionFile: ReplicaConfig;
   /** Whether the user chose the name. */
   readonly isNameExplicit: boolean;
   readonly secret: Uint8Array;
 }
 
 /** Returns the default region name, which is derived from the host name. */
-export const defaultRegionName = (): string => toClusterName(hostname().split('.')[0] ?? '');
+export const defaultReplicaName = (): string => toClusterName(hostname().split('.')[0] ?? '');
 
 /**
  * Redeems an invitation.

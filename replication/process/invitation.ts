@@ -15,15 +15,15 @@ import { concatBytes, fromBase64, fromHex, fromUtf8, toBase64, toHex, utf8 } fro
 import { equalBytes, sha256 } from '../../protocol/crypto.ts';
 import { fromBase32, toBase32 } from '../../protocol/nkeys.ts';
 import type { Random } from '../../runtime/world/world.ts';
-import { regionPattern } from '../messages/change.ts';
+import { replicaNamePattern } from '../messages/change.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { type AccessLevel, invitationCredentials, invitationLifetimeMs } from '../messages/hosting.ts';
 import { Sealer, shareKeyBytes } from '../messages/seal.ts';
-import { regionEntryKey } from '../replica/transfer/receiving.ts';
+import { replicaEntryKey } from '../replica/transfer/receiving.ts';
 import type { Coordinator, RequestHost } from '../server/coordinator.ts';
 import { invitationPrefix, removeOldInvitations } from '../server/coordinatorEncrypted.ts';
 import { formatServerAddresses, natsUrlDefault } from './credentials.ts';
-import type { RegionFile } from './regionFile.ts';
+import type { ReplicaConfig } from './regionFile.ts';
 
 export interface Invitation {
   readonly share: string;
@@ -86,7 +86,7 @@ export const parseInvitation = (text: string): Invitation => {
   const { field: caKey, rest: fields } = version === '1' ? { field: emptyBytes, rest } : readLengthPrefixed(rest);
   const [share = '', region = '', nats = ''] = fromUtf8(fields).split(' ');
   // Validate the share name and the servers, because they are untrusted input that is later printed in messages.
-  if (!regionPattern.test(share) || !/^[!-~]+$/.test(nats)) throw new UsageError(notAnInvitationMessage);
+  if (!replicaNamePattern.test(share) || !/^[!-~]+$/.test(nats)) throw new UsageError(notAnInvitationMessage);
   const undefinedIfEmpty = (bytes: Uint8Array) => (bytes.length === 0 ? undefined : bytes);
   return {
     share,
@@ -109,7 +109,7 @@ const keepAlphanumerics = (text: string): string => text.toLowerCase().replace(/
 
 const keyPurpose = 'share key';
 /** The current and previous keys of an encrypted share. */
-type ShareKeys = Pick<RegionFile, 'shareKey' | 'oldKeys'>;
+type ShareKeys = Pick<ReplicaConfig, 'shareKey' | 'oldKeys'>;
 export const createInvitationSealer = (secret: Uint8Array, share: string, random: Random): Sealer =>
   new Sealer(secret, share, (length) => random.bytes(length));
 export const invitationEntryKey = (sealer: Sealer): string =>
@@ -144,7 +144,7 @@ export interface IssuedInvitation {
 /** Creates an invitation for the servers that this folder uses, along with the join command. */
 export const issueInvitation = async (
   coordinator: Coordinator,
-  regionFile: RegionFile,
+  regionFile: ReplicaConfig,
   options: Omit<InviteOptions, 'nats'>,
   random: Random,
 ): Promise<IssuedInvitation> => {
@@ -162,13 +162,13 @@ export const joinCommand = (share: string, line: string): string => `isochron re
  */
 export const createInvitation = async (
   coordinator: Coordinator,
-  regionFile: RegionFile,
+  regionFile: ReplicaConfig,
   { may: accessLevel = 'write', ...target }: InviteOptions,
   random: Random,
 ): Promise<{ readonly line: string; readonly untilMs?: number }> => {
   const { oldKeys, share, shareKey } = regionFile;
   if (coordinator.askHost !== undefined)
-    return inviteHosted(coordinator.askHost, regionFile, { ...target, may: accessLevel }, random);
+    return createHostedInvitation(coordinator.askHost, regionFile, { ...target, may: accessLevel }, random);
   const secret = random.bytes(secretBytes);
   const sealer = createInvitationSealer(secret, share, random);
   if (accessLevel === 'read')
@@ -176,7 +176,7 @@ export const createInvitation = async (
       'NOT_ALLOWED',
       `isochron does not manage the credentials at ${target.nats}, so only its owner can grant read-only access. Read-only invitations need a server run by isochron replicate serve`,
     );
-  if ((await coordinator.getEntry(regionEntryKey(regionFile.region))) === undefined)
+  if ((await coordinator.getEntry(replicaEntryKey(regionFile.region))) === undefined)
     throw new ReplicationError(
       'SHARE_MISSING',
       `'${regionFile.region}' has not joined '${share}' at ${target.nats} yet: replicate the folder first, or specify its server with --nats`,
@@ -198,9 +198,9 @@ export const createInvitation = async (
 };
 
 /** Creates an invitation on a server run by `isochron replicate serve`. */
-export const inviteHosted = async (
+export const createHostedInvitation = async (
   askHost: RequestHost,
-  regionFile: ShareKeys & Pick<RegionFile, 'authority' | 'share'>,
+  regionFile: ShareKeys & Pick<ReplicaConfig, 'authority' | 'share'>,
   { may: accessLevel = 'write', nats, region }: InviteOptions,
   random: Random,
 ): Promise<{ readonly line: string; readonly untilMs: number }> => {
@@ -225,7 +225,7 @@ export const checkNameAvailable = async (
   region: string,
   publicKey?: string,
 ): Promise<void> => {
-  const entry = await coordinator.getEntry(regionEntryKey(region));
+  const entry = await coordinator.getEntry(replicaEntryKey(region));
   if (entry !== undefined && entry.text !== publicKey)
     throw new ReplicationError(
       'REGION_TAKEN',

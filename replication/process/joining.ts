@@ -18,7 +18,7 @@ import { openReplica } from '../replica/replica.ts';
 import { checkJoinable } from '../replica/transfer/receiving.ts';
 import type { Coordinator } from '../server/coordinator.ts';
 import { withEncryption } from './credentials.ts';
-import { defaultRegionName, joinHost, waitUntilAdmitted } from './hosted.ts';
+import { defaultReplicaName, joinHost, waitUntilAdmitted } from './hosted.ts';
 import {
   checkNameAvailable,
   createInvitationSealer,
@@ -31,12 +31,12 @@ import {
   databasePathIn,
   isReplicated,
   openExclusive,
-  type RegionFile,
-  readOrBuildRegionFile,
-  readRegionFile,
-  removeRegionFile,
+  type ReplicaConfig,
+  readOrBuildReplicaConfig,
+  readReplicaConfig,
+  removeReplicaConfig,
   resolveHostedServers,
-  writeRegionFile,
+  writeReplicaConfig,
 } from './regionFile.ts';
 
 interface JoinOptions extends Pick<ReplicaContext, 'strategy'> {
@@ -47,12 +47,12 @@ interface JoinOptions extends Pick<ReplicaContext, 'strategy'> {
   readonly nats: string | undefined;
   readonly clock: Clock;
   readonly random: Random;
-  readonly coordinator: (regionFile: RegionFile) => Coordinator;
+  readonly coordinator: (regionFile: ReplicaConfig) => Coordinator;
 }
 
 export interface PreparedJoin {
   /** The region file that the folder will have after joining. */
-  readonly regionFile: RegionFile;
+  readonly regionFile: ReplicaConfig;
   /**
    * Redeems the invitation.
    * @throws ReplicationError `INVITATION_OVER` if another folder redeemed it first
@@ -68,13 +68,13 @@ export interface PreparedJoin {
 export const prepareJoin = async (options: JoinOptions): Promise<PreparedJoin> => {
   const { folder, invitation, random, strategy } = options;
   const { share } = invitation;
-  const existingFile = isReplicated(folder) ? readRegionFile(folder) : undefined;
+  const existingFile = isReplicated(folder) ? readReplicaConfig(folder) : undefined;
   const { authority: caKey } = invitation;
-  const invitedServer = { authority: caKey && toHex(caKey), nats: serverUrlsOf(invitation) };
-  const nats = options.nats === undefined ? invitedServer.nats : resolveHostedServers(options.nats, invitedServer);
-  const chosenRegion = options.region ?? (existingFile === undefined ? invitation.region : undefined);
-  const region = chosenRegion ?? (existingFile === undefined && caKey !== undefined ? defaultRegionName() : undefined);
-  const regionFile = { ...readOrBuildRegionFile(folder, { region, share }, random), nats };
+  const serverFromInvitation = { authority: caKey && toHex(caKey), nats: serverUrlsOf(invitation) };
+  const nats = options.nats === undefined ? serverFromInvitation.nats : resolveHostedServers(options.nats, serverFromInvitation);
+  const chosenReplicaName = options.region ?? (existingFile === undefined ? invitation.region : undefined);
+  const region = chosenReplicaName ?? (existingFile === undefined && caKey !== undefined ? defaultReplicaName() : undefined);
+  const regionFile = { ...readOrBuildReplicaConfig(folder, { region, share }, random), nats };
   if (existingFile !== undefined && hasSynced(options, existingFile)) {
     // Join again, because the folder may have been removed from the share and then reinvited.
     if (isSameHostedShare(existingFile, invitation))
@@ -87,33 +87,33 @@ export const prepareJoin = async (options: JoinOptions): Promise<PreparedJoin> =
     return prepareHostedJoin(
       options,
       { ...regionFile, authority: toHex(caKey) },
-      { isNameExplicit: chosenRegion !== undefined },
+      { isNameExplicit: chosenReplicaName !== undefined },
     );
-  const plainCoordinator = options.coordinator({ ...regionFile, shareKey: undefined });
+  const unencryptedCoordinator = options.coordinator({ ...regionFile, shareKey: undefined });
   const redemption =
-    invitation.secret === undefined ? undefined : await prepareRedemption(plainCoordinator, options, existingFile);
-  const joinedRegionFile = { ...regionFile, ...redemption?.keys };
-  const coordinator = withEncryption(plainCoordinator, joinedRegionFile, random);
+    invitation.secret === undefined ? undefined : await prepareRedemption(unencryptedCoordinator, options, existingFile);
+  const joinedReplicaConfig = { ...regionFile, ...redemption?.keys };
+  const coordinator = withEncryption(unencryptedCoordinator, joinedReplicaConfig, random);
   await checkJoinable({ coordinator, share, strategy });
   await checkNameAvailable(
     coordinator,
     share,
-    joinedRegionFile.region,
-    nkeyOf(fromHex(joinedRegionFile.key)).publicKey,
+    joinedReplicaConfig.region,
+    nkeyOf(fromHex(joinedReplicaConfig.key)).publicKey,
   );
   const join = async (): Promise<void> => {
     await redemption?.redeem();
-    writeRegionFile(folder, joinedRegionFile);
-    await plainCoordinator.close();
+    writeReplicaConfig(folder, joinedReplicaConfig);
+    await unencryptedCoordinator.close();
   };
-  return { regionFile: joinedRegionFile, join };
+  return { regionFile: joinedReplicaConfig, join };
 };
 
 /** Returns the server URLs. An invitation omits the `tls://` prefix for a hosted server. */
 const serverUrlsOf = ({ authority: caKey, nats }: Invitation): string =>
   caKey === undefined ? nats : toTlsUrls(withLoopbackIfLocal(nats.split(',')));
 
-const isSameHostedShare = (existingFile: RegionFile, { authority: caKey, share }: Invitation): boolean =>
+const isSameHostedShare = (existingFile: ReplicaConfig, { authority: caKey, share }: Invitation): boolean =>
   caKey !== undefined && existingFile.share === share && existingFile.authority === toHex(caKey);
 
 /**
@@ -121,7 +121,7 @@ const isSameHostedShare = (existingFile: RegionFile, { authority: caKey, share }
  */
 const prepareHostedJoin = (
   options: JoinOptions,
-  regionFile: RegionFile,
+  regionFile: ReplicaConfig,
   { isNameExplicit, wasMember = false }: { readonly isNameExplicit: boolean; readonly wasMember?: boolean },
 ): PreparedJoin => {
   const { clock, coordinator, folder, invitation, random } = options;
@@ -129,18 +129,18 @@ const prepareHostedJoin = (
   const wasReplicated = isReplicated(folder);
   const join = async (): Promise<void> => {
     // Persist the key first, so that the command can be retried if the reply is lost.
-    if (!wasMember) writeRegionFile(folder, regionFile);
+    if (!wasMember) writeReplicaConfig(folder, regionFile);
     const reply = await joinHost({ regionFile, isNameExplicit, secret }, clock).catch((error: unknown) => {
       // If the folder has synced before, ignore the failure and continue with its existing credentials.
       if (wasMember) return undefined;
-      if (!wasReplicated && error instanceof IsochronError && error.status < 500) removeRegionFile(folder);
+      if (!wasReplicated && error instanceof IsochronError && error.status < 500) removeReplicaConfig(folder);
       throw error;
     });
     if (reply === undefined) return;
     const keys =
       reply.shareKey === undefined ? {} : unsealKeys(createInvitationSealer(secret, share, random), reply.shareKey);
     const joinedRegionFile = { ...regionFile, region: reply.region, ...keys };
-    writeRegionFile(folder, joinedRegionFile);
+    writeReplicaConfig(folder, joinedRegionFile);
     const joinedCoordinator = coordinator(joinedRegionFile);
     await waitUntilAdmitted(joinedCoordinator, clock);
     await joinedCoordinator.close();
@@ -149,7 +149,7 @@ const prepareHostedJoin = (
 };
 
 /** Whether the folder has ever synced. Returns false for a folder that was rejected because it lacked the share key. */
-const hasSynced = ({ clock, folder }: JoinOptions, { region }: RegionFile): boolean => {
+const hasSynced = ({ clock, folder }: JoinOptions, { region }: ReplicaConfig): boolean => {
   const tables = new NodeTables(databasePathIn(folder), clock);
   try {
     return openExclusive(folder, () => openReplica(region, tables.open, clock)).position !== undefined;
@@ -162,7 +162,7 @@ const hasSynced = ({ clock, folder }: JoinOptions, { region }: RegionFile): bool
 const prepareRedemption = async (
   plainCoordinator: Coordinator,
   options: JoinOptions,
-  existingFile: RegionFile | undefined,
+  existingFile: ReplicaConfig | undefined,
 ) => {
   const { clock, invitation, random } = options;
   const { secret = emptyBytes, share } = invitation;

@@ -9,12 +9,12 @@ import { signBody } from '../messages/change.ts';
 import { hashOf } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import type { AccessLevel } from '../messages/hosting.ts';
-import { isOnline, parseRegionState } from '../messages/regionState.ts';
+import { isOnline, parseReplicaState } from '../messages/regionState.ts';
 import { stateKeyPrefix } from '../replica/stateExchange.ts';
 import { inactiveAfterMsDefault } from '../replica/transfer/garbageCollection.ts';
-import { regionEntryKey } from '../replica/transfer/receiving.ts';
+import { replicaEntryKey } from '../replica/transfer/receiving.ts';
 import type { Coordinator } from '../server/coordinator.ts';
-import type { RegionFile } from './regionFile.ts';
+import type { ReplicaConfig } from './regionFile.ts';
 
 interface Member {
   readonly region: string;
@@ -43,10 +43,10 @@ export interface RemovalResult {
   readonly notes: readonly string[];
 }
 
-type LocalIdentity = Pick<RegionFile, 'key' | 'nats' | 'region' | 'share'>;
+type LocalIdentity = Pick<ReplicaConfig, 'key' | 'nats' | 'region' | 'share'>;
 
 const listMemberNames = async (coordinator: Coordinator): Promise<readonly string[]> => {
-  const prefix = regionEntryKey('');
+  const prefix = replicaEntryKey('');
   return coordinator.members === undefined
     ? (await coordinator.listEntryKeys(prefix)).map((key) => key.slice(prefix.length))
     : [...(await coordinator.members()).keys()];
@@ -64,7 +64,7 @@ export const fetchMembers = async (
   for (const { may: accessLevel, region } of accessList) {
     const entry = await coordinator.getEntry(`${stateKeyPrefix}${region}`);
     const atMs = entry?.storedMs;
-    const isRunning = atMs !== undefined && isOnline({ ...parseRegionState(entry?.text), atMs }, clock.now());
+    const isRunning = atMs !== undefined && isOnline({ ...parseReplicaState(entry?.text), atMs }, clock.now());
     members.push({
       region,
       may: accessLevel,
@@ -146,23 +146,23 @@ const removalNotes = (region: string, isHosted: boolean, nats = 'the server'): r
 const tryRotateKey = async (
   coordinator: Coordinator,
   localReplica: LocalIdentity,
-  removedRegion: string,
+  removedReplica: string,
   nowMs: number,
 ): Promise<boolean> => {
   const host = await coordinator.askHost?.({ ask: 'state' });
   const publicKeys =
     host?.people.map(({ key, region }) => [region, key] as const) ?? (await coordinator.members?.()) ?? [];
-  const members = new Map([...publicKeys].filter(([region]) => region !== removedRegion));
-  const outdatedRegions: string[] = [];
+  const members = new Map([...publicKeys].filter(([region]) => region !== removedReplica));
+  const outdatedReplicas: string[] = [];
   for (const region of members.keys()) {
     const entry = await coordinator.getEntry(`${stateKeyPrefix}${region}`);
     const isInactive = entry === undefined || entry.storedMs < nowMs - inactiveAfterMsDefault;
-    if (!isInactive && parseRegionState(entry.text)?.learnsKeys !== true) outdatedRegions.push(region);
+    if (!isInactive && parseReplicaState(entry.text)?.learnsKeys !== true) outdatedReplicas.push(region);
   }
-  if (outdatedRegions.length > 0)
+  if (outdatedReplicas.length > 0)
     throw new ReplicationError(
       'REGIONS_OUTDATED',
-      `update isochron on ${outdatedRegions.join(', ')} first, and run it there once: the installed version cannot read data encrypted with a new key. Nothing has been changed`,
+      `update isochron on ${outdatedReplicas.join(', ')} first, and run it there once: the installed version cannot read data encrypted with a new key. Nothing has been changed`,
     );
   if ((await coordinator.rotateKey?.(members)) === false) return false;
   await announceNewKey(coordinator, localReplica);

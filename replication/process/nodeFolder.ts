@@ -12,7 +12,7 @@ import type { System } from '../../runtime/system/system.ts';
 import type { World } from '../../runtime/world/world.ts';
 import { connectJetStream, type JetStreamAccess } from '../../storage/jetstream/connection.ts';
 import { natsCoordinator } from '../server/natsCoordinator.ts';
-import { type RegionSystem, type RunningRegion, startRegion } from './region.ts';
+import { type ReplicaActorSystem, type RunningReplica, startReplica } from './region.ts';
 
 export interface NodeFolderOptions {
   readonly files: NodeFiles;
@@ -35,10 +35,10 @@ const folderBackoff = { minMs: 5_000, maxMs: 60_000, resetAfterMs: 60_000 };
  * Starts syncing the folder. Call `stop` on the result after the node's supervision tree has stopped.
  * @throws FileError, UsageError, StoreError
  */
-export const startNodeFolder = (options: NodeFolderOptions): Promise<RunningRegion> => {
+export const startNodeFolder = (options: NodeFolderOptions): Promise<RunningReplica> => {
   const { files, folder, world, system } = options;
   const { name } = files.config;
-  return startRegion({
+  return startReplica({
     folder: resolve(files.dir, folder.path),
     region: name,
     share: folder.share,
@@ -47,7 +47,7 @@ export const startNodeFolder = (options: NodeFolderOptions): Promise<RunningRegi
     random: world.random,
     log: world.log,
     coordinator: ({ share }) => natsCoordinator(createNodeJetStreamAccess(options), share, world),
-    supervise: (tree, folderWorld): RegionSystem => {
+    supervise: (tree, folderWorld): ReplicaActorSystem => {
       system.supervisor(name).add(supervisor(withFolderIdentity(tree, folderWorld), { backoff: folderBackoff }));
       return {
         actor: (actor) => createActorRef(system, system.idOf(actor)),

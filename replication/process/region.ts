@@ -45,16 +45,16 @@ import type { Coordinator } from '../server/coordinator.ts';
 import { serveControlApi } from './controlApi.ts';
 import {
   databasePathIn,
-  ensureRegionFile,
+  ensureReplicaConfig,
   openExclusive,
-  type RegionFile,
-  type RegionSettings,
+  type ReplicaConfig,
+  type ReplicaSettings,
   saveAddresses,
 } from './regionFile.ts';
 import { watchFolder } from './watcher.ts';
 
-interface RegionOptions
-  extends RegionSettings,
+interface ReplicaOptions
+  extends ReplicaSettings,
     Pick<
       ReplicaContext,
       | 'allowsManyDeletions'
@@ -80,33 +80,33 @@ interface RegionOptions
   readonly metrics?: Metrics;
   /** Creates the inspector for the replica's statecharts. */
   readonly inspect?: (context: ReplicaContext) => World['inspect'];
-  readonly coordinator: (regionFile: RegionFile) => Coordinator | Promise<Coordinator>;
+  readonly coordinator: (regionFile: ReplicaConfig) => Coordinator | Promise<Coordinator>;
   /** Starts the actors in an existing supervision tree. By default they run in their own actor system. */
-  readonly supervise?: (tree: SupervisorDefinition, world: World) => RegionSystem;
+  readonly supervise?: (tree: SupervisorDefinition, world: World) => ReplicaActorSystem;
 }
 
 /** The part of an actor system that a replica uses. */
-export interface RegionSystem extends Pick<ActorSystem, 'stop' | 'tree'> {
+export interface ReplicaActorSystem extends Pick<ActorSystem, 'stop' | 'tree'> {
   actor(name: string): ActorRef;
 }
 
-export interface RunningRegion {
+export interface RunningReplica {
   readonly region: string;
   readonly share: string;
   readonly isEncrypted: boolean;
   readonly context: ReplicaContext;
-  readonly system: RegionSystem;
+  readonly system: ReplicaActorSystem;
   /** The URL of the health and metrics endpoints. */
   readonly healthUrl: string | undefined;
   stop(): Promise<void>;
 }
 
 /** @throws UsageError, FileError, StoreError, the errors of the coordinator */
-export const startRegion = async (options: RegionOptions): Promise<RunningRegion> => {
+export const startReplica = async (options: ReplicaOptions): Promise<RunningReplica> => {
   const folder = resolve(options.folder);
   checkFolder(folder);
   const { clock, random } = options;
-  const regionFile = ensureRegionFile(folder, options, random);
+  const regionFile = ensureReplicaConfig(folder, options, random);
   const { key, region, share } = regionFile;
   const tables = new NodeTables(databasePathIn(folder), clock, options.log);
   const replica = openExclusive(folder, () => openReplica(region, tables.open, clock));
@@ -117,11 +117,11 @@ export const startRegion = async (options: RegionOptions): Promise<RunningRegion
     trackProgress(context, progress);
     options.onProgress?.(progress);
   };
-  const onHost = ({ addresses }: HostState): void => saveAddresses(folder, withLoopbackIfLocal(addresses));
+  const saveHostAddresses = ({ addresses }: HostState): void => saveAddresses(folder, withLoopbackIfLocal(addresses));
   const context: ReplicaContext = createReplicaContext({
     ...options,
     onProgress,
-    onHost,
+    onHost: saveHostAddresses,
     replica,
     disk,
     coordinator,
@@ -139,13 +139,13 @@ export const startRegion = async (options: RegionOptions): Promise<RunningRegion
       store: createMemoryStore(),
       ...(log === undefined ? {} : { log }),
       ...(metrics === undefined ? {} : { metrics }),
-      identity: createRegionIdentity(region, share, fromHex(key), random),
+      identity: createReplicaIdentity(region, share, fromHex(key), random),
     }),
     inspect: options.inspect?.(context),
   };
   const watchDisk = watchFolder(disk, (error) => world.log.warn('watch_failed', { error: errorText(error) }));
   const tree = defineReplicaSupervisor(context, watchDisk);
-  const system: RegionSystem = options.supervise?.(tree, world) ?? (await createSystem({ tree, world }));
+  const system: ReplicaActorSystem = options.supervise?.(tree, world) ?? (await createSystem({ tree, world }));
   context.allowDeletions = () => {
     context.deletionGuard.confirm();
     disk.acceptMasks();
@@ -185,7 +185,7 @@ export const startRegion = async (options: RegionOptions): Promise<RunningRegion
 const saveFolderSettings = async (
   folder: string,
   { records, tables }: Replica,
-  { keepMs: retentionMs, only: subfolders }: RegionOptions,
+  { keepMs: retentionMs, only: subfolders }: ReplicaOptions,
 ): Promise<void> => {
   if (retentionMs !== undefined) await tables.write(() => records.setMetadata(retentionKey, retentionMs));
   if (subfolders?.length) restrictToSubfolders(folder, subfolders);
@@ -215,7 +215,7 @@ export const checkFolder = (folder: string): void => {
     throw new FileError(folder, '', 'contains the keys of a folder server: choose another folder for the files');
 };
 
-const createRegionIdentity = (name: string, cluster: string, seed: Uint8Array, random: Random) =>
+const createReplicaIdentity = (name: string, cluster: string, seed: Uint8Array, random: Random) =>
   createIdentity({
     name,
     cluster,
@@ -225,9 +225,9 @@ const createRegionIdentity = (name: string, cluster: string, seed: Uint8Array, r
 
 /** Registers the metrics and starts the health server. Gauges that change while idle are computed on read. */
 const startHealthServer = async (
-  { clock, healthPort: port, metrics = createMetrics() }: RegionOptions,
+  { clock, healthPort: port, metrics = createMetrics() }: ReplicaOptions,
   context: ReplicaContext,
-  system: RegionSystem,
+  system: ReplicaActorSystem,
 ): Promise<HealthServer | undefined> => {
   const { replica, share } = context;
   const { region } = replica;

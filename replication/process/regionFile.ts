@@ -13,14 +13,14 @@ import { toHex } from '../../protocol/bytes.ts';
 import type { Random } from '../../runtime/world/world.ts';
 import { StoreError } from '../../storage/errors.ts';
 import { withPort } from '../host/addresses.ts';
-import { regionPattern } from '../messages/change.ts';
+import { replicaNamePattern } from '../messages/change.ts';
 import { toTlsUrls } from '../messages/hosting.ts';
 import { privateDirName } from '../messages/paths.ts';
 import { shareKeyBytes } from '../messages/seal.ts';
 
-const regionFileSchema = z.object({
-  region: z.string().regex(regionPattern),
-  share: z.string().regex(regionPattern),
+const replicaConfigSchema = z.object({
+  region: z.string().regex(replicaNamePattern),
+  share: z.string().regex(replicaNamePattern),
   /** Seed of the replica's Ed25519 key, in hex. */
   key: z.string().regex(/^[0-9a-f]{64}$/),
   /** The key of an encrypted share, in hex. All its replicas have the same one. */
@@ -41,9 +41,9 @@ const regionFileSchema = z.object({
     .regex(/^[0-9a-f]{66}$/)
     .optional(),
 });
-export type RegionFile = z.infer<typeof regionFileSchema>;
+export type ReplicaConfig = z.infer<typeof replicaConfigSchema>;
 
-export const shareDefault = 'files';
+export const syncGroupNameDefault = 'files';
 const seedBytes = 32;
 
 export const databasePathIn =
@@ -65,8 +65,8 @@ export const openExclusive = <T>(folder: string, open: () => T): T => {
   }
 };
 
-const regionFilePath = (folder: string): string => join(folder, privateDirName, 'region.json');
-export const isReplicated = (folder: string): boolean => existsSync(regionFilePath(folder));
+const replicaConfigPath = (folder: string): string => join(folder, privateDirName, 'region.json');
+export const isReplicated = (folder: string): boolean => existsSync(replicaConfigPath(folder));
 
 /** Converts an absolute path to its replicated path. */
 export const toReplicatedPath = (folder: string, file: string): string =>
@@ -80,16 +80,16 @@ export const findReplicatedFolder = (path: string): string | undefined => {
 };
 
 /** @throws FileError if the folder is not replicated or its region file is damaged */
-export const readRegionFile = (folder: string): RegionFile => {
-  const file = regionFilePath(folder);
+export const readReplicaConfig = (folder: string): ReplicaConfig => {
+  const file = replicaConfigPath(folder);
   if (!existsSync(folder)) throw new FileError(folder, '', 'expected a synced folder, but the path does not exist');
   if (!isReplicated(folder))
     throw new FileError(folder, '', 'expected a synced folder; set one up with: isochron replicate');
-  return readValidatedJson(file, regionFileSchema);
+  return readValidatedJson(file, replicaConfigSchema);
 };
 
 /** Settings that are required on the first run and stored in the folder afterwards. */
-export interface RegionSettings {
+export interface ReplicaSettings {
   readonly region: string | undefined;
   readonly share: string | undefined;
   /** Whether to generate a key for a new share. */
@@ -101,7 +101,7 @@ export interface RegionSettings {
 /** Resolves `--nats` for a hosted server. A new address without a port keeps the previous port. */
 export const resolveHostedServers = (
   nats: string,
-  { authority: caKeyHex, nats: storedUrls }: Pick<RegionFile, 'authority' | 'nats'>,
+  { authority: caKeyHex, nats: storedUrls }: Pick<ReplicaConfig, 'authority' | 'nats'>,
 ): string => {
   const port = /:(\d+)(?:,|$)/.exec(storedUrls ?? '')?.[1];
   if (caKeyHex === undefined || port === undefined) return nats;
@@ -112,10 +112,10 @@ export const resolveHostedServers = (
  * Returns the folder's region file, or a new, unsaved one if it has none.
  * @throws UsageError, FileError
  */
-export const readOrBuildRegionFile = (folder: string, settings: RegionSettings, random: Random): RegionFile => {
+export const readOrBuildReplicaConfig = (folder: string, settings: ReplicaSettings, random: Random): ReplicaConfig => {
   const { isEncrypted = false, nats, region, share } = settings;
   if (isReplicated(folder)) {
-    const existingFile = readRegionFile(folder);
+    const existingFile = readReplicaConfig(folder);
     if (region !== undefined && region !== existingFile.region)
       throw new UsageError(`--region: this folder is already named '${existingFile.region}', not '${region}'`);
     if (share !== undefined && share !== existingFile.share)
@@ -131,7 +131,7 @@ export const readOrBuildRegionFile = (folder: string, settings: RegionSettings, 
   if (region === undefined) throw new UsageError('--region: give this folder a name, for example --region eu');
   const regionFile = {
     region,
-    share: share ?? shareDefault,
+    share: share ?? syncGroupNameDefault,
     key: toHex(random.bytes(seedBytes)),
     ...(isEncrypted ? { shareKey: toHex(random.bytes(shareKeyBytes)), nats } : {}),
   };
@@ -141,17 +141,17 @@ export const readOrBuildRegionFile = (folder: string, settings: RegionSettings, 
 
 /** @throws UsageError */
 export const checkNameOption = (option: 'region' | 'share', name: string): void => {
-  if (!regionPattern.test(name))
+  if (!replicaNamePattern.test(name))
     throw new UsageError(`--${option}: expected up to 32 lower-case letters, digits or dashes, got '${name}'`);
 };
 
 /**
- * Like `readOrBuildRegionFile`, but also saves the result.
+ * Like `readOrBuildReplicaConfig`, but also saves the result.
  * @throws UsageError, FileError
  */
-export const ensureRegionFile = (folder: string, settings: RegionSettings, random: Random): RegionFile => {
-  const regionFile = readOrBuildRegionFile(folder, settings, random);
-  if (!isReplicated(folder) || regionFile.nats !== readRegionFile(folder).nats) writeRegionFile(folder, regionFile);
+export const ensureReplicaConfig = (folder: string, settings: ReplicaSettings, random: Random): ReplicaConfig => {
+  const regionFile = readOrBuildReplicaConfig(folder, settings, random);
+  if (!isReplicated(folder) || regionFile.nats !== readReplicaConfig(folder).nats) writeReplicaConfig(folder, regionFile);
   return regionFile;
 };
 
@@ -159,21 +159,21 @@ export const ensureRegionFile = (folder: string, settings: RegionSettings, rando
 const addressesMax = 6;
 
 export const saveAddresses = (folder: string, addresses: readonly string[]): void => {
-  const regionFile = readRegionFile(folder);
+  const regionFile = readReplicaConfig(folder);
   const storedUrls = (regionFile.nats ?? '').split(',');
   const currentUrls = toTlsUrls(addresses).split(',');
   const nats = [...new Set([...currentUrls, ...storedUrls])].slice(0, addressesMax).join(',');
-  if (currentUrls.some((url) => !storedUrls.includes(url))) writeRegionFile(folder, { ...regionFile, nats });
+  if (currentUrls.some((url) => !storedUrls.includes(url))) writeReplicaConfig(folder, { ...regionFile, nats });
 };
 
 /** Saves the keys of an encrypted share, current key first. */
 export const saveShareKeys = (folder: string, [shareKey, ...oldKeys]: readonly string[]): void =>
-  writeRegionFile(folder, { ...readRegionFile(folder), shareKey, oldKeys });
+  writeReplicaConfig(folder, { ...readReplicaConfig(folder), shareKey, oldKeys });
 
 /** Removes the region file after a failed join. */
-export const removeRegionFile = (folder: string): void => rmSync(regionFilePath(folder), { force: true });
+export const removeReplicaConfig = (folder: string): void => rmSync(replicaConfigPath(folder), { force: true });
 
-export const writeRegionFile = (folder: string, regionFile: RegionFile): void => {
+export const writeReplicaConfig = (folder: string, regionFile: ReplicaConfig): void => {
   mkdirSync(join(folder, privateDirName), { recursive: true });
-  writeFileAtomic(secretFile(regionFilePath(folder), `${JSON.stringify(regionFile)}\n`));
+  writeFileAtomic(secretFile(replicaConfigPath(folder), `${JSON.stringify(regionFile)}\n`));
 };

@@ -31,7 +31,7 @@ const retryMs = 1_000;
  * Restores files to `to`, which must be an absolute path.
  * @throws ReplicationError `VERSION_UNKNOWN`
  */
-export const restoreOutside = async (
+export const restoreToExternalPath = async (
   restoreContext: RestoreContext,
   request: RestoreRequest,
   context: TaskContext,
@@ -71,7 +71,7 @@ export const restoreOutside = async (
   return { ...result, coming: [], newer: [], removed: [], isNewer };
 };
 
-export const previewOutside = async (
+export const previewExternalRestore = async (
   restoreContext: RestoreContext,
   request: RestoreRequest,
   context: TaskContext,

@@ -27,14 +27,14 @@ const unprintablePattern = /[\p{Cc}\p{Noncharacter_Code_Point}]/gu;
 const hexEscape = (text: string): string => Buffer.from(text).toString('hex').replace(/../g, '\\x$&');
 
 /** Quotes a word according to systemd.syntax(7). `%` is escaped because it starts a specifier. */
-const quoteUnitWord = (word: string): string =>
+const quoteSystemdValue = (word: string): string =>
   `"${word.replace(/["\\]/g, '\\$&').replace(unprintablePattern, hexEscape).replaceAll('%', '%%')}"`;
 
 /**
  * Quotes a command argument and escapes `$`. systemd expands `$` in arguments, but not in the executable's path or in
  * `Environment=`.
  */
-const quoteUnitArgument = (word: string): string => quoteUnitWord(word.replaceAll('$', '$$$$'));
+const quoteSystemdArgument = (word: string): string => quoteSystemdValue(word.replaceAll('$', '$$$$'));
 
 /**
  * Formats a path for `WorkingDirectory=`, which does not support quoting.
@@ -58,13 +58,13 @@ interface Service {
 
 export const renderUnitFile = ({ cwd, env, words: args }: Service): string => {
   const environmentLines = forwardedEnvNames.flatMap((name) =>
-    env[name] ? [`Environment=${quoteUnitWord(`${name}=${env[name]}`)}`] : [],
+    env[name] ? [`Environment=${quoteSystemdValue(`${name}=${env[name]}`)}`] : [],
   );
   return [
     '[Service]',
     `WorkingDirectory=${formatWorkingDirectory(cwd)}`,
     ...environmentLines,
-    `ExecStart=${[quoteUnitWord(process.execPath), ...[cliMainFile, ...args].map(quoteUnitArgument)].join(' ')}`,
+    `ExecStart=${[quoteSystemdValue(process.execPath), ...[cliMainFile, ...args].map(quoteSystemdArgument)].join(' ')}`,
     'Restart=on-failure',
     'RestartSec=5',
     '',

@@ -18,10 +18,10 @@ import { HttpMethodError, readBody } from '../../runtime/observability/httpRoute
 import type { Random } from '../../runtime/world/world.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { type ControlReplies, callReplica, controlRequestSchema, readOnlyRequests } from './controlApi.ts';
-import { mergeCommand, recoverCommand } from './mergeCommand.ts';
-import { findReplicatedFolder, readRegionFile } from './regionFile.ts';
+import { mergeCommand, reftableRecoveryCommand } from './mergeCommand.ts';
+import { findReplicatedFolder, readReplicaConfig } from './regionFile.ts';
 
-export interface FolderHub {
+export interface FolderApiBackend {
   /**
    * The URL fragment with the access key. Browsers do not send fragments, so the web UI adds the key to every request.
    */
@@ -52,10 +52,10 @@ class AccessKeyError extends IsochronError {
 }
 
 /** @throws FileError if one of the folders is not replicated */
-export const createFolderHub = ({ as: role, clock, folders: paths, random }: FolderOptions): FolderHub => {
+export const createFolderApiBackend = ({ as: role, clock, folders: paths, random }: FolderOptions): FolderApiBackend => {
   // The search starts at the parent of its argument, so a dummy child makes it include the path itself.
   const folders = [...new Set(paths.map((path) => findReplicatedFolder(join(path, 'x')) ?? path))];
-  for (const folder of folders) readRegionFile(folder);
+  for (const folder of folders) readReplicaConfig(folder);
   const key = toHex(random.bytes(accessKeyBytes));
   const handleRequest = async (request: IncomingMessage): Promise<unknown> => {
     const { headers, method } = request;
@@ -96,7 +96,7 @@ const withGitCommands = (folder: string, conflicts: ControlReplies['conflicts'])
   conflicts.map((conflict) => ({
     ...conflict,
     ...(conflict.git && { command: mergeCommand(folder, conflict.git) }),
-    ...(conflict.reftable && { command: recoverCommand(folder, conflict.reftable) }),
+    ...(conflict.reftable && { command: reftableRecoveryCommand(folder, conflict.reftable) }),
   }));
 
 /** Converts an error to a response. An authenticated caller may see system errors, such as a missing folder. */

@@ -49,8 +49,8 @@ export const baseClockOf = ({ conflict, disk, versions, writeState }: FileRecord
   const [winner] = versions;
   if (disk === undefined) return winner.file.kind === 'deleted' ? winner.clock : {};
   const closesConflict = conflict === 'decided' && writeState === 'done';
-  const coveredVersions = versions.filter((version) => closesConflict || isOnDisk(version.file, disk));
-  return coveredVersions.reduce((clock, version) => mergeClocks(clock, version.clock), disk.clock);
+  const supersededVersions = versions.filter((version) => closesConflict || isOnDisk(version.file, disk));
+  return supersededVersions.reduce((clock, version) => mergeClocks(clock, version.clock), disk.clock);
 };
 
 /** Carries over the known permissions unless they changed on this disk, because some file systems cannot store them. */

@@ -1,6 +1,6 @@
 /** Repairs the state that earlier versions left in a replica's database. */
 
-import { isDisposable } from '../messages/gitFiles.ts';
+import { isSafeToDiscard } from '../messages/gitFiles.ts';
 import { losingVersions } from '../messages/versions.ts';
 import { noLimit } from './pagination.ts';
 import type { FileRecord } from './records.ts';
@@ -12,7 +12,7 @@ import type { Replica } from './replica.ts';
  */
 export const closeDisposableGitConflicts = async (replica: Replica): Promise<void> => {
   const isDisposableConflict = ({ conflict, versions }: FileRecord): boolean =>
-    conflict === 'decided' && losingVersions(versions).every(({ file }) => isDisposable(file, versions[0].file));
+    conflict === 'decided' && losingVersions(versions).every(({ file }) => isSafeToDiscard(file, versions[0].file));
   const records = replica.records.conflicts(noLimit).filter(isDisposableConflict);
   if (records.length === 0) return;
   await replica.tables.write(() => {

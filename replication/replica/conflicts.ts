@@ -132,9 +132,9 @@ export const createConflictEffects = (world: ActorWorld, context: ReplicaContext
     keepAllVersions: () => queue.decide(0, (record) => replica.resolveByForking(record)),
     callResolver: async (): Promise<VersionChoice> => {
       const { path, versions } = queue.current;
-      const sides = versions.map(toConflictSide);
-      const chosenSide = typeof strategy === 'string' ? undefined : strategy.choose(path, [...sides]);
-      return { index: chosenSide === undefined ? -1 : sides.indexOf(chosenSide) };
+      const candidateVersions = versions.map(toConflictSide);
+      const chosenVersion = typeof strategy === 'string' ? undefined : strategy.choose(path, [...candidateVersions]);
+      return { index: chosenVersion === undefined ? -1 : candidateVersions.indexOf(chosenVersion) };
     },
     publishWinner: ({ index }: VersionChoice) =>
       queue.decide(index, ({ versions }, winner) => {

@@ -8,7 +8,7 @@ import type { Timeout } from '../../timing/timeout.ts';
 import type { FileMetadata } from '../messages/change.ts';
 import type { ReplicationError } from '../messages/errors.ts';
 import type { HostState } from '../messages/hosting.ts';
-import type { RegionState } from '../messages/regionState.ts';
+import type { ReplicaState } from '../messages/regionState.ts';
 import type { Coordinator } from '../server/coordinator.ts';
 import { DeletionGuard } from './deletionGuard.ts';
 import type { Disk } from './disk.ts';
@@ -251,7 +251,7 @@ export interface ReplicaContext extends ReplicaContextOptions {
   readonly downloads: IncomingTransfers;
   readonly concurrency: Concurrency;
   /** The published states of the other replicas, with `atMs` converted to the local clock. */
-  readonly peers: Map<string, RegionState>;
+  readonly peers: Map<string, ReplicaState>;
   /** The latest status from `isochron replicate serve`, if it runs the server. */
   host: HostState | undefined;
   /**

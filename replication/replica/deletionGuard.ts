@@ -4,12 +4,12 @@
  */
 
 /** Minimum number of deletions that can trigger the guard. */
-const guardedDeletionsMin = 10;
+const massDeletionCountMin = 10;
 /**
  * From this many deletions on, the guard triggers if more than half of the files are deleted. With fewer deletions, it
  * triggers only if all files are deleted.
  */
-const majorityRuleThreshold = 100;
+const majorityCheckDeletionsMin = 100;
 /**
  * Deletions within this window are counted together. A large directory is deleted in many steps, each of which may look
  * small.
@@ -60,11 +60,11 @@ export class DeletionGuard {
   async evaluate({ fileCount, countVanished, missingCount, isFullScan, nowMs }: ScanResult): Promise<number> {
     const recentCount = this.#countRecentDeletions(fileCount, nowMs);
     const isMassDeletion = (count: number, total: number): boolean => {
-      if (count < guardedDeletionsMin) return false;
+      if (count < massDeletionCountMin) return false;
       // While deletions are held, newly added files do not lift the hold.
       if (this.heldCount > 0 || count >= total) return true;
       const countInWindow = count + recentCount;
-      return countInWindow >= majorityRuleThreshold && countInWindow > (total + recentCount) / 2;
+      return countInWindow >= majorityCheckDeletionsMin && countInWindow > (total + recentCount) / 2;
     };
     if (!isMassDeletion(missingCount, fileCount)) {
       if (isFullScan) this.#isConfirmed = false;

@@ -9,7 +9,7 @@ import { paginate } from './pagination.ts';
 import type { Yielder } from './yielder.ts';
 
 /** The key under which masked paths are reported in `ReplicaContext.failures`. */
-const maskedFailureKey = 'disk_away';
+const hiddenPathsFailureKey = 'disk_away';
 /**
  * Metadata keys for the disks mounted inside the folder. The first holds only their paths, as version 0.3 expects, and
  * the second holds their IDs by path.
@@ -97,19 +97,19 @@ export const acceptMatchingDisks = async ({ disk, replica }: FolderContext, yiel
   });
 };
 
-const maskDescriptions: Readonly<Record<Mask['cause'], string>> = {
+const hiddenPathReasons: Readonly<Record<Mask['cause'], string>> = {
   unmounted: 'the disk that was mounted there is missing',
   otherDisk: 'another disk is mounted there and hides its files',
   link: 'it was replaced by a link that points outside the folder',
 };
 
 /** Reports the masked paths to the user, with a suggested fix. */
-export const reportMasks = ({ disk, failures }: FolderContext): void => {
-  const descriptions = disk.masks.map(({ cause, path }) => `${path}: ${maskDescriptions[cause]}`);
-  if (descriptions.length === 0) failures.delete(maskedFailureKey);
+export const reportHiddenPaths = ({ disk, failures }: FolderContext): void => {
+  const descriptions = disk.masks.map(({ cause, path }) => `${path}: ${hiddenPathReasons[cause]}`);
+  if (descriptions.length === 0) failures.delete(hiddenPathsFailureKey);
   else
     failures.set(
-      maskedFailureKey,
+      hiddenPathsFailureKey,
       `${descriptions.join('; ')}, so nothing in it is synced. If its files are permanently gone, run: isochron replicate allow-deletions`,
     );
 };

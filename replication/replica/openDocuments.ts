@@ -14,7 +14,7 @@ import { signBody } from '../messages/change.ts';
 import { hashOf } from '../messages/content.ts';
 import { parseLockOwner } from '../messages/lockFiles.ts';
 import { joinPath, parentOf } from '../messages/paths.ts';
-import type { OpenDocumentLock, RegionState } from '../messages/regionState.ts';
+import type { OpenDocumentLock, ReplicaState } from '../messages/regionState.ts';
 import type { FolderContext, ReplicaContext } from './context.ts';
 
 /** An open document, as shown to users. */
@@ -37,17 +37,17 @@ const openDocumentsMax = 100;
  * Metadata key for the hashes of the lock file copies, by path. A lock file with any other content belongs to a local
  * application.
  */
-const lockCopiesKey = 'lockCopies';
-type LockCopyHashes = Readonly<Record<string, string>>;
+const mirroredLocksKey = 'lockCopies';
+type MirroredLockHashes = Readonly<Record<string, string>>;
 
 /** `disk` is undefined for a replica without a folder, which has no open documents. */
 type LockContext = Pick<ReplicaContext, 'replica' | 'disk'>;
 
 /** Returns the documents that are open on this machine. */
 export const listLocalLocks = ({ disk, replica }: LockContext, nowMs: number): readonly OpenDocumentLock[] => {
-  const copyHashes = (replica.records.metadata(lockCopiesKey) ?? {}) as LockCopyHashes;
+  const mirroredLockHashes = (replica.records.metadata(mirroredLocksKey) ?? {}) as MirroredLockHashes;
   return (disk?.locks.list(nowMs) ?? [])
-    .filter(({ data, document, name }) => copyHashes[joinPath(parentOf(document), name)] !== hashOf(data))
+    .filter(({ data, document, name }) => mirroredLockHashes[joinPath(parentOf(document), name)] !== hashOf(data))
     .filter(({ document }) => disk?.isIgnored(document) === false)
     .slice(0, openDocumentsMax)
     .map(({ data, document, isStale, name, sinceMs }) => ({
@@ -88,26 +88,26 @@ export const mirrorLocks = async (
   remoteLocks: readonly OpenDocumentLock[],
 ): Promise<void> => {
   const { records, tables } = replica;
-  const previousHashes = (records.metadata(lockCopiesKey) ?? {}) as LockCopyHashes;
-  const lockCopies = new Map(
+  const previousHashes = (records.metadata(mirroredLocksKey) ?? {}) as MirroredLockHashes;
+  const mirroredLocks = new Map(
     remoteLocks
       .filter(({ path }) => disk.stat(path)?.kind === 'file' && !disk.isIgnored(path))
       .map(({ data, lock, path }) => [joinPath(parentOf(path), lock), fromBase64(data)]),
   );
-  const currentHashes = Object.fromEntries([...lockCopies].map(([path, data]) => [path, hashOf(data)]));
+  const currentHashes = Object.fromEntries([...mirroredLocks].map(([path, data]) => [path, hashOf(data)]));
   for (const [path, hash] of Object.entries(previousHashes)) {
     const existingContent = currentHashes[path] === hash ? undefined : disk.locks.read(path);
     if (existingContent !== undefined && hashOf(existingContent) === hash) disk.locks.remove(path);
   }
   // Record the copies before creating them, so that after a crash they are not mistaken for local locks.
   if (JSON.stringify(previousHashes) !== JSON.stringify(currentHashes))
-    await tables.write(() => records.setMetadata(lockCopiesKey, currentHashes));
-  for (const [path, data] of lockCopies) if (disk.locks.read(path) === undefined) disk.locks.put(path, data);
+    await tables.write(() => records.setMetadata(mirroredLocksKey, currentHashes));
+  for (const [path, data] of mirroredLocks) if (disk.locks.read(path) === undefined) disk.locks.put(path, data);
 };
 
 export const listOpenDocuments = (
   context: LockContext,
-  peers: readonly (RegionState & { readonly isRunning: boolean })[],
+  peers: readonly (ReplicaState & { readonly isRunning: boolean })[],
   nowMs: number,
 ): readonly OpenDocument[] => {
   const documents = [

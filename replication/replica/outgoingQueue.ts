@@ -6,7 +6,7 @@
 import { decodeCbor } from '../../bus/codec.ts';
 import type { Row } from '../../storage/store.ts';
 import { type ChangeEvent, type ChangeType, fromWire, priorityOf, type WireChange } from '../messages/change.ts';
-import { deletionOrder, gitOrder, isGitObject, repositoryOf } from '../messages/paths.ts';
+import { gitDeletionOrder, gitWriteOrder, isGitObject, repositoryOf } from '../messages/paths.ts';
 import { type BatchingTables, buildInsertStatements } from './batchInsert.ts';
 import { pathRangeOf } from './pagination.ts';
 
@@ -95,21 +95,21 @@ export class OutgoingQueue {
 
   /** Filters out blocked git changes. Refs wait for objects, and deletions wait for all writes in their repository. */
   #withoutBlocked(queuedChanges: readonly QueuedChange[]): readonly QueuedChange[] {
-    const lowestOrders = new Map<string, number>();
+    const minGitOrderByRepository = new Map<string, number>();
     return queuedChanges.filter(({ change: { file, type } }) => {
       const repository = repositoryOf(file.path);
       if (repository === undefined) return true;
-      const lowestOrder = lowestOrders.get(repository) ?? this.#lowestQueuedGitOrder(repository);
-      lowestOrders.set(repository, lowestOrder);
-      return (type === 'DELETE' ? deletionOrder : gitOrder(file.path)) <= lowestOrder;
+      const minGitOrder = minGitOrderByRepository.get(repository) ?? this.#lowestQueuedGitOrder(repository);
+      minGitOrderByRepository.set(repository, minGitOrder);
+      return (type === 'DELETE' ? gitDeletionOrder : gitWriteOrder(file.path)) <= minGitOrder;
     });
   }
 
-  /** Returns the lowest `gitOrder` among a repository's queued changes. */
+  /** Returns the lowest `gitWriteOrder` among a repository's queued changes. */
   #lowestQueuedGitOrder(repository: string): number {
     const sql = 'SELECT path FROM queue WHERE path > ? AND path < ? AND priority > 0';
-    const orders = this.#tables.rows(sql, ...pathRangeOf(repository)).map(([path]) => gitOrder(path as string));
-    return orders.reduce((lowest, sortOrder) => Math.min(lowest, sortOrder), deletionOrder);
+    const orders = this.#tables.rows(sql, ...pathRangeOf(repository)).map(([path]) => gitWriteOrder(path as string));
+    return orders.reduce((lowest, sortOrder) => Math.min(lowest, sortOrder), gitDeletionOrder);
   }
 
   listForPath(path: string): readonly QueuedChange[] {

@@ -1,5 +1,5 @@
 import { type ChangeEvent, detectedAtMs } from '../messages/change.ts';
-import { gitOrder, isGitObject, isWithin, repositoryOf } from '../messages/paths.ts';
+import { gitWriteOrder, isGitObject, isWithin, repositoryOf } from '../messages/paths.ts';
 import { originalPathOf } from '../messages/versions.ts';
 import { replacementWindowMs } from './outgoingQueue.ts';
 import { noLimit, paginate } from './pagination.ts';
@@ -13,12 +13,12 @@ const permanentErrorPattern = /^(PATH_INVALID|UNREADABLE|E(ACCES|PERM|ROFS|NAMET
 
 /** An index of the pending writes, used to hold back changes that depend on them. */
 export class PendingWriteIndex {
-  /** The lowest pending `gitOrder` of each repository. */
-  readonly #lowestGitOrders = new Map<string, number>();
+  /** The lowest pending `gitWriteOrder` of each repository. */
+  readonly #minGitOrderByRepository = new Map<string, number>();
   /** Paths whose conflict copies are still pending. */
   readonly #pathsWithPendingCopies = new Set<string>();
   /** One key for each replica and minute in which that replica detected a file that is still pending. */
-  readonly #pendingMinutes = new Set<string>();
+  readonly #pendingTimeBuckets = new Set<string>();
   /** For each replica, the time at which it detected the newest git ref that is still pending. */
   readonly #newestRefTimes = new Map<string, number>();
   /** Directories that are to be replaced by files. */
@@ -38,12 +38,12 @@ export class PendingWriteIndex {
   #add({ disk, path, versions: [winner] }: FileRecord): void {
     const repository = repositoryOf(path);
     if (repository !== undefined)
-      this.#lowestGitOrders.set(repository, Math.min(gitOrder(path), this.#lowestGitOrders.get(repository) ?? 2));
+      this.#minGitOrderByRepository.set(repository, Math.min(gitWriteOrder(path), this.#minGitOrderByRepository.get(repository) ?? 2));
     this.#pathsWithPendingCopies.add(originalPathOf(path));
     // A file that replaces a directory must wait until the directory is empty. It is tracked separately, because it
     // would deadlock with the deletions if they also waited for it.
     if (disk?.kind === 'folder' && winner.file.kind !== 'folder') this.#replacedDirectories.push(path);
-    else this.#pendingMinutes.add(detectionMinuteKey(winner, 0));
+    else this.#pendingTimeBuckets.add(timeBucketKey(winner, 0));
     if (repository !== undefined && !isGitObject(path))
       this.#newestRefTimes.set(
         winner.region,
@@ -53,7 +53,7 @@ export class PendingWriteIndex {
 
   /** Whether this git file must wait for pending files that it may point to, as a ref waits for objects. */
   hasPendingDependency(path: string): boolean {
-    return (this.#lowestGitOrders.get(repositoryOf(path) ?? '') ?? 2) < gitOrder(path);
+    return (this.#minGitOrderByRepository.get(repositoryOf(path) ?? '') ?? 2) < gitWriteOrder(path);
   }
 
   /** Whether a possible replacement for this deleted file is still pending. */
@@ -61,13 +61,13 @@ export class PendingWriteIndex {
     const repository = repositoryOf(path);
     if (repository !== undefined && this.#replacedDirectories.some((folder) => isWithin(path, folder)))
       return this.hasPendingDependency(path);
-    if (this.#pathsWithPendingCopies.has(path) || this.#lowestGitOrders.has(repository ?? '')) return true;
+    if (this.#pathsWithPendingCopies.has(path) || this.#minGitOrderByRepository.has(repository ?? '')) return true;
     if ((this.#newestRefTimes.get(winner.region) ?? 0) > detectedAtMs(winner)) return true;
     return (
-      this.#pendingMinutes.has(detectionMinuteKey(winner, 0)) || this.#pendingMinutes.has(detectionMinuteKey(winner, 1))
+      this.#pendingTimeBuckets.has(timeBucketKey(winner, 0)) || this.#pendingTimeBuckets.has(timeBucketKey(winner, 1))
     );
   }
 }
 
-const detectionMinuteKey = (change: ChangeEvent, minutesEarlier: number): string =>
-  `${change.region} ${Math.floor(detectedAtMs(change) / replacementWindowMs) - minutesEarlier}`;
+const timeBucketKey = (change: ChangeEvent, bucketsBack: number): string =>
+  `${change.region} ${Math.floor(detectedAtMs(change) / replacementWindowMs) - bucketsBack}`;

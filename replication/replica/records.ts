@@ -28,10 +28,10 @@ import { OutgoingQueue } from './outgoingQueue.ts';
 import { noLimit, pathRangeOf } from './pagination.ts';
 import { RejectionLog } from './rejections.ts';
 
-export const regionDatabaseName = 'replication';
+export const replicaDatabaseName = 'replication';
 
 /** Schema migrations, one per version. A released migration must never change. */
-export const regionSchema: readonly string[] = [
+export const replicaMigrations: readonly string[] = [
   `
   CREATE TABLE file (
     path TEXT NOT NULL UNIQUE, versions BLOB NOT NULL, live INTEGER NOT NULL, conflict INTEGER NOT NULL, due INTEGER NOT NULL,

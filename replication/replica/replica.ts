@@ -35,20 +35,20 @@ import {
 } from '../messages/clocks.ts';
 import { hashOf } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
-import { isDisposable, isGitInternal } from '../messages/gitFiles.ts';
+import { isSafeToDiscard, isGitInternal } from '../messages/gitFiles.ts';
 import { withSuffix } from '../messages/paths.ts';
 import {
   addVersion,
   conflictCopyPath,
   conflictingVersionsOf,
-  createCopyChange,
+  createConflictCopyChange,
   createForkChanges,
   createResolutionChange,
   forkCopyPath,
   losingVersions,
   markIfMetadataOnly,
   originalPathOf,
-  republishedAs,
+  reattributeTo,
   sortNewestFirst,
   supersedes,
   type Versions,
@@ -70,7 +70,7 @@ import {
 import { VersionHistory } from './history/history.ts';
 import type { QueuedChange } from './outgoingQueue.ts';
 import { paginate } from './pagination.ts';
-import { type DiskRecord, type FileRecord, ReplicaRecords, regionDatabaseName, regionSchema } from './records.ts';
+import { type DiskRecord, type FileRecord, ReplicaRecords, replicaDatabaseName, replicaMigrations } from './records.ts';
 import type { Rejection } from './rejections.ts';
 
 /** A replica's read position in the change stream. */
@@ -327,13 +327,13 @@ export class Replica {
     return this.tables.write(() => {
       this.records.queue.remove(queued);
       for (const { change } of queued) {
-        const redatedChange = { ...change, updatedAt: { ms: Math.floor(nowMs), count: 0, region: this.region } };
+        const retimestampedChange = { ...change, updatedAt: { ms: Math.floor(nowMs), count: 0, region: this.region } };
         const record = this.records.file(change.file.path);
         const versions = record?.versions.map((version) =>
-          changeIdOf(version) === changeIdOf(change) ? redatedChange : version,
-        ) ?? [redatedChange];
+          changeIdOf(version) === changeIdOf(change) ? retimestampedChange : version,
+        ) ?? [retimestampedChange];
         this.#storeVersions(record, sortNewestFirst(versions), record?.disk);
-        this.records.queue.add(redatedChange, this.#clock.now());
+        this.records.queue.add(retimestampedChange, this.#clock.now());
       }
     });
   }
@@ -382,7 +382,7 @@ export class Replica {
       await this.tables.write(() => {
         for (const version of files.flatMap(({ versions }) => versions))
           if (version.region !== this.region && shouldRepublish(version))
-            this.#requeue(republishedAs(version, this.region));
+            this.#requeue(reattributeTo(version, this.region));
       });
   }
 
@@ -481,7 +481,7 @@ export class Replica {
     const { path, versions } = record;
     this.createConflictCopies(versions, winner);
     const needsUserAttention =
-      !losingVersions(versions).every((version) => isDisposable(version.file, winner.file)) || !isGitInternal(path);
+      !losingVersions(versions).every((version) => isSafeToDiscard(version.file, winner.file)) || !isGitInternal(path);
     const isConflict = conflictingVersionsOf(versions).length > 1;
     const change = createResolutionChange(versions, this.region, withMergedPermissions(versions, winner));
     // Without a real conflict, the resolution only merges permissions. It is marked as metadata-only, so that it loses
@@ -497,7 +497,7 @@ export class Replica {
    */
   createConflictCopies(versions: Versions, winner: ChangeEvent): void {
     for (const version of conflictingVersionsOf(versions))
-      if (version !== winner && !isSameContent(version.file, winner.file) && !isDisposable(version.file, winner.file))
+      if (version !== winner && !isSameContent(version.file, winner.file) && !isSafeToDiscard(version.file, winner.file))
         this.#createConflictCopy(version);
   }
 
@@ -530,7 +530,7 @@ export class Replica {
     if (file.kind !== 'file' || file.size === 0 || path.endsWith(sharedMemorySuffix)) return;
     const conflictPath = this.conflictCopyPathOf(version);
     if (this.records.countConflictCopies(conflictPath) >= conflictCopiesMax) return;
-    this.#applyIdempotent(createCopyChange(version, this.region, conflictPath, `${conflictPath} ${file.hash}`));
+    this.#applyIdempotent(createConflictCopyChange(version, this.region, conflictPath, `${conflictPath} ${file.hash}`));
     // If this is a SQLite journal, copy its database too. The journal holds the latest writes but is useless without
     // the database.
     const databaseVersions = journalSuffixPattern.test(path)
@@ -540,7 +540,7 @@ export class Replica {
     const databaseCopy = conflictPath.replace(journalSuffixPattern, '');
     if (databaseVersion?.file.kind === 'file')
       this.#applyIdempotent(
-        createCopyChange(databaseVersion, this.region, databaseCopy, `${databaseCopy} ${databaseVersion.file.hash}`),
+        createConflictCopyChange(databaseVersion, this.region, databaseCopy, `${databaseCopy} ${databaseVersion.file.hash}`),
       );
   }
 
@@ -596,4 +596,4 @@ export const openReplica = (
   openTables: (name: string, schema: readonly string[]) => Tables,
   clock: Pick<Clock, 'now'>,
   hasDisk = true,
-): Replica => new Replica(region, openTables(regionDatabaseName, regionSchema), clock, hasDisk);
+): Replica => new Replica(region, openTables(replicaDatabaseName, replicaMigrations), clock, hasDisk);

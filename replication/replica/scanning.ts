@@ -16,11 +16,11 @@ import type { ActorWorld } from '../../runtime/core/definition/define.ts';
 import { contentlessMetadata, type FileMetadata } from '../messages/change.ts';
 import { contentHash, hashOf, inlineBytesMax, pieceBytes, releasePieceBuffer } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
-import { gitOrder, isGitObject, isWithin, joinPath, repositoryOf } from '../messages/paths.ts';
+import { gitWriteOrder, isGitObject, isWithin, joinPath, repositoryOf } from '../messages/paths.ts';
 import type { ScannedFile } from './comparing.ts';
 import type { FolderContext, ReplicaContext } from './context.ts';
 import { type DiskEntry, readAndHash } from './disk.ts';
-import { acceptMatchingDisks, heldDeletionsKey, refreshRules, reportMasks } from './exclusions.ts';
+import { acceptMatchingDisks, heldDeletionsKey, refreshRules, reportHiddenPaths } from './exclusions.ts';
 import { packedRefsDirs, unpackBranches } from './git/repositories.ts';
 import { maintainArchive, recoverRecentLateWrites } from './history/retention.ts';
 import { paginate } from './pagination.ts';
@@ -136,11 +136,11 @@ class Scan {
     const entry = path === '' ? undefined : disk.stat(path);
     if (entry === undefined) this.#clearPathState(path);
     if (entry?.kind === 'link' && this.#isMaskingLink(path)) return;
-    const writtenStamp = writtenStamps.get(path);
-    const lastStamp = this.#gitRefs.get(path)?.stamp ?? replica.records.lastSeenStamp(path);
+    const writtenFingerprint = writtenStamps.get(path);
+    const lastFingerprint = this.#gitRefs.get(path)?.stamp ?? replica.records.lastSeenStamp(path);
     // The file was modified after this replica wrote it but before the write was recorded. The next scan picks it up.
-    if (writtenStamp !== undefined && writtenStamp !== (entry?.stamp ?? '')) this.#rescan(path);
-    else if (writtenStamp === undefined && entry !== undefined && lastStamp !== entry.stamp) {
+    if (writtenFingerprint !== undefined && writtenFingerprint !== (entry?.stamp ?? '')) this.#rescan(path);
+    else if (writtenFingerprint === undefined && entry !== undefined && lastFingerprint !== entry.stamp) {
       // If a file has replaced a directory, record the deletion of the directory's contents first.
       if (entry.kind !== 'folder' && replica.records.file(path)?.disk?.kind === 'folder') {
         const deletedChildren = new Set<string>();
@@ -151,7 +151,7 @@ class Scan {
       const file = await this.#readMetadata(path, entry);
       // The result is undefined if the file is unreadable, or is being written and will be rescanned.
       if (file !== undefined) await this.#recordFile({ file, stamp: entry.stamp });
-    } else if (entry === undefined && lastStamp === undefined && disk.isDeleted(path)) this.#markRepositoryBusy(path);
+    } else if (entry === undefined && lastFingerprint === undefined && disk.isDeleted(path)) this.#markRepositoryBusy(path);
     if (path === '' || entry?.kind === 'folder') await this.scanDirectory(path);
   }
 
@@ -210,11 +210,11 @@ class Scan {
   async #recordGitRefs(repository: string): Promise<void> {
     const refs = [...this.#gitRefs.values()]
       .filter(({ file }) => isWithin(file.path, repository))
-      .toSorted((a, b) => gitOrder(a.file.path) - gitOrder(b.file.path));
-    let areUnchanged: boolean | undefined;
+      .toSorted((a, b) => gitWriteOrder(a.file.path) - gitWriteOrder(b.file.path));
+    let areRefsUnchanged: boolean | undefined;
     await this.#recordChanges(refs, () => {
-      areUnchanged ??= refs.every(this.#isUnchangedSinceRead);
-      return areUnchanged;
+      areRefsUnchanged ??= refs.every(this.#isUnchangedSinceRead);
+      return areRefsUnchanged;
     });
   }
 
@@ -255,7 +255,7 @@ class Scan {
     await this.#flush();
     const areRepositoriesRecorded = await this.#recordRepositories();
     this.#context.disk.refresh();
-    reportMasks(this.#context);
+    reportHiddenPaths(this.#context);
     // Files hidden by a disk that was mounted during the scan do not count as deleted.
     for (const path of this.#missingPaths) if (this.#context.disk.isMasked(path)) this.#missingPaths.delete(path);
     // While a repository is busy, defer all deletions to the next scan. A moved repository must be complete at its new

@@ -9,10 +9,10 @@
 import type { ActorWorld } from '../../runtime/core/definition/define.ts';
 import type { World } from '../../runtime/world/world.ts';
 import { hostDiskFullError, ReplicationError } from '../messages/errors.ts';
-import { parseRegionState, type RegionState } from '../messages/regionState.ts';
+import { parseReplicaState, type ReplicaState } from '../messages/regionState.ts';
 import type { ReplicaContext } from './context.ts';
 import { announceStateChange, listLocalLocks } from './openDocuments.ts';
-import { buildRegionState, isReadOnlyReplica } from './status.ts';
+import { buildReplicaState, isReadOnlyReplica } from './status.ts';
 import { listLocalPendingUploads } from './transfer/pendingUploads.ts';
 
 /** Refreshes the host's status, if `isochron replicate serve` runs the server. */
@@ -48,8 +48,8 @@ export const exchangeState = async (
   const { clock } = world;
   const { coordinator, replica } = context;
   const intervalMs = Math.min(publishIntervalMs, context.collectIntervalMs ?? publishIntervalMs);
-  const urgentState = buildUrgentState(context, clock.now());
-  const hasUrgentChange = JSON.stringify(urgentState) !== context.lastPublished.urgentJson;
+  const highPriorityState = buildHighPriorityState(context, clock.now());
+  const hasUrgentChange = JSON.stringify(highPriorityState) !== context.lastPublished.urgentJson;
   if (!isJoining && !hasUrgentChange && clock.elapsed() < context.lastPublished.atMs + intervalMs) return;
   // Record the time before the exchange. An announcement that arrives meanwhile resets it, and so triggers another
   // exchange.
@@ -64,7 +64,7 @@ export const exchangeState = async (
     if (!keys.includes(`${stateKeyPrefix}${region}`)) context.peers.delete(region);
   for (const key of keys) {
     const entry = await coordinator.getEntry(key);
-    const peerState = parseRegionState(entry?.text);
+    const peerState = parseReplicaState(entry?.text);
     if (peerState?.region === replica.region) serverUpdateCount = peerState.turn ?? 0;
     if (peerState === undefined || peerState.region === replica.region) continue;
     const atMs = entry === undefined ? peerState.atMs : entry.storedMs + context.link.clockOffsets.aheadMs;
@@ -82,14 +82,14 @@ export const exchangeState = async (
     if (serverUpdateCount < localUpdateCount - 1) replica.records.setMetadata('position', { stream: '', sequence: 0 });
   });
   const state = {
-    ...buildRegionState(context, clock.now()),
+    ...buildReplicaState(context, clock.now()),
     ...buildProgressState(context),
-    ...urgentState,
+    ...highPriorityState,
     turn: serverUpdateCount + 1,
   };
   if (isReadOnlyReplica(context)) state.queued = 0;
   await coordinator.setEntry(`${stateKeyPrefix}${replica.region}`, JSON.stringify(state));
-  context.lastPublished.urgentJson = JSON.stringify(urgentState);
+  context.lastPublished.urgentJson = JSON.stringify(highPriorityState);
   if (hasUrgentChange && !isReadOnlyReplica(context)) await announceStateChange(world, context);
 };
 
@@ -97,7 +97,7 @@ export const exchangeState = async (
 export const publishStopped = async (world: Pick<World, 'identity'>, context: ReplicaContext): Promise<void> => {
   const { coordinator, replica } = context;
   const key = `${stateKeyPrefix}${replica.region}`;
-  const state = parseRegionState((await coordinator.getEntry(key))?.text);
+  const state = parseReplicaState((await coordinator.getEntry(key))?.text);
   // Leave the state alone if its update counter (`turn`) differs, because a copy of this folder has then published it.
   if (state === undefined || state.turn !== replica.records.metadata('turn')) return;
   await coordinator.setEntry(key, JSON.stringify({ ...state, isStopped: true }));
@@ -111,7 +111,7 @@ export const publishStopped = async (world: Pick<World, 'identity'>, context: Re
 const hashesMax = 100;
 
 /** Returns the part of the state that other replicas act on, which is published as soon as it changes. */
-const buildUrgentState = (context: ReplicaContext, nowMs: number): Partial<RegionState> => {
+const buildHighPriorityState = (context: ReplicaContext, nowMs: number): Partial<ReplicaState> => {
   const missingBlobs = [...context.downloads.missingBlobs].slice(0, hashesMax);
   const uploadingHashes = (isReadOnlyReplica(context) ? [] : listLocalPendingUploads(context.replica))
     .map(({ hash }) => hash)
@@ -124,7 +124,7 @@ const buildUrgentState = (context: ReplicaContext, nowMs: number): Partial<Regio
   };
 };
 
-const buildProgressState = (context: ReplicaContext): Partial<RegionState> => {
+const buildProgressState = (context: ReplicaContext): Partial<ReplicaState> => {
   const { garbageCollection, coordinator, disk, peers, replica } = context;
   const { plan } = garbageCollection;
   const pendingCount = (isReadOnlyReplica(context) ? 0 : replica.records.queue.size) + replica.records.counts().due;

@@ -3,7 +3,7 @@
 import type { MetricTable } from '../../runtime/observability/metrics/metricsTable.ts';
 import { explainSyncFailure, remedies, simplifyErrorText } from '../messages/errors.ts';
 import type { AccessLevel } from '../messages/hosting.ts';
-import { isOnline, type RegionState } from '../messages/regionState.ts';
+import { isOnline, type ReplicaState } from '../messages/regionState.ts';
 import type { ReplicaContext, TransferProgress } from './context.ts';
 import type { ReftableConflict } from './git/reftables.ts';
 import type { BranchConflict } from './git/repositories.ts';
@@ -28,7 +28,7 @@ export const replicationLagSeconds = (context: StatusContext, nowMs: number): nu
   return Math.max(0, nowMs - Math.min(queuedMs, backlogSinceMs)) / 1_000;
 };
 
-export const buildRegionState = (context: StatusContext, nowMs: number): RegionState => {
+export const buildReplicaState = (context: StatusContext, nowMs: number): ReplicaState => {
   const { region, records } = context.replica;
   const counts = {
     ...records.counts(),
@@ -73,7 +73,7 @@ export interface VersionView {
   readonly isHere: boolean;
 }
 
-export interface RegionView extends RegionState {
+export interface RegionView extends ReplicaState {
   /** Whether the replica is running. For another replica, this means that it has published its state recently. */
   readonly isRunning: boolean;
 }
@@ -132,13 +132,13 @@ const isTransferActive = (
 
 const problemsMax = 100;
 const pendingUploadsShownMax = 10;
-export const buildRegionStatus = (context: StatusContext, nowMs: number): RegionStatus => {
+export const buildReplicaStatus = (context: StatusContext, nowMs: number): RegionStatus => {
   const { disk, replica } = context;
   const peerViews = [...(context.peers?.values() ?? [])].map((peer) => ({ ...peer, isRunning: isOnline(peer, nowMs) }));
   const bytesMax = archiveBytesMax({ disk, replica });
   const pendingUploads = listLocalPendingUploads(replica);
   return {
-    ...buildRegionState(context, nowMs),
+    ...buildReplicaState(context, nowMs),
     isRunning: context.peers !== undefined,
     share: context.share,
     may: isReadOnlyReplica(context) ? 'read' : 'write',
@@ -166,37 +166,37 @@ export const buildRegionStatus = (context: StatusContext, nowMs: number): Region
 
 // ── Metrics ──────────────────────────────────────────────────────────────────
 
-const regionLabelHelp = 'region name';
+const replicaLabelHelp = 'region name';
 
 export const replicationMetrics = {
   conflicts_total: {
     kind: 'counter',
     help: 'Conflicts: files that were changed concurrently on two replicas.',
-    labels: { region: regionLabelHelp, strategy: ['lww', 'fork', 'function'] },
+    labels: { region: replicaLabelHelp, strategy: ['lww', 'fork', 'function'] },
     isBare: true,
   },
   sync_events_total: {
     kind: 'counter',
     help: 'Changes that this replica has made or received.',
-    labels: { region: regionLabelHelp, type: ['DELETE', 'CREATE', 'UPDATE', 'METADATA'] },
+    labels: { region: replicaLabelHelp, type: ['DELETE', 'CREATE', 'UPDATE', 'METADATA'] },
     isBare: true,
   },
   sync_failures_total: {
     kind: 'counter',
     help: 'Sync steps that failed and were retried, and changes that were rejected.',
-    labels: { region: regionLabelHelp },
+    labels: { region: replicaLabelHelp },
     isBare: true,
   },
   sync_lag_seconds: {
     kind: 'gauge',
     help: 'Replication lag: the age of the oldest change still in flight to or from this replica.',
-    labels: { region: regionLabelHelp },
+    labels: { region: replicaLabelHelp },
     isBare: true,
   },
   sync_queue_size: {
     kind: 'gauge',
     help: 'Local changes that have not been sent yet.',
-    labels: { region: regionLabelHelp },
+    labels: { region: replicaLabelHelp },
     isBare: true,
   },
 } as const satisfies MetricTable;

@@ -89,23 +89,23 @@ export const loadConflict = async (context: RestoreContext, path: string): Promi
 };
 
 /**
- * Resolves a conflict on all replicas in favour of the version from `regionOrId`, or of the current winner. The other
+ * Resolves a conflict on all replicas in favour of the version from `replicaOrVersionId`, or of the current winner. The other
  * versions remain as conflict copies.
  * @throws ReplicationError `CONFLICT_UNKNOWN`
  */
-export const resolveManually = (replica: Replica, path: string, regionOrId: string | undefined): Promise<ChangeEvent> =>
+export const resolveManually = (replica: Replica, path: string, replicaOrVersionId: string | undefined): Promise<ChangeEvent> =>
   replica.tables.write(() => {
     const record = findConflict(replica, path);
     const { versions } = record;
     const winner =
-      regionOrId === undefined
+      replicaOrVersionId === undefined
         ? versions[0]
-        : versions.find((version) => version.region === regionOrId || changeIdOf(version) === regionOrId);
+        : versions.find((version) => version.region === replicaOrVersionId || changeIdOf(version) === replicaOrVersionId);
     if (winner === undefined) {
       const regions = versions.map(({ region }) => region).join(', ');
       throw new ReplicationError(
         'CONFLICT_UNKNOWN',
-        `${path} has no version from '${regionOrId}', only from ${regions}`,
+        `${path} has no version from '${replicaOrVersionId}', only from ${regions}`,
       );
     }
     replica.createConflictCopies(versions, winner);

@@ -6,7 +6,7 @@ import { errorText } from '../../protocol/errors.ts';
 import type { ActorWorld } from '../../runtime/core/definition/define.ts';
 import type { ChangeEvent, FileMetadata } from '../messages/change.ts';
 import { isLarge, takeBatch } from '../messages/content.ts';
-import { gitOrder, isGitObject, parentOf, repositoryOf } from '../messages/paths.ts';
+import { gitWriteOrder, isGitObject, parentOf, repositoryOf } from '../messages/paths.ts';
 import type { FolderContext } from './context.ts';
 import { type DiskEntry, isDiskFull, type TargetFile } from './disk.ts';
 import { restoreListedTables } from './git/reftables.ts';
@@ -80,11 +80,11 @@ class FolderWriter {
     // Stop early if the time slice has ended. During an initial sync, checking all pending writes is slow, and the
     // remaining steps would have to wait for those writes anyway.
     if (this.#isOutOfTime()) return true;
-    // Write the refs (`gitOrder` 1) before `HEAD` (2), which points to one of them.
+    // Write the refs (`gitWriteOrder` 1) before `HEAD` (2), which points to one of them.
     for (const order of gitRefPaths.length === 0 ? [] : [1, 2]) {
       const pendingWrites = new PendingWriteIndex(records);
       await this.#applyPaths(
-        gitRefPaths.filter((path) => gitOrder(path) === order && !pendingWrites.hasPendingDependency(path)),
+        gitRefPaths.filter((path) => gitWriteOrder(path) === order && !pendingWrites.hasPendingDependency(path)),
       );
     }
     const pendingWrites = new PendingWriteIndex(records);
@@ -141,13 +141,13 @@ class FolderWriter {
   async #applyAll(records: readonly FileRecord[]): Promise<void> {
     const fetcher = new ContentFetcher(this.#world.clock, this.#context, () => this.#isOutOfTime(), this.#signal);
     const stagedNames = await Promise.all(
-      records.map((record) => this.#isolateFailure(record, () => this.#stageContent(record, fetcher))),
+      records.map((record) => this.#catchFileError(record, () => this.#stageContent(record, fetcher))),
     );
     try {
       for (const [index, record] of records.entries()) {
         await this.#yielder.yieldIfDue();
         const name = stagedNames[index];
-        if (name !== undefined) await this.#isolateFailure(record, () => this.#apply(record, name));
+        if (name !== undefined) await this.#catchFileError(record, () => this.#apply(record, name));
       }
       await this.#removeEmptiedDirectories();
     } finally {
@@ -165,7 +165,7 @@ class FolderWriter {
         const record = replica.records.file(path);
         if (record?.writeState !== 'due' || record.versions[0].file.kind !== 'deleted') break;
         const remove = async () => disk.remove(path, record.disk?.stamp ?? '', undefined);
-        if (!(await this.#isolateFailure(record, remove))) break;
+        if (!(await this.#catchFileError(record, remove))) break;
         this.#trackWrite(record, undefined);
       }
   }
@@ -186,13 +186,13 @@ class FolderWriter {
   }
 
   /** Runs one file's work, so that its failure does not affect the other files. */
-  async #isolateFailure<T>(record: FileRecord, work: () => Promise<T>): Promise<T | undefined> {
+  async #catchFileError<T>(record: FileRecord, work: () => Promise<T>): Promise<T | undefined> {
     try {
       return await work();
     } catch (error) {
       this.#signal.throwIfAborted();
       const [winner] = record.versions;
-      if (isDiskFull(error) && (await this.#freeDiskSpace(winner.file.size))) return this.#isolateFailure(record, work);
+      if (isDiskFull(error) && (await this.#freeDiskSpace(winner.file.size))) return this.#catchFileError(record, work);
       await this.#recordFailure(winner, error);
       return undefined;
     }

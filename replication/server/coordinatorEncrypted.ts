@@ -216,7 +216,7 @@ class EncryptedCoordinator implements Coordinator {
   async getEntry(key: string): Promise<ShareEntry | undefined> {
     const entry = await this.#inner.getEntry(toStoredKey(key));
     if (entry === undefined || key.startsWith(invitationPrefix)) return entry;
-    const ciphertext = key === strategyEntryKey ? this.#stripNotice(entry.text) : entry.text;
+    const ciphertext = key === strategyEntryKey ? this.#stripEncryptionNotice(entry.text) : entry.text;
     const decrypted = this.#decrypt(`entry ${key}`, ciphertext);
     if (decrypted !== undefined) return { ...entry, text: fromUtf8(decrypted.plaintext) };
     if (key !== strategyEntryKey) return undefined;
@@ -226,7 +226,7 @@ class EncryptedCoordinator implements Coordinator {
     );
   }
 
-  #stripNotice(text: string): string {
+  #stripEncryptionNotice(text: string): string {
     if (text.startsWith(encryptedNotice)) return text.slice(encryptedNotice.length);
     throw new ReplicationError(
       'KEY_DIFFERS',

@@ -4,20 +4,20 @@ import { type NatsConnection, RequestError, TimeoutError } from 'nats';
 import { BusDeniedError, BusUnavailableError } from '../../bus/errors.ts';
 import { inboxPrefixOf, type JetStreamSettings, jetStreamOptions } from '../../storage/jetstream/connection.ts';
 import { isOutOfSpace } from '../../storage/jetstream/jetStream.ts';
-import { isDenied, isStreamFull, messageWithRemedy, openError } from '../../storage/jetstream/refusals.ts';
+import { isDenied, isStreamFull, messageWithRemedy, toStorageOpenError } from '../../storage/jetstream/refusals.ts';
 import { ReplicationError } from '../messages/errors.ts';
 
-const storageLimitRemedy =
+const storageLimitAdvice =
   'Nothing is lost: free some space on the server or raise its limit (max_file_store in its configuration, or storeFileMb for cluster servers), then restart it; sending resumes automatically';
 /**
  * Advises a restart, because after a write to a full disk nats-server 2.9 deadlocks, and 2.15 rejects all further
  * writes to the stream.
  */
-const stalledRemedy =
+const stalledServerAdvice =
   'Nothing is lost: free some space on its disk and restart nats-server (most versions require a restart after a failed write); sending then resumes automatically';
-const diskRemedy = 'Nothing is lost: free some space on that disk, and sending resumes automatically';
-const streamRemedy = 'Nothing is lost: restart this command with a higher --max-bytes';
-const hostRemedy =
+const diskFullAdvice = 'Nothing is lost: free some space on that disk, and sending resumes automatically';
+const streamLimitAdvice = 'Nothing is lost: restart this command with a higher --max-bytes';
+const hostFullAdvice =
   'Nothing is lost: free some space on its disk, or raise the limit with isochron replicate serve --room; sending then resumes automatically';
 
 const noJetStreamMessage = 'JetStream is not enabled on this NATS server: start it with -js, or check --js-domain';
@@ -31,7 +31,7 @@ export const mayIndicateFullDisk = (error: unknown): boolean =>
 export const stalledError = (isHosted: boolean): ReplicationError =>
   new ReplicationError(
     'STORE_FULL',
-    `the NATS server is reachable, but JetStream is not responding: its disk may be full, or may have been full earlier. ${isHosted ? hostRemedy : stalledRemedy}`,
+    `the NATS server is reachable, but JetStream is not responding: its disk may be full, or may have been full earlier. ${isHosted ? hostFullAdvice : stalledServerAdvice}`,
   );
 
 export const noQuorumError = (cause?: unknown): BusUnavailableError =>
@@ -42,7 +42,7 @@ export const noQuorumError = (cause?: unknown): BusUnavailableError =>
 
 /** A rejection handler for stream creation. A full server and a timeout are left to `rethrowWithAdvice`. */
 export const rethrowStreamCreationError = (error: unknown): never => {
-  throw error instanceof JetStreamApiError && !isOutOfSpace(error) ? openError(error) : error;
+  throw error instanceof JetStreamApiError && !isOutOfSpace(error) ? toStorageOpenError(error) : error;
 };
 
 /** Rethrows an error with advice for the user. */
@@ -64,10 +64,10 @@ export const rethrowWithAdvice = async (
   if (isDenied(error)) throw new BusDeniedError(messageWithRemedy(error), { cause: error });
   if (!isOutOfSpace(error)) throw error;
   if (isStreamFull(error))
-    throw new ReplicationError('STORE_FULL', `the sync group is full. ${streamRemedy}`, { server: error.message });
+    throw new ReplicationError('STORE_FULL', `the sync group is full. ${streamLimitAdvice}`, { server: error.message });
   const message = /no space left|quota exceeded/.test(error.message)
-    ? `the server's disk is full. ${diskRemedy}`
-    : `the server is full${isHosted ? `. ${hostRemedy}` : ` (${messageWithRemedy(error)}). ${storageLimitRemedy}`}`;
+    ? `the server's disk is full. ${diskFullAdvice}`
+    : `the server is full${isHosted ? `. ${hostFullAdvice}` : ` (${messageWithRemedy(error)}). ${storageLimitAdvice}`}`;
   throw new ReplicationError('STORE_FULL', message, { server: error.message });
 };
 

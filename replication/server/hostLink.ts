@@ -9,7 +9,7 @@ import {
   hostSubject,
   joinSubject,
   parseHostReply,
-  type RegionJoinRequest,
+  type ReplicaJoinRequest,
 } from '../messages/hosting.ts';
 
 const timeoutMs = 5_000;
@@ -44,6 +44,6 @@ export const askHost = async <Q extends HostRequest>(
 export const requestJoin = async (
   connection: NatsConnection,
   invitationKey: string,
-  joinRequest: RegionJoinRequest,
+  joinRequest: ReplicaJoinRequest,
 ): Promise<HostReply<'join'>> =>
   parseHostReply('join', await request(connection, joinSubject + invitationKey, joinRequest));

@@ -11,7 +11,7 @@ import { BytesTextError, fromBase64, fromHex, toBase64, toHex, utf8 } from '../.
 import { ed25519Sign, ed25519Verify } from '../../protocol/crypto.ts';
 import { DecryptionError } from '../../protocol/cryptoTypes.ts';
 import type { SealContext } from '../../protocol/identity/seal.ts';
-import { openAsSigner, sealToSigner } from '../../protocol/identity/sealToSigner.ts';
+import { decryptWithSigningKey, encryptToSigningKey } from '../../protocol/identity/sealToSigner.ts';
 import { decodeNkeyPublic, NkeyError } from '../../protocol/nkeys.ts';
 import { signedBytes } from '../../protocol/wire.ts';
 import type { Random } from '../../runtime/world/world.ts';
@@ -104,7 +104,7 @@ export class ShareKeyring {
     const currentKey = toHex(randomBytes(shareKeyBytes));
     const keys = fromHex([currentKey, ...this.#sealers.keys()].join(''));
     const sealedKeys = [...members].map(([name, publicKey]) => {
-      const ciphertext = sealToSigner(decodeNkeyPublic(publicKey), keys, this.#sealContextFor(name), randomBytes);
+      const ciphertext = encryptToSigningKey(decodeNkeyPublic(publicKey), keys, this.#sealContextFor(name), randomBytes);
       return [name, toBase64(ciphertext)] as const;
     });
     const fingerprint = keyFingerprint(new Sealer(fromHex(currentKey), share, randomBytes));
@@ -134,7 +134,7 @@ export class ShareKeyring {
     this.#rotation = rotation;
     if (ciphertext === undefined) return;
     const keys =
-      toHex(openAsSigner(fromHex(key), fromBase64(ciphertext), this.#sealContextFor(region))).match(/.{64}/g) ?? [];
+      toHex(decryptWithSigningKey(fromHex(key), fromBase64(ciphertext), this.#sealContextFor(region))).match(/.{64}/g) ?? [];
     if (keys.every((shareKey) => this.#sealers.has(shareKey))) return;
     this.#sealers = this.#createSealers([...keys, ...this.#sealers.keys()]);
     onKeys?.([...this.#sealers.keys()]);

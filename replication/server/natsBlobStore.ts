@@ -127,7 +127,7 @@ export abstract class NatsBlobStore {
     const object = await this.#findObject(hash);
     if (object?.exists !== true) return false;
     try {
-      await this.#writeInfo(hash, object.data, object.revision);
+      await this.#writeMetadata(hash, object.data, object.revision);
       return true;
     } catch (error) {
       // Retry if another replica has updated or deleted the blob's metadata in the meantime.
@@ -213,7 +213,7 @@ export abstract class NatsBlobStore {
   }
 
   /** Writes a blob's metadata, with compare-and-set on `revision`. */
-  async #writeInfo(hash: string, info: Uint8Array | string, revision: number): Promise<void> {
+  async #writeMetadata(hash: string, info: Uint8Array | string, revision: number): Promise<void> {
     const rollupHeaders = headers();
     rollupHeaders.set(JsHeaders.RollupHdr, JsHeaders.RollupValueSubject);
     const { js } = await this.getHandles();
@@ -242,7 +242,7 @@ export abstract class NatsBlobStore {
     const offsets = partOffsets(content.length, size);
     const partHashes = isPlainObject ? [] : offsets.map((offset) => hashPart(content, offset));
     const baseIds = base === undefined ? '' : [...new Set([base.nuid, ...splitWords(base.metadata?.from)])].join(' ');
-    let isInfoSent = false;
+    let isMetadataSent = false;
     try {
       const publish = async (offset: number): Promise<string> =>
         String((await js.publish(this.#partsSubjectOf(id), content.subarray(offset, offset + size))).seq);
@@ -262,13 +262,13 @@ export abstract class NatsBlobStore {
           metadata: { parts: parts.join(' '), sums: partHashes.join(''), ...(baseIds === '' ? {} : { from: baseIds }) },
         }),
       };
-      isInfoSent = true;
-      await this.#writeInfo(hash, JSON.stringify(info), existingObject?.revision ?? 0);
+      isMetadataSent = true;
+      await this.#writeMetadata(hash, JSON.stringify(info), existingObject?.revision ?? 0);
     } catch (error) {
       // Delete the parts only if the write definitely failed. If just the reply was lost, the server has the whole
       // object. After a timeout, another request would only delay the error, so the parts are left to garbage
       // collection.
-      if (error instanceof JetStreamApiError || !(isInfoSent || error instanceof TimeoutError))
+      if (error instanceof JetStreamApiError || !(isMetadataSent || error instanceof TimeoutError))
         await this.#removeParts(id);
       // A write conflict is not a failure, because it means that another replica has stored the same blob.
       if (!isWriteConflict(error)) await this.rethrowExplained(error);
@@ -284,7 +284,7 @@ export abstract class NatsBlobStore {
     if (object?.exists !== true || object.info.metadata?.sums === undefined) return undefined;
     const info = { ...object.info, metadata: { ...object.info.metadata, isShared: 'true' } };
     try {
-      await this.#writeInfo(hash, JSON.stringify(info), object.revision);
+      await this.#writeMetadata(hash, JSON.stringify(info), object.revision);
       return info;
     } catch (error) {
       if (isWriteConflict(error)) return this.#markShared(hash);

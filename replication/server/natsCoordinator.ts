@@ -351,10 +351,10 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
     const manager = await js.jetstreamManager(true);
     const accessLevel = await this.#fetchAccessLevel(connection, manager);
     const provisioner = this.#provisioner;
-    const [, wereContentsMissing, wereChangesMissing] = await Promise.all(
+    const [, wasBlobStreamMissing, wasChangeStreamMissing] = await Promise.all(
       this.#streamPlans().map((plan) => provisioner?.ensure({ ...plan, timeoutMs })),
     ).catch(rethrowStreamCreationError);
-    this.#hasLostBlobs ||= wereContentsMissing === true && wereChangesMissing === false;
+    this.#hasLostBlobs ||= wasBlobStreamMissing === true && wasChangeStreamMissing === false;
     const entries = await new Kvm(js).open(this.stream, { allow_direct: false });
     // Disable rollups, because a client that may write one entry could otherwise delete all others with a `Nats-Rollup`
     // header. Update the stream only if needed: an update rewrites its metadata file, which can fail on a full disk.

@@ -41,7 +41,7 @@ type ReplicationEvent =
   | { readonly type: 'operator.sync' };
 /** The result of a step: whether work remains for the next round. */
 export type StepResult = { readonly hasMoreWork: boolean };
-export type DetectResult = StepResult & { readonly conflicts: number };
+export type ConflictDetectionResult = StepResult & { readonly conflicts: number };
 
 const replicationSetup = setup({
   types: {
@@ -54,7 +54,7 @@ const replicationSetup = setup({
     watchConnection: activity(),
     connect: task(),
     fetch: task<StepResult>(),
-    detect: task<DetectResult>(),
+    detect: task<ConflictDetectionResult>(),
     apply: task<StepResult>(),
     push: task<StepResult>(),
   },
@@ -74,7 +74,7 @@ const replicationSetup = setup({
   guards: {
     isScanned: ({ context }) => context.isScanned,
     needsRound: ({ context }) => context.needsRound,
-    hasConflicts: (_, { conflicts }: DetectResult) => conflicts > 0,
+    hasConflicts: (_, { conflicts }: ConflictDetectionResult) => conflicts > 0,
   },
   delays: {
     retryDelay: ({ context: { failures, retryMinMs, retryMaxMs } }) =>

@@ -12,7 +12,7 @@ import { uptime } from 'node:os';
 import type { Clock, Timer } from '../../timing/clock.ts';
 
 /** The longest delay that Node's timers support (a signed 32-bit integer). Longer delays are chained. */
-const nodeDelayMsMax = 2 ** 31 - 1;
+const nativeTimerDelayMaxMs = 2 ** 31 - 1;
 
 const nsPerMs = 1e6;
 
@@ -53,7 +53,7 @@ class RealTimer {
   }
 
   #arm(remainingMs: number): void {
-    this.#handle = setTimeout(() => this.#onTimeout(), Math.min(Math.ceil(remainingMs), nodeDelayMsMax));
+    this.#handle = setTimeout(() => this.#onTimeout(), Math.min(Math.ceil(remainingMs), nativeTimerDelayMaxMs));
   }
 
   #onTimeout(): void {

@@ -1,7 +1,7 @@
 /** Identifies the actors that block the main event loop, by timing each dispatch (the handling of one event). */
 
 import type { Clock } from '../../timing/clock.ts';
-import { busyAfterMs } from '../watchdog/activityBoard.ts';
+import { busyThresholdMs } from '../watchdog/activityBoard.ts';
 import type { Log } from '../world/world.ts';
 
 /** Each combination of actor and event is logged at most once in this period. */
@@ -21,7 +21,7 @@ export class SlowDispatchMonitor {
    * The total blocked time that has been reported. It is subtracted, so that a nested dispatch is not blamed on the
    * outer one too.
    */
-  #attributedMs = 0;
+  #reportedBlockedMs = 0;
 
   constructor(clock: Clock, log: Log) {
     this.#clock = clock;
@@ -30,14 +30,14 @@ export class SlowDispatchMonitor {
 
   /** Marks the start of a dispatch. Pass the result to `ends`. */
   begins(): number {
-    return this.#clock.elapsed() - this.#attributedMs;
+    return this.#clock.elapsed() - this.#reportedBlockedMs;
   }
 
   /** Marks the end of a dispatch, and logs the dispatch if it blocked the event loop for too long. */
   ends(startMs: number, actor: string, state: string, event: { readonly type: string } | undefined): void {
-    const blockedMs = this.#clock.elapsed() - this.#attributedMs - startMs;
-    if (blockedMs <= busyAfterMs) return;
-    this.#attributedMs += blockedMs;
+    const blockedMs = this.#clock.elapsed() - this.#reportedBlockedMs - startMs;
+    if (blockedMs <= busyThresholdMs) return;
+    this.#reportedBlockedMs += blockedMs;
     const logFields = { actor, state, event: event?.type ?? '' };
     const reason = `${actor} ${logFields.event}`.trimEnd();
     const nowMs = this.#clock.elapsed();

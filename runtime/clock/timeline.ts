@@ -49,7 +49,7 @@ export class VirtualTimer implements QueuedTimer, ClockCallback {
 }
 
 /** The owner of the timeline's own timers. */
-const timelineOwner: CallbackOwner = { isHalted: false, overdueCallbacks: undefined, pendingTimers: 0 };
+const internalTimerOwner: CallbackOwner = { isHalted: false, overdueCallbacks: undefined, pendingTimers: 0 };
 
 const runGuarded = (run: () => void, onThrow: ThrowHandler): void => {
   try {
@@ -97,7 +97,7 @@ export class Timeline {
 
   /** Calls `run` at `dueMs`, even if the clocks are paused or halted. */
   scheduleAt(dueMs: number, run: () => void): void {
-    this.add(dueMs, timelineOwner, run);
+    this.add(dueMs, internalTimerOwner, run);
   }
 
   /** Cancels a timer, including one that is overdue because of a pause. */

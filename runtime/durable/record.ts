@@ -3,7 +3,7 @@
  * escaped, or a hash if that is too long. `storage/README.md` describes the stored format.
  */
 import { z } from 'zod';
-import { decodeCborExactly, encodeCbor } from '../../bus/codec.ts';
+import { decodeCborKeepingBigints, encodeCbor } from '../../bus/codec.ts';
 import { utf8 } from '../../protocol/bytes.ts';
 import { sha256 } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
@@ -12,7 +12,7 @@ import { shortLivedSlabs } from '../../storage/slabs.ts';
 import { DefinitionError } from '../core/errors.ts';
 import type { World } from '../world/world.ts';
 import type { EncodedOutcomes } from './activation/outcomes.ts';
-import { encodeMeasured } from './state/values.ts';
+import { encodeWithSizeEstimate } from './state/values.ts';
 
 export const keyLengthMax = 128;
 /** A longer token would not fit into the keys of a store. */
@@ -166,7 +166,7 @@ const recordSchema = z.object({
 });
 
 /** The entry of a durable job that lists the processes that have attempted it. */
-export const triedByKey = 'triedBy';
+export const attemptingProcessesKey = 'triedBy';
 
 /** The size limit of a record. It leaves space for headers within the default NATS message limit of 1 MiB. */
 export const recordBytesMax = 1_000_000;
@@ -190,8 +190,8 @@ export class RecordTooLargeError extends IsochronError {
 }
 
 /** Like `encodeValue`, with a size limit. @throws UnstorableError, RecordTooLargeError */
-export const encodeWithin = (value: unknown, name: string, bytesMax: number): unknown => {
-  const copy = encodeMeasured(value, name);
+export const encodeWithSizeLimit = (value: unknown, name: string, bytesMax: number): unknown => {
+  const copy = encodeWithSizeEstimate(value, name);
   const bytes = copy.bytesMax > bytesMax ? encodeCbor(copy.value).length : 0;
   if (bytes > bytesMax) throw new RecordTooLargeError(name, bytes, bytesMax);
   return copy.value;
@@ -210,7 +210,7 @@ export const encodeRecord = (record: KeyedRecord | RecordSnapshot, limit = recor
 
 /** @throws if the bytes are not a record */
 export const decodeRecord = (bytes: Uint8Array): KeyedRecord =>
-  recordSchema.parse(decodeCborExactly(bytes)) as KeyedRecord;
+  recordSchema.parse(decodeCborKeepingBigints(bytes)) as KeyedRecord;
 
 export const tryDecodeRecord = (data: Uint8Array): KeyedRecord | undefined => {
   try {

@@ -16,7 +16,7 @@ import { checkEvent } from '../core/messaging/mailbox.ts';
 import { checkOptions, findOptionFaults } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
 import type { DeadLetterReason } from '../system/deadLetters.ts';
-import { resendingSenderId, syntheticSenderId } from './activation/outcomes.ts';
+import { deadLetterSenderId, syntheticSenderId } from './activation/outcomes.ts';
 import { decodeView } from './keyed/remoteViews.ts';
 import { tokenOf } from './record.ts';
 import { valueFromBytes } from './state/valueBytes.ts';
@@ -108,9 +108,9 @@ interface LazyView {
  */
 const viewProperty = {
   get(this: { readonly [lazyView]: LazyView }): unknown {
-    const lazy = this[lazyView];
-    lazy.view ??= publicView(lazy.read());
-    return lazy.view;
+    const lazyViewState = this[lazyView];
+    lazyViewState.view ??= publicView(lazyViewState.read());
+    return lazyViewState.view;
   },
 };
 
@@ -174,7 +174,7 @@ export class DeadLetterQueue {
     checkEvent(event);
     const actors = this.#getSource();
     const { letters, definition } = actors;
-    const id = resendingSenderId(letter);
+    const id = deadLetterSenderId(letter);
     const summary = toPublicOutcome(await actors.request(tokenOf(definition.name, key), key, event, id));
     if (summary.outcome === 'handled') await letters.remove(number);
     return summary;

@@ -31,13 +31,13 @@ interface ScheduleState {
 }
 
 export type TimesFor<State> = Readonly<Record<string, ScheduleTime | TimesIn<State> | undefined>>;
-export type Times = TimesFor<ScheduleState>;
+export type EventSchedules = TimesFor<ScheduleState>;
 
 /**
  * Receives a due event. If several times have passed, `atMs` is the first of them, and `lateMs` is the time since the
  * last.
  */
-type SendScheduled = (event: { readonly type: string; readonly atMs: number; readonly lateMs: number }) => void;
+type ScheduledEventSender = (event: { readonly type: string; readonly atMs: number; readonly lateMs: number }) => void;
 
 // These are type aliases, because an interface is not assignable to `StoreValue`.
 type ZonedSchedule = { readonly at: string; readonly timeZone?: string };
@@ -94,7 +94,7 @@ const lastPassedOccurrence = (zonedTime: ZonedSchedule, firstMs: number, nowMs: 
   Math.max(firstMs, isDate(zonedTime) ? 0 : (parseCron(zonedTime).previousRuns(1, new Date(nowMs))[0]?.getTime() ?? 0));
 
 /** @throws DefinitionError for an unknown event type, or a time that is neither a pattern nor a date */
-export const checkSchedules = (actor: string, times: Times | undefined, events: readonly string[]): void => {
+export const checkSchedules = (actor: string, times: EventSchedules | undefined, events: readonly string[]): void => {
   for (const [type, time] of Object.entries(times ?? {})) {
     if (!events.includes(type)) throw new DefinitionError(actor, 'every', `'${type}' is not an event of its machine`);
     if (typeof time !== 'function')
@@ -142,7 +142,7 @@ const readStoredSchedules = (store: Pick<Store, 'get'>, id: string) => ({
   computed: (store.get(pendingSchedulesKey(id)) ?? []) as readonly PendingSchedule[],
 });
 
-const readPendingSchedules = (times: Times, store: Pick<Store, 'get'>, id: string): readonly PendingSchedule[] => {
+const readPendingSchedules = (times: EventSchedules, store: Pick<Store, 'get'>, id: string): readonly PendingSchedule[] => {
   const { lastSent, computed } = readStoredSchedules(store, id);
   return Object.entries(times).flatMap(([type, time = '']) => {
     if (typeof time === 'function') return computed.filter((schedule) => schedule.type === type);
@@ -154,7 +154,7 @@ const readPendingSchedules = (times: Times, store: Pick<Store, 'get'>, id: strin
 
 /** Returns when a passivated actor's next scheduled event is due, if it has one. */
 export const nextScheduledMs = (
-  times: Times,
+  times: EventSchedules,
   store: Pick<Store, 'get'>,
   id: string,
   nowMs: number,
@@ -165,7 +165,7 @@ export const nextScheduledMs = (
 
 /** Returns the first scheduled event that is due. */
 export const dueScheduledEvent = (
-  times: Times,
+  times: EventSchedules,
   store: Pick<Store, 'get'>,
   id: string,
   nowMs: number,
@@ -183,9 +183,9 @@ export const skipScheduledEvent = (
 ): void => {
   const { lastSent, computed } = readStoredSchedules(store, id);
   if (lastSent[type] !== undefined) store.put(lastSentKey(id), { ...lastSent, [type]: nowMs });
-  const isPast = (schedule: PendingSchedule): boolean => schedule.type === type && isDue(schedule, nowMs);
-  const updatedSchedules = computed.map((schedule) => (isPast(schedule) ? { ...schedule, sinceMs: nowMs } : schedule));
-  if (computed.some(isPast)) store.put(pendingSchedulesKey(id), updatedSchedules);
+  const isMissed = (schedule: PendingSchedule): boolean => schedule.type === type && isDue(schedule, nowMs);
+  const updatedSchedules = computed.map((schedule) => (isMissed(schedule) ? { ...schedule, sinceMs: nowMs } : schedule));
+  if (computed.some(isMissed)) store.put(pendingSchedulesKey(id), updatedSchedules);
 };
 
 /**
@@ -198,7 +198,7 @@ export const timesOf = <State extends ScheduleState>(
   state: NoInfer<State>,
   afterMs: number = now(),
 ): readonly { readonly type: string; readonly atMs: number }[] =>
-  Object.entries((definition.every ?? {}) as Times)
+  Object.entries((definition.every ?? {}) as EventSchedules)
     .flatMap(([type, time = '']) =>
       resolveSchedules(time, state).map((zonedTime) => ({ type, atMs: nextOccurrenceAfter(zonedTime, afterMs) ?? 0 })),
     )
@@ -213,11 +213,11 @@ interface ScheduleOwner {
 }
 
 export class ScheduleRunner {
-  readonly #schedules: Times;
+  readonly #schedules: EventSchedules;
   readonly #owner: ScheduleOwner;
   readonly #clock: Clock;
   readonly #store: Store;
-  readonly #send: SendScheduled;
+  readonly #send: ScheduledEventSender;
   readonly #dependsOnState: boolean;
   /** The schedules that the actor is waiting for. Undefined until they are first computed. */
   #pendingSchedules: readonly PendingSchedule[] | undefined;
@@ -229,10 +229,10 @@ export class ScheduleRunner {
   #hasFinished = false;
 
   constructor(
-    times: Times,
+    times: EventSchedules,
     owner: ScheduleOwner,
     { clock, store }: Pick<World, 'clock' | 'store'>,
-    send: SendScheduled,
+    send: ScheduledEventSender,
   ) {
     this.#schedules = times;
     this.#owner = owner;
@@ -290,8 +290,8 @@ export class ScheduleRunner {
       withDefinitionErrors(this.#owner.definition.name, type, () =>
         resolveSchedules(time, state).map((zonedTime) => {
           const existing = previousSchedules.find((schedule) => isSameSchedule(schedule, { type, ...zonedTime }));
-          const firesIfPast = (): boolean => typeof time === 'function' && isDate(zonedTime);
-          return existing ?? { type, ...zonedTime, sinceMs: firesIfPast() ? 0 : nowMs };
+          const isComputedDate = (): boolean => typeof time === 'function' && isDate(zonedTime);
+          return existing ?? { type, ...zonedTime, sinceMs: isComputedDate() ? 0 : nowMs };
         }),
       ),
     );
@@ -313,8 +313,8 @@ export class ScheduleRunner {
     this.#put(lastSentKey(id), lastSent, {});
     if (!this.#dependsOnState) return;
     // Times of events that only another version of the definition knows are preserved, in case that version returns.
-    const foreignSchedules = readStoredSchedules(this.#store, id).computed.filter((schedule) => !isComputed(schedule));
-    this.#put(pendingSchedulesKey(id), [...foreignSchedules, ...schedules.filter(isComputed)], []);
+    const otherVersionSchedules = readStoredSchedules(this.#store, id).computed.filter((schedule) => !isComputed(schedule));
+    this.#put(pendingSchedulesKey(id), [...otherVersionSchedules, ...schedules.filter(isComputed)], []);
   }
 
   #put(key: string, value: StoreValue, empty: StoreValue): void {
@@ -328,7 +328,7 @@ export class ScheduleRunner {
   }
 }
 
-const toScheduledEvent = (schedule: PendingSchedule, nowMs: number): Parameters<SendScheduled>[0] => {
+const toScheduledEvent = (schedule: PendingSchedule, nowMs: number): Parameters<ScheduledEventSender>[0] => {
   const atMs = nextDueMs(schedule, nowMs);
   return { type: schedule.type, atMs, lateMs: Math.floor(nowMs - lastPassedOccurrence(schedule, atMs, nowMs)) };
 };

@@ -68,7 +68,7 @@ export const toWireOutcome = (
  * Returns the resulting state as the caller may see it. An error from the application's `project` function is only
  * logged, because the caller still needs the outcome.
  */
-export const viewOfOutcome = (
+export const projectOutcomeView = (
   { actors, key }: KeyedActorTarget,
   result: RequestOutcome,
   log: Log,

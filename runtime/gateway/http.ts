@@ -20,7 +20,7 @@ import type { ActorSystem } from '../system/actorSystem.ts';
 import { type Schema, validateBySchema } from '../system/userVerbs.ts';
 import { type Access, type AccessGrant, parseAccessGrant } from './access.ts';
 import type { EventStream, Subscription } from './eventStream.ts';
-import { checkExternalEvent, checkKey, toWireOutcome, viewOfOutcome } from './externalRequest.ts';
+import { checkExternalEvent, checkKey, toWireOutcome, projectOutcomeView } from './externalRequest.ts';
 import { parseActorAddress, parseRequestId, readJson, wantsEventStream } from './httpRequest.ts';
 import { describeError, errorResponse, httpStatusOf, jsonResponse, streamResponse } from './httpResponse.ts';
 import { openStreamsOf, type StreamLimits } from './openStreams.ts';
@@ -133,7 +133,7 @@ class HttpHandler {
       const result = await this.#withCallerTrace(request, send);
       return {
         result,
-        view: readGrant && viewOfOutcome(actor, result, this.#system.internals.world.log, readGrant.audience),
+        view: readGrant && projectOutcomeView(actor, result, this.#system.internals.world.log, readGrant.audience),
       };
     });
     // Clients of version 0.5 take any `outcome` as final, so a request that may be retried gets an error instead.

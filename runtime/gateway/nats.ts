@@ -16,7 +16,7 @@ import { decodeRecord, tokenOf } from '../durable/record.ts';
 import { requestKeyedActor } from '../durable/requests.ts';
 import { type Schema, validateBySchema } from '../system/userVerbs.ts';
 import type { World } from '../world/world.ts';
-import { checkExternalEvent, checkKey, toWireOutcome, viewOfOutcome } from './externalRequest.ts';
+import { checkExternalEvent, checkKey, toWireOutcome, projectOutcomeView } from './externalRequest.ts';
 import { type ProjectionSource, projectView } from './projection.ts';
 
 /** Serves requests until the returned function is called. */
@@ -41,7 +41,7 @@ export const serveKeyed = (actors: KeyedActors, subject: string, { bus, log }: W
       await checkExternalEvent(definition, event);
       const actor = { actors, token, key };
       const result = await requestKeyedActor(actor, event, { id }, remoteScopeOf(undefined));
-      return toWireOutcome(result, viewOfOutcome(actor, result, log));
+      return toWireOutcome(result, projectOutcomeView(actor, result, log));
     }),
     serve('get', getSchema, async ({ key }, token) => stateMessage(actors, key, await actors.reading.peek(token))),
   ];

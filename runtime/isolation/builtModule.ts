@@ -49,10 +49,10 @@ const findPackageRoot = (folder: string): string | undefined => {
 // ── Inside the actor's thread or process ────────────────────────────────────
 
 /** The last command-line argument of an actor's thread or process. The guest removes it when it starts. */
-export const guestArgument = 'isochron:actor';
+export const guestMarkerArgument = 'isochron:actor';
 
 /** Whether this is an actor's thread or process. It is evaluated before the guest removes the argument. */
-export const isGuest = process.argv.includes(guestArgument);
+export const isGuest = process.argv.includes(guestMarkerArgument);
 
 /** The definitions created in this guest. They are the fallback when a bundler has removed the module's exports. */
 export const registeredDefinitions: unknown[] = [];

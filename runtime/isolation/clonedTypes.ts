@@ -6,10 +6,10 @@
 import { decodeValue, encodeValue } from '../durable/state/values.ts';
 
 /** A `Buffer`, or an error with its encoded form. */
-export type TypeNote = readonly [value: object, encodedError?: unknown];
+export type TypeHint = readonly [value: object, encodedError?: unknown];
 
-export const collectTypeNotes = (message: object): readonly TypeNote[] => {
-  const notes: TypeNote[] = [];
+export const collectTypeHints = (message: object): readonly TypeHint[] => {
+  const notes: TypeHint[] = [];
   // A set serves as the work queue: iteration also visits objects that are added later, and visits each only once.
   const objects = new Set<object>([message]);
   for (const value of objects) {
@@ -25,8 +25,8 @@ const childValuesOf = (value: object): Iterable<unknown> => {
   return ArrayBuffer.isView(value) ? [] : Object.values(value);
 };
 
-export const restoreTypes = (notes: readonly TypeNote[]): void => {
-  for (const [value, encodedError] of notes) {
+export const restoreTypes = (hints: readonly TypeHint[]): void => {
+  for (const [value, encodedError] of hints) {
     if (encodedError === undefined) Object.setPrototypeOf(value, Buffer.prototype);
     else repairError(value, decodeValue(encodedError) as Error);
   }

@@ -20,11 +20,11 @@ import type { ChildHooks } from '../supervisor/tree.ts';
 import { installCrashHandlers } from '../system/strayErrors.ts';
 import { board } from '../watchdog/activityBoard.ts';
 import { startHeartbeat, startWatchdog } from '../watchdog/watchdog.ts';
-import { guestArgument, registeredDefinitions, withLoadingFlag } from './builtModule.ts';
+import { guestMarkerArgument, registeredDefinitions, withLoadingFlag } from './builtModule.ts';
 import { GuestOutbox } from './guestOutbox.ts';
-import { GuestProcesses } from './guestSubprocesses.ts';
+import { GuestSubprocesses } from './guestSubprocesses.ts';
 import { callHost, createGuestWorld, type GuestWorld } from './guestWorld.ts';
-import { type GuestPort, type GuestSpec, guestWatchFd, type ToGuest } from './messages.ts';
+import { type GuestPort, type GuestSpec, guestWatchFd, type MessageToGuest } from './messages.ts';
 import { captureResult, deserializeError, PendingCalls, serializeView } from './serialization.ts';
 
 /** How often gauges that are computed on demand are sent to the host. */
@@ -32,7 +32,7 @@ const gaugeRefreshMs = 5_000;
 
 /** Waits for the host's start message, and then starts the incarnation. */
 export const runGuest = (port: GuestPort): void => {
-  process.argv = process.argv.filter((argument) => argument !== guestArgument);
+  process.argv = process.argv.filter((argument) => argument !== guestMarkerArgument);
   let guest: Guest | undefined;
   port.onMessage((message) => {
     if (message.type === 'start') {
@@ -47,14 +47,14 @@ class Guest {
   readonly #port: GuestPort;
   readonly #guestWorld: GuestWorld;
   readonly #outbox: GuestOutbox | undefined;
-  readonly #processes: GuestProcesses;
+  readonly #processes: GuestSubprocesses;
   readonly #calls = new PendingCalls();
   readonly #eventsBeforeStart: AnyEventObject[] = [];
   #instance: Instance | undefined;
   #isStopping = false;
   #isObserved: boolean;
   /** Whether an event is being handled and has not been acknowledged to the host yet. */
-  #isHandling = false;
+  #isHandlingEvent = false;
   #hasExited = false;
 
   constructor(spec: GuestSpec, port: GuestPort) {
@@ -63,11 +63,11 @@ class Guest {
     this.#port = port;
     this.#outbox = spec.isTransactional ? new GuestOutbox(spec.id, port) : undefined;
     this.#guestWorld = createGuestWorld(spec, this.#outbox?.port ?? port);
-    this.#processes = new GuestProcesses(port, this.#guestWorld.world.clock);
+    this.#processes = new GuestSubprocesses(port, this.#guestWorld.world.clock);
     // Every uncaught error here comes from this actor.
     installCrashHandlers((error) => this.#crash(error));
     process.once('exit', () => {
-      if (!this.#hasExited) port.send({ type: 'leaves', began: this.#isHandling });
+      if (!this.#hasExited) port.send({ type: 'leaves', began: this.#isHandlingEvent });
     });
   }
 
@@ -120,8 +120,8 @@ class Guest {
       send: (to, event) => this.#calls.request((callId) => this.#send(callId, to, event)) as Promise<boolean>,
       post: (to, event) => {
         // Piggyback the acknowledgement on this message, so that the host wakes up only once.
-        this.#port.send({ type: 'send', id: to, event, handled: this.#isHandling });
-        this.#isHandling = false;
+        this.#port.send({ type: 'send', id: to, event, handled: this.#isHandlingEvent });
+        this.#isHandlingEvent = false;
       },
     };
   }
@@ -144,7 +144,7 @@ class Guest {
         for (const { call: callId } of this.#outbox?.discard() ?? []) this.#calls.settle(callId, { value: false });
       },
       applied: () => {
-        if (this.#isHandling) port.send({ type: 'applied' });
+        if (this.#isHandlingEvent) port.send({ type: 'applied' });
       },
       returned: (events) => port.send({ type: 'returned', events }),
       transitioned: (state, event, view) =>
@@ -178,7 +178,7 @@ class Guest {
 
   // ── Messages from the host ────────────────────────────────────────────────
 
-  receive(message: Exclude<ToGuest, { readonly type: 'start' }>): void {
+  receive(message: Exclude<MessageToGuest, { readonly type: 'start' }>): void {
     switch (message.type) {
       case 'event':
         this.#receiveEvent(message);
@@ -212,7 +212,7 @@ class Guest {
    * Delivers an event from the host. Each incarnation has its own connection, but the incarnation number is checked
    * anyway, because delivering to the wrong incarnation would be a serious error.
    */
-  #receiveEvent({ incarnation, event, isResent }: Extract<ToGuest, { readonly type: 'event' }>): void {
+  #receiveEvent({ incarnation, event, isResent }: Extract<MessageToGuest, { readonly type: 'event' }>): void {
     if (incarnation !== this.#spec.incarnation)
       this.#guestWorld.metrics.count('late_messages_total', { actor: this.#spec.name });
     else if (this.#instance === undefined) this.#eventsBeforeStart.push(event);
@@ -222,18 +222,18 @@ class Guest {
   #deliver(event: AnyEventObject, isResent = false): void {
     // Node.js runs no timer between queued messages, so without this call a long backlog would count as a hang.
     board.recordProgress();
-    this.#isHandling = true;
+    this.#isHandlingEvent = true;
     const isHandled = isResent ? this.#instance?.redeliver(event) : this.#instance?.deliver(event);
-    if (isHandled === false && this.#spec.isTransactional && this.#isHandling) this.#port.send({ type: 'unhandled' });
-    if (!this.#hasExited && this.#isHandling) this.#port.send({ type: 'handled' });
-    this.#isHandling = false;
+    if (isHandled === false && this.#spec.isTransactional && this.#isHandlingEvent) this.#port.send({ type: 'unhandled' });
+    if (!this.#hasExited && this.#isHandlingEvent) this.#port.send({ type: 'handled' });
+    this.#isHandlingEvent = false;
   }
 
   #updateObserver(): void {
     this.#instance?.watch(this.#isObserved ? this.#guestWorld.observer : undefined);
   }
 
-  #inspect({ call: callId, preview }: Extract<ToGuest, { readonly type: 'inspect' }>): void {
+  #inspect({ call: callId, preview }: Extract<MessageToGuest, { readonly type: 'inspect' }>): void {
     const inspect = () => {
       if (this.#instance === undefined) throw new UnitStateError(this.#spec.id, 'is still being started');
       return preview === undefined
@@ -258,8 +258,8 @@ class Guest {
     const isDone = reason.type === 'normal';
     this.#exit(() => {
       if (isDone) this.#outbox?.flush();
-      if (this.#isHandling && isDone) this.#port.send({ type: 'handled' });
-      this.#port.send({ type: 'exited', reason, began: this.#isHandling && !isDone });
+      if (this.#isHandlingEvent && isDone) this.#port.send({ type: 'handled' });
+      this.#port.send({ type: 'exited', reason, began: this.#isHandlingEvent && !isDone });
     });
   }
 

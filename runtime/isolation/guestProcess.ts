@@ -9,19 +9,19 @@ import { isGuest } from './builtModule.ts';
 import { runGuest } from './guest.ts';
 import {
   type CallResult,
-  callsFd,
+  syncCallFd,
   encodeFrame,
   frameHeaderBytes,
   type GuestPort,
-  type ToGuest,
-  type ToHost,
+  type MessageToGuest,
+  type MessageToHost,
 } from './messages.ts';
 import { prepareReceivedMessage, sendMessage } from './serialization.ts';
 
 const readExactly = (bytes: number): Buffer => {
   const buffer = Buffer.alloc(bytes);
   for (let offset = 0; offset < bytes; ) {
-    const bytesRead = readSync(callsFd, buffer, offset, bytes - offset, null);
+    const bytesRead = readSync(syncCallFd, buffer, offset, bytes - offset, null);
     // The host is gone, so the guest exits too.
     if (bytesRead === 0) process.exit(1);
     offset += bytesRead;
@@ -30,7 +30,7 @@ const readExactly = (bytes: number): Buffer => {
 };
 
 const writeAll = (bytes: Uint8Array): void => {
-  for (let written = 0; written < bytes.length; ) written += writeSync(callsFd, bytes, written);
+  for (let written = 0; written < bytes.length; ) written += writeSync(syncCallFd, bytes, written);
 };
 
 /**
@@ -45,7 +45,7 @@ const terminate = (): void => {
 const createProcessPort = (): GuestPort => {
   let pendingSends = 0;
   let onAllSent = (): void => {};
-  const send = (message: ToHost): void => {
+  const send = (message: MessageToHost): void => {
     // With a callback, `send` does not throw when the host is gone. The `disconnect` event follows instead.
     process.send?.(message, undefined, undefined, () => {
       pendingSends--;
@@ -57,7 +57,7 @@ const createProcessPort = (): GuestPort => {
   return {
     send: (message) => sendMessage(message, send),
     onMessage: (handler) =>
-      void process.on('message', (message) => handler(prepareReceivedMessage(message as ToGuest))),
+      void process.on('message', (message) => handler(prepareReceivedMessage(message as MessageToGuest))),
     call: (call) => {
       writeAll(encodeFrame(call));
       const bodyBytes = readExactly(frameHeaderBytes).readUInt32LE();

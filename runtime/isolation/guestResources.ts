@@ -5,7 +5,7 @@
 import type { AnyEventObject } from 'xstate';
 import { Fifo } from '../core/messaging/fifo.ts';
 import { sendSignal } from './childProcess.ts';
-import { markedBuffersOf } from './transfer.ts';
+import { getTransferList } from './transfer.ts';
 
 /** The events that were sent to a guest and have not been acknowledged yet. */
 export class InFlightEvents {
@@ -49,7 +49,7 @@ export class InFlightEvents {
     const startedCount = this.#countStarted(isolation, events.length);
     // Buffers that were transferred to the thread are lost with it.
     const isLost = (event: AnyEventObject, index: number): boolean =>
-      index < startedCount || (isolation === 'thread' && markedBuffersOf(event).length > 0);
+      index < startedCount || (isolation === 'thread' && getTransferList(event).length > 0);
     return {
       lostEvents: events.filter(isLost),
       unstartedEvents: events.filter((event, index) => !isLost(event, index)),

@@ -15,7 +15,7 @@ interface StartedProcess extends NodeJS.EventEmitter {
  * Tracks the actor's subprocesses, reports them to the host, and kills them when the actor exits. If the guest cannot
  * kill them, the host does.
  */
-export class GuestProcesses {
+export class GuestSubprocesses {
   readonly #port: GuestPort;
   readonly #clock: Clock;
   readonly #processesByPid = new Map<number, StartedProcess>();

@@ -35,7 +35,7 @@ import {
   type RemoteObject,
   type SyncCall,
   statusListenerId,
-  type ToGuest,
+  type MessageToGuest,
 } from './messages.ts';
 import { captureAsyncResult, PendingCalls, serializeView, unwrapResult } from './serialization.ts';
 
@@ -160,7 +160,7 @@ export class HostCalls {
     };
   }
 
-  receive(message: Extract<ToGuest, { readonly type: 'heard' | 'answered' }>): void {
+  receive(message: Extract<MessageToGuest, { readonly type: 'heard' | 'answered' }>): void {
     if (message.type === 'answered') {
       this.#pendingCalls.settle(message.call, message.outcome);
       return;
@@ -224,7 +224,7 @@ class GuestFacts {
 class GuestMetrics implements Metrics {
   readonly #clock: Clock;
   readonly #send: (calls: readonly RemoteCall[]) => void;
-  readonly #refreshers = new Set<() => void>();
+  readonly #gaugeCallbacks = new Set<() => void>();
   #batch: RemoteCall[] = [];
   /** Each counter's index in the batch, so that repeated increments are merged. */
   readonly #counterIndexes = new Map<string, number>();
@@ -265,8 +265,8 @@ class GuestMetrics implements Metrics {
    * it every few seconds instead.
    */
   beforeRead(refresh: () => void): () => void {
-    this.#refreshers.add(refresh);
-    return () => void this.#refreshers.delete(refresh);
+    this.#gaugeCallbacks.add(refresh);
+    return () => void this.#gaugeCallbacks.delete(refresh);
   }
 
   read(): readonly Sample[] {
@@ -278,7 +278,7 @@ class GuestMetrics implements Metrics {
   }
 
   refresh(): void {
-    for (const refresh of this.#refreshers) refresh();
+    for (const refresh of this.#gaugeCallbacks) refresh();
   }
 
   /** Sends the current batch now. */

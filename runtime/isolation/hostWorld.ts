@@ -13,26 +13,26 @@ import {
   type RemoteCall,
   type SyncCall,
   statusListenerId,
-  type ToGuest,
-  type ToHost,
+  type MessageToGuest,
+  type MessageToHost,
 } from './messages.ts';
 import { captureAsyncResult, captureResult, PendingCalls, serializeError } from './serialization.ts';
 
-type WorldMessage = Extract<ToHost, { readonly type: 'log' | 'metrics' | 'fact' | 'notices' | 'bus' }>;
+type WorldMessage = Extract<MessageToHost, { readonly type: 'log' | 'metrics' | 'fact' | 'notices' | 'bus' }>;
 type Methods = Readonly<Record<string, (...args: readonly unknown[]) => unknown>>;
 
 export class HostWorld {
   readonly #id: string;
   readonly #world: RuntimeWorld;
-  readonly #send: (message: ToGuest) => void;
+  readonly #send: (message: MessageToGuest) => void;
   readonly #unsubscribeFacts: () => void;
   /** The functions that cancel the guest's subscriptions and requests, by call id. */
-  readonly #cancellers = new Map<number, Unsubscribe>();
+  readonly #cancelByCallId = new Map<number, Unsubscribe>();
   /** The incoming requests that the guest is handling. */
   readonly #requests = new PendingCalls();
   #isFromGuest = false;
 
-  constructor(id: string, world: RuntimeWorld, send: (message: ToGuest) => void) {
+  constructor(id: string, world: RuntimeWorld, send: (message: MessageToGuest) => void) {
     this.#id = id;
     this.#world = world;
     this.#send = send;
@@ -43,7 +43,7 @@ export class HostWorld {
     const unsubscribeStatus = world.bus.onStatus((payload) =>
       send({ type: 'heard', listener: statusListenerId, what: payload }),
     );
-    this.#cancellers.set(statusListenerId, unsubscribeStatus);
+    this.#cancelByCallId.set(statusListenerId, unsubscribeStatus);
   }
 
   handle(message: WorldMessage): void {
@@ -68,8 +68,8 @@ export class HostWorld {
   /** Cancels the guest's subscriptions and requests after it has exited. */
   close(): void {
     this.#unsubscribeFacts();
-    for (const cancel of this.#cancellers.values()) cancel();
-    this.#cancellers.clear();
+    for (const cancel of this.#cancelByCallId.values()) cancel();
+    this.#cancelByCallId.clear();
     this.#requests.rejectAll(new UnitStateError(this.#id, 'exited before it replied'));
   }
 
@@ -113,19 +113,19 @@ export class HostWorld {
   }
 
   #cancel(callId: number): void {
-    this.#cancellers.get(callId)?.();
-    this.#cancellers.delete(callId);
+    this.#cancelByCallId.get(callId)?.();
+    this.#cancelByCallId.delete(callId);
   }
 
   #forwardBusRequest(callId: number, { method, args }: RemoteCall): void {
     const { bus } = this.#world;
     const controller = new AbortController();
-    this.#cancellers.set(callId, () => controller.abort());
+    this.#cancelByCallId.set(callId, () => controller.abort());
     const [to, verb, request, options] = args as [string, string, unknown, AskOptions];
     const reply =
       method === 'flush' ? bus.flush() : bus.ask(to, verb, request, { ...options, signal: controller.signal });
     void captureAsyncResult(reply).then((outcome) => {
-      this.#cancellers.delete(callId);
+      this.#cancelByCallId.delete(callId);
       this.#send({ type: 'answered', call: callId, outcome });
     });
   }
@@ -139,7 +139,7 @@ export class HostWorld {
     try {
       // The receive loop is shared, so it must not be attributed to its first subscriber.
       const cancel = runUnattributed(() => target[method]?.(name, forward, ...extraArgs)) as Unsubscribe | undefined;
-      if (cancel !== undefined) this.#cancellers.set(listenerId, cancel);
+      if (cancel !== undefined) this.#cancelByCallId.set(listenerId, cancel);
     } catch (error) {
       this.#send({ type: 'busRefused', error: serializeError(error) });
     }

@@ -34,7 +34,7 @@ import { type ExitReason, type Isolation, isAbnormal } from '../supervisor/model
 import type { ChildHandle, ChildHooks, ChildView, ProgramContext } from '../supervisor/tree.ts';
 import { type Activity, hungAfterMsDefault } from '../watchdog/activityBoard.ts';
 import type { Observer, RuntimeWorld } from '../world/runtimeWorld.ts';
-import { guestArgument, invalidModuleMessage, isModuleUrl, resolveCompiledModule } from './builtModule.ts';
+import { guestMarkerArgument, invalidModuleMessage, isModuleUrl, resolveCompiledModule } from './builtModule.ts';
 import { InFlightEvents, SubprocessTracker } from './guestResources.ts';
 import { HostWorld } from './hostWorld.ts';
 import { type GuestLink, type LinkHooks, ProcessLink, ThreadLink } from './link.ts';
@@ -45,8 +45,8 @@ import type {
   RemoteObject,
   SerializedView,
   SyncCall,
-  ToGuest,
-  ToHost,
+  MessageToGuest,
+  MessageToHost,
 } from './messages.ts';
 import { deserializeView, PendingCalls } from './serialization.ts';
 
@@ -59,7 +59,7 @@ const killGraceMs = 5_000;
 /** How long a responsive thread gets to reap its killed subprocesses. */
 const reapGraceMs = 500;
 
-export interface IsolatedUnitOptions extends Pick<StartOptions, 'isTransactional'> {
+export interface IsolatedChildOptions extends Pick<StartOptions, 'isTransactional'> {
   /** The child's id, `<node>/<name>`. */
   readonly id: string;
   /** The incarnation number. A guest ignores messages for other incarnations. */
@@ -87,7 +87,7 @@ export interface IsolatedUnitOptions extends Pick<StartOptions, 'isTransactional
  * Starts one incarnation in a thread or process. `hooks` is never called before this function returns.
  * @throws DefinitionError if the definition has no valid `module`; a system error if the thread cannot be created
  */
-export const createIsolatedUnit = (definition: AnyDefinition, options: IsolatedUnitOptions): IsolatedUnit => {
+export const createIsolatedUnit = (definition: AnyDefinition, options: IsolatedChildOptions): IsolatedChild => {
   exitIfRecursive();
   const { name, module } = definition;
   if (module === undefined)
@@ -97,12 +97,12 @@ export const createIsolatedUnit = (definition: AnyDefinition, options: IsolatedU
       'is missing: a thread or process needs it to load the actor (module: import.meta.url)',
     );
   if (!isModuleUrl(module)) throw new DefinitionError(name, 'module', invalidModuleMessage(module));
-  return new IsolatedUnit(definition, resolveCompiledModule(new URL(module)).href, options);
+  return new IsolatedChild(definition, resolveCompiledModule(new URL(module)).href, options);
 };
 
 /** Exits if this guest has started to run the whole application, which would spawn further guests recursively. */
 const exitIfRecursive = (): void => {
-  if (!process.argv.includes(guestArgument)) return;
+  if (!process.argv.includes(guestMarkerArgument)) return;
   writeSync(
     2,
     'this process should run one actor, but the whole application started again; check whether --import or --require loads it\n',
@@ -111,7 +111,7 @@ const exitIfRecursive = (): void => {
 };
 
 export interface ActorIncarnationOptions
-  extends Pick<IsolatedUnitOptions, 'id' | 'incarnation' | 'hungAfterMs' | 'hooks' | 'input'>,
+  extends Pick<IsolatedChildOptions, 'id' | 'incarnation' | 'hungAfterMs' | 'hooks' | 'input'>,
     Pick<StartOptions, 'restore' | 'keep' | 'inbox' | 'isTransactional'> {
   readonly isolation: Isolation;
   readonly heapMb?: number | undefined;
@@ -136,8 +136,8 @@ export const createActorIncarnation = (definition: AnyDefinition, options: Actor
     isTransactional,
   } = options;
   const { world, reach: router, completion = 'repeat' } = context;
-  const finishedUnit = applyCompletionPolicy(definition, { id, store: world.store, completion }, hooks);
-  if (finishedUnit !== undefined) return finishedUnit;
+  const finishedChild = applyCompletionPolicy(definition, { id, store: world.store, completion }, hooks);
+  if (finishedChild !== undefined) return finishedChild;
   const storesResult = completion !== 'repeat';
   if (isolation !== 'inline')
     return createIsolatedUnit(definition, { ...options, world, reach: router, storesResult, isolation, heap });
@@ -152,7 +152,7 @@ export const createActorIncarnation = (definition: AnyDefinition, options: Actor
   });
 };
 
-const buildGuestSpec = (definition: AnyDefinition, module: string, options: IsolatedUnitOptions): GuestSpec => {
+const buildGuestSpec = (definition: AnyDefinition, module: string, options: IsolatedChildOptions): GuestSpec => {
   const { id, incarnation, isolation, world, hungAfterMs = hungAfterMsDefault, restore, input, keep = false } = options;
   const { bus } = world;
   return {
@@ -198,10 +198,10 @@ const isPlainData = (value: unknown): boolean =>
  */
 type GuestPhase = 'running' | 'stopping' | 'exiting' | 'reaping' | 'killed' | 'terminated';
 
-export class IsolatedUnit implements ChildHandle {
+export class IsolatedChild implements ChildHandle {
   readonly id: string;
   readonly definition: AnyDefinition;
-  readonly #options: IsolatedUnitOptions;
+  readonly #options: IsolatedChildOptions;
   readonly #link: GuestLink;
   readonly #hostWorld: HostWorld;
   readonly #inFlightEvents = new InFlightEvents();
@@ -226,7 +226,7 @@ export class IsolatedUnit implements ChildHandle {
 
   // ── Startup ───────────────────────────────────────────────────────────────
 
-  constructor(definition: AnyDefinition, module: string, options: IsolatedUnitOptions) {
+  constructor(definition: AnyDefinition, module: string, options: IsolatedChildOptions) {
     const { id, isolation, world, heap, hungAfterMs = hungAfterMsDefault } = options;
     this.id = id;
     this.definition = definition;
@@ -288,7 +288,7 @@ export class IsolatedUnit implements ChildHandle {
     this.#deliver({ type: 'event', incarnation: this.#options.incarnation, event, isResent: true });
   }
 
-  #deliver(message: Extract<ToGuest, { readonly type: 'event' }>): void {
+  #deliver(message: Extract<MessageToGuest, { readonly type: 'event' }>): void {
     const { event } = message;
     if (this.#phase !== 'running') {
       this.#options.hooks.undelivered?.(event, 'stopped');
@@ -353,7 +353,7 @@ export class IsolatedUnit implements ChildHandle {
     return this.#phase !== 'running' && this.#phase !== 'stopping';
   }
 
-  #send(message: ToGuest): void {
+  #send(message: MessageToGuest): void {
     if (!this.#isExiting) this.#link.send(message);
     else if (message.type === 'answered') this.#countLateMessage();
   }
@@ -363,7 +363,7 @@ export class IsolatedUnit implements ChildHandle {
   }
 
   /** Handles a message. Most messages are ignored once the guest has been killed or has reported its exit. */
-  #receive(message: ToHost): void {
+  #receive(message: MessageToHost): void {
     if (message.type === 'spawned') this.#processes.recordSpawned(message.pid);
     else if (message.type === 'reaped') this.#processes.recordReaped(message.pid);
     // Process acknowledgements even while the guest is exiting, so that a handled event is not redelivered.
@@ -381,7 +381,7 @@ export class IsolatedUnit implements ChildHandle {
     if (!this.#isExiting) this.#options.hooks.handled?.();
   }
 
-  #handle(message: Exclude<ToHost, { readonly type: 'spawned' | 'reaped' | 'handled' }>): void {
+  #handle(message: Exclude<MessageToHost, { readonly type: 'spawned' | 'reaped' | 'handled' }>): void {
     const { hooks } = this.#options;
     switch (message.type) {
       case 'started':
@@ -449,7 +449,7 @@ export class IsolatedUnit implements ChildHandle {
     return result;
   }
 
-  #forward({ call: callId, id, event }: Extract<ToHost, { readonly type: 'send' }>): void {
+  #forward({ call: callId, id, event }: Extract<MessageToHost, { readonly type: 'send' }>): void {
     const sendResult = (this.#options.reach ?? nullRouter).send(id, event);
     if (callId === undefined) return;
     const acknowledge = (isAccepted: boolean): void => this.#send({ type: 'sent', call: callId, taken: isAccepted });
@@ -463,7 +463,7 @@ export class IsolatedUnit implements ChildHandle {
     this.#options.hooks.changed?.(state);
   }
 
-  #notifyObserver({ event, source, snapshot, taken, isEmitted }: Extract<ToHost, { readonly type: 'observed' }>): void {
+  #notifyObserver({ event, source, snapshot, taken, isEmitted }: Extract<MessageToHost, { readonly type: 'observed' }>): void {
     recordEventSource(event, source);
     try {
       this.#observer?.(event, deserializeView(snapshot), taken, isEmitted);
@@ -487,8 +487,8 @@ export class IsolatedUnit implements ChildHandle {
 
   #onHung(activity: Activity | undefined, blockedMs: number): void {
     if (this.#isExiting) return;
-    const { actor: _, ...blockedAt } = activity ?? {};
-    this.#options.world.log.error('unit_hung', { unit: this.id, ...blockedAt, heldMs: Math.round(blockedMs) });
+    const { actor: _, ...hangLocation } = activity ?? {};
+    this.#options.world.log.error('unit_hung', { unit: this.id, ...hangLocation, heldMs: Math.round(blockedMs) });
     this.#terminate({ type: 'hung', at: activity });
   }
 
@@ -542,12 +542,12 @@ export class IsolatedUnit implements ChildHandle {
     this.#processes.killAll();
     this.#queries.rejectAll(new UnitStateError(this.id, 'has ended'));
     const exitReason = this.#exitReason ?? reason;
-    this.#returnEvents(exitReason !== 'ignored' && isAbnormal(exitReason));
+    this.#requeueUnhandledEvents(exitReason !== 'ignored' && isAbnormal(exitReason));
     if (exitReason === 'ignored') this.#options.hooks.ignored?.();
     else this.#options.hooks.exited(exitReason);
   }
 
-  #returnEvents(hasCrashed: boolean): void {
+  #requeueUnhandledEvents(hasCrashed: boolean): void {
     const { hooks, isolation } = this.#options;
     const { lostEvents, unstartedEvents } = this.#inFlightEvents.takeAll(isolation);
     for (const event of lostEvents.slice(this.#isApplied ? 1 : 0))

@@ -12,18 +12,18 @@ import type { ExitReason } from '../supervisor/model.ts';
 import { type Activity, ActivityBoard, HangDetector, hangCheckIntervalMs } from '../watchdog/activityBoard.ts';
 import { isInspectorOpen } from '../watchdog/inspector.ts';
 import { monitorWatchdogPipe } from '../watchdog/liveness.ts';
-import { guestArgument, isGuest, resolveCompiledModule } from './builtModule.ts';
+import { guestMarkerArgument, isGuest, resolveCompiledModule } from './builtModule.ts';
 import { guestProcessExitReason, guestThreadExitReason, onProcessExit, sendSignal } from './childProcess.ts';
 import {
   type CallResult,
-  callsFd,
+  syncCallFd,
   encodeFrame,
   frameHeaderBytes,
   guestWatchFd,
   type SyncCall,
   type ThreadData,
-  type ToGuest,
-  type ToHost,
+  type MessageToGuest,
+  type MessageToHost,
 } from './messages.ts';
 import { prepareReceivedMessage, sendMessage, transferListOf } from './serialization.ts';
 
@@ -40,7 +40,7 @@ export interface LinkOptions {
 
 /** The callbacks of a link. They are never called from its constructor. */
 export interface LinkHooks {
-  message(message: ToHost): void;
+  message(message: MessageToHost): void;
   /** Handles one of the guest's blocking calls. */
   call(call: SyncCall): CallResult;
   /** Reports that the guest's event loop has been blocked or silent for `blockedMs`. */
@@ -55,7 +55,7 @@ export interface LinkHooks {
 
 export interface GuestLink {
   readonly pid: number | null;
-  send(message: ToGuest): void;
+  send(message: MessageToGuest): void;
   /** Kills the guest immediately. Its termination is reported through the hooks. */
   kill(): void;
 }
@@ -111,7 +111,7 @@ export class ThreadLink implements GuestLink {
     this.#worker = new Worker(threadSource, {
       eval: needsSourceText,
       name: options.id,
-      argv: [guestArgument],
+      argv: [guestMarkerArgument],
       workerData,
       transferList: [port2],
       // If Node tracked them, it would close the thread's file descriptors on exit, by which time they may have been
@@ -123,7 +123,7 @@ export class ThreadLink implements GuestLink {
     this.#monitorHeartbeat(options, hooks);
   }
 
-  send(message: ToGuest): void {
+  send(message: MessageToGuest): void {
     sendMessage(message, (cloneable) => this.#worker.postMessage(cloneable, transferListOf(cloneable)));
   }
 
@@ -137,7 +137,7 @@ export class ThreadLink implements GuestLink {
       Atomics.store(this.#replyReady, 0, 1);
       Atomics.notify(this.#replyReady, 0);
     });
-    this.#worker.on('message', (message: ToHost) => hooks.message(prepareReceivedMessage(message)));
+    this.#worker.on('message', (message: MessageToHost) => hooks.message(prepareReceivedMessage(message)));
     this.#worker.on('error', (error: unknown) => {
       this.#error = error;
     });
@@ -190,7 +190,7 @@ export class ProcessLink implements GuestLink {
     this.#options = options;
     this.#hooks = hooks;
     const { clock, heap: heapMb, hungAfterMs } = options;
-    this.#child = fork(processEntry, [guestArgument], {
+    this.#child = fork(processEntry, [guestMarkerArgument], {
       // The heap limit comes last, so that it overrides an inherited value.
       execArgv: [
         ...inheritedOptions(process.execArgv),
@@ -211,7 +211,7 @@ export class ProcessLink implements GuestLink {
     return this.#child.pid ?? null;
   }
 
-  send(message: ToGuest): void {
+  send(message: MessageToGuest): void {
     // An error here means that the process has exited. The `exit` event follows shortly.
     const onSent = (error: Error | null): void => {
       if (error !== null && message.type === 'event') this.#hooks.onEventUnsent();
@@ -228,7 +228,7 @@ export class ProcessLink implements GuestLink {
   #listen(): void {
     const child = this.#child;
     const { clock, hungAfterMs } = this.#options;
-    child.on('message', (message: ToHost) => {
+    child.on('message', (message: MessageToHost) => {
       if (message.type === 'watched') this.#startupTimer.cancel();
       this.#hooks.message(prepareReceivedMessage(message));
     });
@@ -249,7 +249,7 @@ export class ProcessLink implements GuestLink {
     });
     // Node's types declare only the first five pipes. All of them exist unless the spawn failed.
     const pipes: readonly unknown[] = child.stdio ?? [];
-    serveBlockingCalls(pipes[callsFd] as Duplex | undefined, this.#hooks);
+    serveBlockingCalls(pipes[syncCallFd] as Duplex | undefined, this.#hooks);
     const watchdogPipe = pipes[guestWatchFd] as Readable | undefined;
     this.#unwatch = monitorWatchdogPipe(watchdogPipe, { clock, hungAfterMs }, ({ activity, heldMs: blockedMs }) =>
       this.#hooks.onHung(activity, blockedMs),
@@ -304,16 +304,16 @@ const checkDepth = (value: object): void => {
 // ── Node options ────────────────────────────────────────────────────────────
 
 /** Options that `NODE_OPTIONS` allows but that apply to one process only: its input, debugger, test run or profiler. */
-const perProcessOption =
+const perProcessOptionPattern =
   /^--(?:no-)?(?:input-type|entry-url|snapshot-blob|watch|inspect|debug-port|(?:experimental-)?test|(?:cpu|heap)-prof|prof-process)/;
 /** V8 options that `NODE_OPTIONS` does not allow but that some code needs. */
-const inheritedV8Option =
+const inheritedV8OptionPattern =
   /^--(?:no-)?(?:stack-size|max-heap-size|allow-natives-syntax|harmony|js-|wasm-|experimental-wasm-)/;
 
 const isInheritedOption = (option: string): boolean => {
   const name = option.replace(/=.*/s, '').replaceAll('_', '-');
   return (
-    (process.allowedNodeEnvironmentFlags.has(name) && !perProcessOption.test(name)) || inheritedV8Option.test(name)
+    (process.allowedNodeEnvironmentFlags.has(name) && !perProcessOptionPattern.test(name)) || inheritedV8OptionPattern.test(name)
   );
 };
 

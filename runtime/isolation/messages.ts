@@ -63,7 +63,7 @@ export interface GuestSpec {
   readonly isTransactional: boolean;
 }
 
-export type ToGuest =
+export type MessageToGuest =
   | { readonly type: 'start'; readonly order: GuestSpec }
   | { readonly type: 'event'; readonly incarnation: number; readonly event: AnyEventObject; readonly isResent?: true }
   | { readonly type: 'stop' }
@@ -94,7 +94,7 @@ export interface RemoteCall {
   readonly number?: number;
 }
 
-export type ToHost =
+export type MessageToHost =
   | { readonly type: 'started' }
   /** The actor declined to start. */
   | { readonly type: 'ignored' }
@@ -188,8 +188,8 @@ export interface OutboxSend {
 
 /** The guest's end of the connection. */
 export interface GuestPort {
-  send(message: ToHost): void;
-  onMessage(handler: (message: ToGuest) => void): void;
+  send(message: MessageToHost): void;
+  onMessage(handler: (message: MessageToGuest) => void): void;
   /** Blocks the event loop until the host replies. */
   call(call: SyncCall): CallResult;
   /** Terminates this thread or process once all messages have been sent. */
@@ -207,7 +207,7 @@ export interface ThreadData {
 }
 
 /** A guest process's file descriptors are `[stdin, stdout, stderr, ipc, calls, watch]`. */
-export const callsFd = 4;
+export const syncCallFd = 4;
 export const guestWatchFd = 5;
 
 /** On the pipe, each blocking call and reply is a length prefix followed by a body in V8's serialisation format. */

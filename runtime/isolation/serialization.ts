@@ -10,9 +10,9 @@ import { StoreError, type StoreErrorCode, storeErrorCodes } from '../../storage/
 import type { MachineView } from '../core/machine/view.ts';
 import { withoutLiveRefs } from '../durable/state/actorRefs.ts';
 import { toPlainData } from '../observability/plain.ts';
-import { collectTypeNotes, restoreTypes, type TypeNote } from './clonedTypes.ts';
-import type { CallResult, SerializedError, SerializedView, ToGuest, ToHost } from './messages.ts';
-import { markedBuffersOf } from './transfer.ts';
+import { collectTypeHints, restoreTypes, type TypeHint } from './clonedTypes.ts';
+import type { CallResult, SerializedError, SerializedView, MessageToGuest, MessageToHost } from './messages.ts';
+import { getTransferList } from './transfer.ts';
 
 // ── Errors and calls ────────────────────────────────────────────────────────
 
@@ -103,32 +103,32 @@ export const deserializeView = (view: SerializedView): MachineView => ({ ...view
 // ── Messages ────────────────────────────────────────────────────────────────
 
 /** Returns the buffers to transfer with a message instead of copying them. */
-export const transferListOf = (message: ToGuest | ToHost): readonly Transferable[] =>
-  message.type === 'event' || message.type === 'send' ? markedBuffersOf(message.event) : [];
+export const transferListOf = (message: MessageToGuest | MessageToHost): readonly Transferable[] =>
+  message.type === 'event' || message.type === 'send' ? getTransferList(message.event) : [];
 
 /** Message types that must arrive intact, because an actor would mistake a partial event or state for the real one. */
-const intactMessageTypes: ReadonlySet<string> = new Set<(ToGuest | ToHost)['type']>(['start', 'event', 'send', 'kept']);
+const losslessMessageTypes: ReadonlySet<string> = new Set<(MessageToGuest | MessageToHost)['type']>(['start', 'event', 'send', 'kept']);
 /** Message types that end up as text, where a function can be replaced by its name. */
-const textMessageTypes: ReadonlySet<string> = new Set<(ToGuest | ToHost)['type']>(['log', 'metrics']);
+const textMessageTypes: ReadonlySet<string> = new Set<(MessageToGuest | MessageToHost)['type']>(['log', 'metrics']);
 
 /** Message types that carry the application's events, inputs or states. */
-const valueMessageTypes: ReadonlySet<string> = new Set([
-  ...intactMessageTypes,
+const userDataMessageTypes: ReadonlySet<string> = new Set([
+  ...losslessMessageTypes,
   'inspected',
   'observed',
   'returned',
   'undelivered',
 ]);
 
-type ReceivedMessage<T> = T & { readonly missing?: readonly MissingPart[]; readonly types?: readonly TypeNote[] };
+type ReceivedMessage<T> = T & { readonly missing?: readonly MissingPart[]; readonly types?: readonly TypeHint[] };
 
 /**
  * Sends a message. If structured clone cannot copy a part of it, the rest is sent, and reading that part throws.
  * @throws TypeError naming the part, if the message must arrive intact
  */
-export const sendMessage = <T extends ToGuest | ToHost>(message: T, send: (message: T) => void): void => {
+export const sendMessage = <T extends MessageToGuest | MessageToHost>(message: T, send: (message: T) => void): void => {
   try {
-    const types = valueMessageTypes.has(message.type) ? collectTypeNotes(message) : [];
+    const types = userDataMessageTypes.has(message.type) ? collectTypeHints(message) : [];
     send(types.length === 0 ? message : { ...message, types });
   } catch (error) {
     const { copy, missing: missingParts } = copyCloneable(message);
@@ -148,11 +148,11 @@ export const sendMessage = <T extends ToGuest | ToHost>(message: T, send: (messa
  * Returns whether a message may be sent with parts missing. A guest can start without a fact that cannot be copied, but
  * it needs its input and state.
  */
-const mayBePartial = ({ type }: ToGuest | ToHost, missingParts: readonly MissingPart[]): boolean =>
-  !intactMessageTypes.has(type) || (type === 'start' && missingParts.every(({ path }) => path[1] === 'facts'));
+const mayBePartial = ({ type }: MessageToGuest | MessageToHost, missingParts: readonly MissingPart[]): boolean =>
+  !losslessMessageTypes.has(type) || (type === 'start' && missingParts.every(({ path }) => path[1] === 'facts'));
 
 /** Prepares a received message by restoring its types, and installing a throwing getter for each missing part. */
-export const prepareReceivedMessage = <T extends ToGuest | ToHost>(message: ReceivedMessage<T>): T => {
+export const prepareReceivedMessage = <T extends MessageToGuest | MessageToHost>(message: ReceivedMessage<T>): T => {
   if (message.types !== undefined) restoreTypes(message.types);
   for (const part of message.missing ?? []) installThrowingGetter(message, part);
   return message;
@@ -238,7 +238,7 @@ const describeType = (value: unknown): string => {
 const incompleteObjects = new WeakMap<object, NotCarriedError>();
 
 /** @throws the error for the first missing part of this value */
-export const checkComplete = (value: unknown): void => {
+export const assertNoMissingParts = (value: unknown): void => {
   const error = typeof value === 'object' && value !== null ? incompleteObjects.get(value) : undefined;
   if (error !== undefined) throw error;
 };

@@ -17,5 +17,5 @@ export const transfer = <T extends object>(value: T, buffers: readonly Transfera
 const noBuffers: readonly Transferable[] = [];
 
 /** Returns the buffers that were marked for transfer in this value. */
-export const markedBuffersOf = (value: unknown): readonly Transferable[] =>
+export const getTransferList = (value: unknown): readonly Transferable[] =>
   typeof value === 'object' && value !== null ? (transferLists.get(value) ?? noBuffers) : noBuffers;

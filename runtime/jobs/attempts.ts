@@ -16,7 +16,7 @@ import type { ActorWorld } from '../core/definition/define.ts';
 import { isAbortedByActorExit } from '../core/instance/scope.ts';
 import type { KeyedActors } from '../core/messaging/keyedActors.ts';
 import { crashesMax } from '../durable/activation/quarantine.ts';
-import { tokenOf, triedByKey } from '../durable/record.ts';
+import { tokenOf, attemptingProcessesKey } from '../durable/record.ts';
 import { ProgramDiedError } from './task.ts';
 
 /**
@@ -85,17 +85,17 @@ export class JobAttempts {
   get crashCount(): number {
     if (this.#isFirstAttempt) return 0;
     const survivors = this.#attemptedBy.filter((processId) => this.#liveness?.hasDied(processId) === false);
-    const attemptCount = 1 + this.#laterAttempts;
+    const attemptCount = 1 + this.#retryCount;
     return attemptCount - survivors.length;
   }
 
-  get #laterAttempts(): number {
+  get #retryCount(): number {
     return (this.#options.store.get(attemptsKey) as number | undefined) ?? 0;
   }
 
   /** The ids of the processes that attempted the job. Processes running version 0.3 are missing from the list. */
   get #attemptedBy(): readonly string[] {
-    return (this.#options.store.get(triedByKey) as readonly string[] | undefined) ?? [];
+    return (this.#options.store.get(attemptingProcessesKey) as readonly string[] | undefined) ?? [];
   }
 
   get #liveness(): Liveness | undefined {
@@ -107,19 +107,19 @@ export class JobAttempts {
     isFirst: (): void => {
       this.#isFirstAttempt = true;
       const processId = this.#liveness?.processId;
-      if (processId !== undefined) this.#options.store.put(triedByKey, [processId]);
+      if (processId !== undefined) this.#options.store.put(attemptingProcessesKey, [processId]);
     },
     // The event carries the new count instead of an increment, because it may arrive twice.
     begin: ({ tries, triedBy = [] }: AttemptCounts): void => {
       this.#options.store.put(attemptsKey, tries);
-      this.#options.store.put(triedByKey, triedBy);
+      this.#options.store.put(attemptingProcessesKey, triedBy);
     },
     release: (releasingProcessId?: string): void => {
       const otherProcesses = this.#attemptedBy.filter((processId) => processId !== releasingProcessId);
       // The process is no longer listed, so this is a duplicate event and must not decrement the count again.
       if (releasingProcessId !== undefined && otherProcesses.length === this.#attemptedBy.length) return;
-      this.#options.store.put(attemptsKey, this.#laterAttempts - 1);
-      this.#options.store.put(triedByKey, otherProcesses);
+      this.#options.store.put(attemptsKey, this.#retryCount - 1);
+      this.#options.store.put(attemptingProcessesKey, otherProcesses);
     },
   };
 
@@ -154,9 +154,9 @@ export class JobAttempts {
   /** Withdraws the current attempt, because the job is moving to another process or will run here later. */
   async release(): Promise<void> {
     const { clock } = this.#options;
-    const hadBegun = this.#hasBegun;
+    const wasStarted = this.#hasBegun;
     this.#hasBegun = false;
-    if (hadBegun) await this.#send({ type: 'release', by: this.#liveness?.processId, atMs: clock.now() });
+    if (wasStarted) await this.#send({ type: 'release', by: this.#liveness?.processId, atMs: clock.now() });
   }
 
   async #recordAttempt(signal: AbortSignal): Promise<void> {

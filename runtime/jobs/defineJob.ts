@@ -6,7 +6,7 @@ import { setup } from '../core/machine/xstate.ts';
 import { post } from '../core/messaging/recipient.ts';
 import type { SerializedError } from '../isolation/messages.ts';
 import { deserializeError, serializeError } from '../isolation/serialization.ts';
-import { markedBuffersOf, transfer } from '../isolation/transfer.ts';
+import { getTransferList, transfer } from '../isolation/transfer.ts';
 import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
 import type { JobDefinition } from './job.ts';
@@ -76,7 +76,7 @@ const createWorkerEffects = (run: JobRun<unknown, unknown>, world: ActorWorld) =
   const controllersByCall = new Map<number, AbortController>();
   const reportResult = (callId: number, value: unknown): void => {
     try {
-      post(world.self, transfer({ type: 'job.done', call: callId, value } satisfies JobReport, markedBuffersOf(value)));
+      post(world.self, transfer({ type: 'job.done', call: callId, value } satisfies JobReport, getTransferList(value)));
     } catch (error) {
       // The result cannot be copied out of the worker's thread or process, so the job fails with that error.
       reportFailure(callId, error);

@@ -15,7 +15,7 @@ import { assign, setup } from '../core/machine/xstate.ts';
 import type { KeyedActors } from '../core/messaging/keyedActors.ts';
 import { restartableTag } from '../durable/activation/deadLetters.ts';
 import { keyed } from '../durable/keyed/keyed.ts';
-import { encodeWithin, recordBytesMax, tokenOf } from '../durable/record.ts';
+import { encodeWithSizeLimit, recordBytesMax, tokenOf } from '../durable/record.ts';
 import type { ChildDefinition } from '../supervisor/tree.ts';
 import type { ActorRef } from '../system/ref.ts';
 import { type AttemptCounts, type AttemptEvent, JobAttempts, type RunningJobs } from './attempts.ts';
@@ -127,14 +127,14 @@ export const defineDurableJobs = (
             const onProgress = (progress: unknown): void => {
               if (clock.elapsed() < nextProgressMs) return;
               nextProgressMs = clock.elapsed() + progressIntervalMs;
-              encodeWithin(progress, 'progress', progressBytesMax);
+              encodeWithSizeLimit(progress, 'progress', progressBytesMax);
               void self.send({ type: 'progress', progress });
             };
             try {
               const result = await attempts.run(signal, (beforeStart) =>
                 run(input, { signal, onProgress, beforeStart }),
               );
-              encodeWithin(result, 'result', valueBytesMax);
+              encodeWithSizeLimit(result, 'result', valueBytesMax);
               return result;
             } catch (error) {
               if (!signal.aborted) await storeDeadLetter(input, error);
@@ -150,7 +150,7 @@ export const defineDurableJobs = (
   );
 
 /** Timers need a finite delay, so about 30 years stand for no timeout. */
-const noTimeoutMs = 1e12;
+const infiniteTimeoutMs = 1e12;
 
 /** The codes of errors that a retry cannot fix. */
 const permanentErrorCodes: ReadonlySet<string> = new Set(['NOT_FOUND', 'STATE_UNREADABLE']);
@@ -171,7 +171,7 @@ export interface DurableJob {
 export const runDurableJob = async (job: DurableJob, input: unknown, options: RunOptions): Promise<unknown> => {
   const { ref, clock } = job;
   const { signal, withinMs, onProgress } = options;
-  encodeWithin(input, 'input', valueBytesMax);
+  encodeWithSizeLimit(input, 'input', valueBytesMax);
   let lastProgress: unknown;
   const unsubscribe =
     onProgress &&
@@ -187,7 +187,7 @@ export const runDurableJob = async (job: DurableJob, input: unknown, options: Ru
       return unwrapJobResult(await submitUntilFinished(awaitedJob, input, undefined));
     const wait = (deadlineSignal: AbortSignal) => submitUntilFinished(awaitedJob, input, deadlineSignal);
     return unwrapJobResult(
-      await deadline(clock, withinMs ?? noTimeoutMs, wait, { what: `'${ref.id}'`, ...(signal && { signal }) }),
+      await deadline(clock, withinMs ?? infiniteTimeoutMs, wait, { what: `'${ref.id}'`, ...(signal && { signal }) }),
     );
   } finally {
     unsubscribe?.();
@@ -215,7 +215,7 @@ const submitUntilFinished = async (
     // If this process is running the job, wait for it directly. Watching its stored state would cost more than a short
     // job itself.
     const localAttemptEnd = isAccepted ? findLocalAttemptEnd() : undefined;
-    await (localAttemptEnd ?? waitForEnd(ref, isAccepted ? noTimeoutMs : submitRetryMs, signal));
+    await (localAttemptEnd ?? waitForEnd(ref, isAccepted ? infiniteTimeoutMs : submitRetryMs, signal));
   }
 };
 

@@ -1,13 +1,13 @@
 /** The public types of jobs and job pools. */
 
-declare const jobTypes: unique symbol;
+declare const jobTypeBrand: unique symbol;
 
 /** The definition of a job. It carries the input and output types for `pool.run`. */
 export interface JobDefinition<Input = never, Output = unknown> {
   readonly name: string;
   readonly retries: number;
   readonly retriesErrors: boolean;
-  readonly [jobTypes]?: (input: Input) => Output;
+  readonly [jobTypeBrand]?: (input: Input) => Output;
 }
 
 export interface RunOptions {

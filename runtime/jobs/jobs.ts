@@ -83,11 +83,11 @@ export const jobs = <Input, Output>(job: JobDefinition<Input, Output>, options: 
 /** @param getJobActor returns the actor of the durable job with that id */
 export const createPoolHandle = <Input, Output>(
   id: string,
-  findUnit: () => ChildHandle | undefined,
+  findPoolChild: () => ChildHandle | undefined,
   getJobActor: (job: string) => ActorRef<DurableJobMachine>,
 ): Pool<Input, Output> => {
   const requireRunningPool = (): JobPool => {
-    const unit = findUnit();
+    const unit = findPoolChild();
     if (unit instanceof JobPool) return unit;
     throw unit === undefined ? new PoolStoppedError(id) : new UnitStateError(id, 'is not a pool of jobs');
   };

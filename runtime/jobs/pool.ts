@@ -14,7 +14,7 @@ import { runUnattributed } from '../core/instance/attribution.ts';
 import { isInWatchedDispatch } from '../core/instance/watchedDispatch.ts';
 import type { KeyedActors } from '../core/messaging/keyedActors.ts';
 import type { MailboxOptions } from '../core/messaging/mailbox.ts';
-import { markedBuffersOf, transfer } from '../isolation/transfer.ts';
+import { getTransferList, transfer } from '../isolation/transfer.ts';
 import { type Backoff, backoffDelayMs, type ExitReason } from '../supervisor/model.ts';
 import {
   type ChildHandle,
@@ -141,8 +141,8 @@ export class JobPool implements ChildHandle, WorkerHooks {
 
   status(): PoolStatus {
     const workers = this.#workers.map(({ id, isUp, task, incarnation, pid }) => {
-      const stateWithoutTask = isUp ? ('idle' as const) : ('starting' as const);
-      const state = task === undefined ? stateWithoutTask : ('busy' as const);
+      const idleState = isUp ? ('idle' as const) : ('starting' as const);
+      const state = task === undefined ? idleState : ('busy' as const);
       return { id, state, incarnation, pid };
     });
     const retryCount = [...this.#backoffTimers.values()].filter((task) => task !== undefined).length;
@@ -215,7 +215,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
     const { callId, input } = task;
     task.state = 'running';
     try {
-      worker.send(transfer({ type: 'job', call: callId, input }, markedBuffersOf(input)));
+      worker.send(transfer({ type: 'job', call: callId, input }, getTransferList(input)));
     } catch (error) {
       worker.task = undefined;
       task.fail(error, 'failed');
@@ -297,7 +297,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
 
   /** Whether the task still has its input. Buffers that were transferred to a thread are lost with that thread. */
   #hasInput({ input }: Task): boolean {
-    return this.#options.isolation !== 'thread' || markedBuffersOf(input).length === 0;
+    return this.#options.isolation !== 'thread' || getTransferList(input).length === 0;
   }
 
   /** Restarts a worker: at once if a job killed it, and otherwise after a backoff. */

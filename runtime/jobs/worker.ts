@@ -88,14 +88,14 @@ export class Worker implements ChildHooks {
   start(): void {
     this.incarnation++;
     try {
-      this.#unit = runUnattributed(() => this.#createUnit());
+      this.#unit = runUnattributed(() => this.#createIncarnation());
       this.#unit.start?.();
     } catch (error) {
       this.exited(toExitReason(error));
     }
   }
 
-  #createUnit(): ChildHandle {
+  #createIncarnation(): ChildHandle {
     const { job, site: context, ...limits } = this.#options;
     const { id, incarnation } = this;
     return createActorIncarnation(workerDefinition(job), {

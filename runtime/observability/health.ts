@@ -24,7 +24,7 @@ const requestTimeoutMs = 10_000;
 const headerBytesMax = 8_192;
 const secondsPerMs = 1e-3;
 /** Delays are rounded to hundredths of a millisecond. */
-const hundredthsPerMs = 100;
+const roundingFactor = 100;
 
 export interface HealthOptions {
   /** The address to listen on. Default: `127.0.0.1`. */
@@ -161,7 +161,7 @@ const createRoutes = (
 
 const roundedLag = (lagMeter: LoopLagMeter): Readonly<Record<string, number>> =>
   Object.fromEntries(
-    Object.entries(lagMeter.read()).map(([stat, ms]) => [stat, Math.round(ms * hundredthsPerMs) / hundredthsPerMs]),
+    Object.entries(lagMeter.read()).map(([stat, ms]) => [stat, Math.round(ms * roundingFactor) / roundingFactor]),
   );
 
 /** A check that throws results in status 500, even if its error has another status. */
@@ -198,8 +198,8 @@ export const flattenTree = (tree: TreeNode): TreeNode[] => [tree, ...tree.childr
  */
 export const checkTree = (tree: TreeNode): Check => {
   if (tree.status === 'stopped') return { name: 'tree', ready: false, reason: 'stopped' };
-  const storeLoss = tree.checks?.find(({ name, ready }) => name === 'store' && !ready)?.reason;
-  if (storeLoss !== undefined) return { name: 'tree', ready: false, reason: storeLoss };
+  const storeFailureReason = tree.checks?.find(({ name, ready }) => name === 'store' && !ready)?.reason;
+  if (storeFailureReason !== undefined) return { name: 'tree', ready: false, reason: storeFailureReason };
   const [firstNode, ...otherNodes] = flattenTree(tree).filter(({ status }) => transitionalStatuses.has(status));
   if (firstNode === undefined) return { name: 'tree', ready: true };
   // List the children rather than the root, which is in transition whenever one of its children is.

@@ -35,7 +35,7 @@ export class Observers {
   readonly #readView: (id: string) => ReturnType<Destination['peek']>;
   readonly #watchers = new Map<string, Set<Observer>>();
   /** The observers in `#watchers` that want emitted events. */
-  readonly #emittedListeners = new WeakSet<Observer>();
+  readonly #emittedEventObservers = new WeakSet<Observer>();
   readonly #leases = new Map<string, WatchLease>();
 
   /** @param readView returns an actor's state without activating it */
@@ -66,7 +66,7 @@ export class Observers {
     };
     this.#watchers.set(id, watchers);
     watchers.add(guardedObserver);
-    if (wantsEmitted) this.#emittedListeners.add(guardedObserver);
+    if (wantsEmitted) this.#emittedEventObservers.add(guardedObserver);
     this.#updateObservers(id);
     return unwatch;
   }
@@ -99,7 +99,7 @@ export class Observers {
     const { bus } = this.#world;
     const childId = this.#directory.idOf(actor);
     const id = key === undefined ? childId : `${childId}/${idPartOf(actor, key)}`;
-    const isNew = !this.#leases.has(id) || this.#runningUnit(id) === undefined;
+    const isNew = !this.#leases.has(id) || this.#findRunningChild(id) === undefined;
     const currentView = isNew || isNewViewer ? await this.#readView(id) : undefined;
     const lease = this.#leases.get(id) ?? this.#createLease(id, actor, key);
     if (currentView !== undefined) lease.publisher.publishState(currentView);
@@ -149,11 +149,11 @@ export class Observers {
   }
 
   #updateObservers(id: string): void {
-    const wantsEmitted = [...(this.#watchers.get(id) ?? [])].some((observer) => this.#emittedListeners.has(observer));
+    const wantsEmitted = [...(this.#watchers.get(id) ?? [])].some((observer) => this.#emittedEventObservers.has(observer));
     this.#directory.resolve(id)?.watch(this.observerOf(id), wantsEmitted);
   }
 
-  #runningUnit(id: string): ChildHandle | undefined {
+  #findRunningChild(id: string): ChildHandle | undefined {
     return this.#directory.children.get(id)?.current?.unit;
   }
 }

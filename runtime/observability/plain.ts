@@ -5,7 +5,7 @@
  */
 
 import { toHex } from '../../protocol/bytes.ts';
-import { functionText } from '../../protocol/supervisor/withoutSchemas.ts';
+import { describeFunction } from '../../protocol/supervisor/withoutSchemas.ts';
 import { isSecretName, withoutSecrets } from './log/redact.ts';
 
 /** Maximum depth of a displayed value. The limit also terminates cycles. */
@@ -67,8 +67,8 @@ export const toBoundedPlainData = (value: unknown, bytesMax: number, options: Co
   const copy = copier.copy(value, 0);
   if (!copier.isCut) return { value: copy, bytes: bytesMax - copier.remainingBytes, isCut: false };
   // The value is too large. Copy it again with a split budget, so that one large field does not hide the later ones.
-  const splittingCopier = new BoundedCopier(bytesMax, options, { splitsBudget: true });
-  return { value: splittingCopier.copy(value, 0), bytes: bytesMax - splittingCopier.remainingBytes, isCut: true };
+  const fairShareCopier = new BoundedCopier(bytesMax, options, { splitsBudget: true });
+  return { value: fairShareCopier.copy(value, 0), bytes: bytesMax - fairShareCopier.remainingBytes, isCut: true };
 };
 
 class BoundedCopier {
@@ -79,7 +79,7 @@ class BoundedCopier {
   /** What the current field holds. */
   #fieldKind: 'definition' | 'data' | 'secret';
   /** If set, no field takes more than half of the remaining budget, so that later fields are visible too. */
-  readonly #splitsBudget: boolean;
+  readonly #limitsFieldSize: boolean;
   /** The containers that enclose the current value. */
   readonly #ancestors: object[] = [];
 
@@ -88,7 +88,7 @@ class BoundedCopier {
     this.#options = options;
     this.#depthMax = options.depthMax ?? depthMax;
     this.#fieldKind = options.isDefinition ? 'definition' : 'data';
-    this.#splitsBudget = splitsBudget;
+    this.#limitsFieldSize = splitsBudget;
   }
 
   /** Copies a value, leaving at least `reservedBytes` of the budget unused. */
@@ -112,7 +112,7 @@ class BoundedCopier {
       // XState's `and`, `or` and `not` guards list their operands in `guards`, which are copied too.
       const guards: unknown = Reflect.get(value, 'guards');
       return {
-        type: functionText(value),
+        type: describeFunction(value),
         ...(Array.isArray(guards) && { guards: this.#copyList(guards, reservedBytes) }),
       };
     }
@@ -122,7 +122,7 @@ class BoundedCopier {
     if (this.#options.bytes === 'length' && ArrayBuffer.isView(value)) return `${value.byteLength} bytes`;
     if (value instanceof Uint8Array) return this.#copyBytes(value, reservedBytes);
     if (value instanceof Error) return this.#copyError(value, reservedBytes);
-    return elementText(value) ?? this.#copyContainer(value, reservedBytes);
+    return formatDomElement(value) ?? this.#copyContainer(value, reservedBytes);
   }
 
   /** Copies an error. The stack comes last, so that it is the first part to be truncated. */
@@ -182,7 +182,7 @@ class BoundedCopier {
       if (this.#isFull(reservedBytes)) return { ...copy, [ellipsis]: ellipsis };
       const name = this.#copyName(key, reservedBytes);
       const bytesForLaterFields =
-        this.#splitsBudget && index + 1 < keys.length ? (this.remainingBytes - reservedBytes) / 2 : 0;
+        this.#limitsFieldSize && index + 1 < keys.length ? (this.remainingBytes - reservedBytes) / 2 : 0;
       const value = this.#copyField(source, key, reservedBytes + bytesForLaterFields);
       // An assignment to `__proto__` would change the prototype.
       if (key === '__proto__') Object.defineProperty(copy, key, { value, enumerable: true });
@@ -260,7 +260,7 @@ const isList = (value: object): value is Iterable<unknown> =>
   (ArrayBuffer.isView(value) && Symbol.iterator in value);
 
 /** Formats a DOM element as `<button#save>`. Copying it would pull in the whole document. */
-const elementText = (value: object): string | undefined => {
+const formatDomElement = (value: object): string | undefined => {
   const { nodeType, nodeName, id } = value as { nodeType?: unknown; nodeName?: unknown; id?: unknown };
   if (typeof nodeType !== 'number' || typeof nodeName !== 'string') return undefined;
   return `<${nodeName.toLowerCase()}${typeof id === 'string' && id !== '' ? `#${id}` : ''}>`;

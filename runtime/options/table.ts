@@ -6,7 +6,7 @@
 import { shardCounts } from '../../storage/shardCounts.ts';
 import { overflowPolicies } from '../core/messaging/mailbox.ts';
 import { type Backoff, withBackoffDefaults } from '../supervisor/model.ts';
-import { busyAfterMs } from '../watchdog/activityBoard.ts';
+import { busyThresholdMs } from '../watchdog/activityBoard.ts';
 import type { OptionRule, OptionRules } from './check.ts';
 import {
   anything,
@@ -19,12 +19,12 @@ import {
   numberMatching,
   object,
   oneOf,
-  orNumericText,
+  allowNumericString,
   required,
   rule,
   schema,
   text,
-  textList,
+  stringList,
   withSynonyms,
 } from './rules.ts';
 
@@ -47,10 +47,10 @@ const shutdown = rule(
   "must be 'kill', 'infinity' or milliseconds ≥ 0",
   (value) => value === 'kill' || value === 'infinity' || duration.isValid(value),
 );
-const hungAfterMs = orNumericText(
+const hungAfterMs = allowNumericString(
   numberMatching(
-    `must be above ${busyAfterMs}: a shorter delay only means a busy event loop`,
-    (ms) => ms > busyAfterMs,
+    `must be above ${busyThresholdMs}: a shorter delay only means a busy event loop`,
+    (ms) => ms > busyThresholdMs,
   ),
 );
 const withinMs = withSynonyms(lenient(duration), 'timeout', 'timeoutMs');
@@ -75,8 +75,8 @@ const backoffMatching =
   (value: unknown): boolean =>
     value !== null && predicate(withBackoffDefaults(value as Partial<Backoff>));
 
-const jitter = orNumericText(numberMatching('must be between 0 and 1', (fraction) => fraction >= 0 && fraction <= 1));
-const resetAfterMs = orNumericText(numberMatching('must be 0 or more', (ms) => ms >= 0));
+const jitter = allowNumericString(numberMatching('must be between 0 and 1', (fraction) => fraction >= 0 && fraction <= 1));
+const resetAfterMs = allowNumericString(numberMatching('must be 0 or more', (ms) => ms >= 0));
 
 const backoff = {
   ...rule(
@@ -111,7 +111,7 @@ const child = {
 
 /** A function that may be switched off with `null`. */
 const optionalCallback = lenient(callback, (value) => value === null);
-const eventTypes = lenient(textList, (value) => value === null);
+const eventTypes = lenient(stringList, (value) => value === null);
 
 const durable = {
   ...object,
@@ -119,8 +119,8 @@ const durable = {
     version: required(count),
     migrate: lenient(callback),
     renamed: object,
-    except: lenient(textList, Array.isArray),
-    index: lenient(textList),
+    except: lenient(stringList, Array.isArray),
+    index: lenient(stringList),
     unreadable: oneOf('restart', 'refuse'),
     recover: lenient(callback),
   },
@@ -212,7 +212,7 @@ export const optionTable = {
     backoff: keyedBackoff,
     idleMs: numberMatching('must be a positive number of milliseconds', (ms) => Number.isFinite(ms) && ms > 0),
     keepMs,
-    historyMs: orNumericText(
+    historyMs: allowNumericString(
       numberMatching(`must be a number of milliseconds, at least ${historyMsMin}`, (ms) => ms >= historyMsMin),
     ),
     sanitize: lenient(callback),
@@ -224,10 +224,10 @@ export const optionTable = {
     shards,
   },
   failureRule: {
-    states: textList,
-    events: textList,
-    codes: textList,
-    reasons: textList,
+    states: stringList,
+    events: stringList,
+    codes: stringList,
+    reasons: stringList,
     remedy: required(oneOf('restart', 'resume', 'stop', 'escalate')),
   },
 

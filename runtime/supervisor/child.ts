@@ -274,7 +274,7 @@ export class Child implements MailboxHost, DirectoryEntry {
     // Most actors exit synchronously, and then need no shutdown timer.
     if (deadlineMs === undefined || this.current !== current) return;
     this.startTimer(deadlineMs, () => {
-      this.#noteUnresponsive();
+      this.#markUnresponsive();
       onOverdue();
     });
   }
@@ -290,11 +290,11 @@ export class Child implements MailboxHost, DirectoryEntry {
   /** Kills the child because its supervisor is being terminated. */
   killWithSupervisor(): void {
     this.cancelTimer();
-    this.#noteUnresponsive();
+    this.#markUnresponsive();
     this.current?.end('kill');
   }
 
-  #noteUnresponsive(): void {
+  #markUnresponsive(): void {
     if ((this.current?.unit?.machine ?? this.current?.unit) instanceof Instance)
       this.directory.unresponsive.add(this.id);
   }

@@ -31,31 +31,31 @@ export type SupervisorCommand = Extract<SupervisorInput, { readonly type: `comma
  */
 export const commandRejection = (state: SupervisorState, command: SupervisorCommand): CommandRejection | undefined => {
   if (state.phase === 'stopping' || state.phase === 'stopped') return 'stopping';
-  if (command.type === 'command.add') return addRejection(state, command.rules);
+  if (command.type === 'command.add') return findAddRejection(state, command.rules);
   if (command.type === 'command.change') return canChangeRules(state, command.rules) ? undefined : 'notAllowed';
   const { type, id } = command;
   const child = state.children.get(id);
   if (type === 'command.stop' || type === 'command.restart') return child === undefined ? 'notFound' : undefined;
   if (state.rules.strategy === 'dynamic') return 'notAllowed';
   if (child === undefined) return 'notFound';
-  return type === 'command.start' ? startRejection(child) : deleteRejection(child);
+  return type === 'command.start' ? findStartRejection(child) : findDeleteRejection(child);
 };
 
 /**
  * Returns why a child cannot be started, if there is a reason. A child that is being stopped by command may be started
  * again, and then starts as soon as it is down.
  */
-const startRejection = (child: ChildState): CommandRejection | undefined => {
+const findStartRejection = (child: ChildState): CommandRejection | undefined => {
   if (!child.wanted) return undefined;
   return child.status === 'up' || child.status === 'starting' ? 'running' : 'restarting';
 };
 
-const deleteRejection = (child: ChildState): CommandRejection | undefined => {
+const findDeleteRejection = (child: ChildState): CommandRejection | undefined => {
   if (isRunning(child)) return 'running';
   return child.wanted ? 'restarting' : undefined;
 };
 
-const addRejection = (state: SupervisorState, rules: ChildRules): CommandRejection | undefined => {
+const findAddRejection = (state: SupervisorState, rules: ChildRules): CommandRejection | undefined => {
   if (!isValidChild(state.rules, rules)) return 'notAllowed';
   const existingChild = state.children.get(rules.id);
   if (existingChild === undefined) return undefined;

@@ -136,7 +136,7 @@ const handleExited = (
     lastExit: reason,
   };
   const exitedChild: ExitedChild = { beforeExit, afterExit, reason };
-  if (wasMeantToStop(beforeExit)) return [...reportUnexpected(exitedChild), ...markDown(state, afterExit)];
+  if (wasStopRequested(beforeExit)) return [...reportAbnormalStop(exitedChild), ...markDown(state, afterExit)];
   if (!hasFailedToStart(exitedChild)) return handleUnrequestedExit(state, exitedChild, context);
   switch (beforeExit.ifStartFails) {
     case 'restart':
@@ -161,11 +161,11 @@ const hasFailedToStart = ({ beforeExit, reason }: ExitedChild): boolean =>
 /**
  * Whether the child was meant to stop, by command or with its group or supervisor. Such an exit affects no other child.
  */
-const wasMeantToStop = ({ status, recycle, wanted }: ChildState): boolean =>
+const wasStopRequested = ({ status, recycle, wanted }: ChildState): boolean =>
   status === 'stopping' || recycle || !wanted;
 
 /** Reports a child that exited abnormally while it was being stopped. */
-const reportUnexpected = (exitedChild: ExitedChild): Actions => {
+const reportAbnormalStop = (exitedChild: ExitedChild): Actions => {
   const { afterExit, reason } = exitedChild;
   const wasKilled = afterExit.rules.shutdown === 'kill' && reason.type === 'killed';
   return wasKilled || !isAbnormal(reason)
@@ -192,11 +192,11 @@ const shouldRestart = (exitedChild: ExitedChild): boolean => {
 };
 
 const handlePermanentExit = (state: SupervisorState, exitedChild: ExitedChild): Actions => {
-  const removals = markDown(state, { ...exitedChild.afterExit, wanted: false, ifStartFails: 'restart' });
+  const removalActions = markDown(state, { ...exitedChild.afterExit, wanted: false, ifStartFails: 'restart' });
   if (!triggersAutoShutdown(state, exitedChild.beforeExit))
-    return [reportAction(exitedChild, 'stay down'), ...removals];
+    return [reportAction(exitedChild, 'stay down'), ...removalActions];
   beginStop(state, { type: 'shutdown' });
-  return [reportAction(exitedChild, 'end group'), ...removals];
+  return [reportAction(exitedChild, 'end group'), ...removalActions];
 };
 
 /**
@@ -355,9 +355,9 @@ const advance = (state: SupervisorState): Actions => {
 const advanceIndependently = (state: SupervisorState): Actions => {
   const { toStop, toStart, toStartFirst, counts } = state.children;
   if (state.phase === 'stopping' && counts.running === 0) return finishStop(state);
-  const firstStart = counts.startingFirst === 0 ? toStartFirst.first : undefined;
-  if (toStop.size + toStart.size === 0 && firstStart === undefined) return noActions;
-  const childrenToStart = firstStart === undefined ? toStart.all() : [...toStart.all(), firstStart];
+  const nextInitialChild = counts.startingFirst === 0 ? toStartFirst.first : undefined;
+  if (toStop.size + toStart.size === 0 && nextInitialChild === undefined) return noActions;
+  const childrenToStart = nextInitialChild === undefined ? toStart.all() : [...toStart.all(), nextInitialChild];
   return [
     ...toStop.all().map((child) => markStopping(state, child)),
     ...childrenToStart.map((child) => markStarting(state, child)),
@@ -374,12 +374,12 @@ const finishStop = (state: SupervisorState): Actions => {
  * all children with `one_for_all`.
  */
 const firstToStart = ({ rules, children }: SupervisorState): ChildState | undefined => {
-  const nextRestart = children.toStart.first;
+  const nextChildToRestart = children.toStart.first;
   const firstStart = children.toStartFirst.first;
   const nextChild =
-    nextRestart === undefined || (firstStart !== undefined && firstStart.position < nextRestart.position)
+    nextChildToRestart === undefined || (firstStart !== undefined && firstStart.position < nextChildToRestart.position)
       ? firstStart
-      : nextRestart;
+      : nextChildToRestart;
   const firstInBackoff = children.waiting.first;
   if (nextChild === undefined || firstInBackoff === undefined) return nextChild;
   return rules.strategy === 'rest_for_one' && nextChild.position < firstInBackoff.position ? nextChild : undefined;

@@ -4,7 +4,7 @@
  * JavaScript.
  */
 import type { AnyStateMachine } from 'xstate';
-import { machineProblem } from '../core/definition/define.ts';
+import { findMachineProblem } from '../core/definition/define.ts';
 import { eventTypesOf } from '../core/definition/machineNames.ts';
 import { DefinitionError, type DefinitionFault } from '../core/errors.ts';
 import { invalidModuleMessage, isModuleUrl } from '../isolation/builtModule.ts';
@@ -123,7 +123,7 @@ export const checkChildName = (supervisor: string, name: string): void => {
 };
 
 /** Returns a fault unless `isValid` is true. */
-const faultUnless = (isValid: boolean, path: string, message: string): DefinitionFault[] =>
+const checkCondition = (isValid: boolean, path: string, message: string): DefinitionFault[] =>
   isValid ? [] : [{ path, message }];
 
 const withPathPrefix = (prefix: string, faults: readonly DefinitionFault[]): DefinitionFault[] =>
@@ -137,17 +137,17 @@ const validateSupervisor = (definition: SupervisorDefinition, path: string): Def
   const isDynamic = strategy === 'dynamic';
   return [
     ...withPathPrefix(path, findOptionFaults(name, definition, optionTable.defineSupervisor)),
-    ...faultUnless(
+    ...checkCondition(
       !isDynamic || children.length === 0,
       `${path}children`,
       'must be empty: dynamic children are added later',
     ),
-    ...faultUnless(
+    ...checkCondition(
       !isDynamic || (autoShutdown ?? 'never') === 'never',
       `${path}autoShutdown`,
       'must be never: dynamic children cannot be significant',
     ),
-    ...faultUnless(isDynamic || template === undefined, `${path}template`, 'is for dynamic supervisors only'),
+    ...checkCondition(isDynamic || template === undefined, `${path}template`, 'is for dynamic supervisors only'),
     ...children.flatMap((child, index) => validateChild(definition, child, `${path}children[${index}]`)),
     ...(template === undefined ? [] : validateChild(definition, template, `${path}template`)),
   ];
@@ -159,7 +159,7 @@ const validateUniqueNames = (definition: SupervisorDefinition): DefinitionFault[
   return namesWithPaths(definition, '').flatMap(({ name, path }) => {
     const earlierPath = pathByName.get(name);
     if (earlierPath === undefined) pathByName.set(name, path);
-    return faultUnless(
+    return checkCondition(
       earlierPath === undefined,
       path,
       `has the name '${name}', which is already used by ${earlierPath}`,
@@ -181,13 +181,13 @@ const validateChild = (supervisor: SupervisorDefinition, child: ChildDefinition,
   const { definition, options } = child ?? {};
   if (typeof definition !== 'object' || typeof options !== 'object')
     return [{ path, message: 'must be created with actor(), keyed(), supervisor() or a similar function' }];
-  if (machineProblem(definition) === undefined)
+  if (findMachineProblem(definition) === undefined)
     return [{ path, message: 'contains a bare machine: wrap it in defineActor({ name, machine })' }];
-  const namedOptions = { ...options, name: options.name ?? definition.name ?? '' };
+  const optionsWithName = { ...options, name: options.name ?? definition.name ?? '' };
   const rules = child.kind === 'actor' ? optionTable.actor : optionTable.child;
   return [
     ...validateChildKind(child, path),
-    ...withPathPrefix(`${path}.`, findOptionFaults<ChildOptions>(definition.name, namedOptions, rules)),
+    ...withPathPrefix(`${path}.`, findOptionFaults<ChildOptions>(definition.name, optionsWithName, rules)),
     ...validateFailureRules(child, path),
     ...validateSignificance(supervisor, options, path),
   ];
@@ -200,7 +200,7 @@ const validateChildKind = (child: ChildDefinition, path: string): DefinitionFaul
     case 'supervisor':
       return [
         ...validateSupervisor(child.definition, `${path}.`),
-        ...faultUnless(
+        ...checkCondition(
           !isIsolated,
           `${path}.isolation`,
           'is for actors only: set it on the actors under this supervisor',
@@ -209,7 +209,7 @@ const validateChildKind = (child: ChildDefinition, path: string): DefinitionFaul
     case 'program':
       if (promoteAfter !== undefined)
         return [{ path: `${path}.promoteAfter`, message: 'is only for children created with actor()' }];
-      return faultUnless(
+      return checkCondition(
         !isIsolated,
         `${path}.isolation`,
         'is for actors only: a program child already runs as a separate process',
@@ -217,12 +217,12 @@ const validateChildKind = (child: ChildDefinition, path: string): DefinitionFaul
     case 'actor':
       return [
         ...validateMachine(child.definition.machine, path),
-        ...faultUnless(
+        ...checkCondition(
           !isIsolated || typeof child.definition.module === 'string',
           `${path}.module`,
           'is missing: an actor in a thread or process needs `module: import.meta.url`',
         ),
-        ...faultUnless(
+        ...checkCondition(
           !isIsolated || typeof child.definition.module !== 'string' || isModuleUrl(child.definition.module),
           `${path}.module`,
           invalidModuleMessage(String(child.definition.module)),
@@ -234,7 +234,7 @@ const validateChildKind = (child: ChildDefinition, path: string): DefinitionFaul
 };
 
 const validateMachine = (machine: unknown, path: string): DefinitionFault[] => {
-  const message = machineProblem(machine);
+  const message = findMachineProblem(machine);
   return message === undefined ? [] : [{ path: `${path}.machine`, message }];
 };
 
@@ -247,17 +247,17 @@ const validateSignificance = (
   if (significant !== true) return [];
   const { autoShutdown = 'never', strategy } = supervisor;
   return [
-    ...faultUnless(
+    ...checkCondition(
       (restart ?? 'permanent') !== 'permanent',
       `${path}.significant`,
       'must be false: a permanent child is always restarted',
     ),
-    ...faultUnless(
+    ...checkCondition(
       autoShutdown !== 'never',
       `${path}.significant`,
       'needs a supervisor with autoShutdown `any` or `all`',
     ),
-    ...faultUnless(
+    ...checkCondition(
       strategy !== 'dynamic',
       `${path}.significant`,
       'must be false: a dynamic child cannot be significant',
@@ -277,17 +277,17 @@ const validateFailureRule = (child: ChildDefinition, rule: FailureRule, path: st
   const faults = findOptionFaults(child.definition.name, rule, optionTable.failureRule);
   if (faults.length > 0) return withPathPrefix(`${path}.`, faults);
   const machine =
-    child.kind === 'actor' && machineProblem(child.definition.machine) === undefined
+    child.kind === 'actor' && findMachineProblem(child.definition.machine) === undefined
       ? child.definition.machine
       : undefined;
   return [
-    ...faultUnless(
+    ...checkCondition(
       rule.remedy !== 'resume' || child.kind === 'actor',
       `${path}.remedy`,
       'must not be resume: only actors have a state to resume',
     ),
     ...(rule.reasons ?? []).flatMap((reason) =>
-      faultUnless(exitReasonRule.isValid(reason), `${path}.reasons`, exitReasonRule.expected),
+      checkCondition(exitReasonRule.isValid(reason), `${path}.reasons`, exitReasonRule.expected),
     ),
     ...(machine === undefined ? [] : validateRuleNames(machine, rule, path)),
   ];

@@ -44,7 +44,7 @@ export interface Destination {
 }
 
 /** What a destination needs from a supervised child. */
-export interface AddressedChild {
+export interface DestinationChild {
   readonly id: string;
   readonly baseDefinition: ChildDefinition;
   readonly hasKeys: boolean;
@@ -64,17 +64,17 @@ export interface DurableExtension {
   /** Encodes a key as the last segment of an actor id. Different keys never have the same encoding. */
   idPartOf(actor: string, key: string): string;
   /** Returns the destination of one keyed actor, or undefined while the child that hosts it is not running. */
-  keyedDestination(host: AddressedChild, idPart: string): Destination | undefined;
-  singletonDestination(child: AddressedChild): Destination;
+  keyedDestination(host: DestinationChild, idPart: string): Destination | undefined;
+  singletonDestination(child: DestinationChild): Destination;
   /** Reads the stored result of a durable actor that has finished. */
   finalViewOf(id: string, definition: AnyDefinition): MachineView | undefined;
 }
 
 /** Adapts a supervised child, and the optional members of its `ChildHandle`, to a destination. */
 export class ChildDestination implements Destination {
-  protected readonly child: AddressedChild;
+  protected readonly child: DestinationChild;
 
-  constructor(child: AddressedChild) {
+  constructor(child: DestinationChild) {
     this.child = child;
   }
 
@@ -137,7 +137,7 @@ export class ChildDestination implements Destination {
   }
 }
 
-const notRunningMessage = ({ startsInMs, lastExit }: AddressedChild): string => {
+const notRunningMessage = ({ startsInMs, lastExit }: DestinationChild): string => {
   if (startsInMs === undefined) return 'is not running';
   const exitNote = lastExit === undefined ? '' : `, after ${describeExit(lastExit)}`;
   return `is not running: it starts again in ${startsInMs} ms${exitNote}`;

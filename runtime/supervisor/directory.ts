@@ -15,11 +15,11 @@ import {
 import { type Addressee, DeadLetters } from '../system/deadLetters.ts';
 import { Notices } from '../system/notices.ts';
 import type { RuntimeWorld } from '../world/runtimeWorld.ts';
-import type { AddressedChild, Destination, DurableExtension } from './destination.ts';
+import type { DestinationChild, Destination, DurableExtension } from './destination.ts';
 import { type ChildDefinition, childNameOf, leafChildrenOf } from './tree.ts';
 
 /** What the directory needs from a child in order to route messages to it. */
-export interface DirectoryEntry extends AddressedChild {
+export interface DirectoryEntry extends DestinationChild {
   readonly destination: Destination;
 }
 

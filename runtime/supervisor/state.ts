@@ -111,7 +111,7 @@ const needsStart: ChildPredicate = ({ status, wanted, ifStartFails }) =>
 /** Only a static child that has never been up has the policy `give up`, so that policy identifies a first start. */
 const needsFirstStart: ChildPredicate = ({ status, wanted, ifStartFails }) =>
   wanted && status === 'down' && ifStartFails === 'give up';
-const isStartingFirst: ChildPredicate = ({ status, ifStartFails }) =>
+const isInFirstStart: ChildPredicate = ({ status, ifStartFails }) =>
   status === 'starting' && ifStartFails === 'give up';
 
 /**
@@ -175,7 +175,7 @@ export class ChildStates {
   #updateCounts(child: ChildState | undefined, delta: 1 | -1): void {
     if (child === undefined) return;
     if (child.status === 'starting') this.counts.starting += delta;
-    if (isStartingFirst(child)) this.counts.startingFirst += delta;
+    if (isInFirstStart(child)) this.counts.startingFirst += delta;
     if (child.status === 'stopping') this.counts.stopping += delta;
     if (isRunning(child)) this.counts.running += delta;
   }

@@ -48,7 +48,7 @@ import {
 } from './tree.ts';
 import { toSupervisorView, toTreeNode, transitionsBetween } from './views.ts';
 
-export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
+export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
   readonly id: string;
   readonly world: RuntimeWorld;
   readonly directory: Directory<Child>;
@@ -112,7 +112,7 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
 
   /** Creates a supervisor below this one. */
   createNestedSupervisor(definition: SupervisorDefinition, id: string, hooks: ChildHooks): ChildHandle {
-    return new SupervisorUnit(definition, id, this.world, hooks, this.directory);
+    return new RunningSupervisor(definition, id, this.world, hooks, this.directory);
   }
 
   // ── Commands ──────────────────────────────────────────────────────────────
@@ -133,8 +133,8 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
     this.input(input);
     // If this cancels a group restart, the other members of the group stay down too.
     const { strategy } = this.#definition;
-    const isGroup = strategy === 'one_for_all' || strategy === 'rest_for_one';
-    const affectedChildren = type === 'command.stop' && isGroup ? this.#children.values() : [child];
+    const restartsAsGroup = strategy === 'one_for_all' || strategy === 'rest_for_one';
+    const affectedChildren = type === 'command.stop' && restartsAsGroup ? this.#children.values() : [child];
     for (const affectedChild of affectedChildren) affectedChild.closeIfDown();
   }
 
@@ -428,7 +428,7 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
     return this.hasExited ? undefined : this.state.children.get(name);
   }
 
-  childUnit(name: string): ChildHandle | undefined {
+  childHandle(name: string): ChildHandle | undefined {
     return this.#children.get(name)?.current?.unit;
   }
 
@@ -446,7 +446,7 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
   /** Predicts what would happen if the named child exited now. The default reason is an error in its current state. */
   explain(name: string, reason?: ExitReason): ExitPrediction | undefined {
     // The error code and the event are left empty, because neither is known.
-    const crashLocation = { state: this.childUnit(name)?.view().state ?? '', event: '' };
+    const crashLocation = { state: this.childHandle(name)?.view().state ?? '', event: '' };
     return explainExit(
       this.state,
       name,

@@ -235,10 +235,10 @@ export interface BlastRadius {
  * The number of remaining restarts that counts as unlimited. Backoff prevents a child from using this many within one
  * period.
  */
-const unlimitedThreshold = 1_000;
+const unlimitedRestartsThreshold = 1_000;
 
 /** Returns whether so many restarts remain that the supervisor never escalates in practice. */
-export const isUnlimited = (remainingRestarts: number): boolean => remainingRestarts >= unlimitedThreshold;
+export const isUnlimited = (remainingRestarts: number): boolean => remainingRestarts >= unlimitedRestartsThreshold;
 
 const noEffect: ExitPrediction = { restarts: [], stops: [], exit: undefined, remaining: 0 };
 
@@ -247,7 +247,7 @@ export const blastRadius = (child: Child, reason?: ExitReason): BlastRadius => {
   const prediction = child.supervisor.explain(child.name, reason) ?? noEffect;
   const { exit, remaining: remainingRestarts } = prediction;
   const escalates = exit !== undefined;
-  const parent = escalates ? supervisorAsChild(child) : undefined;
+  const parent = escalates ? findParentEntry(child) : undefined;
   if (escalates && parent === undefined) return wholeTreeBlastRadius(child, prediction);
   const { restarts, stops } = parent === undefined ? withDescendants(child, prediction) : blastRadius(parent, exit);
   return {
@@ -261,7 +261,7 @@ export const blastRadius = (child: Child, reason?: ExitReason): BlastRadius => {
 };
 
 /** Returns the child entry of this child's supervisor, or undefined for the root supervisor. */
-const supervisorAsChild = ({ supervisor, directory }: Child): Child | undefined => {
+const findParentEntry = ({ supervisor, directory }: Child): Child | undefined => {
   const entry = directory.children.get(supervisor.id);
   return entry?.current?.unit === supervisor ? entry : undefined;
 };
@@ -302,9 +302,9 @@ const summarizeBlastRadius = (
   if (restarts.length + stops.length === 0 && child.current === undefined) return describeStopped(child);
   const otherRestartIds = restarts.filter((otherId) => otherId !== id);
   const stoppedIds = stops.filter((otherId) => otherId !== id);
-  const ownOutcome = restarts.includes(id) ? `${id} would restart` : `${id} would stay down`;
+  const outcomeText = restarts.includes(id) ? `${id} would restart` : `${id} would stay down`;
   const parts = [
-    exit === undefined ? ownOutcome : `${ownOutcome}, because ${supervisor.id} would give up`,
+    exit === undefined ? outcomeText : `${outcomeText}, because ${supervisor.id} would give up`,
     otherRestartIds.length > 0 ? `${otherRestartIds.join(', ')} would also restart` : '',
     stoppedIds.length > 0 ? `${stoppedIds.join(', ')} would stop permanently` : '',
     exit !== undefined || restarts.length === 0 ? '' : describeRestartBudget(supervisor.id, remainingRestarts),

@@ -18,7 +18,7 @@ import { checkOptions } from '../options/check.ts';
 import { nameLengthMax, optionTable } from '../options/table.ts';
 import type { ChildOutcome } from '../supervisor/child.ts';
 import { type ExitReason, isAbnormal } from '../supervisor/model.ts';
-import type { SupervisorUnit } from '../supervisor/supervisor.ts';
+import type { RunningSupervisor } from '../supervisor/supervisor.ts';
 import {
   type ActorChild,
   type ChildDefinition,
@@ -38,7 +38,7 @@ import type { ProgramWorld } from '../world/programWorld.ts';
 import type { CreateSystemOptions } from './createSystemOptions.ts';
 import type { DeadLetterQuery, RecentDeadLetters } from './deadLetters.ts';
 import type { SystemInternals } from './internals.ts';
-import { type StorageChoice, warnIfStoreMissing } from './missingStore.ts';
+import { type SystemStorageOptions, warnIfStoreMissing } from './missingStore.ts';
 import type { Notice } from './notices.ts';
 import { forceExitSoon, ignoreRepeatedSignals, isHandlingSignal, ProcessLifetime } from './processExit.ts';
 import { type ActorRef, createActorRef } from './ref.ts';
@@ -88,7 +88,7 @@ const startAndWait = (
 export class ActorSystem {
   readonly #world: ProgramWorld;
   readonly #system: System;
-  readonly #storageChoice: StorageChoice;
+  readonly #storageOptions: SystemStorageOptions;
   readonly #exited: Promise<ExitReason>;
   readonly #lifetime: ProcessLifetime;
   readonly #stopController = new AbortController();
@@ -107,7 +107,7 @@ export class ActorSystem {
   ) {
     this.#lifetime = new ProcessLifetime(customWorld === undefined ? tree.name : undefined, staysUp);
     this.#world = world;
-    this.#storageChoice = { store, nats, world: customWorld };
+    this.#storageOptions = { store, nats, world: customWorld };
     const system = new System({ world, tree, metered, onExit: () => {}, logsSlowDispatches: log !== undefined });
     const cleanupSkipped = new Promise<void>((resolve) => {
       this.#skipCleanup = resolve;
@@ -314,7 +314,7 @@ export class ActorSystem {
       // A malformed child may have no name, so the name is read only after `add` has checked it.
       const getId = (): string => this.#toFullId(childNameOf(child));
       await startAndWait(getId, (onSettled) => supervisor.add(child, onSettled));
-      warnIfStoreMissing(child, this.#storageChoice);
+      warnIfStoreMissing(child, this.#storageOptions);
       return createActorRef(this.#system, getId());
     }
     checkOptions('startChild', child, optionTable.startChild);
@@ -360,7 +360,7 @@ export class ActorSystem {
    */
   changeChildren(parent: SupervisorSelector, definition: SupervisorDefinition): void {
     this.#findSupervisor(parent).change(definition);
-    warnIfStoreMissing(supervisorChild(definition), this.#storageChoice);
+    warnIfStoreMissing(supervisorChild(definition), this.#storageOptions);
   }
 
   /** Lists a supervisor's children in reverse start order (OTP `which_children`). `parent` defaults to the root. */
@@ -406,7 +406,7 @@ export class ActorSystem {
     return idOrName.includes('/') ? idOrName : this.#system.idOf(idOrName);
   }
 
-  #findSupervisor(parent: SupervisorSelector | undefined): SupervisorUnit {
+  #findSupervisor(parent: SupervisorSelector | undefined): RunningSupervisor {
     const { name } = this.#world.identity;
     const root = this.#system.supervisor(name);
     const idOrName = typeof parent === 'object' ? parent.name : (parent ?? name);

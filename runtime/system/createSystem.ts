@@ -15,13 +15,13 @@ import { warnOnce } from '../options/warnings.ts';
 import { checkNesting, checkSupervisor, defineSupervisor } from '../supervisor/defineSupervisor.ts';
 import { type ChildDefinition, type SupervisorDefinition, supervisor as supervisorChild } from '../supervisor/tree.ts';
 import { warnNotInspectable } from '../world/inspection.ts';
-import { type OpenWorld, openWorld } from '../world/libraryWorld.ts';
+import { type WorldHandle, openWorld } from '../world/libraryWorld.ts';
 import { ActorSystem } from './actorSystem.ts';
 import type { CreateSystemOptions } from './createSystemOptions.ts';
 import { warnIfModuleMissing } from './missingModules.ts';
 import { warnIfStoreMissing } from './missingStore.ts';
 import { trackSignals } from './processExit.ts';
-import { attributeStrayErrors } from './strayErrors.ts';
+import { attributeUncaughtErrors } from './strayErrors.ts';
 
 /** The short form of the options, with `children` instead of `tree`. */
 interface OptionsWithChildren extends Omit<CreateSystemOptions, 'tree'> {
@@ -64,7 +64,7 @@ const startSystem = async (options: CreateSystemOptions): Promise<ActorSystem> =
   warnIfModuleMissing(supervisorChild(options.tree));
   const { world, close } = await resolveWorld(options);
   autoRunDueCallbacks(world.clock);
-  const stopAttributingErrors = options.attributeErrors === false ? doNothing : attributeStrayErrors();
+  const stopAttributingErrors = options.attributeErrors === false ? doNothing : attributeUncaughtErrors();
   const untrackSignals = options.world === undefined ? trackSignals() : doNothing;
   const cleanUp = async (): Promise<void> => {
     // Keep attributing errors for two more turns of the real event loop: exceptions from exiting actors arrive in the
@@ -85,7 +85,7 @@ const startedOnImportMessage =
 const doNothing = (): void => {};
 
 /** Opens a World, unless the caller supplied one. A supplied World is closed by the caller. */
-const resolveWorld = async (options: CreateSystemOptions): Promise<OpenWorld> => {
+const resolveWorld = async (options: CreateSystemOptions): Promise<WorldHandle> => {
   const { tree, namespace, world: customWorld } = options;
   if (customWorld !== undefined && options.inspect) warnNotInspectable('it has a custom World');
   // A supplied World keeps its own service identity, unless a namespace is given.

@@ -97,8 +97,8 @@ export class DeadLetters {
 
   list({ limit = defaultLimit, id }: DeadLetterQuery = {}): RecentDeadLetters {
     const oldestIndex = this.#total % deadLettersMax;
-    const lettersByAge = [...this.#ringBuffer.slice(oldestIndex), ...this.#ringBuffer.slice(0, oldestIndex)];
-    const retainedLetters = this.#total <= deadLettersMax ? this.#ringBuffer : lettersByAge;
+    const oldestFirst = [...this.#ringBuffer.slice(oldestIndex), ...this.#ringBuffer.slice(0, oldestIndex)];
+    const retainedLetters = this.#total <= deadLettersMax ? this.#ringBuffer : oldestFirst;
     const matchingLetters = id === undefined ? retainedLetters : retainedLetters.filter(({ to }) => to === id);
     const firstIndex = Math.max(0, matchingLetters.length - limit);
     return {

@@ -27,10 +27,10 @@ export const request = (
   checkRequest(event, options);
   const { until, withinMs = until === undefined ? undefined : defaultUntilTimeoutMs } = options;
   if (withinMs === undefined) return requestKeyedActor(target, event, options);
-  return requestWithin(tree, id, target, event, { ...options, withinMs });
+  return requestWithTimeout(tree, id, target, event, { ...options, withinMs });
 };
 
-const requestWithin = async (
+const requestWithTimeout = async (
   tree: RunningTree,
   id: string,
   target: KeyedActorTarget,
@@ -38,16 +38,16 @@ const requestWithin = async (
   options: RequestOptions & { readonly withinMs: number },
 ): Promise<RequestOutcome> => {
   const { until, withinMs } = options;
-  const isReached = until === undefined ? undefined : toStatePredicate(target.actors.definition.machine, until);
+  const isTargetState = until === undefined ? undefined : toStatePredicate(target.actors.definition.machine, until);
   /** The last state that was seen after the event. */
   let lastView: MachineView | undefined;
   const matchView = (view: MachineView): MachineView | undefined => {
     lastView = view;
-    return view.status === 'done' || isReached?.(publicView(view)) ? view : undefined;
+    return view.status === 'done' || isTargetState?.(publicView(view)) ? view : undefined;
   };
   const sendAndWait = async (check: typeof matchView, signal: AbortSignal): Promise<RequestOutcome> => {
     const outcome = await requestKeyedActor(target, event, options);
-    if (outcome.outcome !== 'handled' || isReached === undefined || signal.aborted) return outcome;
+    if (outcome.outcome !== 'handled' || isTargetState === undefined || signal.aborted) return outcome;
     const view = check(outcome.view as unknown as MachineView) ?? (await waitFor(tree, id, check, signal));
     return withView({ ...outcome }, () => view);
   };

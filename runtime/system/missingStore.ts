@@ -6,9 +6,9 @@ import { warnOnce } from '../options/warnings.ts';
 import { type ChildDefinition, leafChildrenOf } from '../supervisor/tree.ts';
 
 /** The options of `createSystem` that determine where state is stored. */
-export type StorageChoice = Readonly<Partial<Record<'store' | 'nats' | 'world', unknown>>>;
+export type SystemStorageOptions = Readonly<Partial<Record<'store' | 'nats' | 'world', unknown>>>;
 
-export const warnIfStoreMissing = (child: ChildDefinition, { store, nats, world }: StorageChoice): void => {
+export const warnIfStoreMissing = (child: ChildDefinition, { store, nats, world }: SystemStorageOptions): void => {
   if (store !== undefined || world !== undefined) return;
   const needsStore = ({ kind, definition }: ChildDefinition): boolean => {
     if (kind === 'actor') return definition.durable !== undefined;

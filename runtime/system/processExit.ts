@@ -80,7 +80,7 @@ export class ProcessLifetime {
   readonly #treeName: string | undefined;
   readonly #keepsProcessAlive: boolean;
   #hasExited = false;
-  #wasExitedRead = false;
+  #isExitObserved = false;
   /** Whether `exited` is being awaited, which keeps the process alive. */
   #isAwaited = false;
   #keepAliveTimer: Timer | undefined;
@@ -101,7 +101,7 @@ export class ProcessLifetime {
   trackExited<T>(exited: Promise<T>): Promise<T> {
     if (unobservedFailures.delete(this) && unobservedFailures.size === 0) process.off('exit', onExit);
     if (this.#hasExited) return exited;
-    this.#wasExitedRead = true;
+    this.#isExitObserved = true;
     const trackingPromise = AwaitTrackingPromise.resolve(exited) as AwaitTrackingPromise<T>;
     trackingPromise.onAwaited = () => {
       this.#isAwaited = true;
@@ -130,7 +130,7 @@ export class ProcessLifetime {
     this.#hasExited = true;
     if (this.#keepAliveTimer !== undefined) createClock().cancel(this.#keepAliveTimer);
     if (runningSystems.delete(this) && runningSystems.size === 0) process.off('beforeExit', onBeforeExit);
-    if (hasFailed && !this.#wasExitedRead) registerLifetime(unobservedFailures, this, 'exit', onExit);
+    if (hasFailed && !this.#isExitObserved) registerLifetime(unobservedFailures, this, 'exit', onExit);
   }
 }
 
@@ -167,7 +167,7 @@ const shutdownSignals: ReadonlySet<string | symbol> = new Set(['SIGINT', 'SIGTER
  */
 const consumedSignals = new Set<string>();
 let isInSignalHandler = false;
-let trackerCount = 0;
+let signalTrackerCount = 0;
 
 const ignoreSignal = (): void => {};
 
@@ -182,18 +182,18 @@ const onListenerRemoved = (event: string | symbol, listener: unknown): void => {
 
 /** Tracks which signals the application handles, until the returned function is called. */
 export const trackSignals = (): (() => void) => {
-  if (trackerCount++ === 0) process.on('removeListener', onListenerRemoved);
+  if (signalTrackerCount++ === 0) process.on('removeListener', onListenerRemoved);
   let isReleased = false;
   return () => {
     if (isReleased) return;
     isReleased = true;
-    trackerCount--;
-    if (trackerCount === 0) process.off('removeListener', onListenerRemoved);
+    signalTrackerCount--;
+    if (signalTrackerCount === 0) process.off('removeListener', onListenerRemoved);
   };
 };
 
 /** Whether another system is running in this process. */
-const hasRunningSystem = (): boolean => trackerCount > 0;
+const hasRunningSystem = (): boolean => signalTrackerCount > 0;
 
 /** Returns whether a signal listener that the application added with `process.once` is running now. */
 export const isHandlingSignal = (): boolean => isInSignalHandler;

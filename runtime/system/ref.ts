@@ -5,7 +5,7 @@ import { UnitStateError } from '../core/errors.ts';
 import { type MachineView, publicView, type View } from '../core/machine/view.ts';
 import type { SendResult } from '../core/messaging/mailbox.ts';
 import type { Recipient } from '../core/messaging/recipient.ts';
-import { checkComplete } from '../isolation/serialization.ts';
+import { assertNoMissingParts } from '../isolation/serialization.ts';
 import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
 import { request } from './keyedRequest.ts';
@@ -93,7 +93,7 @@ class TreeActorRef<M extends AnyStateMachine> implements ActorRef<M> {
 
   async snapshot(): Promise<View<M>> {
     const view = publicView<M>(await this.#tree.look(this.id));
-    checkComplete(view.context);
+    assertNoMissingParts(view.context);
     return view;
   }
 

@@ -12,13 +12,13 @@ import { FactBoard } from '../core/messaging/facts.ts';
 import type { KeyedActors, KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import { checkEvent, type SendResult } from '../core/messaging/mailbox.ts';
 import { createDurableExtension } from '../durable/destinations.ts';
-import { IsolatedUnit } from '../isolation/isolatedUnit.ts';
+import { IsolatedChild } from '../isolation/isolatedUnit.ts';
 import { Observers } from '../observability/observers.ts';
 import type { Child } from '../supervisor/child.ts';
 import type { Destination } from '../supervisor/destination.ts';
 import { Directory } from '../supervisor/directory.ts';
 import type { ExitReason } from '../supervisor/model.ts';
-import { SupervisorUnit } from '../supervisor/supervisor.ts';
+import { RunningSupervisor } from '../supervisor/supervisor.ts';
 import type { ChildHooks, SupervisorDefinition } from '../supervisor/tree.ts';
 import { type BlastRadius, blastRadius } from '../supervisor/views.ts';
 import { MemoStore } from '../world/memory.ts';
@@ -44,7 +44,7 @@ export class RunningTree {
   /** The observers of the children, both local subscribers and remote viewers. */
   readonly watching: Observers;
   protected readonly directory: Directory<Child>;
-  protected readonly root: SupervisorUnit;
+  protected readonly root: RunningSupervisor;
   protected isStopping = false;
   readonly #world: World;
   readonly #startedAtMs: number;
@@ -81,7 +81,7 @@ export class RunningTree {
       this.watching.forget(id);
       this.notices.forget(id);
     };
-    this.root = new SupervisorUnit(tree, name, runtimeWorld, hooks, this.directory);
+    this.root = new RunningSupervisor(tree, name, runtimeWorld, hooks, this.directory);
   }
 
   get clock(): Clock {
@@ -156,10 +156,10 @@ export class RunningTree {
    * Returns the running supervisor with this id. The node's name refers to the root.
    * @throws if the id is not a child of this tree
    */
-  supervisor(id: string): SupervisorUnit {
+  supervisor(id: string): RunningSupervisor {
     if (id === this.root.id) return this.root;
     const unit = this.child(id).current?.unit;
-    if (unit instanceof SupervisorUnit) return unit;
+    if (unit instanceof RunningSupervisor) return unit;
     throw new UnitStateError(id, unit === undefined ? 'is not running' : 'is not a supervisor');
   }
 
@@ -225,7 +225,7 @@ export class RunningTree {
     const { mailbox, current } = this.child(id);
     if (mailbox.depth > 0 || (current?.unit?.inFlight ?? 0) > 0) return false;
     const unit = current?.unit?.machine ?? current?.unit;
-    return (unit instanceof Instance || unit instanceof IsolatedUnit) && unit.isQuiescent();
+    return (unit instanceof Instance || unit instanceof IsolatedChild) && unit.isQuiescent();
   }
 
   /** Lists the most recent dead letters. */

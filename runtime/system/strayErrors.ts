@@ -15,7 +15,7 @@ const rejectionEvent = 'unhandledRejection';
 let systemCount = 0;
 
 /** Attributes stray errors to the actors that cause them, until the returned function is called. */
-export const attributeStrayErrors = (): (() => void) => {
+export const attributeUncaughtErrors = (): (() => void) => {
   if (systemCount++ === 0) {
     process.on('uncaughtExceptionMonitor', onUncaught);
     process.on('newListener', onListenersChanged).on('removeListener', onListenersChanged);
@@ -32,15 +32,15 @@ export const attributeStrayErrors = (): (() => void) => {
   };
 };
 
-/** Like `attributeStrayErrors`, but also passes errors that no actor caused to `onUnattributed`. */
+/** Like `attributeUncaughtErrors`, but also passes errors that no actor caused to `onUnattributed`. */
 export const installCrashHandlers = (onUnattributed: (error: unknown) => void): (() => void) => {
-  const release = attributeStrayErrors();
-  const onStrayError = (error: unknown): void => {
+  const release = attributeUncaughtErrors();
+  const onUncaughtError = (error: unknown): void => {
     if (currentAttributionTarget() === undefined) onUnattributed(error);
   };
-  process.on('uncaughtException', onStrayError).on(rejectionEvent, onStrayError);
+  process.on('uncaughtException', onUncaughtError).on(rejectionEvent, onUncaughtError);
   return () => {
-    process.off('uncaughtException', onStrayError).off(rejectionEvent, onStrayError);
+    process.off('uncaughtException', onUncaughtError).off(rejectionEvent, onUncaughtError);
     release();
   };
 };
@@ -52,7 +52,7 @@ const onUncaught = (error: unknown, origin: NodeJS.UncaughtExceptionOrigin): voi
   const incarnation = currentAttributionTarget();
   const isRejection = origin === rejectionEvent;
   if (incarnation === undefined) {
-    if (isRejection && isAttributedToRejecter && process.listenerCount('uncaughtException') === 0) printRejectionHint();
+    if (isRejection && usesRejectingContext && process.listenerCount('uncaughtException') === 0) printRejectionHint();
     return;
   }
   // An empty one-time listener stops Node from terminating the process for this error.
@@ -64,8 +64,8 @@ const onUncaught = (error: unknown, origin: NodeJS.UncaughtExceptionOrigin): voi
  * From this major version on, Node attributes a rejection to the code that rejects a promise, not the code that created
  * it.
  */
-const rejecterAttributionNodeVersion = 24;
-const isAttributedToRejecter = Number.parseInt(process.versions.node, 10) >= rejecterAttributionNodeVersion;
+const rejectionContextMinNodeVersion = 24;
+const usesRejectingContext = Number.parseInt(process.versions.node, 10) >= rejectionContextMinNodeVersion;
 
 /** Prints a hint before Node prints the error and terminates the process. */
 const printRejectionHint = (): void => {

@@ -6,7 +6,7 @@ import { runUnattributed } from '../core/instance/attribution.ts';
 import { idPartOf } from '../durable/record.ts';
 import type { JobDefinition, Pool } from '../jobs/job.ts';
 import { createPoolHandle } from '../jobs/jobs.ts';
-import { type ChildReading, registerChildGauges } from '../observability/metrics/metricsActor.ts';
+import { type ChildMetrics, registerChildGauges } from '../observability/metrics/metricsActor.ts';
 import type { ExitReason } from '../supervisor/model.ts';
 import { childStatusOf } from '../supervisor/views.ts';
 import { createActorRef } from './ref.ts';
@@ -53,7 +53,7 @@ export class System extends RunningTree {
       this.#phase = 'started';
       const { world } = this.#options;
       this.#cleanups.push(
-        registerChildGauges(world.metrics, () => this.#childReadings()),
+        registerChildGauges(world.metrics, () => this.#collectChildMetrics()),
         ...serveSystemMethods(this, world, this.#options),
       );
       this.root.start();
@@ -110,7 +110,7 @@ export class System extends RunningTree {
   }
 
   /** Yields the current metric values of each child. */
-  *#childReadings(): Iterable<ChildReading> {
+  *#collectChildMetrics(): Iterable<ChildMetrics> {
     for (const child of this.directory.children.values()) {
       const state = child.supervisor.state.children.get(child.name);
       const { restarts = 0 } = state ?? {};

@@ -8,7 +8,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import type { BusRequest, RequestHandler } from '../../bus/bus.ts';
-import type { VerbSpec } from '../../protocol/declaration.ts';
+import type { RpcMethodSpec } from '../../protocol/declaration.ts';
 import type { HistoryStep } from '../../protocol/supervisor/verbs.ts';
 import { type GivenReply, type Verb, type VerbRequest, verbs } from '../../protocol/verbs.ts';
 import { NoStateError, NotOperableError, UnitStateError } from '../core/errors.ts';
@@ -22,14 +22,14 @@ import { idPartOf, tokenOf } from '../durable/record.ts';
 import { DeadLetterQueue, LetterNotFoundError } from '../durable/requests.ts';
 import { pendingWorkOf } from '../durable/state/pendingWork.ts';
 import { isPlainObject } from '../durable/state/values.ts';
-import { IsolatedUnit } from '../isolation/isolatedUnit.ts';
+import { IsolatedChild } from '../isolation/isolatedUnit.ts';
 import { audit } from '../observability/audit.ts';
 import type { Check } from '../observability/health.ts';
 import { withoutSecrets } from '../observability/log/redact.ts';
 import { toBoundedPlainData, toPlainData, toPlainDefinition } from '../observability/plain.ts';
 import type { ChildCommand } from '../supervisor/child.ts';
 import type { Destination } from '../supervisor/destination.ts';
-import { SupervisorUnit } from '../supervisor/supervisor.ts';
+import { RunningSupervisor } from '../supervisor/supervisor.ts';
 import { noMachineMessage } from '../supervisor/tree.ts';
 import { supervisorMachine } from '../supervisor/views.ts';
 import type { Log, World } from '../world/world.ts';
@@ -93,9 +93,9 @@ export const serveSystemMethods = (
       };
     },
     'actor.letters': ({ payload }) => listDeadLetters(tree, payload),
-    'actor.resend': async ({ payload: { id, letter: letterNumber, event = {} } }) => {
+    'actor.resend': async ({ payload: { id, letter: deadLetterNumber, event = {} } }) => {
       const queue = new DeadLetterQueue(() => tree.deadLettersOf(id));
-      return queue.resend(letterNumber, (original) => ({
+      return queue.resend(deadLetterNumber, (original) => ({
         ...original,
         ...(applyOperatorEdits(original, event) as object),
         type: original.type,
@@ -116,7 +116,7 @@ export const serveSystemMethods = (
     },
     'actor.preview': ({ payload: { id, event } }) => {
       const unit = findMachineHandle(tree, id);
-      if (unit instanceof Instance || unit instanceof IsolatedUnit) return unit.preview(event);
+      if (unit instanceof Instance || unit instanceof IsolatedChild) return unit.preview(event);
       throw new UnitStateError(id, unit === undefined ? 'is not running' : 'is not an actor');
     },
     'live.watch': ({ payload }) => tree.watching.lease(payload),
@@ -130,7 +130,7 @@ export const serveSystemMethods = (
 type ChangeRequest = BusRequest<VerbRequest<'supervisor.stop'> & { event?: AnyEventObject }>;
 
 const withAuditLog = (log: Log, verb: Verb, handler: RequestHandler): RequestHandler => {
-  const spec: VerbSpec = verbs[verb];
+  const spec: RpcMethodSpec = verbs[verb];
   if (spec.audited === undefined) return handler;
   return (request) => {
     const { id, event } = (request as ChangeRequest).payload;
@@ -278,9 +278,9 @@ const describeMachine = (
   id: string,
 ): { name: string; machine: AnyStateMachine; operable: readonly string[] } => {
   const unit = findMachineHandle(tree, id);
-  if (unit instanceof SupervisorUnit) return { name: 'supervisor', machine: supervisorMachine, operable: [] };
+  if (unit instanceof RunningSupervisor) return { name: 'supervisor', machine: supervisorMachine, operable: [] };
   const definition =
-    unit instanceof Instance || unit instanceof IsolatedUnit
+    unit instanceof Instance || unit instanceof IsolatedChild
       ? unit.definition
       : unit && tree.destination(id).definition;
   if (definition === undefined) throw new UnitStateError(id, unit === undefined ? 'is not running' : noMachineMessage);

@@ -10,26 +10,26 @@
 import { Fifo } from '../core/messaging/fifo.ts';
 
 /** The indexes of the integers at the start of the board. */
-const heartbeatCountCell = 0;
+const heartbeatCountIndex = 0;
 /** This cell is 1 while an isolated actor waits for a blocking call, which is not a hang. */
-const isWaitingCell = 1;
-const depthCell = 2;
-const stringCountCell = 3;
-const isDebuggedCell = 4;
+const waitingFlagIndex = 1;
+const depthIndex = 2;
+const stringCountIndex = 3;
+const debuggerFlagIndex = 4;
 /** The first of three cells that hold the actor, state and event seen by the monitor while the loop was lagging. */
-const blockerCell = 5;
+const blockingActivityIndex = 5;
 const stackOffset = 8;
 /**
  * Maximum number of nested dispatches that are recorded. Deeper ones overwrite the oldest. It must be a power of two.
  */
-const stackLevels = 16;
+const stackDepthMax = 16;
 /** Each stack level holds the string slots of an actor, its state and its event, in that order. */
 const fieldsPerLevel = 3;
 /** The capacity of the string table, for ids, states and event types. While it is full, new strings read as empty. */
 export const stringsMax = 16_384;
 /** The size of one string slot. Longer strings are truncated. */
 const stringSlotBytes = 72;
-const headerBytes = (stackOffset + stackLevels * fieldsPerLevel) * Int32Array.BYTES_PER_ELEMENT;
+const headerBytes = (stackOffset + stackDepthMax * fieldsPerLevel) * Int32Array.BYTES_PER_ELEMENT;
 
 /** What an event loop is doing. */
 export interface Activity {
@@ -61,17 +61,17 @@ export class ActivityBoard {
   // ── Writing ───────────────────────────────────────────────────────────────
 
   recordHeartbeat(isDebugged = false): void {
-    Atomics.store(this.#ints, isDebuggedCell, isDebugged ? 1 : 0);
+    Atomics.store(this.#ints, debuggerFlagIndex, isDebugged ? 1 : 0);
     this.recordProgress();
   }
 
   /** Counts as a heartbeat, for a thread that is working normally but cannot run its heartbeat timer. */
   recordProgress(): void {
-    Atomics.add(this.#ints, heartbeatCountCell, 1);
+    Atomics.add(this.#ints, heartbeatCountIndex, 1);
   }
 
   setWaiting(isWaiting: boolean): void {
-    Atomics.store(this.#ints, isWaitingCell, isWaiting ? 1 : 0);
+    Atomics.store(this.#ints, waitingFlagIndex, isWaiting ? 1 : 0);
   }
 
   /** Returns the permanent slot of a string, or 0 if the table is full. */
@@ -98,50 +98,50 @@ export class ActivityBoard {
   }
 
   #allocateSlot(): number {
-    const count = this.#ints[stringCountCell] ?? 0;
+    const count = this.#ints[stringCountIndex] ?? 0;
     if (count === stringsMax) return this.#freeSlots.take() ?? 0;
-    Atomics.store(this.#ints, stringCountCell, count + 1);
+    Atomics.store(this.#ints, stringCountIndex, count + 1);
     return count + 1;
   }
 
   /** Marks the start of a dispatch. The caller must call `endDispatch` afterwards. */
   beginDispatch(actor: number, state: number): void {
     const ints = this.#ints;
-    const depth = ints[depthCell] ?? 0;
-    const offset = stackOffset + (depth & (stackLevels - 1)) * fieldsPerLevel;
+    const depth = ints[depthIndex] ?? 0;
+    const offset = stackOffset + (depth & (stackDepthMax - 1)) * fieldsPerLevel;
     ints[offset] = actor;
     ints[offset + 1] = state;
     ints[offset + 2] = 0;
-    ints[depthCell] = depth + 1;
+    ints[depthIndex] = depth + 1;
   }
 
   /** Sets the event of the innermost dispatch. */
   setCurrentEvent(event: string): void {
     const ints = this.#ints;
-    const level = ((ints[depthCell] ?? 0) - 1) & (stackLevels - 1);
+    const level = ((ints[depthIndex] ?? 0) - 1) & (stackDepthMax - 1);
     const offset = stackOffset + level * fieldsPerLevel;
     ints[offset + 2] = this.intern(event);
   }
 
   endDispatch(): void {
     const ints = this.#ints;
-    ints[depthCell] = (ints[depthCell] ?? 1) - 1;
+    ints[depthIndex] = (ints[depthIndex] ?? 1) - 1;
   }
 
   /** The current nesting depth of dispatches. */
   get depth(): number {
-    return this.#ints[depthCell] ?? 0;
+    return this.#ints[depthIndex] ?? 0;
   }
 
   /** Resets the depth after dispatches were interrupted and so never called `endDispatch`. */
   set depth(depth: number) {
-    this.#ints[depthCell] = depth;
+    this.#ints[depthIndex] = depth;
   }
 
   /** Returns and clears the activity that the monitor saw blocking the loop. */
   takeBlocker(): Activity | undefined {
-    const activity = this.#activityAt(blockerCell);
-    this.#ints.fill(0, blockerCell, blockerCell + fieldsPerLevel);
+    const activity = this.#activityAt(blockingActivityIndex);
+    this.#ints.fill(0, blockingActivityIndex, blockingActivityIndex + fieldsPerLevel);
     return activity.actor === '' ? undefined : activity;
   }
 
@@ -150,17 +150,17 @@ export class ActivityBoard {
   /** Records what is blocking the loop now, so that the loop can log it afterwards. */
   recordBlocker(): void {
     const offset = this.#topFrameOffset();
-    if (offset !== undefined) this.#ints.copyWithin(blockerCell, offset, offset + fieldsPerLevel);
+    if (offset !== undefined) this.#ints.copyWithin(blockingActivityIndex, offset, offset + fieldsPerLevel);
   }
 
   /** The heartbeat counter, which increases as long as the event loop is running. */
   get heartbeatCount(): number {
-    return Atomics.load(this.#ints, heartbeatCountCell);
+    return Atomics.load(this.#ints, heartbeatCountIndex);
   }
 
   /** Whether the loop is waiting for a blocking call, or may be waiting at a breakpoint. */
   get isWaiting(): boolean {
-    return Atomics.load(this.#ints, isWaitingCell) === 1 || Atomics.load(this.#ints, isDebuggedCell) === 1;
+    return Atomics.load(this.#ints, waitingFlagIndex) === 1 || Atomics.load(this.#ints, debuggerFlagIndex) === 1;
   }
 
   /** Returns the current activity, or undefined between dispatches and in code that belongs to no actor. */
@@ -170,8 +170,8 @@ export class ActivityBoard {
   }
 
   #topFrameOffset(): number | undefined {
-    const depth = Atomics.load(this.#ints, depthCell);
-    return depth < 1 ? undefined : stackOffset + ((depth - 1) & (stackLevels - 1)) * fieldsPerLevel;
+    const depth = Atomics.load(this.#ints, depthIndex);
+    return depth < 1 ? undefined : stackOffset + ((depth - 1) & (stackDepthMax - 1)) * fieldsPerLevel;
   }
 
   #activityAt(offset: number): Activity {
@@ -200,7 +200,7 @@ export const setBoard = (sharedMemory: SharedArrayBuffer): void => {
 /** A loop that is blocked or silent for this long is hung. */
 export const hungAfterMsDefault = 10_000;
 /** A loop counts as busy if it lags by more than this, which is when users begin to notice. */
-export const busyAfterMs = 200;
+export const busyThresholdMs = 200;
 /** The heartbeat interval. It is short enough to detect a busy loop, at the cost of ten wake-ups per second. */
 export const heartbeatMs = 100;
 /** The maximum interval between heartbeats from one process to another. */
@@ -245,7 +245,7 @@ export class HangDetector {
   }
 
   get isBusy(): boolean {
-    return this.#blockedMs >= busyAfterMs;
+    return this.#blockedMs >= busyThresholdMs;
   }
 
   /**

@@ -6,9 +6,9 @@
  */
 import type { HungDispatch } from '../../storage/actorStorage.ts';
 
-const cells = { watch: 0, count: 1, length: 2, isDebugged: 3 };
-const cellCount = Object.keys(cells).length;
-const headerBytes = cellCount * Int32Array.BYTES_PER_ELEMENT;
+const headerIndexes = { watch: 0, count: 1, length: 2, isDebugged: 3 };
+const headerFieldCount = Object.keys(headerIndexes).length;
+const headerBytes = headerFieldCount * Int32Array.BYTES_PER_ELEMENT;
 const descriptionBytes = 512;
 
 export class DispatchBoard {
@@ -18,37 +18,37 @@ export class DispatchBoard {
 
   constructor(sharedMemory = new SharedArrayBuffer(headerBytes + descriptionBytes)) {
     this.shared = sharedMemory;
-    this.#ints = new Int32Array(sharedMemory, 0, cellCount);
+    this.#ints = new Int32Array(sharedMemory, 0, headerFieldCount);
     this.#description = Buffer.from(sharedMemory, headerBytes);
   }
 
   enter(watchId: number, token: string, eventId: string, eventType: string, isDebugged: boolean): void {
-    this.#ints[cells.length] = this.#description.write(`${token} ${eventId} ${eventType}`);
-    this.#ints[cells.isDebugged] = isDebugged ? 1 : 0;
-    Atomics.add(this.#ints, cells.count, 1);
-    Atomics.store(this.#ints, cells.watch, watchId);
+    this.#ints[headerIndexes.length] = this.#description.write(`${token} ${eventId} ${eventType}`);
+    this.#ints[headerIndexes.isDebugged] = isDebugged ? 1 : 0;
+    Atomics.add(this.#ints, headerIndexes.count, 1);
+    Atomics.store(this.#ints, headerIndexes.watch, watchId);
   }
 
   leave(): void {
-    Atomics.store(this.#ints, cells.watch, 0);
+    Atomics.store(this.#ints, headerIndexes.watch, 0);
   }
 
   /** The id of the watch that the running dispatch belongs to, or 0 between dispatches. */
   get watch(): number {
-    return Atomics.load(this.#ints, cells.watch);
+    return Atomics.load(this.#ints, headerIndexes.watch);
   }
 
   /** The number of dispatches so far. */
   get count(): number {
-    return Atomics.load(this.#ints, cells.count);
+    return Atomics.load(this.#ints, headerIndexes.count);
   }
 
   get isDebugged(): boolean {
-    return Atomics.load(this.#ints, cells.isDebugged) === 1;
+    return Atomics.load(this.#ints, headerIndexes.isDebugged) === 1;
   }
 
   dispatch(): HungDispatch & { readonly eventType: string } {
-    const text = this.#description.toString('utf8', 0, this.#ints[cells.length]);
+    const text = this.#description.toString('utf8', 0, this.#ints[headerIndexes.length]);
     const [token = '', eventId = '', ...typeParts] = text.split(' ');
     return { token, eventId, eventType: typeParts.join(' ') };
   }

@@ -20,14 +20,14 @@ export interface LivenessOptions {
  */
 export class LivenessMonitor {
   readonly #options: LivenessOptions;
-  readonly #onSilent: (silentMs: number) => void;
+  readonly #onHeartbeatTimeout: (silentMs: number) => void;
   readonly #monitorController = new AbortController();
   #heartbeatCount = 0;
 
   /** `onSilent` is called once, with the duration of the silence. */
   constructor(options: LivenessOptions, onSilent: (silentMs: number) => void) {
     this.#options = options;
-    this.#onSilent = onSilent;
+    this.#onHeartbeatTimeout = onSilent;
   }
 
   /** Records a heartbeat. The first one starts the monitoring. */
@@ -51,7 +51,7 @@ export class LivenessMonitor {
       lastCheckMs = nowMs;
       if (!detector.check(this.#heartbeatCount, isLate, nowMs)) return;
       this.stop();
-      this.#onSilent(detector.blockedMs);
+      this.#onHeartbeatTimeout(detector.blockedMs);
     };
     every(clock, intervalMs, check, this.#monitorController.signal);
   }

@@ -1,5 +1,5 @@
 /** The messages between the main thread and the watchdog thread. A watch is one monitoring job of the watchdog. */
-import type { StandIn } from '../../storage/actorStorage.ts';
+import type { WatchdogReportSettings } from '../../storage/actorStorage.ts';
 
 /** Watches the whole event loop of a node or an isolated process. */
 export interface LoopWatch {
@@ -29,19 +29,19 @@ export interface DispatchWatch {
    * What the watchdog needs to act for a blocked main thread: to send its heartbeats and to record a hang in the
    * storage.
    */
-  readonly standIn: StandIn | undefined;
+  readonly standIn: WatchdogReportSettings | undefined;
   /** The code of storage/jetstream/standIn.ts. It is empty unless the storage is on NATS. */
   readonly standInSource: string;
 }
 
 /** Starts the watch with this number or, without `watch`, ends it. */
-export interface ToWatchdog {
+export interface MessageToWatchdog {
   readonly number: number;
   readonly watch?: LoopWatch | DispatchWatch;
 }
 
 /** Reports that a watch has started or, with `error`, that it has a problem. */
-export interface FromWatchdog {
+export interface MessageFromWatchdog {
   readonly number: number;
   readonly error?: string;
 }

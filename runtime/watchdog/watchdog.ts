@@ -10,7 +10,7 @@ import type { Clock } from '../../timing/clock.ts';
 import { every } from '../../timing/waiting.ts';
 import { createBurstLog } from '../observability/log/logBurst.ts';
 import type { Log } from '../world/world.ts';
-import { type Activity, board, busyAfterMs, heartbeatMs, hungAfterMsDefault } from './activityBoard.ts';
+import { type Activity, board, busyThresholdMs, heartbeatMs, hungAfterMsDefault } from './activityBoard.ts';
 import { isInspectorOpen } from './inspector.ts';
 import { startWatch, type Watch } from './watches.ts';
 
@@ -44,8 +44,8 @@ export interface WatchdogOptions extends HeartbeatOptions {
  */
 export const startWatchdog = (options: WatchdogOptions): Watch => {
   const { name, log, hungAfterMs = hungAfterMsDefault, watchFd, parentPid, group = false } = options;
-  if (!(hungAfterMs > busyAfterMs))
-    throw new RangeError(`hungAfterMs must be above ${busyAfterMs}; got ${hungAfterMs}`);
+  if (!(hungAfterMs > busyThresholdMs))
+    throw new RangeError(`hungAfterMs must be above ${busyThresholdMs}; got ${hungAfterMs}`);
   const stopHeartbeat = startHeartbeat(options);
   const watch = startWatch({ kind: 'loop', shared: board.shared, hungAfterMs, watchFd, parentPid, group, name }, log);
   return {
@@ -60,7 +60,7 @@ export const startWatchdog = (options: WatchdogOptions): Watch => {
 // ── Heartbeat ───────────────────────────────────────────────────────────────
 
 /** Delays within this time of each other form one burst, which logs one line at its start and one at its end. */
-const busyBurstMs = 10_000;
+const lagLogWindowMs = 10_000;
 
 interface HeartbeatOptions {
   readonly clock: Clock;
@@ -81,22 +81,22 @@ const burstKeyOf = (activity: Activity | undefined): string =>
  */
 export const startHeartbeat = ({ clock, log }: HeartbeatOptions): (() => void) => {
   const controller = new AbortController();
-  const busyLog = createBurstLog(log, clock, busyBurstMs);
+  const lagLog = createBurstLog(log, clock, lagLogWindowMs);
   let lastHeartbeatMs = clock.elapsed();
   const writeHeartbeat = (): void => {
     const nowMs = clock.elapsed();
     const lateMs = nowMs - lastHeartbeatMs - heartbeatMs;
     lastHeartbeatMs = nowMs;
     board.recordHeartbeat(isInspectorOpen());
-    if (lateMs <= busyAfterMs) return;
+    if (lateMs <= busyThresholdMs) return;
     const activity = board.takeBlocker();
-    busyLog.warn('loop_busy', { reason: burstKeyOf(activity), ...activity, lateMs: Math.round(lateMs) });
+    lagLog.warn('loop_busy', { reason: burstKeyOf(activity), ...activity, lateMs: Math.round(lateMs) });
   };
   // The first heartbeat ends the startup phase. From now on, a blocked loop counts as hung.
   board.recordHeartbeat(isInspectorOpen());
   every(clock, heartbeatMs, writeHeartbeat, controller.signal);
   return () => {
     controller.abort();
-    busyLog.end();
+    lagLog.end();
   };
 };

@@ -7,7 +7,7 @@ import { Worker } from 'node:worker_threads';
 import { errorText } from '../../protocol/errors.ts';
 import { type Deferred, deferred } from '../../timing/promises.ts';
 import type { Log } from '../world/world.ts';
-import type { DispatchWatch, FromWatchdog, LoopWatch, ToWatchdog } from './messages.ts';
+import type { DispatchWatch, MessageFromWatchdog, LoopWatch, MessageToWatchdog } from './messages.ts';
 import { source } from './thread/main.embedded.ts';
 
 export interface Watch {
@@ -24,7 +24,7 @@ let lastWatchId = 0;
 const startThread = (): Worker => {
   const worker = new Worker(source, { eval: true, execArgv: [] });
   let cause = 'no error';
-  worker.on('message', ({ number: watchId, error }: FromWatchdog) => {
+  worker.on('message', ({ number: watchId, error }: MessageFromWatchdog) => {
     if (error === undefined) watches.get(watchId)?.started.resolve(true);
     else watches.get(watchId)?.onFailure(error);
   });
@@ -48,10 +48,10 @@ export const startWatch = (watch: LoopWatch | DispatchWatch, log: Log): Watch =>
   const unit = watch.kind === 'loop' ? watch.name : watch.unit;
   const started = deferred<boolean>();
   thread ??= startThread();
-  thread.postMessage({ number: watchId, watch } satisfies ToWatchdog);
+  thread.postMessage({ number: watchId, watch } satisfies MessageToWatchdog);
   watches.set(watchId, { started, onFailure: (error) => log.error('watchdog_failed', { unit, error }) });
   const stop = (): void => {
-    if (watches.delete(watchId)) thread?.postMessage({ number: watchId } satisfies ToWatchdog);
+    if (watches.delete(watchId)) thread?.postMessage({ number: watchId } satisfies MessageToWatchdog);
     started.resolve(false);
   };
   return { number: watchId, watching: started.promise, stop };

@@ -1,7 +1,7 @@
 /** The inputs of an identity. Its secret keys never leave the closure that `createIdentity` creates. */
 
 import { fromHex } from '../../protocol/bytes.ts';
-import { createAgreer, createSigner } from '../../protocol/crypto.ts';
+import { createKeyAgreement, createSigner } from '../../protocol/crypto.ts';
 import { nkeyOf } from '../../protocol/identity/identity.ts';
 import { inverseSecret } from '../../protocol/identity/inverseSecret.ts';
 import { decodeNkeySeed } from '../../protocol/nkeys.ts';
@@ -18,8 +18,8 @@ export interface IdentityKeys extends Pick<Identity, 'name' | 'cluster'> {
 export const createIdentity = ({ name, cluster, memberSeed, kexSecret }: IdentityKeys): Identity => {
   const seed = decodeNkeySeed(memberSeed);
   const signer = createSigner(seed);
-  const keyAgreement = createAgreer(fromHex(kexSecret));
-  const inverseKeyAgreement = createAgreer(inverseSecret(fromHex(kexSecret)));
+  const keyAgreement = createKeyAgreement(fromHex(kexSecret));
+  const inverseKeyAgreement = createKeyAgreement(inverseSecret(fromHex(kexSecret)));
   return {
     name,
     cluster,

@@ -81,7 +81,7 @@ export interface LibraryWorldOptions {
   readonly metrics?: Metrics;
 }
 
-export interface OpenWorld {
+export interface WorldHandle {
   readonly world: ProgramWorld;
   close(): void | Promise<void>;
 }
@@ -90,7 +90,7 @@ export interface OpenWorld {
  * Opens a World that runs in real time.
  * @throws the store's or the bus's error if either cannot be opened
  */
-export const openWorld = async (options: LibraryWorldOptions): Promise<OpenWorld> => {
+export const openWorld = async (options: LibraryWorldOptions): Promise<WorldHandle> => {
   const { name: requestedName = 'local', store, nats, log, metrics = createMetrics() } = options;
   const name = toNodeName(requestedName);
   if (nats !== undefined && nats?.servers === undefined)

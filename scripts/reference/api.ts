@@ -86,12 +86,12 @@ const listExports = (file: string): ReadonlyMap<string, Declaration> => {
 
 // ── Text ────────────────────────────────────────────────────────────────────
 
-const oneLine = (text: string): string =>
+const toSingleLine = (text: string): string =>
   text
     .replace(/```[\s\S]*?```/g, '')
     .replace(/\s+/g, ' ')
     .trim();
-const code = (text: string): string => `\`${oneLine(text).replaceAll('|', '\\|')}\``;
+const code = (text: string): string => `\`${toSingleLine(text).replaceAll('|', '\\|')}\``;
 
 /** Returns the doc comment of a declaration or member, including its `@param` and `@throws` tags. */
 const readDocComment = (node: ts.Node): string => {
@@ -99,11 +99,11 @@ const readDocComment = (node: ts.Node): string => {
   const docs = ts.getJSDocCommentsAndTags(owner).filter(ts.isJSDoc).at(-1);
   if (docs === undefined) return '';
   const tagTexts = (docs.tags ?? []).flatMap((tag) => {
-    const text = oneLine(ts.getTextOfJSDocComment(tag.comment) ?? '');
+    const text = toSingleLine(ts.getTextOfJSDocComment(tag.comment) ?? '');
     if (ts.isJSDocParameterTag(tag)) return [`\`${tag.name.getText()}\`: ${text.replace(/^- /, '')}`];
     return tag.tagName.text === 'throws' ? [`Throws ${text}`] : [];
   });
-  const all = [oneLine(ts.getTextOfJSDocComment(docs.comment) ?? ''), ...tagTexts].filter((part) => part !== '');
+  const all = [toSingleLine(ts.getTextOfJSDocComment(docs.comment) ?? ''), ...tagTexts].filter((part) => part !== '');
   return all.map((part) => (/[.!?:)`]$/.test(part) ? part : `${part}.`)).join(' ');
 };
 
@@ -134,12 +134,12 @@ const parameterText = ({ name, type, questionToken, initializer, dotDotDotToken 
 
 /** Formats the signature of a function or method. */
 const formatSignature = (name: string, node: ts.SignatureDeclaration): string => {
-  const generic =
+  const typeParametersText =
     node.typeParameters === undefined
       ? ''
       : `<${node.typeParameters.map((declaration) => declaration.getText()).join(', ')}>`;
   const parameters = node.parameters.map(parameterText).join(', ');
-  return oneLine(`${name}${generic}(${parameters})${node.type === undefined ? '' : `: ${node.type.getText()}`}`);
+  return toSingleLine(`${name}${typeParametersText}(${parameters})${node.type === undefined ? '' : `: ${node.type.getText()}`}`);
 };
 
 const memberText = (member: ts.ClassElement | ts.TypeElement): string => {
@@ -154,7 +154,7 @@ const memberText = (member: ts.ClassElement | ts.TypeElement): string => {
 };
 
 /** Whether a method is the implementation that follows its overload signatures. */
-const isImplementation = (member: ts.Node, previousMember: ts.Node | undefined): boolean =>
+const isOverloadImplementation = (member: ts.Node, previousMember: ts.Node | undefined): boolean =>
   previousMember !== undefined &&
   ts.isMethodDeclaration(member) &&
   ts.isMethodDeclaration(previousMember) &&
@@ -164,7 +164,7 @@ const isImplementation = (member: ts.Node, previousMember: ts.Node | undefined):
 
 const memberTable = (members: readonly (ts.ClassElement | ts.TypeElement)[]): readonly string[] => {
   const rows = members
-    .filter((member, index) => !isOmitted(member) && !isImplementation(member, members[index - 1]))
+    .filter((member, index) => !isOmitted(member) && !isOverloadImplementation(member, members[index - 1]))
     .flatMap((member) => {
       const text = memberText(member);
       return text === '' ? [] : [`| ${code(text)} | ${cell(readDocComment(member))} |`];
@@ -175,7 +175,7 @@ const memberTable = (members: readonly (ts.ClassElement | ts.TypeElement)[]): re
 // ── Sections ────────────────────────────────────────────────────────────────
 
 /** Returns the examples of an entry point by function name. Each example starts with a `// ── name, name` line. */
-export const examplesOf = (entryPoint: EntryPoint): ReadonlyMap<string, string> => {
+export const readExamples = (entryPoint: EntryPoint): ReadonlyMap<string, string> => {
   const file = join(repositoryRoot, 'examples/api', `${entryPoint.replace('isochron/', '')}.mjs`);
   const examplesByName = new Map<string, string>();
   if (!existsSync(file)) return examplesByName;
@@ -216,7 +216,7 @@ const callSignatures = (name: string, declaration: Declaration): readonly string
 };
 
 /** Returns the names of the functions that an entry point exports. */
-export const functionsOf = (entryPoint: EntryPoint): readonly string[] =>
+export const listExportedFunctions = (entryPoint: EntryPoint): readonly string[] =>
   [...listExports(entryPoints[entryPoint])].flatMap(([name, declaration]) =>
     callSignatures(name, declaration).length > 0 ? [name] : [],
   );
@@ -240,7 +240,7 @@ const functionSections = (
   functions: readonly (readonly [string, Declaration])[],
   entryPoint: EntryPoint,
 ): readonly string[] => {
-  const examples = examplesOf(entryPoint);
+  const examples = readExamples(entryPoint);
   const order = [...examples.keys()];
   const exampleIndex = (name: string): number => (examples.has(name) ? order.indexOf(name) : order.length);
   const sorted = functions.toSorted(([a], [b]) => exampleIndex(a) - exampleIndex(b));
@@ -282,14 +282,14 @@ const allMembers = (declaration: ts.InterfaceDeclaration): readonly ts.TypeEleme
 };
 
 const typeSection = (name: string, declaration: Declaration): readonly string[] => {
-  const heritage =
+  const heritageClauses =
     ts.isInterfaceDeclaration(declaration) || ts.isClassDeclaration(declaration)
       ? declaration.heritageClauses
       : undefined;
   // Base interfaces that could be resolved are merged into the table, so they need no `extends` line.
   const areBasesResolved =
-    baseInterfaces(declaration).length === (heritage ?? []).flatMap(({ types }) => [...types]).length;
-  const heritageText = areBasesResolved ? '' : (heritage ?? []).map((clause) => clause.getText()).join(' ');
+    baseInterfaces(declaration).length === (heritageClauses ?? []).flatMap(({ types }) => [...types]).length;
+  const heritageText = areBasesResolved ? '' : (heritageClauses ?? []).map((clause) => clause.getText()).join(' ');
   const heading = [`#### ${name}`, '', ...[escapeProse(readDocComment(declaration))].filter((text) => text !== ''), ''];
   if (ts.isTypeAliasDeclaration(declaration)) {
     // The fields of an intersection type are listed in a table too.
@@ -317,13 +317,13 @@ const errorRow = (name: string, declaration: Declaration): string => {
   return `| <a id="${name.toLowerCase()}"></a>\`${name}\` | ${errorCode === undefined ? '' : `\`${errorCode}\``} | ${cell(readDocComment(declaration))} |`;
 };
 
-const section = (entryPoint: EntryPoint, documentedIn: Map<string, EntryPoint>): readonly string[] => {
+const section = (entryPoint: EntryPoint, entryPointByExport: Map<string, EntryPoint>): readonly string[] => {
   const all = [...listExports(entryPoints[entryPoint])];
   const reexportLinks = all
-    .filter(([name]) => documentedIn.has(name))
+    .filter(([name]) => entryPointByExport.has(name))
     .map(([name]) => `[\`${name}\`](#${name.toLowerCase()})`);
-  const newExports = all.filter(([name]) => !documentedIn.has(name));
-  for (const [name] of newExports) documentedIn.set(name, entryPoint);
+  const newExports = all.filter(([name]) => !entryPointByExport.has(name));
+  for (const [name] of newExports) entryPointByExport.set(name, entryPoint);
   const functions = newExports.filter(([name, declaration]) => callSignatures(name, declaration).length > 0);
   const errors = newExports.filter(([name, declaration]) => isError(name, declaration));
   const typesAndConstants = newExports.filter((entry) => !functions.includes(entry) && !errors.includes(entry));
@@ -333,7 +333,7 @@ const section = (entryPoint: EntryPoint, documentedIn: Map<string, EntryPoint>):
   return [
     `## ${entryPoint}`,
     '',
-    escapeProse(oneLine(headerComment.split('```')[0]?.replace(/^\s*\* ?/gm, '') ?? '')),
+    escapeProse(toSingleLine(headerComment.split('```')[0]?.replace(/^\s*\* ?/gm, '') ?? '')),
     '',
     ...(reexportLinks.length === 0 ? [] : [`This module also exports ${reexportLinks.join(', ')}.`, '']),
     ...functionSections(functions, entryPoint),

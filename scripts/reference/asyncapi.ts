@@ -6,7 +6,7 @@ import { stringify } from 'yaml';
 import { z } from 'zod';
 import { contentTypes } from '../../bus/codec.ts';
 import { discoveryKinds } from '../../bus/discovery.ts';
-import type { TopicSpec, VerbSpec } from '../../protocol/declaration.ts';
+import type { TopicSpec, RpcMethodSpec } from '../../protocol/declaration.ts';
 import {
   getSchema,
   keyedMethodSummaries,
@@ -27,8 +27,8 @@ export const ref = (path: string): JsonObject => ({ $ref: `#/${path}` });
 const schemaPath = 'components/schemas';
 
 /** Turns `epoch.get` into `EpochGet`, because component names cannot contain dots. */
-const toPascalCase = (dotted: string): string =>
-  dotted.replace(/(^|\.)(\w)/g, (_, __, letter: string) => letter.toUpperCase());
+const toPascalCase = (dottedName: string): string =>
+  dottedName.replace(/(^|\.)(\w)/g, (_, _separator, letter: string) => letter.toUpperCase());
 
 /** Named schemas that several RPC methods share. */
 const sharedSchemas: readonly (readonly [string, z.ZodType])[] = [
@@ -65,36 +65,36 @@ export const errorSchema: JsonObject = {
 };
 
 /** zod adds JavaScript's integer limits, which are not part of the interface. */
-const isSafeBound = (key: string, value: unknown): boolean =>
+const isSafeIntegerBound = (key: string, value: unknown): boolean =>
   (key === 'minimum' || key === 'maximum') && Math.abs(Number(value)) === Number.MAX_SAFE_INTEGER;
 
-export const tidy = (value: unknown): Json => {
-  if (Array.isArray(value)) return value.map(tidy);
+export const simplifyJsonSchema = (value: unknown): Json => {
+  if (Array.isArray(value)) return value.map(simplifyJsonSchema);
   if (typeof value !== 'object' || value === null) return value as Json;
   const entries = Object.entries(value).filter(
-    ([key, item]) => key !== '$schema' && key !== '$id' && !isSafeBound(key, item),
+    ([key, item]) => key !== '$schema' && key !== '$id' && !isSafeIntegerBound(key, item),
   );
   const [first] = entries;
   if (entries.length === 1 && first?.[0] === 'allOf' && Array.isArray(first[1]) && first[1].length === 1)
-    return tidy(first[1][0]);
-  return Object.fromEntries(entries.map(([key, item]) => [key, tidy(item)]));
+    return simplifyJsonSchema(first[1][0]);
+  return Object.fromEntries(entries.map(([key, item]) => [key, simplifyJsonSchema(item)]));
 };
 
 const schemas = (): JsonObject => {
   const registry = z.registry<{ id: string }>();
   for (const [id, schema] of sharedSchemas) registry.add(schema, { id });
-  for (const [verb, { request, reply }] of Object.entries<VerbSpec>(verbs)) {
+  for (const [verb, { request, reply }] of Object.entries<RpcMethodSpec>(verbs)) {
     // A schema object can be registered under only one name, but some methods share one (the empty request), so it is
     // cloned.
     registry.add(request.clone(), { id: `${toPascalCase(verb)}Request` });
     if (!sharedSchemas.some(([, schema]) => schema === reply))
       registry.add(reply.clone(), { id: `${toPascalCase(verb)}Reply` });
   }
-  const generated = z.toJSONSchema(registry, { target: 'draft-7', io: 'input', uri: (id) => `#/${schemaPath}/${id}` });
-  return { ...(tidy(generated.schemas) as JsonObject), Error: errorSchema };
+  const generatedSchemas = z.toJSONSchema(registry, { target: 'draft-7', io: 'input', uri: (id) => `#/${schemaPath}/${id}` });
+  return { ...(simplifyJsonSchema(generatedSchemas.schemas) as JsonObject), Error: errorSchema };
 };
 
-const replySchema = (verb: string, { reply }: VerbSpec): string =>
+const replySchema = (verb: string, { reply }: RpcMethodSpec): string =>
   sharedSchemas.find(([, schema]) => schema === reply)?.[0] ?? `${toPascalCase(verb)}Reply`;
 
 const parameter = (description: string): JsonObject => ({ description });
@@ -114,7 +114,7 @@ const channelParameters = (...names: readonly (keyof typeof parameters)[]): Json
 
 const traceHeaders: JsonObject = { headers: ref('components/schemas/Headers') };
 
-const verbChannels = ([verb, spec]: readonly [string, VerbSpec]): readonly (readonly [string, JsonObject])[] => [
+const methodChannels = ([verb, spec]: readonly [string, RpcMethodSpec]): readonly (readonly [string, JsonObject])[] => [
   [
     `ask.${verb}`,
     {
@@ -155,7 +155,7 @@ const requestOperation = (verb: string, summary: string): JsonObject => ({
 
 const roleList = (roles: readonly Role[]): Json => [...roles];
 
-const verbOperation = ([verb, spec]: readonly [string, VerbSpec]): readonly [string, JsonObject] => [
+const methodOperation = ([verb, spec]: readonly [string, RpcMethodSpec]): readonly [string, JsonObject] => [
   verb,
   {
     ...requestOperation(verb, spec.summary),
@@ -245,13 +245,13 @@ const keyedOperations: readonly (readonly [string, JsonObject])[] = [
   ['keyed.changed', { action: 'send', channel: ref('channels/keyed.changed') }],
 ];
 
-const allVerbs = Object.entries<VerbSpec>(verbs);
+const allMethods = Object.entries<RpcMethodSpec>(verbs);
 const allTopics = Object.entries<TopicSpec>(topics);
 
 const channels = (): JsonObject =>
   Object.fromEntries([
     ...allTopics.map(topicChannel),
-    ...allVerbs.flatMap(verbChannels),
+    ...allMethods.flatMap(methodChannels),
     ...keyedChannels,
     ['live', liveChannel],
     ...discoveryKinds.map(discoveryChannel),
@@ -260,7 +260,7 @@ const channels = (): JsonObject =>
 const operations = (): JsonObject =>
   Object.fromEntries([
     ...allTopics.flatMap(topicOperations),
-    ...allVerbs.map(verbOperation),
+    ...allMethods.map(methodOperation),
     ...keyedOperations,
     ['live', { action: 'send', channel: ref('channels/live') }],
     ...discoveryKinds.map((kind) => [

@@ -36,17 +36,17 @@ const valueText = (value: unknown): string => {
 /** Returns a table row for each parameter, with its value in both presets, its range and its description. */
 const parameterRows = (
   schema: DescribedSchema,
-  lab: Readonly<Record<string, unknown>>,
-  field: Readonly<Record<string, unknown>>,
+  labPreset: Readonly<Record<string, unknown>>,
+  fieldPreset: Readonly<Record<string, unknown>>,
   path = '',
 ): readonly string[] =>
   Object.entries(findShape(schema) ?? {}).flatMap(([name, parameter]) => {
     if (findShape(parameter) !== undefined) {
       const nestedValues = (values: Readonly<Record<string, unknown>>) =>
         values[name] as Readonly<Record<string, unknown>>;
-      return parameterRows(parameter, nestedValues(lab), nestedValues(field), `${path}${name}.`);
+      return parameterRows(parameter, nestedValues(labPreset), nestedValues(fieldPreset), `${path}${name}.`);
     }
-    const values = [lab[name], field[name]].map(valueText);
+    const values = [labPreset[name], fieldPreset[name]].map(valueText);
     const defaultText = values[0] === values[1] ? values[0] : values.join(' / ');
     return [
       `| \`${path}${name}\` | ${defaultText} | ${describeRange(parameter as z.ZodType) ?? ''} | ${formatDescription(findDescription(parameter))} |`,

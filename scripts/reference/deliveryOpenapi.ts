@@ -3,8 +3,8 @@ import { stringify } from 'yaml';
 import { z } from 'zod';
 import { deliveryMessageBytesMax, restPaths } from '../../protocol/delivery/proto.ts';
 import { verbs } from '../../protocol/verbs.ts';
-import { errorSchema, type JsonObject, ref, tidy } from './asyncapi.ts';
-import { content, jsonOf } from './openapi.ts';
+import { errorSchema, type JsonObject, ref, simplifyJsonSchema } from './asyncapi.ts';
+import { content, jsonContentFromSchema } from './openapi.ts';
 
 const errors = `The \`code\` field identifies the error.
 400: the message is malformed.
@@ -28,13 +28,13 @@ const operation = (verb: ClientVerb, requestFields: JsonObject): JsonObject => (
   summary: verbs[verb].summary,
   ...requestFields,
   responses: {
-    '200': { description: 'A successful response.', content: jsonOf(verbs[verb].reply) },
+    '200': { description: 'A successful response.', content: jsonContentFromSchema(verbs[verb].reply) },
     default: ref('components/responses/error'),
   },
 });
 
 const postOperation = (verb: ClientVerb): JsonObject => ({
-  post: operation(verb, { requestBody: { required: true, content: jsonOf(verbs[verb].request) } }),
+  post: operation(verb, { requestBody: { required: true, content: jsonContentFromSchema(verbs[verb].request) } }),
 });
 
 const statusParameters = (): JsonObject[] =>
@@ -42,7 +42,7 @@ const statusParameters = (): JsonObject[] =>
     name,
     in: name === 'delivery_id' ? 'path' : 'query',
     required: true,
-    schema: tidy(z.toJSONSchema(schema, { target: 'draft-2020-12', io: 'input' })) as JsonObject,
+    schema: simplifyJsonSchema(z.toJSONSchema(schema, { target: 'draft-2020-12', io: 'input' })) as JsonObject,
   }));
 
 const document = (): JsonObject => ({

@@ -1,9 +1,9 @@
 /** Generates docs/log.md. A test checks that the code logs every event listed here. */
 
 /** Space-separated event names, and their description. */
-type Meanings = readonly (readonly [actions: string, meaning: string])[];
+type EventDescriptions = readonly (readonly [actions: string, meaning: string])[];
 
-export const logActions: Readonly<Record<string, Meanings>> = {
+export const logActions: Readonly<Record<string, EventDescriptions>> = {
   Time: [
     ['head_won', 'This validator became the leader for `term`.'],
     ['epoch_began', "A new epoch began, triggered by a beacon or by the node's own clock."],
@@ -162,12 +162,12 @@ const refusals: Readonly<Record<string, string>> = {
     '`receiver_failed`: a bug in the receiver. The `error` field has the details at the debug log level.',
 };
 
-const section = ([title, meanings]: readonly [string, Meanings]): readonly string[] => [
+const section = ([title, eventDescriptions]: readonly [string, EventDescriptions]): readonly string[] => [
   `## ${title}`,
   '',
   '| Event | Meaning |',
   '|---|---|',
-  ...meanings.map(([actions, meaning]) => `| \`${actions.replaceAll(' ', '`, `')}\` | ${meaning} |`),
+  ...eventDescriptions.map(([actions, description]) => `| \`${actions.replaceAll(' ', '`, `')}\` | ${description} |`),
   '',
 ];
 

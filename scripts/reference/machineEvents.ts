@@ -12,14 +12,14 @@ const sourceFiles: Readonly<Record<string, string>> = {
 };
 
 /** Matches a doc comment, and the first string literal of the declaration below it. */
-const documentedLiteral = /\/\*\*((?:(?!\*\/).)*)\*\/[^'/;]*'([\w.]+)'/gs;
-const siblingImport = /from '(\.\/\w+\.ts)'/g;
+const documentedEventPattern = /\/\*\*((?:(?!\*\/).)*)\*\/[^'/;]*'([\w.]+)'/gs;
+const siblingImportPattern = /from '(\.\/\w+\.ts)'/g;
 
 /** Returns a statechart's source, followed by the sibling files that it imports, which may declare shared events. */
 const readSources = (machineName: string): string => {
   const file = join(repositoryRoot, sourceFiles[machineName] ?? `machines/${machineName}.ts`);
   const source = readFileSync(file, 'utf8');
-  const siblings = [...source.matchAll(siblingImport)].map(([, path = '']) => join(dirname(file), path));
+  const siblings = [...source.matchAll(siblingImportPattern)].map(([, path = '']) => join(dirname(file), path));
   return [source, ...siblings.map((sibling) => readFileSync(sibling, 'utf8'))].join('\n');
 };
 
@@ -29,11 +29,11 @@ const readSources = (machineName: string): string => {
  */
 export const describeEvents = ({ name, root }: Statechart): ReadonlyMap<string, string> => {
   const transitions = flattenStates(root).flatMap((state) => state.transitions);
-  const undocumented = new Set(transitions.filter(({ kind }) => kind === 'event').map(({ event }) => event));
+  const undocumentedEvents = new Set(transitions.filter(({ kind }) => kind === 'event').map(({ event }) => event));
   const descriptions = new Map<string, string>();
-  for (const [, comment = '', type = ''] of readSources(name).matchAll(documentedLiteral)) {
-    if (undocumented.delete(type)) descriptions.set(type, comment.replaceAll(/\s*\n\s*\*? ?/g, ' ').trim());
+  for (const [, comment = '', type = ''] of readSources(name).matchAll(documentedEventPattern)) {
+    if (undocumentedEvents.delete(type)) descriptions.set(type, comment.replaceAll(/\s*\n\s*\*? ?/g, ' ').trim());
   }
-  if (undocumented.size > 0) throw new Error(`${name}: add a doc comment to the event ${[...undocumented].join(', ')}`);
+  if (undocumentedEvents.size > 0) throw new Error(`${name}: add a doc comment to the event ${[...undocumentedEvents].join(', ')}`);
   return descriptions;
 };

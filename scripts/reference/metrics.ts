@@ -39,7 +39,7 @@ const rows = (table: MetricTable): readonly string[] => [
 ];
 
 /** Returns the metrics that are specific to cluster nodes. */
-const ownMetrics = (): MetricTable =>
+const nodeOnlyMetrics = (): MetricTable =>
   Object.fromEntries(Object.entries(nodeMetrics).filter(([name]) => !Object.hasOwn(runtimeMetrics, name)));
 
 export const metricsPage = (): string =>
@@ -59,7 +59,7 @@ export const metricsPage = (): string =>
     '',
     '## Node metrics',
     '',
-    ...rows(ownMetrics()),
+    ...rows(nodeOnlyMetrics()),
     '',
     '## Folder sync metrics',
     '',

@@ -8,11 +8,11 @@ import {
   serviceMethods,
   servicePath,
 } from '../../protocol/service/methods.ts';
-import { errorSchema, type JsonObject, ref, tidy } from './asyncapi.ts';
+import { errorSchema, type JsonObject, ref, simplifyJsonSchema } from './asyncapi.ts';
 
 export const content = (schema: JsonObject): JsonObject => ({ 'application/json': { schema } });
-export const jsonOf = (schema: z.ZodType): JsonObject =>
-  content(tidy(z.toJSONSchema(schema, { target: 'draft-2020-12', io: 'input' })) as JsonObject);
+export const jsonContentFromSchema = (schema: z.ZodType): JsonObject =>
+  content(simplifyJsonSchema(z.toJSONSchema(schema, { target: 'draft-2020-12', io: 'input' })) as JsonObject);
 
 const errors = `400: the request is malformed; \`details.field\` identifies the field.
 401: the token is missing or wrong.
@@ -28,9 +28,9 @@ const operation = (name: string, method: ServiceMethod): JsonObject => ({
   operationId: name,
   summary: method.summary,
   security: method.isOpen ? [] : [{ token: [] }],
-  ...(httpMethodOf(method) === 'GET' ? {} : { requestBody: { required: true, content: jsonOf(method.request) } }),
+  ...(httpMethodOf(method) === 'GET' ? {} : { requestBody: { required: true, content: jsonContentFromSchema(method.request) } }),
   responses: {
-    '200': { description: 'A successful response.', content: jsonOf(method.reply) },
+    '200': { description: 'A successful response.', content: jsonContentFromSchema(method.reply) },
     default: ref('components/responses/error'),
   },
 });

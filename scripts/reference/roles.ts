@@ -101,7 +101,7 @@ const roleSection = ({ name, states, arrows }: Role): readonly string[] => {
     'stateDiagram-v2',
     `  [*] --> ${name}_0`,
     ...names.map((state) => `  state "${state}" as ${diagramId(state)}`),
-    ...Object.keys(arrows).map((arrow) => `  ${arrow.split(' → ').map(diagramId).join(' --> ')}`),
+    ...Object.keys(arrows).map((transition) => `  ${transition.split(' → ').map(diagramId).join(' --> ')}`),
     '```',
     '',
     '| State or transition | Implementation |',

@@ -25,7 +25,7 @@ export const localApiOf = (cluster: SimulatedCluster, node: string) => {
  * recent.
  */
 const checksPerRound = 3;
-const checksPerQuietRound = 120;
+const checksPerFaultFreeRound = 120;
 /**
  * A round is not evaluated if a message takes longer than this, because a node may then fall back to its cached keys.
  */
@@ -104,7 +104,7 @@ export const keysAgree: Invariant = {
     let checkCount = 0;
     let roundCount = 0;
     let lastFaultMs = 0;
-    let lastDelayMs = -1;
+    let lastSlowMessageAtMs = -1;
     const startRound = async (): Promise<void> => {
       const roundNumber = roundCount++;
       const { devices, validators } = operator;
@@ -114,7 +114,7 @@ export const keysAgree: Invariant = {
       const leader = commonLeader(cluster);
       const lastEpoch = cluster.epochNow(device) + cluster.parameters.epochTolerance;
       const isUndisturbed = (): boolean => {
-        const isFaultFree = lastFaultMs + lookEveryMs <= startMs && lastDelayMs < startMs && traitors.size === 0;
+        const isFaultFree = lastFaultMs + lookEveryMs <= startMs && lastSlowMessageAtMs < startMs && traitors.size === 0;
         if (!isFaultFree || leader === undefined || commonLeader(cluster) !== leader) return false;
         return cluster.nodes.every((node) => cluster.epochNow(node) <= lastEpoch);
       };
@@ -128,10 +128,10 @@ export const keysAgree: Invariant = {
       },
       heard: ({ subject }, delaysMs) => {
         if (delaysMs.some((delayMs) => delayMs <= messageDelayMsMax)) return;
-        if (subject.startsWith('_INBOX.') || subject.includes('.keys.')) lastDelayMs = nowMs();
+        if (subject.startsWith('_INBOX.') || subject.includes('.keys.')) lastSlowMessageAtMs = nowMs();
       },
       look: () => {
-        const period = nowMs() - lastFaultMs > settleMs ? checksPerQuietRound : checksPerRound;
+        const period = nowMs() - lastFaultMs > settleMs ? checksPerFaultFreeRound : checksPerRound;
         if (++checkCount % period === 0) void startRound();
       },
     };

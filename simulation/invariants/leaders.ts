@@ -111,10 +111,10 @@ export const everyoneIsBack: Invariant = {
     /** An outage shorter than this is tolerated, because packet loss alone can trigger an election. */
     const toleratedOutageMs = beaconTimeoutMs + electionTimeoutMs;
     let activeFaults = 0;
-    let quietSinceMs = 0;
+    let faultFreeSinceMs = 0;
     let lastHealthyAtMs = Number.NEGATIVE_INFINITY;
     const check = (): void => {
-      if (activeFaults > 0 || nowMs() - quietSinceMs < settleMs || nowMs() - lastHealthyAtMs < toleratedOutageMs)
+      if (activeFaults > 0 || nowMs() - faultFreeSinceMs < settleMs || nowMs() - lastHealthyAtMs < toleratedOutageMs)
         return;
       for (const { description, node } of recoveryProblems(cluster)) reportViolation(description, node);
     };
@@ -128,7 +128,7 @@ export const everyoneIsBack: Invariant = {
         if (entry.phase === 'begins') check();
         if (entry.phase === 'begins' && hasDuration) activeFaults++;
         if (entry.phase === 'ends') activeFaults--;
-        quietSinceMs = nowMs();
+        faultFreeSinceMs = nowMs();
       },
       end: check,
     };

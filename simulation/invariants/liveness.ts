@@ -148,8 +148,8 @@ const revocationsSpread: Invariant = {
       ...repeatDuringFaults(operationPeriods.revocation, () => operator.revoke()),
       missing: async () => {
         const id = (await getRevokedIds()).at(-1) ?? '';
-        const unawareValidator = operator.validators.find((node) => !revocationList(node).has(id));
-        if (unawareValidator !== undefined) return `${unawareValidator} has not received the latest revocation`;
+        const laggingValidator = operator.validators.find((node) => !revocationList(node).has(id));
+        if (laggingValidator !== undefined) return `${laggingValidator} has not received the latest revocation`;
         // Compare the totals too. Revocations made during the faults missed some validators, and only gossip can repair
         // that.
         const epoch = latestEpoch(cluster);

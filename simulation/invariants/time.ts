@@ -1,5 +1,5 @@
 /** Invariants for beacons, epochs, terms and clock synchronisation. */
-import { resyncFact } from '../../actors/facts.ts';
+import { isResyncForcedFact } from '../../actors/facts.ts';
 import type { InTransit } from '../../bus/memory.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import type { Beacon } from '../../protocol/messages.ts';
@@ -14,7 +14,7 @@ import type { Invariant, OutsideView } from './invariant.ts';
  * Maximum real age of an accepted beacon, as a multiple of `beaconFreshnessMs`. It is 2 because the receiver judges the
  * age by its own clock, which may itself be off by that much.
  */
-const freshnessWindows = 2;
+const beaconAgeFactorMax = 2;
 
 interface SentBeacon {
   readonly from: string;
@@ -58,7 +58,7 @@ export const acceptedBeacons: Invariant = {
      * fresh.
      */
     const maxAgeMs = (type: string): number =>
-      freshnessWindows * beaconFreshnessMs + (type === 'timeReply.received' ? beaconTimeoutMs : 0);
+      beaconAgeFactorMax * beaconFreshnessMs + (type === 'timeReply.received' ? beaconTimeoutMs : 0);
     /**
      * Whether a new leader's beacon is fresh by the receiver's clock. The new leader's time may differ from its
      * predecessor's, so the receiver cannot know the beacon's real age until it has measured that offset.
@@ -214,7 +214,7 @@ export const soonResynchronized: Invariant = {
     /** The time at which each node first received a beacon after its holdover expired. */
     const receivedAtMs = new Map<string, number>();
     const isResyncing = (node: string): boolean =>
-      cluster.isRunning(node) && cluster.facts(node).get(resyncFact) === true;
+      cluster.isRunning(node) && cluster.facts(node).get(isResyncForcedFact) === true;
     const check = (node: string, sinceMs: number): void => {
       if (receivedAtMs.get(node) !== sinceMs) return;
       receivedAtMs.delete(node);

@@ -6,7 +6,7 @@ import { createSigner } from '../../protocol/crypto.ts';
 import type { Mat } from '../../protocol/messages.ts';
 import { keyRetentionEpochs } from '../../protocol/parameters.ts';
 import { parseGroupShare } from '../../protocol/tokens/groupKey.ts';
-import { decodeMat } from '../../protocol/tokens/mats.ts';
+import { decodeToken } from '../../protocol/tokens/mats.ts';
 import { signMessage } from '../../protocol/wire.ts';
 import type { SimulatedCluster } from '../cluster.ts';
 import { endOf } from '../scenario.ts';
@@ -96,7 +96,7 @@ class TestTokens {
       matId,
       issuedAtMs: Math.floor(time.nowMs),
     } as const;
-    const token = decodeMat(signMessage(fields, 'sim', this.#sign));
+    const token = decodeToken(signMessage(fields, 'sim', this.#sign));
     // Tokens are retained for two epochs after they expire, to catch a validator that still accepts one.
     const oldestEpoch = time.epoch - epochTolerance - 2;
     if (token !== undefined)

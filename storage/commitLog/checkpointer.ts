@@ -8,21 +8,21 @@ import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
 
 /** A checkpoint starts at once when the tail has reached this fraction of its size limit. */
-const immediateCheckpointFill = 1 / 4;
+const checkpointFillThreshold = 1 / 4;
 const retryMs = 500;
 
 /**
  * How much of the log a checkpoint covers. A busy log checkpoints only its older half, where most changes have already
  * been superseded. Records that change constantly then stay in the log and are not copied at all.
  */
-export type CheckpointExtent = 'all' | 'olderHalf';
+export type CheckpointScope = 'all' | 'olderHalf';
 
 interface CheckpointerOptions {
   readonly clock: Clock;
   /** The time after which even a short tail is checkpointed. */
   readonly delayMs: number;
   readonly log: { readonly fill: number };
-  readonly save: (extent: CheckpointExtent) => Promise<void>;
+  readonly save: (extent: CheckpointScope) => Promise<void>;
   readonly onFailure: (error: unknown) => void;
 }
 
@@ -47,12 +47,12 @@ export class Checkpointer {
   schedule(): void {
     const { log, delayMs } = this.#options;
     if (this.#state !== 'idle' && this.#state !== 'scheduled') return;
-    if (log.fill >= immediateCheckpointFill) void this.run('olderHalf');
+    if (log.fill >= checkpointFillThreshold) void this.run('olderHalf');
     else if (log.fill > 0 && this.#state === 'idle') this.#enter('scheduled', delayMs);
   }
 
   /** Runs a checkpoint after those in progress. A failure is also passed to `onFailure`, and is retried. */
-  run(extent: CheckpointExtent): Promise<void> {
+  run(extent: CheckpointScope): Promise<void> {
     const { save, onFailure } = this.#options;
     this.#enter('running');
     const result = this.#lastRun.then(() => save(extent));

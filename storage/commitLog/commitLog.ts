@@ -8,7 +8,7 @@ import { CommitHold } from '../distributed/commitHold.ts';
 import { shardNumbersOf } from '../distributed/layout.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
 import type { Layout, ShardStore, ShardStoreOptions } from '../distributed/shardStore.ts';
-import { PairErasure } from './erasure.ts';
+import { StreamPairEraser } from './erasure.ts';
 import { startHistoryExpiry } from './historyExpiry.ts';
 import { LogReader } from './logReader.ts';
 import type { LogObserver } from './logShard.ts';
@@ -27,23 +27,23 @@ export const commitLog = (
   const { address } = context;
   const records = new LogReader(context);
   const hold = new CommitHold(context);
-  const pairs = new Map<number, StreamPair & { readonly erasure: PairErasure }>();
+  const pairs = new Map<number, StreamPair & { readonly erasure: StreamPairEraser }>();
   let stopExpiry: (() => void) | undefined;
   let isClosed = false;
 
   const openShard = (options: ShardStoreOptions): Promise<ShardStore> => {
     const { number } = options;
-    const pairNumber = streamPairNumber(number);
-    const pair = pairs.get(pairNumber) ?? {
-      ...createStreamPair(context, pairNumber),
-      erasure: new PairErasure(context, pairNumber),
+    const streamPairIndex = streamPairNumber(number);
+    const pair = pairs.get(streamPairIndex) ?? {
+      ...createStreamPair(context, streamPairIndex),
+      erasure: new StreamPairEraser(context, streamPairIndex),
     };
-    pairs.set(pairNumber, pair);
+    pairs.set(streamPairIndex, pair);
     const onLoaded = (): LogObserver | undefined => {
       if (isClosed) return undefined;
       pair.erasure.resume(number);
       if (Number.isFinite(historyMs)) stopExpiry ??= startHistoryExpiry(context, Number(historyMs));
-      return records.observeOwned(number);
+      return records.observeOwnedShard(number);
     };
     return LogShard.open(context, { ...options, pair, onLoaded, erasure: pair.erasure, keepMs: Math.max(0, keepMs) });
   };

@@ -19,7 +19,7 @@ import type { LogEntry } from './logEntry.ts';
 import type { ShardScan } from './recordScan.ts';
 import type { RecordStream, RecordVersion } from './recordStream.ts';
 
-type IndexStamp = LogEntry['dueIndex'];
+type DueIndexVersion = LogEntry['dueIndex'];
 
 const pageBytesMax = 4_000;
 /** Maximum encoded size of an index entry, excluding its token. */
@@ -50,13 +50,13 @@ interface DueIndexOptions {
    * generation may not match the records, so it is rebuilt.
    */
   readonly generation: number;
-  readonly stamp: IndexStamp;
+  readonly stamp: DueIndexVersion;
 }
 
 /** The part of a checkpoint that stores the index. */
 export interface IndexUpdate {
   readonly pages: readonly RecordVersion[];
-  readonly stamp: IndexStamp;
+  readonly stamp: DueIndexVersion;
   readonly onSaved?: () => void;
 }
 
@@ -80,7 +80,7 @@ export class DueIndex {
   /**
    * Due times that were checkpointed while the index was invalid. `rebuild` applies them over the scan's older results.
    */
-  readonly #changesSinceInvalid = new Map<string, number | undefined>();
+  readonly #changesAwaitingRebuild = new Map<string, number | undefined>();
   #state: 'unread' | 'invalid' | 'valid' = 'unread';
   /**
    * The page that receives new tokens. Actors that start together tend to change together, so few pages get rewritten.
@@ -107,8 +107,8 @@ export class DueIndex {
     while (this.#pages.length < pageCount) this.#dirtyPages.add(this.#addPage());
     for (const [token, { dueMs, timestamp }] of dueTimes)
       this.set(token, dueMs - this.#options.time.writerClockAheadMs(timestamp));
-    for (const [token, dueMs] of this.#changesSinceInvalid) this.set(token, dueMs);
-    this.#changesSinceInvalid.clear();
+    for (const [token, dueMs] of this.#changesAwaitingRebuild) this.set(token, dueMs);
+    this.#changesAwaitingRebuild.clear();
   }
 
   toMap(): Map<string, number> {
@@ -120,7 +120,7 @@ export class DueIndex {
    * so that a former owner's delayed write to that page fails its compare-and-set.
    */
   set(token: string, dueMs: number | undefined): void {
-    if (this.#state !== 'valid') this.#changesSinceInvalid.set(token, dueMs);
+    if (this.#state !== 'valid') this.#changesAwaitingRebuild.set(token, dueMs);
     else if (dueMs === undefined || !Number.isFinite(dueMs)) this.#remove(token);
     else {
       const page = this.#pageByToken.get(token) ?? this.#findPageWithSpace();
@@ -180,8 +180,8 @@ export class DueIndex {
     page.version = version;
     for (const [token, dueMs] of dueTimes) {
       // A former owner's late write can leave a token in two pages. Keep the earlier time, so that no timer is missed.
-      const duplicateMs = this.#pageByToken.get(token)?.dueTimes.get(token) ?? Number.POSITIVE_INFINITY;
-      if (duplicateMs <= dueMs) this.#dirtyPages.add(page);
+      const existingDueMs = this.#pageByToken.get(token)?.dueTimes.get(token) ?? Number.POSITIVE_INFINITY;
+      if (existingDueMs <= dueMs) this.#dirtyPages.add(page);
       else {
         this.#remove(token);
         this.#put(page, token, dueMs);

@@ -14,9 +14,9 @@ import type { ActorAddress } from '../distributed/layout.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
 import {
   Eraser,
-  skipMarkerIfFull,
-  toMarkedCopy,
-  visitBeforeFillerEnd,
+  ignoreStoreFullError,
+  withCopyHeaders,
+  visitMessagesInOldFiles,
   writeFiller,
 } from '../distributed/space/secureErasure.ts';
 import { dropTombstones, isObsoleteTombstone, TombstoneCounter } from '../distributed/space/tombstones.ts';
@@ -39,7 +39,7 @@ const intervalMs = (durationMs: number): number => Math.min(600_000, Math.max(10
 const closeGraceMs = 5_000;
 
 /** Erases the deleted records of one pair of streams. */
-export class PairErasure implements ShardErasure {
+export class StreamPairEraser implements ShardErasure {
   readonly tombstones: TombstoneCounter;
   readonly #context: LayoutContext;
   readonly #pairNumber: number;
@@ -66,7 +66,7 @@ export class PairErasure implements ShardErasure {
    */
   async eraseAfter(shard: number, deletion: () => Promise<unknown>): Promise<void> {
     const data = this.#context.random.bytes(idBytes);
-    await this.#records.append({ subject: this.#markerSubject(shard), data }).catch(skipMarkerIfFull);
+    await this.#records.append({ subject: this.#markerSubject(shard), data }).catch(ignoreStoreFullError);
     await deletion();
     this.#schedule(shard, data);
   }
@@ -98,11 +98,11 @@ export class PairErasure implements ShardErasure {
   }
 
   async #erase(): Promise<void> {
-    const coveredMarkers = [...this.#pendingMarkers];
+    const markersAtStart = [...this.#pendingMarkers];
     // The logs come first, because their checkpoints remove the deleted records from the record stream.
-    if (coveredMarkers.length > 0) await this.#compactLogStream();
+    if (markersAtStart.length > 0) await this.#compactLogStream();
     await this.#compactRecordStream();
-    for (const [shard, id] of coveredMarkers) {
+    for (const [shard, id] of markersAtStart) {
       const marker = await this.#records.last(this.#markerSubject(shard));
       // Keep a marker that was replaced during this run: the newly deleted record may be in a new file, and needs
       // another run.
@@ -129,7 +129,7 @@ export class PairErasure implements ShardErasure {
       previousSeq = seq;
       return seq;
     });
-    await visitBeforeFillerEnd(logs, filler, async (message) => {
+    await visitMessagesInOldFiles(logs, filler, async (message) => {
       // A run that failed may have left filler behind.
       await (message.subject === subject ? logs.remove(message.seq) : this.#checkpointLog(message));
     });
@@ -144,12 +144,12 @@ export class PairErasure implements ShardErasure {
     const copyToNewFile = async (message: StoredMessage): Promise<void> => {
       this.#throwIfAborted();
       if (isObsoleteTombstone(message, filler)) return;
-      await records.append(toMarkedCopy(message), { lastSubjectSeq: message.seq }).catch((error: unknown) => {
+      await records.append(withCopyHeaders(message), { lastSubjectSeq: message.seq }).catch((error: unknown) => {
         // A conflict means that a checkpoint has replaced the message, so it no longer needs to be copied.
         if (!isBrokerFailure(error, 'conflict')) throw error;
       });
     };
-    await visitBeforeFillerEnd(records, filler, copyToNewFile, concurrentCopies);
+    await visitMessagesInOldFiles(records, filler, copyToNewFile, concurrentCopies);
     await dropTombstones(broker, records, filler);
     this.tombstones.resetThreshold();
   }
@@ -164,7 +164,7 @@ export class PairErasure implements ShardErasure {
         .request(checkpointSubject(logAddress, Number(shard)), new Uint8Array(), checkpointTimeoutMs)
         .catch((error: unknown) => {
           if (!isBrokerFailure(error, 'unavailable')) throw error;
-          return this.#checkpointUnowned(logAddress, Number(shard));
+          return this.#checkpointUnownedShard(logAddress, Number(shard));
         });
       if ((await this.#logs.get(seq)) !== undefined)
         throw new BrokerError('unavailable', `the commit log ${subject} was not checkpointed`);
@@ -172,7 +172,7 @@ export class PairErasure implements ShardErasure {
     await retry(attempt, { clock, withinMs: checkpointTimeoutMs, isWanted: () => clock.elapsed() < this.#abortAtMs });
   }
 
-  async #checkpointUnowned(address: ActorAddress, number: number): Promise<void> {
+  async #checkpointUnownedShard(address: ActorAddress, number: number): Promise<void> {
     const { broker, clock } = this.#context;
     const head = await readHead(this.#logs, shardNames(address, number).log);
     // Prefer the shard count in the log to the registry's, so that a log which resharding has sealed can be opened too.

@@ -47,14 +47,14 @@ const entrySchema = z.object({
   changes: z.array(z.tuple([z.string(), recordSchema, dueTimeSchema])),
 });
 /** A special shard count that marks a log as sealed: resharding has retired the log, and no process may claim it. */
-export const sealedShardCount = 0;
+export const sealedLogMarker = 0;
 
 export interface LogEntry extends z.infer<typeof entrySchema> {
-  /** The stored shard count of the definition, or `sealedShardCount`. */
+  /** The stored shard count of the definition, or `sealedLogMarker`. */
   readonly shardCount?: number | undefined;
 }
 
-const countedEntrySchema = z.tuple([z.int(), entrySchema]);
+const entryWithShardCountSchema = z.tuple([z.int(), entrySchema]);
 
 /**
  * Encodes an entry, as `[count, entry]` if it has a shard count. Release 0.5 deliberately cannot decode that form,
@@ -66,7 +66,7 @@ export const encodeEntry = ({ shardCount, ...entry }: LogEntry): Uint8Array =>
 export const decodeEntry = (data: Uint8Array): LogEntry => {
   const decoded = decodeCbor(data);
   if (!Array.isArray(decoded)) return entrySchema.parse(decoded);
-  const [shardCount, entry] = countedEntrySchema.parse(decoded);
+  const [shardCount, entry] = entryWithShardCountSchema.parse(decoded);
   return { ...entry, shardCount };
 };
 
@@ -106,7 +106,7 @@ export const decodeOrSalvageEntry = (message: StoredMessage, previous: StoredEnt
   const { seq, subject, data } = message;
   const [headerIndex, ...tokens] = message.header(summaryHeader)?.split(' ') ?? [];
   const index = Math.max(previous.index + 1, Number(headerIndex) || 0);
-  const consequence =
+  const impactDescription =
     headerIndex === undefined
       ? 'the actors that it changed are unknown, and continue from their earlier states'
       : `these actors are unreadable until they are restored or deleted: ${tokens.join(', ') || 'none'}`;
@@ -120,7 +120,7 @@ export const decodeOrSalvageEntry = (message: StoredMessage, previous: StoredEnt
     changes: tokens.map((token) => [token, unreadableRecord, null]),
     seq,
     bytes: data.length,
-    damage: new BrokerError('rejected', `the entry ${seq} of the commit log ${subject} is damaged; ${consequence}`),
+    damage: new BrokerError('rejected', `the entry ${seq} of the commit log ${subject} is damaged; ${impactDescription}`),
   };
 };
 

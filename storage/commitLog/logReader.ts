@@ -21,14 +21,14 @@ import {
   describeRecordStream,
   indexHeader,
   isRecordSubject,
-  pairNumbers,
+  streamPairNumbers,
   recordFilter,
   type ShardNames,
   shardNames,
   streamPairNumber,
   tokenFromSubject,
 } from './names.ts';
-import { adoptCheckpoint, readCheckpointed } from './readCheckpointed.ts';
+import { raiseCheckpointWatermark, readCheckpointed } from './readCheckpointed.ts';
 import { checkShardCount } from './registry.ts';
 import { shardGeneration } from './shardRecords.ts';
 
@@ -107,7 +107,7 @@ export class LogReader implements RecordSource {
   }
 
   /** Serves the watchers of a shard from the commits of this process, until it no longer owns the shard. */
-  observeOwned(number: number): LogObserver {
+  observeOwnedShard(number: number): LogObserver {
     const shard = this.#shard(number);
     const setOwned = (isOwned: boolean): void => {
       shard.isOwned = isOwned;
@@ -139,7 +139,7 @@ export class LogReader implements RecordSource {
       if (hadNewMessages && this.#context.broker.mayBeClustered) await this.#scanPair(pair, visitor);
     };
     // Wait for all streams even after a failure, so that the caller's next scan cannot overlap with this scan.
-    const results = await Promise.allSettled(pairNumbers.map(scanPair));
+    const results = await Promise.allSettled(streamPairNumbers.map(scanPair));
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   }
 
@@ -165,13 +165,13 @@ export class LogReader implements RecordSource {
     const tail = new LogTail(logs, names.log);
     let generation = watermarks.generationOf(names.logSource);
     let recordsGeneration = shardGeneration(watermarks, names);
-    let isProofRequested = false;
+    let isConsistentReadRequested = false;
     const lastReads: ShardReadState['lastReads'] = new Map();
     const catchUp = async ({ needsProof }: ReadOptions): Promise<void> =>
       tail.refresh(needsProof ? await currentView(logs, clock).catch(undefinedIfMissing) : logs);
     const update = coalesced(async () => {
-      const needsProof = isProofRequested;
-      isProofRequested = false;
+      const needsProof = isConsistentReadRequested;
+      isConsistentReadRequested = false;
       // After an operator has accepted a data loss, new entries reuse the lost entries' numbers, so discard the cached
       // tail.
       if (generation !== watermarks.generationOf(names.logSource)) tail.clear();
@@ -184,11 +184,11 @@ export class LogReader implements RecordSource {
       if (mayHaveLostEntries && ((await watermarks.verify(names.logSource)) ?? 0) > tail.head.seq)
         await catchUp({ needsProof: true });
       checkShardCount(address, tail.head);
-      await adoptCheckpoint(this.#context, names, tail.head);
-      if (watermarks.knownLoss(names.checkpointSource) !== undefined) await watermarks.verify(names.checkpointSource);
+      await raiseCheckpointWatermark(this.#context, names, tail.head);
+      if (watermarks.knownDataLoss(names.checkpointSource) !== undefined) await watermarks.verify(names.checkpointSource);
     });
     const refresh = ({ needsProof }: ReadOptions): Promise<void> => {
-      isProofRequested ||= needsProof;
+      isConsistentReadRequested ||= needsProof;
       return update();
     };
     const shard = { names, tail, refresh, scanned: new Set<string>(), scannedIndex: 0, watchers: new Map(), lastReads };
@@ -204,12 +204,12 @@ export class LogReader implements RecordSource {
     const { broker, address } = this.#context;
     const shard = this.#shard(shardOf(token, address));
     await shard.refresh({ needsProof });
-    const { index: headIndex, changedIndex, savedIndex } = shard.tail.head;
+    const { index: headIndex, changedIndex: lastChangeIndex, savedIndex: checkpointedIndex } = shard.tail.head;
     const lastRead = shard.lastReads.get(token);
     const isUnchanged =
       lastRead?.version === seenVersion &&
       lastRead.headIndex <= headIndex &&
-      Math.min(changedIndex, savedIndex) <= lastRead.headIndex &&
+      Math.min(lastChangeIndex, checkpointedIndex) <= lastRead.headIndex &&
       !shard.tail.changes.has(token);
     const record = isUnchanged ? undefined : await this.#read(shard, token, seenVersion);
     const mayBeOutdated = broker.mayBeClustered && !broker.provesReads;
@@ -224,8 +224,8 @@ export class LogReader implements RecordSource {
     const change = tail.changes.get(token);
     if (change !== undefined) return change.data && { data: change.data, version: change.entry.index };
     const subject = names.record(token);
-    const readUnproven = () => broker.stream(names.records.name).last(subject);
-    const message = await readCheckpointed(this.#context, names, subject, readUnproven).catch(
+    const readPossiblyStale = () => broker.stream(names.records.name).last(subject);
+    const message = await readCheckpointed(this.#context, names, subject, readPossiblyStale).catch(
       async (error: unknown) => {
         undefinedIfMissing(error);
         if ((await watermarks.verify(names.checkpointSource)) !== undefined) throw error;
@@ -283,7 +283,7 @@ export class LogReader implements RecordSource {
     const tails = new Map(
       shards.map((shard) => [shard, { head: shard.tail.head, changes: new Map(shard.tail.changes) }]),
     );
-    const savedSeq = Math.max(0, ...shards.map(({ names }) => watermarks.acknowledgedSeq(names.checkpointSource)));
+    const checkpointSeq = Math.max(0, ...shards.map(({ names }) => watermarks.acknowledgedSeq(names.checkpointSource)));
     const expectedSeq = watermarks.acknowledgedSeq(name);
     const { lastSeq = 0 } = (await stream.state().catch(undefinedIfMissing)) ?? {};
     if (lastSeq < expectedSeq) {
@@ -307,7 +307,7 @@ export class LogReader implements RecordSource {
     let scannedSeq = lastSeq;
     // Skip the record stream if no checkpoint has finished since the last scan, because the tails hold all newer
     // changes.
-    const endSeq = isIncremental && savedSeq < from ? 0 : lastSeq;
+    const endSeq = isIncremental && checkpointSeq < from ? 0 : lastSeq;
     const reachedSeq = await readAll(stream, { clock, from, lastSeq: endSeq, filter }, (message) => {
       if (!isRecordSubject(message.subject)) return;
       const token = tokenFromSubject(message.subject);
@@ -319,7 +319,7 @@ export class LogReader implements RecordSource {
       else if (Number(message.header(indexHeader) ?? 0) > change.entry.index)
         scannedSeq = Math.min(scannedSeq, message.seq - 1);
     });
-    if (reachedSeq < savedSeq) {
+    if (reachedSeq < checkpointSeq) {
       await Promise.all(shards.map(({ names }) => watermarks.verify(names.checkpointSource)));
       throw outdatedError();
     }

@@ -21,15 +21,15 @@ import type { SpaceReserve } from '../distributed/space/spaceReserve.ts';
 import type { TombstoneCounter } from '../distributed/space/tombstones.ts';
 import { StorageLostError } from '../distributed/watermarks.ts';
 import { FencedWriter } from '../distributed/writer.ts';
-import type { CheckpointExtent } from './checkpointer.ts';
+import type { CheckpointScope } from './checkpointer.ts';
 import { Checkpointer } from './checkpointer.ts';
 import type { LogEntry, StoredEntry } from './logEntry.ts';
-import { sealedShardCount } from './logEntry.ts';
+import { sealedLogMarker } from './logEntry.ts';
 import { LogTail, readHead } from './logTail.ts';
 import type { LogWriterOptions } from './logWriter.ts';
 import { LogWriter } from './logWriter.ts';
 import { checkpointSubject, type ShardNames, shardNames, streamPairNumber } from './names.ts';
-import { adoptCheckpoint } from './readCheckpointed.ts';
+import { raiseCheckpointWatermark } from './readCheckpointed.ts';
 import { checkShardCount, LayoutRegistry } from './registry.ts';
 import { ShardRecords, shardGeneration } from './shardRecords.ts';
 import type { StreamPair } from './streamPair.ts';
@@ -76,9 +76,9 @@ const emptyShardHints: OwnerHints = { dueIndex: { generation: 0, pageCount: 0, v
  * Returns the hints for a new owner's first entry. The hint `keepMs` is an upper bound on the retention of finished
  * actors, so it is raised to the new owner's retention before any actor can finish.
  */
-const hintsForClaim = ({ dueIndex, keepMs = Number.POSITIVE_INFINITY }: OwnerHints, ownKeepMs: number): OwnerHints => {
-  const boundMs = Math.max(keepMs, ownKeepMs);
-  return { dueIndex, keepMs: Number.isFinite(boundMs) ? boundMs : undefined };
+const hintsForClaim = ({ dueIndex, keepMs = Number.POSITIVE_INFINITY }: OwnerHints, ownRetentionMs: number): OwnerHints => {
+  const longestRetentionMs = Math.max(keepMs, ownRetentionMs);
+  return { dueIndex, keepMs: Number.isFinite(longestRetentionMs) ? longestRetentionMs : undefined };
 };
 
 export class LogShard implements ShardStore {
@@ -186,7 +186,7 @@ export class LogShard implements ShardStore {
     shard.#raiseCheckpointWatermarks(checkpointSeq ?? 0);
     // This head may be stale, but the claim's compare-and-set then fails, so its checkpoint can be adopted without a
     // proof.
-    await adoptCheckpoint(context, names, head);
+    await raiseCheckpointWatermark(context, names, head);
     if (watermarks.acknowledgedSeq(names.checkpointSource) > (checkpointSeq ?? 0)) await shard.verify();
     return shard;
   }
@@ -295,14 +295,14 @@ export class LogShard implements ShardStore {
 
   /** Takes a checkpointed log out of use, so that no process with the current shard count can claim it. */
   async seal(): Promise<void> {
-    this.#raiseLogWatermarks(await this.#log.update({ shardCount: sealedShardCount, dueIndex: undefined }));
+    this.#raiseLogWatermarks(await this.#log.update({ shardCount: sealedLogMarker, dueIndex: undefined }));
   }
 
   get #isStopped(): boolean {
     return this.#checkpointer.state === 'stopped';
   }
 
-  async #saveCheckpoint(extent: CheckpointExtent): Promise<void> {
+  async #saveCheckpoint(extent: CheckpointScope): Promise<void> {
     await this.#records.saveUpTo(extent === 'all' ? this.#log.head : this.#tail.middle);
     if (this.#isSizeLimited) await this.#applyStreamSizeLimit();
     this.#context.reporter.succeeded('checkpoint');
@@ -318,7 +318,7 @@ export class LogShard implements ShardStore {
     if (this.writer.hasEnded || isBrokerFailure(error, 'missing') || error instanceof StorageLostError)
       this.#options.onLost();
     else if (!this.#isStopped) this.#context.reporter.failed('checkpoint', error);
-    this.#log.rejectBlocked(error);
+    this.#log.rejectBlockedCommits(error);
   }
 
   /** Purges the checkpointed entries. Even a former owner may do so, because no later owner reads those entries. */

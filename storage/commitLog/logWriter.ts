@@ -12,7 +12,7 @@ import { BrokerError, type StreamState } from '../broker.ts';
 import type { ClockSkewCorrector } from '../distributed/recordTime.ts';
 import type { Watermark } from '../distributed/watermarks.ts';
 import type { FencedWriter } from '../distributed/writer.ts';
-import { withPages } from '../tokens.ts';
+import { expandPageChanges } from '../tokens.ts';
 import type { CommitLimiter } from './commitLimiter.ts';
 import { encodeEntry, type LogEntry, type StoredEntry, summaryHeaders } from './logEntry.ts';
 import type { LogTail } from './logTail.ts';
@@ -45,7 +45,7 @@ interface QueuedWrite<T> {
  */
 export const tailLimits = { bytesPerSlot: 1_000_000, entries: 1_024 } as const;
 /** Maximum size of an entry with several changes, as a fraction of the tail's size limit. */
-const entryFractionMax = 1 / 4;
+const entrySizeFractionMax = 1 / 4;
 /**
  * A stream's size limit is divided among at least this many logs, to leave space for definitions that are added later.
  */
@@ -60,7 +60,7 @@ const changeOverheadBytes = 20;
 const changesMax = 256;
 
 const encodedBytes = (change: RecordChange): number =>
-  withPages(change).reduce(
+  expandPageChanges(change).reduce(
     (sum, { token, data }) => sum + changeOverheadBytes + 2 * token.length + (data?.length ?? 0),
     0,
   );
@@ -97,8 +97,8 @@ export class LogWriter {
    * trimmed, because a checkpoint appends an entry before it purges.
    */
   applySizeLimit({ maxBytes = Number.POSITIVE_INFINITY, subjectCount }: StreamState): void {
-    const streamShareBytes = maxBytes / 2 / Math.max(assumedLogCountMin, subjectCount);
-    this.#tailBytesMax = Math.min(tailLimits.bytesPerSlot * this.#options.hashSlotCount, streamShareBytes);
+    const bytesPerLog = maxBytes / 2 / Math.max(assumedLogCountMin, subjectCount);
+    this.#tailBytesMax = Math.min(tailLimits.bytesPerSlot * this.#options.hashSlotCount, bytesPerLog);
   }
 
   /** Resolves with the sequence number of the entry that holds the change. @throws as `FencedWriter.write` does */
@@ -116,7 +116,7 @@ export class LogWriter {
   }
 
   /** Rejects the changes that are waiting for a checkpoint, because it has failed. */
-  rejectBlocked(error: unknown): void {
+  rejectBlockedCommits(error: unknown): void {
     if (!this.#isFull) return;
     for (const queued of this.#changes.splice(0)) {
       if (queued.value.data === undefined) this.#changes.push(queued);
@@ -173,7 +173,7 @@ export class LogWriter {
 
   #takeChanges(): readonly QueuedWrite<RecordChange>[] {
     const isFull = this.#isFull;
-    let bytesLeft = Math.min(this.#tailBytesMax * entryFractionMax, this.#options.maxPayload - headerBytes);
+    let bytesLeft = Math.min(this.#tailBytesMax * entrySizeFractionMax, this.#options.maxPayload - headerBytes);
     let rowCount = 0;
     const firstExcessIndex = this.#changes.findIndex(({ value }) => {
       rowCount += 1 + (value.pages?.size ?? 0);
@@ -191,16 +191,16 @@ export class LogWriter {
     const { writer, subject, time, clock, onAppended } = this.#options;
     const head = this.#head;
     const index = head.index + 1;
-    const rows = changes.flatMap(withPages);
+    const rows = changes.flatMap(expandPageChanges);
     const { owner, savedIndex, savedSeq, shardCount, dueIndex, keepMs, tombstones } = { ...head, ...update };
-    const savedPosition = savedIndex > head.savedIndex ? { savedIndex, savedSeq } : head;
+    const checkpointPosition = savedIndex > head.savedIndex ? { savedIndex, savedSeq } : head;
     // If no logged change awaits a checkpoint, mark all earlier entries as checkpointed, so that they can be purged.
-    const isFullyCheckpointed = savedPosition.savedIndex >= head.changedIndex;
+    const isFullyCheckpointed = checkpointPosition.savedIndex >= head.changedIndex;
     const entry: LogEntry = {
       index,
       owner,
-      savedIndex: isFullyCheckpointed ? head.index : savedPosition.savedIndex,
-      savedSeq: isFullyCheckpointed ? head.seq : savedPosition.savedSeq,
+      savedIndex: isFullyCheckpointed ? head.index : checkpointPosition.savedIndex,
+      savedSeq: isFullyCheckpointed ? head.seq : checkpointPosition.savedSeq,
       checkpoint: this.#options.lastCheckpoint(),
       shardCount,
       ...(dueIndex && { dueIndex }),

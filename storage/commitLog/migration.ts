@@ -14,7 +14,7 @@ import { IsochronError } from '../../protocol/errors.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { deadLetterLimits } from '../actorStorage.ts';
 import { type Broker, isBrokerFailure, type StoredMessage, type Stream } from '../broker.ts';
-import { createLetterStream } from '../distributed/deadLetterLog.ts';
+import { createDeadLetterStream } from '../distributed/deadLetterLog.ts';
 import {
   type ActorAddress,
   dueHeader,
@@ -24,11 +24,11 @@ import {
   parseStreamName,
 } from '../distributed/layout.ts';
 import { inParallel, readInPages } from '../distributed/readAll.ts';
-import { toMarkedCopy } from '../distributed/space/secureErasure.ts';
+import { withCopyHeaders } from '../distributed/space/secureErasure.ts';
 import { Watermarks } from '../distributed/watermarks.ts';
 import { retry } from '../retry.ts';
-import { splitWithToken } from '../tokens.ts';
-import { historyOf, lettersOf, shardNames, shardStreamConfigs, tokenFromSubject } from './names.ts';
+import { splitKeepingTokenIntact } from '../tokens.ts';
+import { historyOf, describeDeadLetterStream, shardNames, shardStreamConfigs, tokenFromSubject } from './names.ts';
 import { LayoutRegistry, LayoutUnavailableError, registeredStates, unsafeServerText } from './registry.ts';
 import { createStreams } from './streams.ts';
 
@@ -43,7 +43,7 @@ export type MigratedCounts = Record<LegacyStream['kind'], number>;
 
 /** This header of a copied message holds the original's sequence number, so that a repeated migration can skip it. */
 const sourceHeader = 'Isochron-Source';
-const newLocations = { past: historyOf, letter: lettersOf };
+const targetLocationByKind = { past: historyOf, letter: describeDeadLetterStream };
 const concurrentCopies = 32;
 /** How long each step is retried. Electing a stream leader takes less time. */
 const stepTimeoutMs = 30_000;
@@ -108,14 +108,14 @@ export const migrate = async (options: MigrationOptions): Promise<MigratedCounts
 const prepare = async (options: MigrationOptions, streams: readonly LegacyStream[]): Promise<void> => {
   const { broker, address } = options;
   if (!broker.fencesSubjects) throw new LayoutUnavailableError(address.name, unsafeServerText);
-  const [ownLoss] = await new Watermarks(options).findLosses();
-  const loss = ownLoss ?? (await createStreams(options, shardStreamConfigs(address)));
+  const [existingDataLoss] = await new Watermarks(options).findLosses();
+  const loss = existingDataLoss ?? (await createStreams(options, shardStreamConfigs(address)));
   if (loss !== undefined) throw loss;
   if (streams.some(({ kind }) => kind === 'past')) await broker.createStream(historyOf(address).config);
   const letters = streams.find(({ kind }) => kind === 'letter');
   if (letters === undefined) return;
-  const { config } = lettersOf(address);
-  await createLetterStream(broker, config);
+  const { config } = describeDeadLetterStream(address);
+  await createDeadLetterStream(broker, config);
   const states = await Promise.all([letters.name, config.name].map((name) => broker.stream(name).state()));
   const sum = (field: 'bytes' | 'messages'): number => states.reduce((total, state) => total + state[field], 0);
   // The copies have longer subjects and more headers.
@@ -137,8 +137,8 @@ const makeReadOnly = async ({ broker, address }: MigrationOptions, { name }: Leg
 
 /** Returns where a message of an old stream goes, or undefined if it is not needed any more. */
 const targetSubject = (address: ActorAddress, { kind, shard }: LegacyStream, { subject, data }: StoredMessage) => {
-  if (kind !== 'record') return newLocations[kind](address).prefix + tokenFromSubject(subject);
-  const isRecord = splitWithToken(subject).at(-2) === 'of' && data.length > 0;
+  if (kind !== 'record') return targetLocationByKind[kind](address).prefix + tokenFromSubject(subject);
+  const isRecord = splitKeepingTokenIntact(subject).at(-2) === 'of' && data.length > 0;
   return isRecord ? shardNames(address, shard).record(tokenFromSubject(subject)) : undefined;
 };
 
@@ -146,7 +146,7 @@ const targetSubject = (address: ActorAddress, { kind, shard }: LegacyStream, { s
 const copyStream = async (options: MigrationOptions, oldStream: LegacyStream): Promise<number> => {
   const { broker, address, clock } = options;
   const { kind, shard } = oldStream;
-  const { name } = kind === 'record' ? shardNames(address, shard).records : newLocations[kind](address).config;
+  const { name } = kind === 'record' ? shardNames(address, shard).records : targetLocationByKind[kind](address).config;
   const source = broker.stream(oldStream.name);
   const target = broker.stream(name);
   let count = 0;
@@ -182,7 +182,7 @@ const copyOnce = async (target: Stream, subject: string, message: StoredMessage)
       while (copy !== undefined && sourceSeq(copy) < message.seq) copy = await target.next(copy.seq, subject);
       return copy;
     }
-    const { data, headers } = toMarkedCopy(message);
+    const { data, headers } = withCopyHeaders(message);
     const copy = { subject, data, headers: { ...headers, [sourceHeader]: String(message.seq) } };
     try {
       return await target.get(await target.append(copy, { lastSubjectSeq: last?.seq ?? 0 }));

@@ -15,12 +15,12 @@ import {
   namespaceOf,
   qualifiedName,
 } from '../distributed/layout.ts';
-import { splitWithToken } from '../tokens.ts';
+import { splitKeepingTokenIntact } from '../tokens.ts';
 
 /** The shards of all definitions in a namespace are spread over this many pairs of a log stream and a record stream. */
-const pairCount = 2;
-export const pairNumbers: readonly number[] = Array.from({ length: pairCount }, (_, number) => number);
-export const streamPairNumber = (shard: number): number => shard % pairCount;
+const streamPairCount = 2;
+export const streamPairNumbers: readonly number[] = Array.from({ length: streamPairCount }, (_, number) => number);
+export const streamPairNumber = (shard: number): number => shard % streamPairCount;
 
 /** The index of the log entry that a checkpointed record comes from. A migrated record has none. */
 export const indexHeader = 'Isochron-Index';
@@ -45,30 +45,30 @@ const describeStream = (
  * The fraction of an account's storage that each stream reserves, if the account requires size limits. The total of 35%
  * leaves space for a second namespace or a synced folder.
  */
-const accountShares = { log: 0.04, records: 0.1, letters: 0.02, history: 0.05 } as const;
+const storageFractionByStream = { log: 0.04, records: 0.1, letters: 0.02, history: 0.05 } as const;
 
 export const describeLogStream = (address: ActorAddress, pair: number): NamespaceStream =>
-  describeStream(address, `log-${pair}`, { share: accountShares.log, allowsProvenReads: true });
+  describeStream(address, `log-${pair}`, { share: storageFractionByStream.log, allowsProvenReads: true });
 export const describeRecordStream = (address: ActorAddress, pair: number): NamespaceStream =>
   describeStream(address, `records-${pair}`, {
     maxPerSubject: 1,
-    share: accountShares.records,
+    share: storageFractionByStream.records,
     allowsProvenReads: true,
   });
 /**
  * Describes the dead-letter stream. All definitions of a namespace share it, so it holds ten times the limit of one.
  */
-export const lettersOf = (address: ActorAddress): NamespaceStream =>
-  describeStream(address, 'letters', { maxMessages: 100_000, share: accountShares.letters });
+export const describeDeadLetterStream = (address: ActorAddress): NamespaceStream =>
+  describeStream(address, 'letters', { maxMessages: 100_000, share: storageFractionByStream.letters });
 export const historyOf = (address: ActorAddress): NamespaceStream =>
-  describeStream(address, 'history', { share: accountShares.history });
+  describeStream(address, 'history', { share: storageFractionByStream.history });
 
 export const isLogStream = (cluster: string, stream: string): boolean =>
   stream.startsWith(`isochron-${cluster}-store-`) && /[-=]log-\d+$/.test(stream);
 
 /** The streams that must exist before a shard can be claimed. */
 export const shardStreamConfigs = (address: ActorAddress): readonly StreamConfig[] =>
-  pairNumbers.flatMap((pair) => [describeLogStream(address, pair).config, describeRecordStream(address, pair).config]);
+  streamPairNumbers.flatMap((pair) => [describeLogStream(address, pair).config, describeRecordStream(address, pair).config]);
 
 /** The owner of a shard checkpoints its log when it receives a request on this subject. */
 export const checkpointSubject = (address: ActorAddress, shard: number): string =>
@@ -77,8 +77,8 @@ export const checkpointSubject = (address: ActorAddress, shard: number): string 
 /** Returns a subject filter for one definition's messages in a record stream, including its checkpoint markers. */
 export const recordFilter = (address: ActorAddress, pair: number): string =>
   `${describeRecordStream(address, pair).prefix}>`;
-export const isRecordSubject = (subject: string): boolean => splitWithToken(subject).at(-2) === 'of';
-export const tokenFromSubject = (subject: string): string => splitWithToken(subject).at(-1) ?? '';
+export const isRecordSubject = (subject: string): boolean => splitKeepingTokenIntact(subject).at(-2) === 'of';
+export const tokenFromSubject = (subject: string): string => splitKeepingTokenIntact(subject).at(-1) ?? '';
 
 export const shardNames = (address: ActorAddress, shard: number) => {
   const logs = describeLogStream(address, streamPairNumber(shard));

@@ -4,7 +4,7 @@
  */
 import { type StoredMessage, undefinedIfMissing } from '../broker.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
-import { currentLast, readProven } from '../distributed/provenRead.ts';
+import { readLatestMessage, readConsistent } from '../distributed/provenRead.ts';
 import type { LogEntry } from './logEntry.ts';
 import type { ShardNames } from './names.ts';
 
@@ -14,14 +14,14 @@ type ReadContext = Pick<LayoutContext, 'broker' | 'clock' | 'watermarks'>;
  * Raises the shard's checkpoint watermark to the checkpoint named in a log entry, so that later reads reject replicas
  * without it. Entries of release 0.5 name no checkpoint, so the marker is then read from the stream's leader.
  */
-export const adoptCheckpoint = async (
+export const raiseCheckpointWatermark = async (
   { broker, clock, watermarks }: ReadContext,
   { records, checkpointMarker, checkpointSource }: ShardNames,
   { checkpoint, changedIndex }: LogEntry,
 ): Promise<void> => {
   if (checkpoint !== undefined || changedIndex === 0) return watermarks.adopt(checkpointSource, checkpoint);
   const generation = watermarks.generationOf(checkpointSource);
-  const marker = await currentLast(broker.stream(records.name), clock, checkpointMarker).catch(undefinedIfMissing);
+  const marker = await readLatestMessage(broker.stream(records.name), clock, checkpointMarker).catch(undefinedIfMissing);
   watermarks.adopt(checkpointSource, [generation, marker?.seq ?? 0]);
 };
 
@@ -36,10 +36,10 @@ export const readCheckpointed = async (
   fallback: () => Promise<StoredMessage | undefined>,
 ): Promise<StoredMessage | undefined> => {
   const checkpointSeq = watermarks.acknowledgedSeq(checkpointSource);
-  const provenMessages = await readProven(broker.stream(records.name), clock, {
+  const consistentMessages = await readConsistent(broker.stream(records.name), clock, {
     subjects: [subject, checkpointMarker],
     isCurrent: ({ messages }) => (messages.get(checkpointMarker)?.seq ?? 0) >= checkpointSeq,
     onOutdated: () => watermarks.verify(checkpointSource),
   });
-  return provenMessages === undefined ? fallback() : provenMessages.get(subject);
+  return consistentMessages === undefined ? fallback() : consistentMessages.get(subject);
 };

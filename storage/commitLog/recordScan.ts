@@ -6,7 +6,7 @@ import { readAll } from '../distributed/readAll.ts';
 import type { Timestamp } from '../distributed/recordTime.ts';
 import { copyTimestamp } from '../distributed/recordTime.ts';
 import { tombstoneHeader } from '../distributed/space/tombstones.ts';
-import { splitWithToken } from '../tokens.ts';
+import { splitKeepingTokenIntact } from '../tokens.ts';
 import { describeRecordStream, recordFilter } from './names.ts';
 
 export interface ShardScan {
@@ -31,15 +31,15 @@ export const scanRecords = async ({ broker, address, clock }: LayoutContext, pai
   const { config, prefix } = describeRecordStream(address, pair);
   const options = { clock, from: 1, filter: recordFilter(address, pair), headersOnly: true };
   const reachedSeq = await readAll(broker.stream(config.name), options, (message) => {
-    const [number, kind, tokenOrPage = ''] = splitWithToken(message.subject.slice(prefix.length));
+    const [number, kind, subjectSuffix = ''] = splitKeepingTokenIntact(message.subject.slice(prefix.length));
     // The subject is `<shard>.due.<page>` for a page of the due index, and `<hash slot>.of.<token>` for a record.
     if (kind === 'due') {
       const scan = shard(Number(number));
-      scan.pageCount = Math.max(scan.pageCount, Number(tokenOrPage) + 1);
+      scan.pageCount = Math.max(scan.pageCount, Number(subjectSuffix) + 1);
     } else if (kind === 'of') {
       const scan = shard(Number(number) % shardCountOf(address));
       const dueMs = readDueMs(message);
-      if (dueMs !== undefined) scan.dueTimes.set(tokenOrPage, { dueMs, timestamp: copyTimestamp(message) });
+      if (dueMs !== undefined) scan.dueTimes.set(subjectSuffix, { dueMs, timestamp: copyTimestamp(message) });
       if (message.header(tombstoneHeader) !== undefined) scan.tombstoneCount++;
     }
   });

@@ -73,7 +73,7 @@ export class RecordStream {
   }
 
   /** Caches that a record does not exist, so that its first checkpoint need not read the subject. */
-  noteAbsent(subject: string): void {
+  cacheAsAbsent(subject: string): void {
     this.#cacheSeq(subject, 0);
   }
 
@@ -87,16 +87,16 @@ export class RecordStream {
       if (attempt > attemptsMax) throw new BrokerError('conflict', 'another process keeps rewriting these records');
       const baseSeqs = new Map<RecordVersion, number>();
       const conflicts: RecordVersion[] = [];
-      const collectingConflicts = (step: (version: RecordVersion) => Promise<unknown>) => (version: RecordVersion) =>
+      const withConflictTracking = (step: (version: RecordVersion) => Promise<unknown>) => (version: RecordVersion) =>
         step(version).catch((error: unknown) => {
           if (!isBrokerFailure(error, 'conflict')) throw error;
           conflicts.push(version);
         });
       const prepare = async (version: RecordVersion) => baseSeqs.set(version, await this.#findBaseSeq(version));
       const replace = (version: RecordVersion) => this.#replace(version, baseSeqs.get(version) ?? 0);
-      await runInBatches(unsavedVersions, this.#concurrentWrites, collectingConflicts(prepare));
+      await runInBatches(unsavedVersions, this.#concurrentWrites, withConflictTracking(prepare));
       await confirmOwnership();
-      await runInBatches([...baseSeqs.keys()], this.#concurrentWrites, collectingConflicts(replace));
+      await runInBatches([...baseSeqs.keys()], this.#concurrentWrites, withConflictTracking(replace));
       unsavedVersions = conflicts;
     }
   }

@@ -18,9 +18,9 @@ import { Watermarks } from '../distributed/watermarks.ts';
 import { retry } from '../retry.ts';
 import { defaultShardCount } from '../shardCounts.ts';
 import type { StoredEntry } from './logEntry.ts';
-import { hasReliableShardCount, sealedShardCount } from './logEntry.ts';
+import { hasReliableShardCount, sealedLogMarker } from './logEntry.ts';
 import { readHead } from './logTail.ts';
-import { describeLogStream, guardSubject, isLogStream, pairNumbers, shardStreamConfigs } from './names.ts';
+import { describeLogStream, guardSubject, isLogStream, streamPairNumbers, shardStreamConfigs } from './names.ts';
 import { createStreams } from './streams.ts';
 
 export type LayoutName = 'commit-log' | 'stream-per-shard';
@@ -87,13 +87,13 @@ export const checkShardCount = ({ name, storedShardCount }: ActorAddress, head: 
 
 /** Reads a definition's state from its logs, because the registry may have been deleted with its bucket. */
 const recoverState = async (broker: Broker, address: ActorAddress, clock: Clock): Promise<string | undefined> => {
-  for (const pair of pairNumbers) {
+  for (const pair of streamPairNumbers) {
     const { config, prefix } = describeLogStream(address, pair);
     const stream = broker.stream(config.name);
     const { subjects = {} } = (await currentState(stream, clock, `${prefix}*`).catch(undefinedIfMissing)) ?? {};
     for (const subject of Object.keys(subjects)) {
       const head = await readHead(stream, subject);
-      if (hasReliableShardCount(head) && head.shardCount !== sealedShardCount) return readyState(head.shardCount);
+      if (hasReliableShardCount(head) && head.shardCount !== sealedLogMarker) return readyState(head.shardCount);
     }
   }
   return undefined;
@@ -176,10 +176,10 @@ export class LayoutRegistry {
    * a stream's configuration have no compare-and-set and may overwrite each other.
    */
   async restoreGuards(): Promise<void> {
-    const listGuarded = async () =>
+    const listCommitLogDefinitions = async () =>
       [...(await this.#read())].flatMap(([name, state]) => (usesCommitLog(state) ? [name] : []));
     let hasAddedGuards = true;
-    while (hasAddedGuards) hasAddedGuards = await this.#addGuards(await listGuarded());
+    while (hasAddedGuards) hasAddedGuards = await this.#addGuards(await listCommitLogDefinitions());
   }
 
   #addGuards(names: readonly string[]): Promise<boolean> {

@@ -15,7 +15,7 @@ import { currentView, outdatedError } from '../distributed/provenRead.ts';
 import { inParallel } from '../distributed/readAll.ts';
 import { Watermarks } from '../distributed/watermarks.ts';
 import type { LogEntry, StoredEntry } from './logEntry.ts';
-import { encodeEntry, sealedShardCount } from './logEntry.ts';
+import { encodeEntry, sealedLogMarker } from './logEntry.ts';
 import { readHead } from './logTail.ts';
 import { checkpointUnowned } from './maintenanceClaim.ts';
 import type { MigrationOptions } from './migration.ts';
@@ -99,7 +99,7 @@ const replaceLogs = async (options: ReshardOptions, shardCount: number): Promise
     if (head.index === 0 || head.shardCount === shardCount) return;
     // Stop if a concurrent run has finished the resharding, because the log may be in use again.
     if ((await registry.state()) !== reshardingState(shardCount)) return;
-    if (head.shardCount !== sealedShardCount)
+    if (head.shardCount !== sealedLogMarker)
       await checkpointUnowned(contextFor(options, head.shardCount), {
         number,
         timeoutMs: checkpointTimeoutMs,
@@ -154,7 +154,7 @@ const startLog = async (
   const names = shardNames(address, number);
   const head = await readCurrentHead(options, number);
   if (head.shardCount === shardCount) return;
-  if (head.index > 0 && head.shardCount !== sealedShardCount) throw outdatedError();
+  if (head.index > 0 && head.shardCount !== sealedLogMarker) throw outdatedError();
   await watermarks.refresh();
   // This marker follows the last checkpoints of all old shards, so it proves that a read of their records is current.
   const savedSeq = await broker

@@ -30,11 +30,11 @@ import type { RecordVersion } from './recordStream.ts';
 import { RecordStream } from './recordStream.ts';
 import { TokenFilter } from './tokenFilter.ts';
 
-const roundRecordsPerSlot = 64;
+const checkpointBatchSizePerSlot = 64;
 /**
  * Size limit of a checkpoint round in a full store, where the round must fit into the space freed by removing ballast.
  */
-const smallRoundBytes = 16_000;
+const lowSpaceBatchBytes = 16_000;
 
 interface ShardRecordsOptions {
   readonly names: ShardNames;
@@ -62,7 +62,7 @@ export class ShardRecords {
   readonly #options: ShardRecordsOptions;
   readonly #records: RecordStream;
   /** The error of a checkpoint that found the store full. Until a checkpoint succeeds, later ones use small rounds. */
-  #fullError: BrokerError | undefined;
+  #storeFullError: BrokerError | undefined;
 
   constructor(context: LayoutContext, options: ShardRecordsOptions) {
     const { broker, address, watermarks } = context;
@@ -105,7 +105,7 @@ export class ShardRecords {
     const change = tail.changes.get(token);
     if (change !== undefined) return change.data && { data: change.data, aheadMs: this.#writerClockAheadMs(change) };
     if (!this.tokens.mayContain(token)) {
-      this.#records.noteAbsent(names.record(token));
+      this.#records.cacheAsAbsent(names.record(token));
       return undefined;
     }
     const message = await this.#records.get(names.record(token));
@@ -138,20 +138,20 @@ export class ShardRecords {
   /** Checkpoints the log up to an entry. Calls must not overlap. */
   async saveUpTo(target: StoredEntry): Promise<void> {
     const { log, isStopped } = this.#options;
-    const fullError = this.#fullError;
+    const fullError = this.#storeFullError;
     try {
       await this.dueIndex.load();
       do await (fullError ? this.#saveInFullStore(target, fullError) : this.#saveRound(this.#nextRound(target)));
       while (log.head.savedIndex < target.index && !isStopped());
-      this.#fullError = undefined;
+      this.#storeFullError = undefined;
     } catch (error) {
-      if (isBrokerFailure(error, 'full')) this.#fullError = error;
+      if (isBrokerFailure(error, 'full')) this.#storeFullError = error;
       throw error;
     }
   }
 
   #nextRound(target: StoredEntry, bytesMax?: number): CheckpointRound {
-    return nextRound(this.#options.tail, target, roundRecordsPerSlot * slotsPerShard(this.#context.address), bytesMax);
+    return nextRound(this.#options.tail, target, checkpointBatchSizePerSlot * slotsPerShard(this.#context.address), bytesMax);
   }
 
   /**
@@ -167,7 +167,7 @@ export class ShardRecords {
     const emptyRound = this.#nextRound(target, 0);
     if (emptyRound.upTo.index > log.head.savedIndex)
       return ballast.writeUsingReserve(() => this.#saveRound(emptyRound));
-    const round = this.#nextRound(target, smallRoundBytes);
+    const round = this.#nextRound(target, lowSpaceBatchBytes);
     const save = async (): Promise<void> => {
       const { bytes, maxBytes = Number.POSITIVE_INFINITY } = await this.stream.state();
       if (bytes + round.bytes + messageOverheadBytes > maxBytes) throw streamFullError(names.records.name);
@@ -180,7 +180,7 @@ export class ShardRecords {
   async #saveRound({ changes, upTo }: CheckpointRound): Promise<void> {
     const { names, log, isStopped, onSaved, onTombstones, purgeLog } = this.#options;
     for (const [token, change] of changes) this.dueIndex.set(token, this.#correctedDueMs(change));
-    const indexUpdate = this.dueIndex.prepareUpdate(this.#fullError === undefined);
+    const indexUpdate = this.dueIndex.prepareUpdate(this.#storeFullError === undefined);
     const versions = [...changes.map(([token, change]) => this.#toVersion(token, change)), ...indexUpdate.pages];
     const deletionCount = versions.filter(({ data }) => data === undefined).length;
     const tombstones = deletionCount > 0 && (await this.countTombstones(deletionCount));

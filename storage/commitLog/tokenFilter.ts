@@ -10,16 +10,16 @@ import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { listSubjects } from '../distributed/provenRead.ts';
 import type { LogTail } from './logTail.ts';
 import type { ShardNames } from './names.ts';
-import { pairNumbers, tokenFromSubject } from './names.ts';
+import { streamPairNumbers, tokenFromSubject } from './names.ts';
 
 /** A read costs about as much as listing this many subjects. */
-const subjectsPerRead = 32;
-const missesMin = 16;
+const readCostInListedSubjects = 32;
+const missesBeforeBuildMin = 16;
 /** The server's page size for subject listings. Longer listings are not used, because paging could skip a subject. */
 const listedSubjectsMax = 100_000;
 /** Bits per token in a new filter (3% false positives), and the minimum before the filter is rebuilt (12%). */
 const bitsPerToken = { first: 32, min: 8 };
-const tokensMin = 8_192;
+const filterCapacityMin = 8_192;
 
 interface TokenFilterOptions {
   readonly stream: Stream;
@@ -36,21 +36,21 @@ export class TokenFilter {
   #bits = new Uint8Array();
   #setBitCount = 0;
   #missCount = 0;
-  #buildAtMisses = missesMin;
+  #missThresholdForBuild = missesBeforeBuildMin;
 
   constructor(options: TokenFilterOptions) {
     this.#options = options;
   }
 
   mayContain(token: string): boolean {
-    return this.#state !== 'ready' || this.#isSet(this.#bitIndex(token));
+    return this.#state !== 'ready' || this.#isBitSet(this.#bitIndex(token));
   }
 
   /** Must be called with every token that is committed. */
   add(token: string): void {
     if (this.#bits.length === 0) return;
     const bit = this.#bitIndex(token);
-    if (this.#isSet(bit)) return;
+    if (this.#isBitSet(bit)) return;
     this.#bits[bit >> 3] = (this.#bits[bit >> 3] ?? 0) | (1 << (bit & 7));
     this.#setBitCount++;
   }
@@ -60,9 +60,9 @@ export class TokenFilter {
     const { reporter } = this.#options.context;
     const isSaturated = this.#setBitCount * bitsPerToken.min > 8 * this.#bits.length;
     const needsBuild = this.#state === 'absent' || (this.#state === 'ready' && isSaturated);
-    if (++this.#missCount < this.#buildAtMisses || !needsBuild) return;
+    if (++this.#missCount < this.#missThresholdForBuild || !needsBuild) return;
     this.#state = 'building';
-    this.#buildAtMisses = 2 * this.#missCount;
+    this.#missThresholdForBuild = 2 * this.#missCount;
     this.#build().then(
       (isComplete) => {
         this.#state = isComplete ? 'ready' : 'absent';
@@ -79,10 +79,10 @@ export class TokenFilter {
   async #build(): Promise<boolean> {
     const { stream, names, tail, context, verify } = this.#options;
     const { subjectCount } = await stream.state();
-    const tokensPerSlot = Math.ceil((subjectCount * pairNumbers.length) / hashSlotCount);
+    const tokensPerSlot = Math.ceil((subjectCount * streamPairNumbers.length) / hashSlotCount);
     const tokenCount = tokensPerSlot * names.recordFilters.length;
-    if (tokenCount > this.#missCount * subjectsPerRead || tokensPerSlot > listedSubjectsMax / 2) return false;
-    this.#bits = new Uint8Array((Math.max(tokensMin, tokenCount + tail.changes.size) * bitsPerToken.first) / 8);
+    if (tokenCount > this.#missCount * readCostInListedSubjects || tokensPerSlot > listedSubjectsMax / 2) return false;
+    this.#bits = new Uint8Array((Math.max(filterCapacityMin, tokenCount + tail.changes.size) * bitsPerToken.first) / 8);
     this.#setBitCount = 0;
     // No token is missed: each is in the log's tail, or in the listing below, or is added by a later commit.
     for (const token of tail.changes.keys()) this.add(token);
@@ -105,7 +105,7 @@ export class TokenFilter {
     return Math.floor(crc32(token) / hashSlotCount) % (8 * this.#bits.length);
   }
 
-  #isSet(bit: number): boolean {
+  #isBitSet(bit: number): boolean {
     return ((this.#bits[bit >> 3] ?? 0) & (1 << (bit & 7))) !== 0;
   }
 }

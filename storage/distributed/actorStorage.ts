@@ -61,7 +61,7 @@ export const createSharedActorStorage = async ({
   const historyMs = history?.updates ? history.maxAgeMs : undefined;
   const unlimitedRetention = history && { maxAgeMs: Number.POSITIVE_INFINITY, updates: false };
   return {
-    deadLetters: new SharedDeadLetterLog(broker, commitLogNames.lettersOf(address), clock),
+    deadLetters: new SharedDeadLetterLog(broker, commitLogNames.describeDeadLetterStream(address), clock),
     history: new PurgingHistoryLog(broker, commitLogNames.historyOf(address), clock, unlimitedRetention),
     deleteFreeingSpace: forcedDeletion(options, (token) => {
       const { records, record } = commitLogNames.shardNames(address, shardOf(token, address));
@@ -84,5 +84,5 @@ export const singletonDeadLetters = async (
 ): Promise<DeadLetterLog> => {
   const registry = new LayoutRegistry(broker, address, clock);
   const isInCommitLog = usesCommitLog(await retry(() => registry.state(), { clock, withinMs: openTimeoutMs }));
-  return new SharedDeadLetterLog(broker, isInCommitLog ? commitLogNames.lettersOf(address) : lettersOf(address), clock);
+  return new SharedDeadLetterLog(broker, isInCommitLog ? commitLogNames.describeDeadLetterStream(address) : lettersOf(address), clock);
 };

@@ -2,7 +2,7 @@
 
 import type { Clock } from '../../timing/clock.ts';
 import type { Broker, StoredMessage, Stream } from '../broker.ts';
-import { currentLast } from './provenRead.ts';
+import { readLatestMessage } from './provenRead.ts';
 
 export interface BucketEntry {
   /** The stored bytes, or undefined if an operator has deleted the key. */
@@ -42,7 +42,7 @@ export class Bucket {
    * Like `get`, but rejects stale replies from a deposed leader. Use it if no later compare-and-set would detect those.
    */
   async getCurrent(key: string, clock: Clock): Promise<BucketEntry | undefined> {
-    const message = await currentLast(this.stream, clock, this.subjectOf(key));
+    const message = await readLatestMessage(this.stream, clock, this.subjectOf(key));
     return message && toBucketEntry(message);
   }
 

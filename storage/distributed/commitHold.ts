@@ -11,12 +11,12 @@ import { type ActorAddress, baseSubject } from './layout.ts';
  * Commits resume after this time, in case the backup has died. Senders retry for twice as long, so their events
  * survive.
  */
-const holdMaxMs = 10_000;
+const commitPauseMaxMs = 10_000;
 
-const holdSubject = (address: ActorAddress): string => `${baseSubject(address)}.hold`;
+const commitPauseSubject = (address: ActorAddress): string => `${baseSubject(address)}.hold`;
 
-export const requestHold = (broker: Broker, address: ActorAddress, isHeld: boolean): void =>
-  broker.publish(holdSubject(address), Uint8Array.of(Number(isHeld)));
+export const setCommitsPaused = (broker: Broker, address: ActorAddress, isHeld: boolean): void =>
+  broker.publish(commitPauseSubject(address), Uint8Array.of(Number(isHeld)));
 
 export class CommitHold {
   readonly #subscription: Subscription;
@@ -29,9 +29,9 @@ export class CommitHold {
     clock,
   }: { readonly broker: Broker; readonly address: ActorAddress; readonly clock: Clock }) {
     this.#timeout = new Timeout(clock);
-    this.#subscription = broker.subscribe(holdSubject(address), ({ data }) => {
+    this.#subscription = broker.subscribe(commitPauseSubject(address), ({ data }) => {
       if (data[0] !== 1) this.#release();
-      else if (!this.#timeout.isPending) this.#timeout.start(holdMaxMs, () => this.#release());
+      else if (!this.#timeout.isPending) this.#timeout.start(commitPauseMaxMs, () => this.#release());
     });
   }
 

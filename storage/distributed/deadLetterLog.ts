@@ -20,7 +20,7 @@ const bytesMin = 1_000_000;
 /** Eviction begins at this fraction of the stream's limits, which leaves space for concurrent writers. */
 const evictionThreshold = 0.99;
 
-export const createLetterStream = async (
+export const createDeadLetterStream = async (
   broker: Broker,
   config: StreamConfig,
   maxBytes: number = deadLetterLimits.bytes,
@@ -30,7 +30,7 @@ export const createLetterStream = async (
     await broker.createStream({ maxBytes, maxMessages, maxPerSubject, ...config });
   } catch (error) {
     if (!isBrokerFailure(error, 'full') || maxBytes < bytesMin) throw error;
-    await createLetterStream(broker, config, maxBytes / shrinkFactor);
+    await createDeadLetterStream(broker, config, maxBytes / shrinkFactor);
   }
 };
 
@@ -55,7 +55,7 @@ export class SharedDeadLetterLog implements DeadLetterLog {
   }
 
   async add(token: string, letters: readonly NewDeadLetter[]): Promise<void> {
-    this.#streamCreation ??= createLetterStream(this.#broker, this.#config);
+    this.#streamCreation ??= createDeadLetterStream(this.#broker, this.#config);
     try {
       await this.#streamCreation;
       // The token is part of the id because event ids are unique only for one actor.

@@ -14,12 +14,12 @@ import { outdatedError } from './provenRead.ts';
  * A deposed leader steps down within this time after it reconnects, because its successor sends a heartbeat every
  * second.
  */
-export const stepDownMs = 1_000;
+export const leaderStepDownMs = 1_000;
 /** Maximum time for which a partitioned leader may still act as leader: the server's 20 seconds, plus a margin. */
-export const deposedMaxMs = 22_000;
+export const staleLeaderMaxMs = 22_000;
 
 /** Once a log has reached this fraction of its size limit, it is trimmed without waiting for an unreachable replica. */
-const urgentFill = 3 / 4;
+const forcedTrimFillRatio = 3 / 4;
 /** The number of recently written records whose sequence numbers are remembered. */
 const recentSeqsMax = 256;
 
@@ -30,7 +30,7 @@ interface ReadContext {
 
 /** Waits until a deposed leader has stepped down, before a read that looks outdated is repeated. */
 export const waitForLeaderStepDown = async ({ broker, clock }: ReadContext): Promise<void> => {
-  if (!broker.provesReads) await delay(clock, stepDownMs);
+  if (!broker.provesReads) await delay(clock, leaderStepDownMs);
 };
 
 /** Reads a value. If it looks outdated, waits for any deposed leader to step down and returns a second read. */
@@ -90,15 +90,15 @@ export class StaleRecordGuard {
    */
   async awaitStepDown(savedSeq: number, log: { readonly fill: number }, isWanted: () => boolean): Promise<void> {
     const { broker, clock } = this.#context;
-    while (!broker.provesReads && isWanted() && this.#urgentCheckpointCount === 0 && log.fill < urgentFill) {
+    while (!broker.provesReads && isWanted() && this.#urgentCheckpointCount === 0 && log.fill < forcedTrimFillRatio) {
       const { hasAbsentReplica, lastSeq } = await this.#stream.state();
       if (hasAbsentReplica !== true && lastSeq >= savedSeq) {
         this.#absentSinceMs = undefined;
         return;
       }
       this.#absentSinceMs ??= clock.elapsed();
-      if (clock.elapsed() >= this.#absentSinceMs + deposedMaxMs) return;
-      await delay(clock, stepDownMs / 2);
+      if (clock.elapsed() >= this.#absentSinceMs + staleLeaderMaxMs) return;
+      await delay(clock, leaderStepDownMs / 2);
     }
   }
 }

@@ -61,7 +61,7 @@ export const shardSubject = (address: ActorAddress, shard: number): string => `$
 /** The message on this subject holds the id of the shard's owner. It is empty after a graceful release. */
 export const claimSubject = (address: ActorAddress, shard: number): string => `${shardSubject(address, shard)}.claim`;
 /** A watchdog writes `<process id> <token> <event id>` to this subject before it kills its process. */
-export const hungSubject = (address: ActorAddress, shard: number): string => `${shardSubject(address, shard)}.hung`;
+export const hangReportSubject = (address: ActorAddress, shard: number): string => `${shardSubject(address, shard)}.hung`;
 export const recordPrefix = (address: ActorAddress, shard: number): string => `${shardSubject(address, shard)}.of.`;
 export const recordSubject = (address: ActorAddress, token: string): string =>
   recordPrefix(address, shardOf(token, address)) + token;
@@ -125,8 +125,8 @@ export interface LegacyStream {
 export const parseStreamName = (cluster: string, name: string): LegacyStream | undefined => {
   const prefix = `isochron-${cluster}-`;
   const pattern = /^(?:past-(\S+)|keyed-(\S+)-(\d+|letters))$/;
-  const [, historyActor, actor, part] = (name.startsWith(prefix) && pattern.exec(name.slice(prefix.length))) || [];
-  if (historyActor !== undefined) return { name, kind: 'past', actor: historyActor, shard: Number.NaN };
+  const [, historyActorName, actor, part] = (name.startsWith(prefix) && pattern.exec(name.slice(prefix.length))) || [];
+  if (historyActorName !== undefined) return { name, kind: 'past', actor: historyActorName, shard: Number.NaN };
   if (actor === undefined) return undefined;
   return { name, kind: part === 'letters' ? 'letter' : 'record', actor, shard: Number(part) };
 };

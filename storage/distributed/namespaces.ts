@@ -34,7 +34,7 @@ export interface KeyedIdentity extends DefinitionIdentity {
   /** The state and event names of the machine. */
   readonly words: readonly string[];
   /** Called once for each other service that has actors with the same name. */
-  readonly onCollision: (otherTree: string, ownNamespace: string) => void;
+  readonly onCollision: (otherServiceName: string, ownNamespace: string) => void;
 }
 
 const serviceSchema = z.object({
@@ -47,7 +47,7 @@ const serviceSchema = z.object({
 });
 type Service = z.infer<typeof serviceSchema>;
 
-const machineNamesMax = 500;
+const stateAndEventNamesMax = 500;
 const registerTimeoutMs = 30_000;
 
 const openRegistry = async ({ broker, cluster }: DefinitionIdentity): Promise<Bucket> => {
@@ -73,10 +73,10 @@ export const resolveKeyedName = async (identity: KeyedIdentity): Promise<{ name:
       ? await retryRegistration(identity, () => registerService(registry, identity))
       : [];
   const namespace = identity.namespace ?? findService(services, identity)?.namespace ?? '';
-  const reportedTrees = new Set([tree]);
+  const reportedServiceNames = new Set([tree]);
   const reportCollision = (otherTree = '', otherNamespace = ''): void => {
-    if (otherNamespace === namespace || reportedTrees.has(otherTree)) return;
-    reportedTrees.add(otherTree);
+    if (otherNamespace === namespace || reportedServiceNames.has(otherTree)) return;
+    reportedServiceNames.add(otherTree);
     onCollision(otherTree, namespace);
   };
   for (const service of services) reportCollision(service.trees[0], service.namespace);
@@ -98,25 +98,25 @@ const registerService = async (registry: Bucket, identity: KeyedIdentity): Promi
 };
 
 /** Whether more than half of a machine's state and event names are among those of a registered service. */
-const isSimilar = (machineNames: readonly string[], registeredNames: readonly string[]): boolean =>
-  machineNames.length === 0 ||
-  2 * machineNames.filter((word) => registeredNames.includes(word)).length > machineNames.length;
+const isSimilar = (stateAndEventNames: readonly string[], registeredNames: readonly string[]): boolean =>
+  stateAndEventNames.length === 0 ||
+  2 * stateAndEventNames.filter((word) => registeredNames.includes(word)).length > stateAndEventNames.length;
 
 /** Finds this process's registry entry, preferring entries with its tree name and then those with a similar machine. */
 const findService = (
   services: readonly Service[],
   { tree, words: machineNames, runsActors }: KeyedIdentity,
 ): Service | undefined => {
-  const servicesOfTree = services.filter(({ trees, owner }) =>
+  const servicesWithSameName = services.filter(({ trees, owner }) =>
     runsActors && owner ? owner === tree : trees.includes(tree),
   );
   const joinableServices = services.filter(({ owner }) => !owner || !runsActors);
   const hasSimilarMachine = (service: Service): boolean => isSimilar(machineNames, service.words);
   return (
-    servicesOfTree.find(hasSimilarMachine) ??
-    servicesOfTree.find(({ owner }) => owner) ??
+    servicesWithSameName.find(hasSimilarMachine) ??
+    servicesWithSameName.find(({ owner }) => owner) ??
     joinableServices.find(hasSimilarMachine) ??
-    servicesOfTree[0]
+    servicesWithSameName[0]
   );
 };
 
@@ -126,16 +126,16 @@ const withService = (services: readonly Service[], identity: KeyedIdentity): rea
   const owner = runsActors ? tree : '';
   const ownService = findService(services, identity);
   if (ownService === undefined) {
-    const sanitizedTree = tree.replace(/[^\w-]/g, '-');
-    const isTaken = services.some(({ namespace }) => namespace === sanitizedTree);
-    const uniqueName = isTaken ? `${sanitizedTree}-${services.length}` : sanitizedTree;
+    const sanitizedTreeName = tree.replace(/[^\w-]/g, '-');
+    const isTaken = services.some(({ namespace }) => namespace === sanitizedTreeName);
+    const uniqueName = isTaken ? `${sanitizedTreeName}-${services.length}` : sanitizedTreeName;
     const namespace = services.length === 0 ? '' : uniqueName;
-    return [...services, { namespace, trees: [tree], words: machineNames.slice(0, machineNamesMax), owner }];
+    return [...services, { namespace, trees: [tree], words: machineNames.slice(0, stateAndEventNamesMax), owner }];
   }
   const updatedService = {
     ...ownService,
     trees: [...new Set([...ownService.trees, tree])],
-    words: [...new Set([...ownService.words, ...machineNames])].slice(0, machineNamesMax),
+    words: [...new Set([...ownService.words, ...machineNames])].slice(0, stateAndEventNamesMax),
     ...(ownService.owner === '' && { owner }),
   };
   return services.map((service) => (service === ownService ? updatedService : service));

@@ -20,7 +20,7 @@ import {
  */
 const retryDelaysMs = [2, 10, 50, 150, 400, 800];
 
-export interface ProvenReadOptions {
+export interface ConsistentReadOptions {
   /** The subjects to read. At least one must have a message, or the replica reports no position. */
   readonly subjects: readonly string[];
   readonly isCurrent: (view: ReplicaView) => boolean | Promise<boolean>;
@@ -33,7 +33,7 @@ export const readUntilCurrent = async <T>(
   clock: Clock,
   read: () => Promise<T>,
   isCurrent: (result: T) => boolean | Promise<boolean>,
-  onOutdated?: ProvenReadOptions['onOutdated'],
+  onOutdated?: ConsistentReadOptions['onOutdated'],
 ): Promise<T> => {
   for (let attempt = 0; ; attempt++) {
     const result = await read();
@@ -51,12 +51,12 @@ export const readUntilCurrent = async <T>(
  * support such reads, in which case the caller falls back on `deposedLeader.ts`.
  * @throws BrokerError
  */
-export const readProven = async (
+export const readConsistent = async (
   stream: Stream,
   clock: Clock,
-  { subjects, isCurrent, onOutdated }: ProvenReadOptions,
+  { subjects, isCurrent, onOutdated }: ConsistentReadOptions,
 ): Promise<ReplicaView['messages'] | undefined> => {
-  const read = () => stream.lastOfEach(subjects);
+  const read = () => stream.lastPerSubject(subjects);
   return (await readUntilCurrent(clock, read, (view) => view === undefined || isCurrent(view), onOutdated))?.messages;
 };
 
@@ -68,14 +68,14 @@ export interface CurrentView extends Pick<Stream, 'last' | 'state'> {
 
 export const currentView = async (stream: Stream, clock: Clock): Promise<CurrentView> => {
   const readIndex = await stream.readIndex();
-  const hasReached = ({ lastSeq }: ReplicaView | StreamState): boolean => lastSeq >= readIndex;
-  const state = (filter?: string) => readUntilCurrent(clock, () => stream.state(filter), hasReached);
+  const hasReachedReadIndex = ({ lastSeq }: ReplicaView | StreamState): boolean => lastSeq >= readIndex;
+  const state = (filter?: string) => readUntilCurrent(clock, () => stream.state(filter), hasReachedReadIndex);
   const last = async (subject: string): Promise<StoredMessage | undefined> => {
     // A replica without the subject reports no position, so a listing has to prove the absence.
     const isCurrent = async (view: ReplicaView): Promise<boolean> =>
-      view.messages.size > 0 ? hasReached(view) : !Object.hasOwn((await state(subject)).subjects, subject);
+      view.messages.size > 0 ? hasReachedReadIndex(view) : !Object.hasOwn((await state(subject)).subjects, subject);
     const provenMessages =
-      readIndex > 0 ? await readProven(stream, clock, { subjects: [subject], isCurrent }) : undefined;
+      readIndex > 0 ? await readConsistent(stream, clock, { subjects: [subject], isCurrent }) : undefined;
     return provenMessages === undefined ? stream.last(subject) : provenMessages.get(subject);
   };
   return { readIndex, state, last };
@@ -84,7 +84,7 @@ export const currentView = async (stream: Stream, clock: Clock): Promise<Current
 export const currentState = async (stream: Stream, clock: Clock, filter?: string): Promise<StreamState> =>
   (await currentView(stream, clock)).state(filter);
 
-export const currentLast = async (stream: Stream, clock: Clock, subject: string): Promise<StoredMessage | undefined> =>
+export const readLatestMessage = async (stream: Stream, clock: Clock, subject: string): Promise<StoredMessage | undefined> =>
   (await currentView(stream, clock)).last(subject);
 
 export const outdatedError = (): BrokerError => new BrokerError('unavailable', 'the server returned outdated records');

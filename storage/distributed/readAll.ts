@@ -51,12 +51,12 @@ export const readAll = async (
       trackAndVisit(next);
     }
   };
-  const visitRemaining = async (): Promise<void> => {
+  const visitUnseenSubjects = async (): Promise<void> => {
     const view = await currentView(stream, clock);
     const current = await view.state(options.filter ?? '>');
     if (current.lastSeq < lastVisitedSeq()) throw lagError;
     const unseenSubjects = Object.keys(current.subjects).filter((subject) => !seenSubjects.has(subject));
-    await visitLastOfEach(view, unseenSubjects, lastVisitedSeq(), visit);
+    await visitLastPerSubject(view, unseenSubjects, lastVisitedSeq(), visit);
   };
   for (let pass = 1; lastVisitedSeq() < lastSeq; pass++) {
     await retry(attempt, { clock, withinMs: catchUpTimeoutMs, isTransient: (error) => error === lagError });
@@ -66,7 +66,7 @@ export const readAll = async (
       throw new BrokerError('unavailable', 'the stream ends before a message that it has acknowledged');
     if (hasEndedEarly) break;
     if (pass === passesMax) {
-      await visitRemaining();
+      await visitUnseenSubjects();
       break;
     }
     lastSeq = await fetchLastSeq();
@@ -75,7 +75,7 @@ export const readAll = async (
 };
 
 /** Visits the last message of each subject, if it follows the given sequence number. */
-export const visitLastOfEach = (
+export const visitLastPerSubject = (
   source: Pick<Stream, 'last'>,
   subjects: readonly string[],
   after: number,
@@ -115,7 +115,7 @@ export const readMessages = async (
 };
 
 const pageBytes = 16_000_000;
-const pageMessages = 1_000;
+const messagesPerPage = 1_000;
 
 /**
  * Yields the messages of a stream that nothing writes to, in pages that fit into memory. Each message is read from the
@@ -127,7 +127,7 @@ export async function* readInPages(stream: Stream): AsyncGenerator<readonly Stor
   for (let next = await stream.next(0, '>'); next !== undefined; next = await stream.next(next.seq, '>')) {
     page.push(next);
     bytes += next.data.length;
-    if (bytes < pageBytes && page.length < pageMessages) continue;
+    if (bytes < pageBytes && page.length < messagesPerPage) continue;
     yield page;
     page = [];
     bytes = 0;

@@ -14,7 +14,7 @@ const clockHeader = 'Isochron-Clock';
  * The id of the writer's claim, and its wall clock minus its monotonic clock. A process that reads its own record uses
  * only this header, so that a jump of the server's clock cannot shift its timers.
  */
-const ownClockHeader = 'Isochron-Own-Clock';
+const clockOffsetHeader = 'Isochron-Own-Clock';
 
 /** The parts of a message that tell when it was written. */
 export type Timestamp = Pick<StoredMessage, 'header' | 'storedMs'>;
@@ -22,7 +22,7 @@ export type Timestamp = Pick<StoredMessage, 'header' | 'storedMs'>;
 /** Copies a message's timestamps, so that its payload can be garbage-collected. */
 export const copyTimestamp = (message: StoredMessage): Timestamp => {
   const headers: MessageHeaders = Object.fromEntries(
-    [clockHeader, ownClockHeader].map((name) => [name, message.header(name) ?? '']),
+    [clockHeader, clockOffsetHeader].map((name) => [name, message.header(name) ?? '']),
   );
   return { storedMs: originalStoredMs(message), header: (name) => headers[name] || undefined };
 };
@@ -41,7 +41,7 @@ export class ClockSkewCorrector {
     const nowMs = this.#clock.now() + aheadMs;
     return {
       [clockHeader]: String(Math.round(nowMs)),
-      [ownClockHeader]: `${this.#claimId} ${Math.round(nowMs - this.#clock.elapsed())}`,
+      [clockOffsetHeader]: `${this.#claimId} ${Math.round(nowMs - this.#clock.elapsed())}`,
     };
   }
 
@@ -54,7 +54,7 @@ export class ClockSkewCorrector {
    * release 0.3.
    */
   writerClockAheadMs(message: Timestamp): number {
-    const [writer, writerOffsetMs] = message.header(ownClockHeader)?.split(' ') ?? [];
+    const [writer, writerOffsetMs] = message.header(clockOffsetHeader)?.split(' ') ?? [];
     if (writer === this.#claimId) return Number(writerOffsetMs) - (this.#clock.now() - this.#clock.elapsed());
     const aheadMs = Number(message.header(clockHeader)) - originalStoredMs(message);
     return Number.isFinite(aheadMs) ? aheadMs : 0;

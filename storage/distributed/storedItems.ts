@@ -13,10 +13,10 @@ import * as commitLogNames from '../commitLog/names.ts';
 import { commitLogDefinitions } from '../commitLog/registry.ts';
 import { retry } from '../retry.ts';
 import { Bucket } from './bucket.ts';
-import { requestHold } from './commitHold.ts';
+import { setCommitsPaused } from './commitHold.ts';
 import { type ActorAddress, actorsBucket, heartbeatSubject, parseStreamName } from './layout.ts';
 import { findDataLosses } from './losses.ts';
-import { subscribeToCombined } from './ownership/combinedHeartbeats.ts';
+import { subscribeToCombinedHeartbeats } from './ownership/combinedHeartbeats.ts';
 import { inParallel, readMessages } from './readAll.ts';
 import { inboxStream, stateKey } from './singleton/singletonRecord.ts';
 import { createKeyedCopy, createSingletonCopy, type Spool, type StateCopy } from './stateCopies.ts';
@@ -33,16 +33,16 @@ export interface ReadItemsOptions {
 }
 
 /** The passes before commits are paused: one copies everything, and one catches up with the changes made meanwhile. */
-const passesWithoutHold = 2;
+const passesBeforePause = 2;
 /**
  * The attempt at a consistent cut is abandoned only after both this many passes and this much time with commits paused.
  */
-const cutAttemptMin = { passes: 8, ms: 3_000 };
+const snapshotMinimumEffort = { passes: 8, ms: 3_000 };
 /**
  * Maximum total time of pausing commits. On overloaded servers, the pause expires during each pass, so retrying is
  * futile.
  */
-const cutAttemptMaxMs = 60_000;
+const snapshotTimeoutMs = 60_000;
 /** A read is retried for as long as the election of a stream leader takes. */
 const readRetryTimeoutMs = 10_000;
 const concurrentCopies = 8;
@@ -93,21 +93,21 @@ const copyStates = async (
       if (!hasChanged) return stateCopies;
       await inParallel(stateCopies, concurrentCopies, async ({ readInbox }) => readInbox && readWithRetries(readInbox));
       if (cut === undefined) return stateCopies;
-      if (pass < passesWithoutHold) continue;
+      if (pass < passesBeforePause) continue;
       heldSinceMs ??= clock.elapsed();
       const heldMs = clock.elapsed() - heldSinceMs;
       if (
-        heldMs >= cutAttemptMaxMs ||
-        (pass >= passesWithoutHold + cutAttemptMin.passes && heldMs >= cutAttemptMin.ms)
+        heldMs >= snapshotTimeoutMs ||
+        (pass >= passesBeforePause + snapshotMinimumEffort.passes && heldMs >= snapshotMinimumEffort.ms)
       ) {
         cut.onMissed();
         return stateCopies;
       }
       heldCopies = stateCopies;
-      for (const { address } of heldCopies) requestHold(broker, address, true);
+      for (const { address } of heldCopies) setCommitsPaused(broker, address, true);
     }
   } finally {
-    for (const { address } of heldCopies) requestHold(broker, address, false);
+    for (const { address } of heldCopies) setCommitsPaused(broker, address, false);
   }
 };
 
@@ -148,7 +148,7 @@ export async function* readSharedItems(
       yield* await read(oldStream.kind, oldStream.actor, stream);
   }
   for (const name of [...migratedDefinitions.keys()].sort()) {
-    const letters = commitLogNames.lettersOf({ cluster, name });
+    const letters = commitLogNames.describeDeadLetterStream({ cluster, name });
     const history = commitLogNames.historyOf({ cluster, name });
     yield* await read('letter', name, letters.config.name, `${letters.prefix}>`);
     yield* await read('past', name, history.config.name, `${history.prefix}>`);
@@ -173,7 +173,7 @@ export const findRunningActors = async (
     return [
       broker.subscribe(lease, noteRunning),
       broker.subscribe(heartbeatSubject(address), noteRunning),
-      subscribeToCombined(broker, address, (name) => name === address.name && noteRunning()),
+      subscribeToCombinedHeartbeats(broker, address, (name) => name === address.name && noteRunning()),
     ];
   });
   await delay(clock, listenMs);

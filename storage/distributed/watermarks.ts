@@ -19,7 +19,7 @@ import { delay, settlesWithin } from '../../timing/waiting.ts';
 import { type Broker, isBrokerFailure, undefinedIfMissing } from '../broker.ts';
 import { type FailureReporter, retry } from '../retry.ts';
 import { Bucket, escapeKeyPart } from './bucket.ts';
-import { stepDownMs, waitForLeaderStepDown } from './deposedLeader.ts';
+import { leaderStepDownMs, waitForLeaderStepDown } from './deposedLeader.ts';
 import { type ActorAddress, actorsBucket } from './layout.ts';
 import { currentView } from './provenRead.ts';
 
@@ -52,7 +52,7 @@ export interface WatermarksOptions {
 export type Watermark = readonly [generation: number, seq: number];
 const watermarksSchema = z.record(z.string(), z.tuple([z.int(), z.int()]));
 const noWatermark: Watermark = [0, 0];
-const isAbove = ([generation, seq]: Watermark, [baseGeneration, baseSeq]: Watermark = noWatermark): boolean =>
+const isHigherWatermark = ([generation, seq]: Watermark, [baseGeneration, baseSeq]: Watermark = noWatermark): boolean =>
   generation > baseGeneration || (generation === baseGeneration && seq > baseSeq);
 
 const keyPrefix = 'watermarks.';
@@ -117,13 +117,13 @@ export class Watermarks {
   }
 
   /** Returns the loss that the last `verify` of this source found. */
-  knownLoss(source: string): StorageLostError | undefined {
+  knownDataLoss(source: string): StorageLostError | undefined {
     return this.#losses.get(source);
   }
 
   /** Replaces a source's watermark with one that was read from storage, if that one is higher. */
   adopt(source: string, mark: Watermark = noWatermark): void {
-    if (isAbove(mark, this.#marks.get(source))) this.#marks.set(source, mark);
+    if (isHigherWatermark(mark, this.#marks.get(source))) this.#marks.set(source, mark);
   }
 
   /** Raises a source's watermark to the sequence number of an acknowledged write, and schedules a save. */
@@ -171,7 +171,7 @@ export class Watermarks {
       await waitForLeaderStepDown(this.#options);
       foundSeq = await this.#readLastSeq(source, { needsProof: true });
       if ((foundSeq ?? 0) < expectedSeq && !broker.fencesSubjects)
-        foundSeq = await this.#readFromOtherLeaders(source, expectedSeq);
+        foundSeq = await this.#rereadAfterLeaderChanges(source, expectedSeq);
     }
     if (generation !== this.generationOf(source)) return this.verifyWithoutRefresh(source);
     if ((foundSeq ?? 0) >= expectedSeq) {
@@ -206,9 +206,9 @@ export class Watermarks {
 
   /** Saves the newest marks, and stops. */
   async close(): Promise<void> {
-    const saving = this.#timeout.isPending ? this.#saveInBackground() : this.#lastSave;
+    const pendingSave = this.#timeout.isPending ? this.#saveInBackground() : this.#lastSave;
     this.stop();
-    await settlesWithin(this.#options.clock, closeTimeoutMs, saving);
+    await settlesWithin(this.#options.clock, closeTimeoutMs, pendingSave);
   }
 
   stop(): void {
@@ -216,14 +216,14 @@ export class Watermarks {
     this.#timeout.cancel();
   }
 
-  async #readFromOtherLeaders(source: string, expectedSeq: number): Promise<number | undefined> {
+  async #rereadAfterLeaderChanges(source: string, expectedSeq: number): Promise<number | undefined> {
     const { broker, clock } = this.#options;
     const stream = broker.stream(source.split(' ')[0] ?? '');
     for (let leaderChanges = 1; ; leaderChanges++) {
       // If the step-down is denied, the same leader answers again and the loss is reported, so the error can be
       // ignored.
       await stream.stepDown?.().catch(() => undefined);
-      await delay(clock, stepDownMs);
+      await delay(clock, leaderStepDownMs);
       const foundSeq = await this.#fetchLastSeq(source);
       if ((foundSeq ?? 0) >= expectedSeq || leaderChanges === leaderChangesMax || this.#isStopped) return foundSeq;
     }
@@ -253,9 +253,9 @@ export class Watermarks {
 
   /** Merges the stored watermarks into this process's own, and returns whether the stored ones need updating. */
   #merge(data: Uint8Array | undefined): boolean {
-    const storedMarks = data?.length ? watermarksSchema.parse(JSON.parse(fromUtf8(data))) : {};
-    for (const [source, mark] of Object.entries(storedMarks)) this.adopt(source, mark);
-    return [...this.#marks].some(([source, mark]) => isAbove(mark, storedMarks[source]));
+    const storedWatermarks = data?.length ? watermarksSchema.parse(JSON.parse(fromUtf8(data))) : {};
+    for (const [source, mark] of Object.entries(storedWatermarks)) this.adopt(source, mark);
+    return [...this.#marks].some(([source, mark]) => isHigherWatermark(mark, storedWatermarks[source]));
   }
 
   #scheduleSave(): void {

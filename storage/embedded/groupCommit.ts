@@ -78,8 +78,8 @@ export class GroupCommit {
       writeRecords(changes, segments);
     } catch (error) {
       // Retry without the history segments, so that a failing segment cannot block the commit of any actor's state.
-      const maySegmentBeCause = segmentErrorCodes.some((code) => isStoreError(error, code));
-      if (transaction.segments === undefined || !maySegmentBeCause) throw error;
+      const mayBeHistorySegmentError = segmentErrorCodes.some((code) => isStoreError(error, code));
+      if (transaction.segments === undefined || !mayBeHistorySegmentError) throw error;
       transaction.segmentFailure = error;
       writeRecords(changes, {});
     }

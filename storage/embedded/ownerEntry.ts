@@ -5,7 +5,7 @@
  * A restore and releases 0.4 and 0.5 overwrite this entry. Storing `keepMs` here therefore discards it whenever they
  * may have added actors with a longer retention.
  */
-import type { AppliedRetention } from '../actorStorage.ts';
+import type { RetentionMarker } from '../actorStorage.ts';
 import type { FailureReporter } from '../retry.ts';
 import type { Store, StoreValue } from '../store.ts';
 
@@ -23,7 +23,7 @@ export interface OwnerOptions {
   readonly reporter: FailureReporter;
 }
 
-export class OwnerEntry implements AppliedRetention {
+export class OwnerEntry implements RetentionMarker {
   readonly hasPreviousOwnerCrashed: boolean;
   isApplied: boolean;
   /**

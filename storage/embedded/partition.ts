@@ -6,18 +6,18 @@ import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { LeaseLostError } from '../../bus/errors.ts';
 import type { Clock } from '../../timing/clock.ts';
 import {
-  type AppliedRetention,
+  type RetentionMarker,
   crashWindowMs,
   type HungDispatch,
   type Partition,
   type Placement,
   type PlacementListener,
   type RecordChange,
-  type StandIn,
+  type WatchdogReportSettings,
   type StoredRecord,
 } from '../actorStorage.ts';
 import type { StoreValue } from '../store.ts';
-import { isPageToken, withPages } from '../tokens.ts';
+import { isPageToken, expandPageChanges } from '../tokens.ts';
 import { DueEntries } from './dueEntries.ts';
 import type { GroupCommit } from './groupCommit.ts';
 import { OwnerEntry, type OwnerOptions } from './ownerEntry.ts';
@@ -44,7 +44,7 @@ export class LocalPartition implements Partition, Placement {
   readonly processId: string;
   readonly clock: Clock;
   readonly records: LocalRecordReader;
-  readonly standIn: StandIn | undefined;
+  readonly standIn: WatchdogReportSettings | undefined;
   hungDispatch: HungDispatch | undefined;
   isHeld = true;
   readonly #options: LocalPartitionOptions;
@@ -73,7 +73,7 @@ export class LocalPartition implements Partition, Placement {
     this.hungDispatch = verdictFile ? takeHungDispatch(verdictFile) : undefined;
   }
 
-  get retention(): AppliedRetention {
+  get retention(): RetentionMarker {
     return this.#ownerEntry;
   }
 
@@ -126,7 +126,7 @@ export class LocalPartition implements Partition, Placement {
   };
 
   #storeKeysOf(change: RecordChange): readonly string[] {
-    const keys = withPages(change).map(({ token }) => toStoreKey(this.#options.name, token));
+    const keys = expandPageChanges(change).map(({ token }) => toStoreKey(this.#options.name, token));
     return [...keys, this.#dueEntries.keyOf(change.token)];
   }
 
@@ -138,7 +138,7 @@ export class LocalPartition implements Partition, Placement {
     const deletedKeys: string[] = [];
     for (const update of updates) {
       if (update.pages !== undefined) store.markAsPaged?.();
-      for (const { token, data } of withPages(update)) {
+      for (const { token, data } of expandPageChanges(update)) {
         if (data === undefined) deletedKeys.push(toStoreKey(name, token));
         else entries[toStoreKey(name, token)] = data;
       }
@@ -196,8 +196,8 @@ export class LocalPartition implements Partition, Placement {
 
 /** Windows and macOS ignore case in file names, so the positions of any capitals are appended as a bit mask. */
 const toFileName = (name: string): string => {
-  const capitals = [...name].reduce((mask, char) => 2n * mask + (/[A-Z]/.test(char) ? 1n : 0n), 0n);
-  return encodeURIComponent(name) + (capitals === 0n ? '' : `.${capitals.toString(16)}`);
+  const uppercaseBitMask = [...name].reduce((mask, char) => 2n * mask + (/[A-Z]/.test(char) ? 1n : 0n), 0n);
+  return encodeURIComponent(name) + (uppercaseBitMask === 0n ? '' : `.${uppercaseBitMask.toString(16)}`);
 };
 
 /** Reads and deletes the file in which a watchdog wrote `<token> <event id>` before it killed the last process. */

@@ -5,7 +5,7 @@ import { unreadableRecord } from '../distributed/layout.ts';
 import { encodeEntry } from '../entries.ts';
 import type { Store } from '../store.ts';
 import { duePrefix } from '../store.ts';
-import { pageToken, splitWithToken } from '../tokens.ts';
+import { pageToken, splitKeepingTokenIntact } from '../tokens.ts';
 import { deadLetterPrefix } from './deadLetterLog.ts';
 import { historyPrefix } from './historyLog.ts';
 import { recordPrefix, toStoreKey } from './partition.ts';
@@ -15,12 +15,12 @@ type ReadableStore = Pick<Store, 'get' | 'getOr' | 'keys'>;
 
 export async function* readLocalItems(store: ReadableStore): AsyncGenerator<StoredItem> {
   for (const key of store.keys(historyPrefix)) {
-    const [actor = '', name = ''] = splitWithToken(key.slice(historyPrefix.length, key.lastIndexOf('.')));
+    const [actor = '', name = ''] = splitKeepingTokenIntact(key.slice(historyPrefix.length, key.lastIndexOf('.')));
     const data = store.get(key);
     if (data instanceof Uint8Array) yield { kind: 'past', actor, name, data };
   }
   for (const key of store.keys(deadLetterPrefix)) {
-    const [actor = '', , name = ''] = splitWithToken(key.slice(deadLetterPrefix.length));
+    const [actor = '', , name = ''] = splitKeepingTokenIntact(key.slice(deadLetterPrefix.length));
     const data = store.get(key);
     if (data instanceof Uint8Array) yield { kind: 'letter', actor, name, data };
   }
@@ -30,7 +30,7 @@ export async function* readLocalItems(store: ReadableStore): AsyncGenerator<Stor
 /** Yields the stored states of all actors, without their dead letters and history segments. */
 export function* readLocalStates(store: ReadableStore): Generator<StoredItem> {
   for (const key of store.keys(recordPrefix)) {
-    const [actor = '', name = ''] = splitWithToken(key.slice(recordPrefix.length));
+    const [actor = '', name = ''] = splitKeepingTokenIntact(key.slice(recordPrefix.length));
     const data = store.get(key);
     const dueEntry = getOr(store, `${duePrefix}${actor}.${name}`, 0);
     const item = { kind: 'record', actor, name, dueMs: typeof dueEntry === 'number' ? dueEntry : undefined } as const;

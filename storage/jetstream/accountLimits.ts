@@ -3,7 +3,7 @@
  * versions.
  */
 import type { JetStreamAccountStats, StreamConfig } from '@nats-io/jetstream';
-import { isAtLeast, limitsVersionMin, replicatedVersionMin } from '../../bus/nats/versions.ts';
+import { isAtLeast, safeStorageLimitsVersionMin, safeReplicationVersionMin } from '../../bus/nats/versions.ts';
 
 /** An account's JetStream limits. A limit that is not set is `Infinity`. */
 export interface AccountLimits {
@@ -19,16 +19,16 @@ export interface AccountLimits {
 
 export type StreamSize = Pick<StreamConfig, 'name' | 'max_bytes' | 'num_replicas'>;
 
-const orInfinite = (limit: number): number => (limit > 0 ? limit : Number.POSITIVE_INFINITY);
+const limitOrInfinity = (limit: number): number => (limit > 0 ? limit : Number.POSITIVE_INFINITY);
 
 export const parseAccountLimits = (account: JetStreamAccountStats, replicas: number): AccountLimits => {
   const tiers = new Map(Object.entries(account.tiers ?? {}));
   const tier = [replicas, 1].find((count) => tiers.has(`R${count}`));
   const { limits } = tiers.get(`R${tier}`) ?? account;
   return {
-    streams: orInfinite(limits.max_streams),
-    bytes: orInfinite(limits.max_storage),
-    bytesPerStream: orInfinite(limits.storage_max_stream_bytes),
+    streams: limitOrInfinity(limits.max_streams),
+    bytes: limitOrInfinity(limits.max_storage),
+    bytesPerStream: limitOrInfinity(limits.storage_max_stream_bytes),
     requiresMaxBytes: Boolean(limits.max_bytes_required),
     tier,
   };
@@ -94,10 +94,10 @@ export const listServerRisks = (
   isClustered: boolean,
   hasSizeLimit: boolean,
 ): readonly ServerRisk[] => [
-  ...(isClustered && !isAtLeast(version, replicatedVersionMin)
-    ? [{ needs: replicatedVersionMin.join('.'), risk: 'a failover between servers can lose acknowledged writes' }]
+  ...(isClustered && !isAtLeast(version, safeReplicationVersionMin)
+    ? [{ needs: safeReplicationVersionMin.join('.'), risk: 'a failover between servers can lose acknowledged writes' }]
     : []),
-  ...(hasSizeLimit && !isAtLeast(version, limitsVersionMin)
-    ? [{ needs: limitsVersionMin.join('.'), risk: 'a write that reaches the storage limit can erase stored state' }]
+  ...(hasSizeLimit && !isAtLeast(version, safeStorageLimitsVersionMin)
+    ? [{ needs: safeStorageLimitsVersionMin.join('.'), risk: 'a write that reaches the storage limit can erase stored state' }]
     : []),
 ];

@@ -5,7 +5,7 @@
  */
 import { DiscardPolicy, JetStreamApiError, jetstream, jetstreamManager } from '@nats-io/jetstream';
 import type { NatsConnection, ServerInfo } from 'nats';
-import { isAtLeast, provenReadsVersionMin } from '../../bus/nats/versions.ts';
+import { isAtLeast, snapshotReadsVersionMin } from '../../bus/nats/versions.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { coalesced } from '../../timing/promises.ts';
 import { delay } from '../../timing/waiting.ts';
@@ -27,7 +27,7 @@ import { openTimeoutMs, requestTimeoutMs } from './jetStream.ts';
 import { DeliveredMessage } from './messages.ts';
 import { bucketConfig, Provisioner, type StreamPlan } from './provisioning.ts';
 import { QuorumWatch } from './quorumWatch.ts';
-import { openError } from './refusals.ts';
+import { toStorageOpenError } from './refusals.ts';
 import { type Clients, JetStreamStream, type StreamHost } from './stream.ts';
 
 const nanosPerMs = 1e6;
@@ -36,7 +36,7 @@ const duplicateWindowMs = 120_000;
 const electionPollMs = 500;
 /** `JSClusterNotAvailErr` in `server/errors.json`: the server knows no metadata leader. */
 const leaderlessCode = 10_008;
-const ageLimits = (maxAgeMs: number | undefined) =>
+const toMaxAgeConfig = (maxAgeMs: number | undefined) =>
   maxAgeMs !== undefined && {
     max_age: Number.isFinite(maxAgeMs) ? Math.round(maxAgeMs) * nanosPerMs : 0,
     duplicate_window: Math.min(Math.round(maxAgeMs), duplicateWindowMs) * nanosPerMs,
@@ -57,7 +57,7 @@ export class JetStreamBroker implements Broker, StreamHost {
    * Whether the server supported proven reads when this broker was created. Streams are configured for such reads only
    * when they are opened, so a server upgrade takes effect after this process restarts.
    */
-  readonly #hadProvenReadsAtStart: boolean;
+  readonly #hadConsistentReadsAtStart: boolean;
   #lastServer: ServerInfo | undefined;
   #areDirectReadsDenied = false;
   #reconnectListeners: Set<() => void> | undefined;
@@ -66,7 +66,7 @@ export class JetStreamBroker implements Broker, StreamHost {
     this.connection = connection;
     this.clock = clock;
     this.#settings = access;
-    this.#hadProvenReadsAtStart = this.#serverSupportsProvenReads;
+    this.#hadConsistentReadsAtStart = this.#serverSupportsConsistentReads;
     this.#provisioner = new Provisioner(connection, access, clock);
     const { manager } = this.clients(requestTimeoutMs);
     this.quorum = new QuorumWatch({ connection, manager, clock, onChange: access.onQuorumChange });
@@ -84,8 +84,8 @@ export class JetStreamBroker implements Broker, StreamHost {
     return this.#lastServer;
   }
 
-  get #serverSupportsProvenReads(): boolean {
-    return isAtLeast(this.#server?.version ?? '0', provenReadsVersionMin);
+  get #serverSupportsConsistentReads(): boolean {
+    return isAtLeast(this.#server?.version ?? '0', snapshotReadsVersionMin);
   }
 
   get maxPayload(): number {
@@ -99,7 +99,7 @@ export class JetStreamBroker implements Broker, StreamHost {
   }
 
   get provesReads(): boolean {
-    return this.#hadProvenReadsAtStart && !this.#areDirectReadsDenied && this.#serverSupportsProvenReads;
+    return this.#hadConsistentReadsAtStart && !this.#areDirectReadsDenied && this.#serverSupportsConsistentReads;
   }
 
   /** Fetches a stream's read index. Concurrent calls for the same stream share one fetch. */
@@ -111,16 +111,16 @@ export class JetStreamBroker implements Broker, StreamHost {
 
   onDirectReadsDenied(): void {
     this.#areDirectReadsDenied = true;
-    this.#warnOfUnprovenReads();
+    this.#warnOfStaleReadRisk();
   }
 
-  #warnOfUnprovenReads(): void {
+  #warnOfStaleReadRisk(): void {
     const { replicas, onServerRisk } = this.#settings;
     if (replicas === 1 || this.provesReads) return;
     const permission = this.#areDirectReadsDenied ? ' with the permission to publish to $JS.API.DIRECT.GET.>' : '';
     onServerRisk?.({
       version: this.#server?.version ?? '',
-      needs: provenReadsVersionMin.join('.') + permission,
+      needs: snapshotReadsVersionMin.join('.') + permission,
       risk: 'an outdated read just after a network partition can lose acknowledged events',
     });
   }
@@ -146,7 +146,7 @@ export class JetStreamBroker implements Broker, StreamHost {
 
   async createStream(config: StreamConfig, update = false): Promise<void> {
     const { name, subject, maxPerSubject, maxMessages, maxBytes, maxAgeMs, rejectsOverflow } = config;
-    if (config.allowsProvenReads) this.#warnOfUnprovenReads();
+    if (config.allowsProvenReads) this.#warnOfStaleReadRisk();
     const directReads = config.allowsProvenReads && this.provesReads ? { allow_direct: true } : undefined;
     const limits = {
       ...directReads,
@@ -154,7 +154,7 @@ export class JetStreamBroker implements Broker, StreamHost {
       ...(maxPerSubject !== undefined && { max_msgs_per_subject: maxPerSubject }),
       ...(maxMessages !== undefined && { max_msgs: maxMessages }),
       ...(maxBytes !== undefined && { max_bytes: maxBytes }),
-      ...ageLimits(maxAgeMs),
+      ...toMaxAgeConfig(maxAgeMs),
     };
     const plan = { config: { name, ...limits, ...(rejectsOverflow && { discard: DiscardPolicy.New }) } };
     const updates = update ? limits : directReads;
@@ -164,7 +164,7 @@ export class JetStreamBroker implements Broker, StreamHost {
   }
 
   async createBucket(name: string, { maxAgeMs, timeoutMs, allowsProvenReads }: BucketOptions = {}): Promise<void> {
-    const config = { ...bucketConfig(name), ...ageLimits(maxAgeMs) };
+    const config = { ...bucketConfig(name), ...toMaxAgeConfig(maxAgeMs) };
     const updates = allowsProvenReads && this.provesReads && this.mayBeClustered ? { allow_direct: true } : undefined;
     await this.#ensureStream({ config, updates, timeoutMs, maxBytes: this.#settings.maxBytes }).catch(throwBrokerError);
   }
@@ -291,4 +291,4 @@ export const openBroker = async (access: JetStreamAccess, clock: Clock): Promise
 
 /** Turns a failure to create streams into the error that a start reports. */
 export const explainOpenFailure = (error: unknown): unknown =>
-  error instanceof BrokerError ? openError(error.cause ?? error) : error;
+  error instanceof BrokerError ? toStorageOpenError(error.cause ?? error) : error;

@@ -107,8 +107,8 @@ export class JetStreamLog implements ChangeLog {
   async #createStream(replicas: number): Promise<StreamInfo> {
     const config = { name: this.#name, subjects: [`${this.#name}.>`], num_replicas: replicas, allow_direct: false };
     return this.#manager.streams.add(config).catch((error: unknown) => {
-      const isOneFewerAMajority = replicas - 1 > this.#replicas / 2;
-      if (!isPlacementError(error) || !isOneFewerAMajority) throw error;
+      const canDropReplica = replicas - 1 > this.#replicas / 2;
+      if (!isPlacementError(error) || !canDropReplica) throw error;
       return this.#createStream(replicas - 1);
     });
   }

@@ -29,8 +29,8 @@ const isFromLeader = (info: StreamInfo): boolean => {
 export const quorumAgeMs = ({ cluster }: StreamInfo): number => {
   const followers = cluster?.replicas ?? [];
   // `active` is the time since the follower's last response, or 0 if it has never responded.
-  const ages = followers.map(({ active }) => (active > 0 ? active / nanosPerMs : Number.POSITIVE_INFINITY));
-  return ages.sort((a, b) => a - b)[Math.ceil(followers.length / 2) - 1] ?? 0;
+  const followerIdleTimesMs = followers.map(({ active }) => (active > 0 ? active / nanosPerMs : Number.POSITIVE_INFINITY));
+  return followerIdleTimesMs.sort((a, b) => a - b)[Math.ceil(followers.length / 2) - 1] ?? 0;
 };
 
 /** A follower counts as absent after this much silence. A healthy follower answers a heartbeat every second. */

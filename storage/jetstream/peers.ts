@@ -110,7 +110,7 @@ const attemptsPerReplica = 5;
  * may still be empty.
  * @param storeConnection a connection to the JetStream account
  * @param departingServers the departing servers, by peer id
- * @param earlierPeers an earlier result of `findPeers`
+ * @param previousPeerSnapshot an earlier result of `findPeers`
  * @param replicas the replica count for streams that are on only one server
  * @param attempt the number of unsuccessful attempts so far
  * @returns the ids of the departing servers that still hold replicas
@@ -119,7 +119,7 @@ export const moveReplicas = async (
   storeConnection: NatsConnection,
   departingServers: ReadonlyMap<string, { readonly name: string }>,
   { answering: respondingServers, streams }: Peers,
-  earlierPeers: Peers,
+  previousPeerSnapshot: Peers,
   replicas: number,
   attempt: number,
 ): Promise<ReadonlySet<string>> => {
@@ -130,14 +130,14 @@ export const moveReplicas = async (
       timeout: timeoutMs,
     });
   };
-  const neededPeers = new Set<string>();
+  const peersStillHoldingReplicas = new Set<string>();
   for (const [stream, { ids, lastSeqByPeer }] of streams) {
     const departingIds = [...ids].filter((id) => departingServers.has(id));
     const nextToRemove = departingIds[attempt % departingIds.length];
     if (nextToRemove === undefined) continue;
-    for (const id of departingIds) neededPeers.add(id);
+    for (const id of departingIds) peersStillHoldingReplicas.add(id);
     const expectedSeq = Math.max(
-      ...(earlierPeers.streams.get(stream)?.lastSeqByPeer.values() ?? [Number.POSITIVE_INFINITY]),
+      ...(previousPeerSnapshot.streams.get(stream)?.lastSeqByPeer.values() ?? [Number.POSITIVE_INFINITY]),
     );
     const otherReplicas = [...ids].filter((id) => id !== nextToRemove && onlineNames.has(id));
     const isCaughtUp = (id: string): boolean => (lastSeqByPeer.get(id) ?? -1) >= expectedSeq;
@@ -152,5 +152,5 @@ export const moveReplicas = async (
     )
       await removeReplica(stream, onlineNames.get(laggingReplica));
   }
-  return neededPeers;
+  return peersStillHoldingReplicas;
 };

@@ -79,12 +79,12 @@ export class Provisioner {
     connection: NatsConnection,
     settings: JetStreamSettings,
     clock: Clock | undefined,
-    lookupMs = requestTimeoutMs,
+    lookupTimeoutMs = requestTimeoutMs,
   ) {
     this.#connection = connection;
     this.#settings = settings;
     this.#clock = clock;
-    this.#lookupTimeoutMs = lookupMs;
+    this.#lookupTimeoutMs = lookupTimeoutMs;
     void connection.closed().then(() => this.#replicaRaiseTimer && clock?.cancel(this.#replicaRaiseTimer));
   }
 
@@ -239,8 +239,8 @@ const requiredConfigChanges = (
     ...(currentConfig.max_bytes > 0 && size > currentConfig.max_bytes && { max_bytes: size }),
   };
   const currentSettings = new Map(Object.entries(currentConfig));
-  const differs = Object.entries(changes).some(
+  const hasConfigChanged = Object.entries(changes).some(
     ([key, value]) => String(value) !== String(currentSettings.get(key) ?? false),
   );
-  return differs ? changes : undefined;
+  return hasConfigChanged ? changes : undefined;
 };

@@ -39,7 +39,7 @@ const defaultTickMs = 500;
  * old.
  */
 const probeAfterTicks = 3;
-const suspectAfterTicks = 5;
+const probeMoreStreamsAfterTicks = 5;
 /**
  * Reads are rejected after this many ticks without a quorum. Earlier reads are safe, because an election takes longer.
  */
@@ -110,9 +110,9 @@ export class QuorumWatch {
 
   #check(): void {
     if (this.#streams.size === 0) this.committed();
-    const silentTicks = this.#tick - this.#lastQuorumTick;
-    if (silentTicks >= probeAfterTicks) this.#probe(silentTicks >= suspectAfterTicks ? probeSampleSize : 1);
-    if (silentTicks >= switchServerAfterTicks && this.#tick >= this.#earliestSwitchTick) this.#switchServer();
+    const ticksWithoutQuorum = this.#tick - this.#lastQuorumTick;
+    if (ticksWithoutQuorum >= probeAfterTicks) this.#probe(ticksWithoutQuorum >= probeMoreStreamsAfterTicks ? probeSampleSize : 1);
+    if (ticksWithoutQuorum >= switchServerAfterTicks && this.#tick >= this.#earliestSwitchTick) this.#switchServer();
   }
 
   #probe(count: number): void {
@@ -138,7 +138,7 @@ export class QuorumWatch {
 
   #recordQuorum(tick: number): void {
     this.#lastQuorumTick = Math.max(this.#lastQuorumTick, tick);
-    if (!this.#hasSwitchedServer || this.#tick - this.#lastQuorumTick >= suspectAfterTicks) return;
+    if (!this.#hasSwitchedServer || this.#tick - this.#lastQuorumTick >= probeMoreStreamsAfterTicks) return;
     this.#hasSwitchedServer = false;
     this.#options.onChange?.(true, this.#options.connection.getServer());
   }

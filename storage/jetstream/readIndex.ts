@@ -22,7 +22,7 @@ import { quorumAgeMs } from './leaderInfo.ts';
  */
 const retryDelaysMs = [0, 5, 50, 200, 400, 400, 400];
 
-export interface LeaderAccess {
+export interface StreamLeaderClient {
   /** Makes the leader contact its followers now. */
   readonly startRound: () => Promise<unknown>;
   readonly fetchInfo: () => Promise<StreamInfo>;
@@ -31,7 +31,7 @@ export interface LeaderAccess {
 /** @throws BrokerError `unavailable` if no leader is confirmed */
 export const fetchConfirmedInfo = async (
   clock: Clock,
-  { startRound, fetchInfo }: LeaderAccess,
+  { startRound, fetchInfo }: StreamLeaderClient,
 ): Promise<StreamInfo> => {
   const beganMs = clock.elapsed();
   for (let attempt = 0; ; attempt++) {

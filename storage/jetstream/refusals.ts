@@ -71,7 +71,7 @@ export const limitExceededError = ({ resource, reason }: ExceededLimit): Isochro
   refusedError(`${reason}; ${limitRemedies[resource]}`);
 
 /** Explains why storage could not be opened. */
-export const openError = (cause: unknown): IsochronError => {
+export const toStorageOpenError = (cause: unknown): IsochronError => {
   if (cause instanceof IsochronError) return cause;
   if (cause instanceof TimeoutError)
     return new BusUnavailableError('the NATS server did not create the streams in time', { cause });

@@ -3,15 +3,15 @@
  * own connection, so that peers do not take the process for dead and run the same event a second time.
  */
 import { utf8 } from '../../protocol/bytes.ts';
-import type { HungDispatch, SharedStandIn } from '../actorStorage.ts';
+import type { HungDispatch, BrokerWatchdogSettings } from '../actorStorage.ts';
 import { heartbeatSubject, shardOf } from '../distributed/layout.ts';
 import { deathNotice, watchdogHeartbeat } from '../distributed/ownership/heartbeats.ts';
 import { connectJetStream, type JetStreamOptions } from './connection.ts';
 
-export interface StandInConnection {
-  sendHeartbeat(standIn: SharedStandIn): void;
+export interface WatchdogConnection {
+  sendHeartbeat(standIn: BrokerWatchdogSettings): void;
   /** Records the dispatch that hangs, so that the next owner quarantines its event instead of running it. */
-  reportHang(standIn: SharedStandIn, dispatch: HungDispatch): Promise<void>;
+  reportHang(standIn: BrokerWatchdogSettings, dispatch: HungDispatch): Promise<void>;
   /** Resolves when the connection has closed and will not reconnect. */
   closed(): Promise<unknown>;
   close(): Promise<void>;
@@ -19,7 +19,7 @@ export interface StandInConnection {
 
 const reportTimeoutMs = 2_000;
 
-export const connectStandIn = async (credentials: object): Promise<StandInConnection> => {
+export const connectStandIn = async (credentials: object): Promise<WatchdogConnection> => {
   const connection = await connectJetStream(credentials as JetStreamOptions);
   return {
     sendHeartbeat: (standIn) =>

@@ -41,15 +41,15 @@ import { readStream } from './streamReader.ts';
 
 /** A long timeout, because the replies to a scan's requests may be queued behind many scanned messages. */
 const scanTimeoutMs = 10_000;
-const followBatchSize = 64;
+const consumerBatchSize = 64;
 /** The server removes the consumer of a dead process after this time, so that it stops counting against limits. */
-const followIdleMs = 30_000;
+const consumerIdleTimeoutMs = 30_000;
 const pollMs = 100;
 const unusedSubject = 'isochron.unused';
 /**
  * The heartbeat interval of a consumer. After two missed heartbeats, its server counts as failed and it is recreated.
  */
-const followHeartbeatMs = 1_000;
+const consumerHeartbeatMs = 1_000;
 
 export interface Clients {
   readonly js: JetStreamClient;
@@ -138,7 +138,7 @@ export class JetStreamStream implements Stream {
     return this.#read({ last_by_subj: subject });
   }
 
-  async lastOfEach(subjects: readonly string[]): Promise<ReplicaView | undefined> {
+  async lastPerSubject(subjects: readonly string[]): Promise<ReplicaView | undefined> {
     if (!this.#broker.provesReads) return undefined;
     const manager = await this.#clients.manager;
     const apiSubject = `${manager.getOptions().apiPrefix}.DIRECT.GET.${this.#name}`;
@@ -272,16 +272,16 @@ export class JetStreamStream implements Stream {
   async *#consume({ from, filter }: ScanOptions, signal: AbortSignal): AsyncGenerator<StoredMessage> {
     const options = { opt_start_seq: from, ...(filter !== undefined && { filter_subjects: filter }) };
     const consumer = await this.#clients.js.consumers
-      .get(this.#name, { ...options, inactive_threshold: followIdleMs })
+      .get(this.#name, { ...options, inactive_threshold: consumerIdleTimeoutMs })
       .catch((error: unknown) => (isConsumerLimit(error) ? undefined : throwBrokerError(error)));
     if (consumer === undefined) return yield* this.#poll({ from, filter }, signal);
     const messages = await consumer
-      .consume({ max_messages: followBatchSize, idle_heartbeat: followHeartbeatMs })
+      .consume({ max_messages: consumerBatchSize, idle_heartbeat: consumerHeartbeatMs })
       .catch(throwBrokerError);
     const stop = (): void => messages.stop();
     signal.addEventListener('abort', stop, { once: true });
     if (signal.aborted) stop();
-    void stopWhenSilent(messages);
+    void stopOnMissedHeartbeats(messages);
     const stopListening = this.#broker.onReconnect(stop);
     try {
       for await (const message of messages) yield toStoredMessage(message, message.headers, message.time.getTime());
@@ -297,11 +297,11 @@ export class JetStreamStream implements Stream {
 
   /**
    * Frees the consumer early. A failure needs no report, because the server also removes a consumer that has been idle
-   * for `followIdleMs`, although after an election that can take minutes.
+   * for `consumerIdleTimeoutMs`, although after an election that can take minutes.
    */
   #deleteConsumer(consumer: Consumer): void {
     const { clock, connection } = this.#broker;
-    const options = { clock, withinMs: followIdleMs, isWanted: () => !connection.isClosed() };
+    const options = { clock, withinMs: consumerIdleTimeoutMs, isWanted: () => !connection.isClosed() };
     const isTransient = (error: unknown): boolean => isBrokerFailure(error, 'timeout', 'unavailable');
     retry(() => consumer.delete().catch(throwBrokerError), { ...options, isTransient }).catch(() => undefined);
   }
@@ -324,6 +324,6 @@ export class JetStreamStream implements Stream {
   }
 }
 
-const stopWhenSilent = async (messages: ConsumerMessages): Promise<void> => {
+const stopOnMissedHeartbeats = async (messages: ConsumerMessages): Promise<void> => {
   for await (const { type } of messages.status()) if (type === 'heartbeats_missed') messages.stop();
 };

@@ -28,7 +28,7 @@ const idleHeartbeatMs = 250;
 /** After this much silence, the server counts as unreachable. */
 const silenceTimeoutMs = 5_000;
 /** A cluster may place a consumer on an unreachable server. After each of these waits, another placement is tried. */
-const placementWaitsMs = [1_000, 1_000, 2_000, 2_000];
+const consumerStartTimeoutsMs = [1_000, 1_000, 2_000, 2_000];
 const nanosPerMs = 1e6;
 
 /**
@@ -57,9 +57,9 @@ export const readStream = (options: ReadStreamOptions): Promise<void> => {
 };
 
 const scanUntilComplete = async (options: ReadStreamOptions): Promise<void> => {
-  const waitsMs = options.connection.info?.cluster ? [...placementWaitsMs] : [];
+  const remainingTimeoutsMs = options.connection.info?.cluster ? [...consumerStartTimeoutsMs] : [];
   let isComplete = false;
-  while (!isComplete && !options.signal?.aborted) isComplete = await new ScanAttempt(options).run(waitsMs.shift());
+  while (!isComplete && !options.signal?.aborted) isComplete = await new ScanAttempt(options).run(remainingTimeoutsMs.shift());
 };
 
 /** One attempt with one consumer. The server pushes messages for as long as this process responds to flow control. */
@@ -122,13 +122,13 @@ class ScanAttempt {
     const { clock } = this.#options;
     this.#expectedCount = expectedCount;
     return new Promise((resolve, reject) => {
-      const watchSilence = (): object =>
+      const startInactivityTimer = (): object =>
         clock.after(silenceTimeoutMs, () => {
           if (!this.#hasRecentActivity) return reject(new TimeoutError());
           this.#hasRecentActivity = false;
-          timer = watchSilence();
+          timer = startInactivityTimer();
         });
-      let timer = watchSilence();
+      let timer = startInactivityTimer();
       this.#finish = (isComplete) => {
         clock.cancel(timer);
         resolve(isComplete);

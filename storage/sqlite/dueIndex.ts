@@ -17,7 +17,7 @@ const isDueTimeSql = `key > '${duePrefix}' AND key < '${duePrefix}' || char(127)
 
 export const createDueIndexSql = `CREATE INDEX entry_due ON entry (${prefixSql}, ${timeSql}, key) WHERE ${isDueTimeSql}`;
 
-const laterRowsSql = `FROM entry INDEXED BY entry_due WHERE ${isDueTimeSql} AND ${prefixSql} = ? AND ${timeSql} > ?`;
+const dueAfterClauseSql = `FROM entry INDEXED BY entry_due WHERE ${isDueTimeSql} AND ${prefixSql} = ? AND ${timeSql} > ?`;
 
 const floatMarker = 0xfb;
 
@@ -33,8 +33,8 @@ const encodeFloat = (value: number): Buffer => {
  */
 export const openDueIndex = (db: Database.Database, runQuery: <T>(query: () => T) => T): DueIndex | undefined => {
   if (queryValues(db, "SELECT 1 FROM sqlite_schema WHERE name = 'entry_due'").length === 0) return undefined;
-  const selectBetween = db.prepare(`SELECT key ${laterRowsSql} AND ${timeSql} <= ?`).raw();
-  const selectAnyLater = db.prepare(`SELECT 1 ${laterRowsSql} LIMIT 1`).raw();
+  const selectBetween = db.prepare(`SELECT key ${dueAfterClauseSql} AND ${timeSql} <= ?`).raw();
+  const selectAnyDueAfter = db.prepare(`SELECT 1 ${dueAfterClauseSql} LIMIT 1`).raw();
   return {
     keysBetween: (prefix, afterMs, untilMs) => {
       const after = afterMs === undefined ? Buffer.alloc(0) : encodeFloat(afterMs);
@@ -42,6 +42,6 @@ export const openDueIndex = (db: Database.Database, runQuery: <T>(query: () => T
         .flat()
         .map(String);
     },
-    hasAfter: (prefix, afterMs) => runQuery(() => selectAnyLater.all([prefix, encodeFloat(afterMs)])).length > 0,
+    hasAfter: (prefix, afterMs) => runQuery(() => selectAnyDueAfter.all([prefix, encodeFloat(afterMs)])).length > 0,
   };
 };

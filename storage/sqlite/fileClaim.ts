@@ -71,7 +71,7 @@ class FileClaim {
   readonly #ownerDescriptor: number | undefined;
   readonly #logDescriptor: number;
   readonly #fileIdentityByPath: ReadonlyMap<string, string | undefined>;
-  #lossError: StoreError | undefined;
+  #ownershipError: StoreError | undefined;
 
   constructor(file: string, db: Database.Database) {
     this.file = file;
@@ -83,8 +83,8 @@ class FileClaim {
     );
   }
 
-  findLoss(): StoreError | undefined {
-    if (this.#lossError !== undefined) return this.#lossError;
+  findOwnershipError(): StoreError | undefined {
+    if (this.#ownershipError !== undefined) return this.#ownershipError;
     try {
       const path = [...this.#fileIdentityByPath.keys()].find((claimedPath) => !this.#isSameFile(claimedPath));
       if (path === undefined) return undefined;
@@ -93,10 +93,10 @@ class FileClaim {
       // Do not make the error permanent, because the disk may only be unmounted. When it returns, the owner file shows
       // whether another process has opened the store.
       if (readFileIdentity(this.file) === undefined && this.#ownerDescriptor !== undefined) return loss;
-      this.#lossError = loss;
+      this.#ownershipError = loss;
       // If only the log is gone, its acknowledged writes can still be saved through the open descriptor.
       if (this.#ownsFile) this.#db.exec('PRAGMA wal_checkpoint(TRUNCATE)');
-      return this.#lossError;
+      return this.#ownershipError;
     } catch (error) {
       return new StoreError('STORE_FAILED', this.file, `its files cannot be accessed (${errorText(error)})`, error);
     }
@@ -151,7 +151,7 @@ export const releaseFile = (db: Database.Database): boolean => {
 };
 
 /** Returns why this connection's writes would not survive a restart, if that is so. */
-export const findFileLoss = (db: Database.Database): StoreError | undefined => claims.get(db)?.findLoss();
+export const findFileOwnershipError = (db: Database.Database): StoreError | undefined => claims.get(db)?.findOwnershipError();
 
 /**
  * Checks that this process still owns the file. Call it before a write, to protect another owner's data, and again
@@ -159,10 +159,10 @@ export const findFileLoss = (db: Database.Database): StoreError | undefined => c
  * @throws StoreError
  */
 export const checkFileClaim = (db: Database.Database): void => {
-  const loss = findFileLoss(db);
+  const loss = findFileOwnershipError(db);
   if (loss !== undefined) throw loss;
 };
 
 /** Checks all SQLite files that this process has open. */
-export const findAnyFileLoss = (): StoreError | undefined =>
-  Array.from(claims.values(), (claim) => claim.findLoss()).find((loss) => loss !== undefined);
+export const findAnyFileOwnershipError = (): StoreError | undefined =>
+  Array.from(claims.values(), (claim) => claim.findOwnershipError()).find((loss) => loss !== undefined);

@@ -27,8 +27,8 @@ import {
   toStoreError,
 } from './database.ts';
 import { openDueIndex } from './dueIndex.ts';
-import { checkFileClaim, findFileLoss } from './fileClaim.ts';
-import { applicationSchema, checkedSchema, inTransaction, schemaVersions } from './storeSchema.ts';
+import { checkFileClaim, findFileOwnershipError } from './fileClaim.ts';
+import { applicationSchema, integrityCheckingSchema, inTransaction, schemaVersions } from './storeSchema.ts';
 
 /** The smallest size limit that can hold the empty tables. */
 const fileBytesMin = 65_536;
@@ -113,7 +113,7 @@ class SqliteStore implements Store {
   }
 
   get loss(): StoreError | undefined {
-    return findFileLoss(this.#db);
+    return findFileOwnershipError(this.#db);
   }
 
   get path(): string {
@@ -260,7 +260,7 @@ const openWithSchema = (file: string, schema: SchemaHooks, { onDamage = () => {}
  * if it is empty, corrupt or not a store, in which case it is left unchanged; `STORE_FULL`; `STORE_FAILED`
  */
 export const openStore = (file: string, options: StoreOptions = {}): Store =>
-  openWithSchema(file, checkedSchema(file), options);
+  openWithSchema(file, integrityCheckingSchema(file), options);
 
 export interface ApplicationStoreOptions extends StoreOptions {
   /**

@@ -60,7 +60,7 @@ const checkIntegrity = (file: string, db: Database.Database): void => {
   if (result !== 'ok') throwUnusableFile(file, `damaged (${String(result)})`);
 };
 
-const hasNodeLayout = (db: Database.Database): boolean =>
+const usesWithoutRowidTable = (db: Database.Database): boolean =>
   String(queryValues(db, "SELECT sql FROM sqlite_schema WHERE name = 'entry'")[0]).includes('WITHOUT ROWID');
 
 /**
@@ -75,7 +75,7 @@ const migrateLayout = (db: Database.Database): void => {
     DROP TABLE old_entry;
     ${createDueIndexSql};
     INSERT INTO meta VALUES ('${vacuumMarker}', '')`;
-  if (hasNodeLayout(db)) inTransaction(db, () => db.exec(copySql));
+  if (usesWithoutRowidTable(db)) inTransaction(db, () => db.exec(copySql));
   // Use a temporary file for the vacuum, because libsql would otherwise build the whole copy in memory.
   db.exec(`PRAGMA temp_store = FILE; VACUUM; DELETE FROM meta WHERE name = '${vacuumMarker}'`);
 };
@@ -85,7 +85,7 @@ const migrateLayout = (db: Database.Database): void => {
  * full disk.
  */
 const migrateIfPossible = (file: string, db: Database.Database, onPostponed: (error: StoreError) => void): void => {
-  if (!hasNodeLayout(db) && readMeta(db, vacuumMarker) === undefined) return;
+  if (!usesWithoutRowidTable(db) && readMeta(db, vacuumMarker) === undefined) return;
   try {
     // Use a rollback journal. With a write-ahead log, the copy could commit although the main file has no room for it,
     // and fill the disk.
@@ -101,7 +101,7 @@ const migrateIfPossible = (file: string, db: Database.Database, onPostponed: (er
 };
 
 /** Checks the whole file, and leaves its layout as it is. */
-export const checkedSchema = (file: string): SchemaHooks => ({
+export const integrityCheckingSchema = (file: string): SchemaHooks => ({
   check: (db) => {
     checkVersion(file, db);
     checkIntegrity(file, db);
@@ -115,7 +115,7 @@ export const applicationSchema = (file: string, onPostponed: (error: StoreError)
   check: (db) => {
     checkVersion(file, db);
     // Check before migrating, because the copy of a damaged table could lack rows and still look intact.
-    if (hasNodeLayout(db)) checkIntegrity(file, db);
+    if (usesWithoutRowidTable(db)) checkIntegrity(file, db);
   },
   createOrMigrate: (db, isNew) => {
     db.pragma(`cache_size = -${applicationCacheKib}`);

@@ -6,7 +6,7 @@ import { StoreError } from '../errors.ts';
 import type { OpenTables, Row, SqlValue, StorageLog, Tables } from '../store.ts';
 import { checkpointPages } from './checkpointPause.ts';
 import { closeDatabase, closedError, getRow, readChunks, replaceFile, toStoreError, truncateWal } from './database.ts';
-import { checkFileClaim, findFileLoss } from './fileClaim.ts';
+import { checkFileClaim, findFileOwnershipError } from './fileClaim.ts';
 import { cachedQuery, cachedStatement, type OpenedTables, openTablesFile, TempCopies } from './tablesFile.ts';
 
 export interface TablesOptions {
@@ -162,7 +162,7 @@ class SqliteTables implements Tables {
     if (this.#connection === undefined) return;
     const { db, descriptors } = this.#connection;
     this.#connection = undefined;
-    const loss = findFileLoss(db);
+    const loss = findFileOwnershipError(db);
     // Closing flushes the whole write-ahead log to disk, so every change is durable.
     const isUnlocked = closeDatabase(db);
     descriptors?.close(isUnlocked);
@@ -199,7 +199,7 @@ class SqliteTables implements Tables {
       this.#isDirty = false;
       try {
         if (isChanged) await this.#connection?.descriptors?.sync();
-        settleAll(changes, this.#connection && findFileLoss(this.#connection.db));
+        settleAll(changes, this.#connection && findFileOwnershipError(this.#connection.db));
         if (isChanged) this.#scheduleWalTruncation();
       } catch (error) {
         this.#onSyncFailed(toStoreError(this.#file, error), changes);

@@ -20,7 +20,7 @@ import {
   shardSubject,
 } from '../distributed/layout.ts';
 import { currentState, currentView } from '../distributed/provenRead.ts';
-import { readAll, visitLastOfEach } from '../distributed/readAll.ts';
+import { readAll, visitLastPerSubject } from '../distributed/readAll.ts';
 import { RecordWatchers } from '../distributed/recordWatchers.ts';
 import { copyHeader } from '../distributed/space/secureErasure.ts';
 import type { Watermarks } from '../distributed/watermarks.ts';
@@ -109,7 +109,7 @@ export class RecordReader implements RecordSource {
     const stream = this.#broker.stream(name);
     const read = async () =>
       readRecord(needsProof ? await currentView(stream, this.#clock) : stream, this.#address, token);
-    if (this.#watermarks.knownLoss(name) === undefined) {
+    if (this.#watermarks.knownDataLoss(name) === undefined) {
       const result = await read().then((message) => ({ message }), undefinedIfMissing);
       if (result !== undefined && (result.message?.seq ?? seenSeq) >= seenSeq) return result.message;
     }
@@ -143,7 +143,7 @@ export class RecordReader implements RecordSource {
     // The scan ended early, possibly on a stale replica, so read each subject from a replica that is known to be
     // current.
     if (view !== undefined && reachedSeq < view.readIndex)
-      await visitLastOfEach(view, Object.keys((await listSubjects()).subjects), reachedSeq, visit);
+      await visitLastPerSubject(view, Object.keys((await listSubjects()).subjects), reachedSeq, visit);
     shard.lastSeq = lastSeq;
     if (subjects.size <= subjectCount) return;
     const current = await listSubjects().catch(undefinedIfMissing);

@@ -13,7 +13,7 @@ import { StaleStreamGuard } from '../distributed/deposedLeader.ts';
 import {
   claimSubject,
   dueHeader,
-  hungSubject,
+  hangReportSubject,
   recordPrefix,
   recordSubject,
   shardConfig,
@@ -22,15 +22,15 @@ import {
   shardSubject,
 } from '../distributed/layout.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
-import { outdatedError, readProven } from '../distributed/provenRead.ts';
+import { outdatedError, readConsistent } from '../distributed/provenRead.ts';
 import { readAll } from '../distributed/readAll.ts';
 import { ClockSkewCorrector } from '../distributed/recordTime.ts';
 import type { Layout, ShardStore, ShardStoreOptions } from '../distributed/shardStore.ts';
 import {
   Eraser,
-  skipMarkerIfFull,
-  toMarkedCopy,
-  visitBeforeFillerEnd,
+  ignoreStoreFullError,
+  withCopyHeaders,
+  visitMessagesInOldFiles,
   writeFiller,
 } from '../distributed/space/secureErasure.ts';
 import { SpaceReserve } from '../distributed/space/spaceReserve.ts';
@@ -65,7 +65,7 @@ export const streamPerShard = (context: LayoutContext): Layout => {
     },
     records,
     hold,
-    hungSubjects: shardNumbersOf(address).map((number) => hungSubject(address, number)),
+    hungSubjects: shardNumbersOf(address).map((number) => hangReportSubject(address, number)),
     openShard: async (options) => {
       const config = shardConfig(address, options.number);
       const lastSeq = await watermarks.verify(config.name);
@@ -118,7 +118,7 @@ class StreamShard implements ShardStore {
   }
 
   async readHangReport(): Promise<Uint8Array | undefined> {
-    return (await this.stream.last(hungSubject(this.#context.address, this.#number)))?.data;
+    return (await this.stream.last(hangReportSubject(this.#context.address, this.#number)))?.data;
   }
 
   setOwner(processId: string): Promise<number> {
@@ -142,7 +142,7 @@ class StreamShard implements ShardStore {
   async #readCurrent(subject: string): Promise<StoredMessage | undefined> {
     const { address, clock } = this.#context;
     const expectedSeq = this.writer.lastSeq;
-    const provenMessages = await readProven(this.stream, clock, {
+    const provenMessages = await readConsistent(this.stream, clock, {
       subjects: [...new Set([subject, claimSubject(address, this.#number)])],
       isCurrent: ({ lastSeq }) => lastSeq >= expectedSeq,
       onOutdated: () => this.#checkForRollback(),
@@ -164,7 +164,7 @@ class StreamShard implements ShardStore {
     if (erases) this.#erasureCount++;
     // The marker comes first, so that the next owner finishes the erasure if this process dies after the write.
     if (erases)
-      await this.writer.write({ subject: this.#erasureSubject, data: new Uint8Array() }).catch(skipMarkerIfFull);
+      await this.writer.write({ subject: this.#erasureSubject, data: new Uint8Array() }).catch(ignoreStoreFullError);
     const seq = await this.writer.write({ subject, data: data ?? new Uint8Array(), headers }, waiter);
     this.#raiseWatermark(seq);
     this.#staleReadGuard.noteWritten(subject, data && seq);
@@ -235,11 +235,11 @@ class StreamShard implements ShardStore {
       writer.write(message),
     );
     const copies: number[] = [];
-    await visitBeforeFillerEnd(stream, filler, async (oldMessage) => {
+    await visitMessagesInOldFiles(stream, filler, async (oldMessage) => {
       if (isObsoleteTombstone(oldMessage, filler) && broker.fencesSubjects) return;
       const seq = await writer.writeComputed(async () => {
         const current = await this.#readCurrent(oldMessage.subject);
-        return current?.seq === oldMessage.seq ? toMarkedCopy(oldMessage) : undefined;
+        return current?.seq === oldMessage.seq ? withCopyHeaders(oldMessage) : undefined;
       });
       if (seq !== undefined && isObsoleteTombstone(oldMessage, filler)) copies.push(seq);
     });

@@ -1,7 +1,7 @@
 /** The crashes that once lost state. test/long/actorCrashes.test.ts crashes every actor in every state. */
 // @module-tag slow
 import { expect, test, vi } from 'vitest';
-import { deliveringFact } from '../../actors/facts.ts';
+import { isDeliveringSharesFact } from '../../actors/facts.ts';
 import { crashAt } from '../support/cluster/crashes/crashes.ts';
 import { situations } from '../support/cluster/crashes/situations.ts';
 import { ask, startSimulatedCluster } from '../support/cluster/tokens.ts';
@@ -32,5 +32,5 @@ test('a drain does not cause a crash loop if share delivery cannot be loaded', a
   await vi.dynamicImportSettled();
   await cluster.clock.advance(5_000);
   expect(cluster.system(node).child(id).incarnation).toBe(1);
-  expect(cluster.facts(node).get(deliveringFact)).toBe(false);
+  expect(cluster.facts(node).get(isDeliveringSharesFact)).toBe(false);
 });

@@ -6,7 +6,7 @@ import { connect, errors, type Msg, type NatsConnection, nkeyAuthenticator, type
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type { Bus } from '../../bus/bus.ts';
 import { connectNats } from '../../bus/nats/transport.ts';
-import type { VerbSpec } from '../../protocol/declaration.ts';
+import type { RpcMethodSpec } from '../../protocol/declaration.ts';
 import type { Role } from '../../protocol/roles.ts';
 import { verbs } from '../../protocol/verbs.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
@@ -75,7 +75,7 @@ const violations = (client: NatsConnection) => {
 type Case = readonly [subject: string, allowed: boolean, queue?: string];
 
 const askCases = (me: string, role: Role): readonly Case[] =>
-  Object.entries<VerbSpec>(verbs).flatMap(([verb, { askedBy }]) => [
+  Object.entries<RpcMethodSpec>(verbs).flatMap(([verb, { askedBy }]) => [
     [`${prefix}ask.validator-2.${me}.${verb}`, askedBy.includes(role)] as const,
     [`${prefix}ask.any.${me}.${verb}`, askedBy.includes(role)] as const,
     [`${prefix}ask.validator-2.device-2.${verb}`, false] as const,
@@ -179,7 +179,7 @@ describe('permissions of a real server', () => {
     await served.flush();
     for (const [name, role] of logins) {
       const bus = await startBus(name, role);
-      for (const [verb, { askedBy }] of Object.entries<VerbSpec>(verbs)) {
+      for (const [verb, { askedBy }] of Object.entries<RpcMethodSpec>(verbs)) {
         const outcome = await bus.ask('validator-2', verb, { id: 'x' }).then(
           () => 'answered',
           (error: { code: string }) => error.code,

@@ -4,7 +4,7 @@
  */
 
 import { describe, expect, test } from 'vitest';
-import { anyQueueGroup } from '../../bus/discovery.ts';
+import { validatorQueueGroup } from '../../bus/discovery.ts';
 import { natsConfig } from '../../bus/nats/serverConfig.ts';
 import { type Permissions, permissionsFor } from '../../bus/permissions.ts';
 import { encodeNkeyPublic } from '../../protocol/nkeys.ts';
@@ -127,7 +127,7 @@ const observer = {
   responds: false,
 };
 const withoutMethods: Record<Role, Permissions> = {
-  validator: { ...member, subscribe: [...member.subscribe, ...inCluster(`ask.any.> ${anyQueueGroup}`)] },
+  validator: { ...member, subscribe: [...member.subscribe, ...inCluster(`ask.any.> ${validatorQueueGroup}`)] },
   device: member,
   client: member,
   host: {

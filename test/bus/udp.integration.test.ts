@@ -8,7 +8,7 @@ import { type DatagramTransport, openUdp, parseUdpAddress } from '../../bus/udp.
 import { decodeMessage } from '../../protocol/wire.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { type Cli, createCli, type RunningCommand } from '../support/cli.ts';
-import { airContract } from '../support/contracts/airContract.ts';
+import { datagramTransportContract } from '../support/contracts/airContract.ts';
 import { until } from '../support/until.ts';
 
 /** Returns a port that was free a moment ago. */
@@ -25,7 +25,7 @@ const freePort = (): Promise<number> =>
 const loopbackBroadcast = '127.255.255.255';
 const clock = createClock();
 const port = await freePort();
-airContract('UDP', () => openUdp({ address: loopbackBroadcast, port, leads: true, clock }));
+datagramTransportContract('UDP', () => openUdp({ address: loopbackBroadcast, port, leads: true, clock }));
 
 describe('a UDP address', () => {
   it.each(['', '127.0.0.1', '127.0.0.1:0', '127.0.0.1:65536', '300.0.0.1:1', 'localhost:4210', '[::1]:4210'])(

@@ -2,12 +2,12 @@
 
 import { MemoryUdpNetwork } from '../../bus/memoryUdp.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
-import { airContract } from '../support/contracts/airContract.ts';
+import { datagramTransportContract } from '../support/contracts/airContract.ts';
 
 const air = new MemoryUdpNetwork({ clock: createClock() });
 let radios = 0;
 
-airContract('memory', async () => {
+datagramTransportContract('memory', async () => {
   radios += 1;
   return air.connect(`node-${radios}`);
 });

@@ -14,14 +14,14 @@ import { childOf } from '../support/cluster/clusterViews.ts';
 import { beaconFields } from '../support/protocol/messages.ts';
 import type { FaultEvent } from './runner/faults.ts';
 import { type ChaosView, type ChaosWatcher, chaosInvariants } from './runner/invariants.ts';
-import { type ChaosFault, describeFault, endOf, generatePlan, hashOf, type PlanOptions } from './runner/plan.ts';
+import { type ChaosFault, describeFault, faultEndMs, generatePlan, hashPlan, type PlanOptions } from './runner/plan.ts';
 
 const options: PlanOptions = { seed: 7, preset: 'lab', validators: 3, devices: 1, durationMs: 600_000 };
 const seeds = Array.from({ length: 50 }, (_, seed) => seed);
 
 describe('a plan', () => {
   it('is identical for the same seed and options, and differs otherwise', () => {
-    const hash = (change: Partial<PlanOptions>) => hashOf(generatePlan({ ...options, ...change }));
+    const hash = (change: Partial<PlanOptions>) => hashPlan(generatePlan({ ...options, ...change }));
     expect(generatePlan(options)).toEqual(generatePlan(options));
     const hashes = [{}, { seed: 8 }, { devices: 2 }, { durationMs: 300_000 }, { preset: 'field' as const }].map(hash);
     expect(new Set(hashes).size).toBe(hashes.length);
@@ -30,7 +30,7 @@ describe('a plan', () => {
 
   it('for a shorter run is a prefix of the plan for a longer run', () => {
     const { faults } = generatePlan({ ...options, durationMs: 120_000 });
-    expect(faults).toEqual(generatePlan(options).faults.filter((fault) => endOf(fault) <= 120_000));
+    expect(faults).toEqual(generatePlan(options).faults.filter((fault) => faultEndMs(fault) <= 120_000));
   });
 
   it.each([
@@ -39,7 +39,7 @@ describe('a plan', () => {
   ])('for %s ends within its duration for every seed', (_, durationMs) => {
     for (const seed of seeds) {
       const { faults } = generatePlan({ ...options, seed, durationMs });
-      expect(Math.max(...faults.map(endOf))).toBeLessThanOrEqual(durationMs);
+      expect(Math.max(...faults.map(faultEndMs))).toBeLessThanOrEqual(durationMs);
       expect(faults.length).toBeGreaterThan(5);
       expect(faults.map(({ atMs }) => atMs)).toEqual(faults.map(({ atMs }) => atMs).toSorted((a, b) => a - b));
     }
@@ -68,7 +68,7 @@ describe('a plan', () => {
       const busyUntilMs = new Map<string, number>();
       for (const fault of generatePlan({ ...options, seed }).faults) {
         expect(fault.atMs, describeFault(fault)).toBeGreaterThanOrEqual(busyUntilMs.get(faultTarget(fault)) ?? 0);
-        busyUntilMs.set(faultTarget(fault), endOf(fault));
+        busyUntilMs.set(faultTarget(fault), faultEndMs(fault));
       }
     }
   });

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, expectTypeOf, it } from 'vitest';
 import type { Arguments } from '../../cli/arguments.ts';
 import { type ParsedCommand, parseCommandLine } from '../../cli/commandLine.ts';
-import { cliPage } from '../../cli/docs.ts';
+import { renderCliReference } from '../../cli/docs.ts';
 import { globalOptions } from '../../cli/manifest/globalOptions.ts';
 import { commandGroups } from '../../cli/manifest/groups.ts';
 import { collectOptions, type OptionSpec } from '../../cli/manifest/spec.ts';
@@ -191,7 +191,7 @@ describe('the manifest', () => {
   );
 
   it('matches docs/cli.md', () => {
-    expect(readFileSync(new URL('../../docs/cli.md', import.meta.url), 'utf8')).toBe(cliPage());
+    expect(readFileSync(new URL('../../docs/cli.md', import.meta.url), 'utf8')).toBe(renderCliReference());
   });
 });
 

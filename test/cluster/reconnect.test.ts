@@ -1,7 +1,7 @@
 /** Tests that a node detects when others cannot reach it, and finds servers that have moved. */
 import { expect, test } from 'vitest';
 import type { Bus, BusStatus } from '../../bus/bus.ts';
-import { followQuorum, monitorReachability, rediscoverServers } from '../../cluster/reconnect.ts';
+import { reconnectToQuorumServer, monitorReachability, rediscoverServers } from '../../cluster/reconnect.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Verb } from '../../protocol/verbs.ts';
 import { createVirtualClock } from '../../runtime/clock/virtualClock.ts';
@@ -94,7 +94,7 @@ test.each([
     if (!responds || to === 'validator-1') throw new IsochronError('NO_RESPONDERS', 503, 'no responders');
     return { lateMs: 0 };
   };
-  await followQuorum(
+  await reconnectToQuorumServer(
     {
       clock: createVirtualClock(),
       log: silentLog,

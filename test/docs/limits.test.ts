@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { requestsPerWindowMax } from '../../actors/delivery/signers.ts';
-import { outboxMessagesMax } from '../../bus/core.ts';
+import { offlineMessagesMax } from '../../bus/core.ts';
 import { askTimeoutMaxMs } from '../../bus/requester.ts';
 import { requestsInFlightMax } from '../../bus/responder.ts';
 import { fleetBytesMax } from '../../cli/commands/membership/fleetFile.ts';
@@ -42,7 +42,7 @@ it.each([
   ['Request timeout', seconds(askTimeoutMaxMs)],
   ['Concurrent requests per node', plain(requestsInFlightMax)],
   ['Beacon size', `${plain(beaconBytesMax)} bytes`],
-  ['Messages buffered while disconnected', plain(outboxMessagesMax)],
+  ['Messages buffered while disconnected', plain(offlineMessagesMax)],
   ['Dead letters in memory', plain(deadLettersMax)],
   ["Value in a node's store", kib(valueBytesMax)],
   ['Shared secret size', kib(secretBytesMax)],

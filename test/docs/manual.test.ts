@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { parseCommandLine } from '../../cli/commandLine.ts';
 import { UsageError } from '../../cluster/errors.ts';
 import { version } from '../../runtime/version.ts';
-import { apiPage, entryPoints, examplesOf, functionsOf } from '../../scripts/reference/api.ts';
+import { apiPage, entryPoints, readExamples, listExportedFunctions } from '../../scripts/reference/api.ts';
 import { configurationPage } from '../../scripts/reference/configuration.ts';
 import { logPage } from '../../scripts/reference/log.ts';
 import { variables } from '../../scripts/reference/variables.ts';
@@ -27,10 +27,10 @@ describe('generated pages', () => {
   it.each(Object.keys(entryPoints) as (keyof typeof entryPoints)[])(
     'every function of %s has an example',
     (entryPoint) => {
-      const shown = examplesOf(entryPoint);
+      const shown = readExamples(entryPoint);
       // A function that `isochron` also exports has its example there.
-      const elsewhere = entryPoint === 'isochron' ? new Map() : examplesOf('isochron');
-      expect(functionsOf(entryPoint).filter((name) => !shown.has(name) && !elsewhere.has(name))).toEqual([]);
+      const elsewhere = entryPoint === 'isochron' ? new Map() : readExamples('isochron');
+      expect(listExportedFunctions(entryPoint).filter((name) => !shown.has(name) && !elsewhere.has(name))).toEqual([]);
     },
   );
 

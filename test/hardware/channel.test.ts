@@ -1,9 +1,9 @@
 /** Tests the simulated channel as measured by both ends and by an eavesdropper. */
 import { describe, expect, it } from 'vitest';
 import { type ChannelEnd, createChannel } from '../../hardware/channel.ts';
-import { symbolTones } from '../../hardware/iq/preamble.ts';
+import { fftSize } from '../../hardware/iq/preamble.ts';
 
-const powerOf = (response: Float64Array): number => response.reduce((sum, x) => sum + x * x, 0) / symbolTones;
+const powerOf = (response: Float64Array): number => response.reduce((sum, x) => sum + x * x, 0) / fftSize;
 
 /** Returns the correlation between the complex gains of two ends over many instants. */
 const correlationOf = (a: ChannelEnd, b: ChannelEnd): number => {
@@ -11,8 +11,8 @@ const correlationOf = (a: ChannelEnd, b: ChannelEnd): number => {
   for (let second = 0; second < 2_000; second++) {
     const [x, y] = [a.responseAt(second * 1_000), b.responseAt(second * 1_000)];
     for (let i = 0; i < x.length; i++) product += (x[i] ?? 0) * (y[i] ?? 0);
-    left += powerOf(x) * symbolTones;
-    right += powerOf(y) * symbolTones;
+    left += powerOf(x) * fftSize;
+    right += powerOf(y) * fftSize;
   }
   return product / Math.sqrt(left * right);
 };
@@ -48,7 +48,7 @@ describe('a simulated channel', () => {
     for (let i = 0; i < 500; i++) {
       const { csi, tones } = validator.frameAt(0);
       for (const [at, tone] of tones.entries()) {
-        const place = 2 * ((tone + symbolTones) % symbolTones);
+        const place = 2 * ((tone + fftSize) % fftSize);
         noise +=
           ((csi[2 * at] ?? 0) - (clean[place] ?? 0)) ** 2 + ((csi[2 * at + 1] ?? 0) - (clean[place + 1] ?? 0)) ** 2;
       }

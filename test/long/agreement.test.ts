@@ -3,14 +3,14 @@
  * (docs/hardware.md).
  */
 import { expect, test } from 'vitest';
-import { lineOf, listen } from '../support/servers/link.ts';
+import { formatEavesdropperResult, listen } from '../support/servers/link.ts';
 
 const seed = Number(process.env.ISOCHRON_SEED ?? 1);
 const windows = Number(process.env.ISOCHRON_WINDOWS ?? 100_000);
 
 test(`in ${windows} windows both ends agree, and eavesdroppers learn no more than the stated bound`, () => {
   const { agreed, refused, listeners } = listen(seed, windows, [0.5, 0.8, 0.95]);
-  const lines = listeners.map((listener) => lineOf(listener, agreed));
+  const lines = listeners.map((listener) => formatEavesdropperResult(listener, agreed));
   process.stdout.write(
     `seed ${seed}: ${agreed} of ${windows} agreed ${JSON.stringify(refused)}\n${lines.join('\n')}\n`,
   );

@@ -13,13 +13,13 @@ import { DeliveryClient } from '../../client/delivery/client.ts';
 import { keyFromText } from '../../client/delivery/key.ts';
 import { createBusTransport, DeliveryRouter } from '../../client/delivery/transport.ts';
 import { toBase64, utf8 } from '../../protocol/bytes.ts';
-import { backupInfo } from '../../protocol/delivery/seal.ts';
+import { backupHpkeInfo } from '../../protocol/delivery/seal.ts';
 import { sealFor } from '../../protocol/identity/seal.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { openTables } from '../../storage/sqlite/tables.ts';
 import { delay } from '../../timing/waiting.ts';
-import { killBelow } from '../support/alive.ts';
+import { killProcessesInFolder } from '../support/alive.ts';
 import { type Cli, connectAsOperator, createCli } from '../support/cli.ts';
 import { snapshotFolder } from '../support/faults/disks.ts';
 import { freeze } from '../support/faults/processes.ts';
@@ -61,7 +61,7 @@ const work = async (dir: string, bus: Bus, power: AbortSignal, answered: Map<str
   const share = async (): Promise<string> => {
     const reply = await keeper.ask('delivery.create', (validator) => {
       const kexKey = all.find(({ name }) => name === validator)?.kexKey ?? new Uint8Array();
-      const sealed = sealFor(kexKey, utf8('the secret'), { info: backupInfo }, (length) => random.bytes(length));
+      const sealed = sealFor(kexKey, utf8('the secret'), { info: backupHpkeInfo }, (length) => random.bytes(length));
       return { threshold: 2, to: [...names], secret: toBase64(sealed) };
     });
     answered.set(reply.backup_id, new Set());
@@ -120,7 +120,7 @@ test('acknowledged deliveries survive power cuts of all machines', async () => {
     await until('answers that JetStream has not synced', () => (answered.size > synced + 5 ? true : undefined));
     await delay(clock, random.fraction() * 3_000);
     power.abort();
-    await until('all processes to end', () => (killBelow(dir) ? undefined : true));
+    await until('all processes to end', () => (killProcessesInFolder(dir) ? undefined : true));
     loseUnsynced();
     await Promise.all([working, up.ended]);
   }

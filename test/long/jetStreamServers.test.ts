@@ -8,7 +8,7 @@ import { beforeEach, expect, it } from 'vitest';
 import { readNkey } from '../../cluster/files/clusterFiles.ts';
 import { deriveSystemAccountKey, hostStoreKey } from '../../cluster/files/servers/serverFile.ts';
 import { type Cli, createCli } from '../support/cli.ts';
-import { connectAs, peersAre } from '../support/servers/jetStreamPeers.ts';
+import { connectAs, waitForPeers } from '../support/servers/jetStreamPeers.ts';
 import { until } from '../support/until.ts';
 
 let cli: Cli;
@@ -30,7 +30,7 @@ it('JetStream retains all data while validators leave and rejoin', async () => {
     await connectAs(dir, deriveSystemAccountKey(seed).seed),
     await connectAs(dir, hostStoreKey(seed).seed),
   ];
-  await peersAre(system, 'validator-1', 'validator-2', 'validator-3');
+  await waitForPeers(system, 'validator-1', 'validator-2', 'validator-3');
   const add = async (name: string, copies: number): Promise<void> => {
     const { streams } = await jetstreamManager(store);
     await streams.add({ name, subjects: [name], num_replicas: copies });
@@ -40,7 +40,7 @@ it('JetStream retains all data while validators leave and rejoin', async () => {
 
   await change('remove', 'validator-1');
   await change('remove', 'validator-2');
-  await peersAre(system, 'validator-3', 'validator-3-spare-6', 'validator-3-spare-7');
+  await waitForPeers(system, 'validator-3', 'validator-3-spare-6', 'validator-3-spare-7');
   await until('a new stream', () => add('after', 3).then(() => true));
   const { streams } = await until('a JetStream leader', () => jetstreamManager(store));
   for (const name of ['before-1', 'before-2', 'before-3', 'after']) {
@@ -49,5 +49,5 @@ it('JetStream retains all data while validators leave and rejoin', async () => {
   }
 
   await change('add', 'validator-1', '--role', 'validator');
-  await peersAre(system, 'validator-3', 'validator-3-spare-6', 'validator-1-4');
+  await waitForPeers(system, 'validator-3', 'validator-3-spare-6', 'validator-1-4');
 });

@@ -1,7 +1,7 @@
 /** Kills a syncing process a hundred times at random moments (docs/ledger.md). */
 import { expect, test } from 'vitest';
 import { createSeededRandom } from '../../runtime/world/random.ts';
-import { killOften } from '../support/cluster/ledgerKills.ts';
+import { killRepeatedly } from '../support/cluster/ledgerKills.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 
 const seed = Number(process.env.ISOCHRON_SEED ?? 1);
@@ -9,7 +9,7 @@ const kills = Number(process.env.ISOCHRON_KILLS ?? 100);
 
 test(`after ${kills} kills the chain has no gap or unverified block, and syncing finishes`, async () => {
   const random = createSeededRandom(seed);
-  const result = await killOften(temporaryDirectory(), kills, () => random.fraction());
+  const result = await killRepeatedly(temporaryDirectory(), kills, () => random.fraction());
   process.stdout.write(`seed ${seed}: ${JSON.stringify(result)}\n`);
   expect(result.finished).toBeGreaterThan(0);
 });

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { type ChildDefinition, supervisor } from '../../runtime/supervisor/tree.ts';
 import type { Cases } from './case.ts';
-import { type Group, group, type Options, refused } from './harness.ts';
+import { type Group, group, type Options, expectDefinitionError } from './harness.ts';
 
 export const administration: Cases = {
   // OTP also tests hibernation here, which has no equivalent, because nothing runs between two events.
@@ -80,8 +80,8 @@ export const administration: Cases = {
         assert.match(error.message, fault);
       }
       await run.fails(run.system.startChild('group', { kind: 'actor' } as ChildDefinition), 'DEFINITION_INVALID');
-      refused(() => group({ children: h.children('a', 'a') }), /name 'a', which is already used/);
-      refused(() => group({ ...h.pool(), children: h.children('a') }), /children must be empty/);
+      expectDefinitionError(() => group({ children: h.children('a', 'a') }), /name 'a', which is already used/);
+      expectDefinitionError(() => group({ ...h.pool(), children: h.children('a') }), /children must be empty/);
       assert.equal(run.up(), 'a1');
       assert.deepEqual(run.orders(), ['start a']);
     },
@@ -91,17 +91,17 @@ export const administration: Cases = {
         group({ children: [h.child('a', { significant: true, ...(restart && { restart }) })], ...more });
       };
       for (const autoShutdown of ['any', 'all'] as const) {
-        refused(() => significant(undefined, { autoShutdown }), /a permanent child is always restarted/);
-        refused(() => significant('permanent', { autoShutdown }), /a permanent child is always restarted/);
+        expectDefinitionError(() => significant(undefined, { autoShutdown }), /a permanent child is always restarted/);
+        expectDefinitionError(() => significant('permanent', { autoShutdown }), /a permanent child is always restarted/);
         significant('transient', { autoShutdown });
         significant('temporary', { autoShutdown });
       }
-      refused(() => significant('transient', {}), /needs a supervisor with autoShutdown/);
-      refused(() => significant('temporary', { autoShutdown: 'never' }), /needs a supervisor with autoShutdown/);
+      expectDefinitionError(() => significant('transient', {}), /needs a supervisor with autoShutdown/);
+      expectDefinitionError(() => significant('temporary', { autoShutdown: 'never' }), /needs a supervisor with autoShutdown/);
       const pool = h.pool({ restart: 'transient', significant: true }, { autoShutdown: 'any' });
-      refused(() => group(pool), /a dynamic child cannot be significant/);
+      expectDefinitionError(() => group(pool), /a dynamic child cannot be significant/);
       const many = h.child('a', { restart: 'sometimes', shutdown: -1 } as object);
-      refused(() => group({ children: [many] }), /restart.*; .*shutdown/);
+      expectDefinitionError(() => group({ children: [many] }), /restart.*; .*shutdown/);
     },
   'sup_flags: An invalid strategy, intensity, period or autoShutdown is rejected, and unknown fields are ignored.':
     async (h) => {
@@ -115,7 +115,7 @@ export const administration: Cases = {
         [{ autoShutdown: 'sometimes' }, /autoShutdown/],
         [{ name: '' }, /name/],
       ];
-      for (const [flags, fault] of wrong) refused(() => group(flags as Group), fault);
+      for (const [flags, fault] of wrong) expectDefinitionError(() => group(flags as Group), fault);
       const inner = group({ name: 'inner', children: h.children('a'), colour: 'red' } as Group);
       const run = await h.start({ children: [supervisor(inner)] });
       assert.equal(run.up('inner'), 'a1');

@@ -7,7 +7,7 @@ import { backoff } from './backoff.ts';
 import type { Cases } from './case.ts';
 import type { Behaviour, ChildName } from './child.ts';
 import { ends } from './exits.ts';
-import { group, type Run, refused } from './harness.ts';
+import { group, type Run, expectDefinitionError } from './harness.ts';
 
 /** Makes a child send a request, and returns a function that replies to it. */
 const askedBy = async (run: Run, name: string): Promise<() => void> => {
@@ -82,7 +82,7 @@ export const beyond: Cases = {
         supervisor(group({ name: 'left', children: h.children(...left) })),
         supervisor(group({ name: 'right', children: h.children(...right) })),
       ];
-      refused(() => group({ children: pair(['a'], ['a']) }), /name 'a', which is already used/);
+      expectDefinitionError(() => group({ children: pair(['a'], ['a']) }), /name 'a', which is already used/);
       const run = await h.start({ children: pair([], []) });
       const claims = ['left', 'right'].map((parent) => run.system.startChild(parent, h.child('a')));
       const settled = await run.wait(Promise.allSettled(claims));

@@ -372,7 +372,7 @@ export class Harness {
 }
 
 /** Asserts that `make` throws a DefinitionError whose message matches. */
-export const refused = (make: () => unknown, text: RegExp): void => {
+export const expectDefinitionError = (make: () => unknown, text: RegExp): void => {
   assert.throws(make, (error: Error & { readonly code?: string }) => {
     assert.equal(error.code, 'DEFINITION_INVALID');
     assert.match(error.message, text);

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { actor, type ChildDefinition, supervisor } from '../../runtime/supervisor/tree.ts';
 import type { Cases } from './case.ts';
 import { children } from './child.ts';
-import { group, refused } from './harness.ts';
+import { group, expectDefinitionError } from './harness.ts';
 
 export const start: Cases = {
   'sup_start_normal: A supervisor starts and stops with `shutdown`, with or without children.': async (h) => {
@@ -125,11 +125,11 @@ export const start: Cases = {
     async (h) => {
       const { a } = children;
       const nameless = { kind: 'actor', definition: { ...a, name: undefined }, options: {} } as unknown;
-      refused(() => group({ children: [nameless as ChildDefinition] }), /children\[0\]\.name/);
+      expectDefinitionError(() => group({ children: [nameless as ChildDefinition] }), /children\[0\]\.name/);
       const machineless = { kind: 'actor', definition: { ...a, machine: undefined }, options: {} } as unknown;
-      refused(() => group({ children: [machineless as ChildDefinition] }), /children\[0\]\.machine/);
+      expectDefinitionError(() => group({ children: [machineless as ChildDefinition] }), /children\[0\]\.machine/);
       for (const junk of ['junk', 7, null, {}])
-        refused(() => group({ children: [junk as unknown as ChildDefinition] }), /must be created with/);
+        expectDefinitionError(() => group({ children: [junk as unknown as ChildDefinition] }), /must be created with/);
       const unknown = h.child('a', { colour: 'red' } as object);
       const run = await h.start({ children: [unknown] });
       assert.equal(run.up(), 'a1');

@@ -18,7 +18,7 @@ describe.each(implementations)('%s', (_name, crypto) => {
   it('keeps its own copy of a secret that is passed as a Buffer', () => {
     const secret = Buffer.alloc(32, 7);
     const signer = crypto.createSigner(secret);
-    const agreer = crypto.createAgreer(secret);
+    const agreer = crypto.createKeyAgreement(secret);
     const useKeys = () => [signer.sign(utf8('abc')), agreer.agree(agreer.publicKey)];
     const expected = useKeys();
     secret.fill(0);
@@ -132,7 +132,7 @@ describe('OpenSSL and noble', () => {
         expect(native.x25519Public(seed)).toEqual(reference.x25519Public(seed));
         const peer = native.x25519Public(other);
         expect(native.x25519Agree(seed, peer)).toEqual(reference.x25519Agree(seed, peer));
-        const [ours, theirs] = [native.createAgreer(seed), reference.createAgreer(seed)];
+        const [ours, theirs] = [native.createKeyAgreement(seed), reference.createAgreer(seed)];
         expect([ours.publicKey, ours.agree(peer)]).toEqual([theirs.publicKey, theirs.agree(peer)]);
         expect(native.sha256(message)).toEqual(reference.sha256(message));
         expect(native.hmacSha256(seed, message)).toEqual(reference.hmacSha256(seed, message));

@@ -11,7 +11,7 @@ import { inlineScreen } from '../../cli/terminal.ts';
 import { shellQuote } from '../../cluster/commandText.ts';
 import { natsUrlSchema } from '../../cluster/files/configSchema.ts';
 import { parseMultiaddr } from '../../protocol/membership/multiaddr.ts';
-import { octalAddressProblem } from '../../protocol/text.ts';
+import { checkForOctalAddress } from '../../protocol/text.ts';
 import { renderUnitFile } from '../../replication/process/service.ts';
 
 const special = [...'\u001b\u0007\r\n\t\u007f\u009b\u202e\u2028\ufffe \'"`\\$%;,=+-@!*#~1aé😀'];
@@ -190,6 +190,6 @@ describe('an IPv4 address with leading zeros', () => {
 
   it.each(['nats://10.0.0.100:4222', 'tls://010.02.03.04.example.com', 'nats://user:010.02.03.04@host'])(
     'is not found in %s',
-    (url) => expect(octalAddressProblem(url)).toBeUndefined(),
+    (url) => expect(checkForOctalAddress(url)).toBeUndefined(),
   );
 });

@@ -6,9 +6,9 @@ import { publicKeyToLine } from '../../client/delivery/key.ts';
 import { concatBytes, fromBase64, fromHex, toHex } from '../../protocol/bytes.ts';
 import { createSigner, ed25519Public, sha256, x25519Agree, x25519Public } from '../../protocol/crypto.ts';
 import { nodeCurve, openCurve } from '../../protocol/delivery/curve.ts';
-import { confirmationProof, openShare, requestBytes, sealShare } from '../../protocol/delivery/seal.ts';
+import { confirmationProof, openShare, requestSigningInput, sealShare } from '../../protocol/delivery/seal.ts';
 import { combineShares, readShare, shareFromText, shareToWords } from '../../protocol/delivery/share.ts';
-import { deriveFeatureKeys, matProof, pseudonymOf } from '../../protocol/identity/featureKeys.ts';
+import { deriveFeatureKeys, computeTokenRequestProof, pseudonymOf } from '../../protocol/identity/featureKeys.ts';
 import { nkeyOf } from '../../protocol/identity/identity.ts';
 import { openKeys, sealKeys } from '../../protocol/identity/seal.ts';
 import { envelopeSchema, preAuthEncoding, signEnvelope } from '../../protocol/membership/envelope.ts';
@@ -33,7 +33,7 @@ import {
 } from '../../protocol/time/featureConfig.ts';
 import { WireError } from '../../protocol/tlv.ts';
 import { dealGroupKey, parseGroupShare } from '../../protocol/tokens/groupKey.ts';
-import { generateMatId, revocationsHash } from '../../protocol/tokens/mats.ts';
+import { generateTokenId, revocationsHash } from '../../protocol/tokens/mats.ts';
 import { decodeMessage, signedBytes, signMessage, verifyMessage } from '../../protocol/wire.ts';
 import { nobleCurve } from '../support/protocol/nobleCurve.ts';
 import { fieldsOf, hex, messageOf, u } from '../support/protocol/wireFields.ts';
@@ -179,12 +179,12 @@ describe('docs/vectors.json', () => {
   });
 
   check('mat_proof', { key: hex, epoch: u, pseudonym: hex, proof: z.string() })((vector) => {
-    expect(toHex(matProof(vector.key, vector.epoch, vector.pseudonym))).toBe(vector.proof);
+    expect(toHex(computeTokenRequestProof(vector.key, vector.epoch, vector.pseudonym))).toBe(vector.proof);
   });
 
   check('mat_id', { cluster_id: z.string(), genesis_ms: u, random: hex, mat_id: z.string() })((vector) => {
     const cluster = { clusterId: vector.cluster_id, genesisMs: vector.genesis_ms };
-    expect(toHex(generateMatId(cluster, () => vector.random))).toBe(vector.mat_id);
+    expect(toHex(generateTokenId(cluster, () => vector.random))).toBe(vector.mat_id);
   });
 
   check('sealed_keys', { recipient_secret: hex, ephemeral_secret: hex, K: hex, Ks: hex, sealed: z.string() })(
@@ -314,7 +314,7 @@ describe('docs/vectors.json', () => {
     signature: hex,
   })((vector) => {
     const key = nodeCurve.publicKey(vector.client_secret);
-    const signed = requestBytes(vector.cluster, 'request', vector, [vector.backup_id, key]);
+    const signed = requestSigningInput(vector.cluster, 'request', vector, [vector.backup_id, key]);
     expect(toHex(signed)).toBe(vector.signed);
     expect(openCurve().verify(key, signed, vector.signature)).toBe(true);
   });

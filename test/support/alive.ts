@@ -18,7 +18,7 @@ export const hasFileOpen = (pid: number, file: string): boolean => {
 };
 
 /** Kills the processes whose working directory or arguments lie in `folder`. Returns false if there were none. */
-export const killBelow = (folder: string): boolean => {
+export const killProcessesInFolder = (folder: string): boolean => {
   const pids = existsSync('/proc/self') ? readdirSync('/proc').filter((name) => /^\d+$/.test(name)) : [];
   return pids.filter((pid) => killIfBelow(pid, folder)).length > 0;
 };

@@ -17,7 +17,7 @@ import { type TreeNode, treeNodeSchema } from '../../protocol/supervisor/verbs.t
 import { epochReplySchema } from '../../protocol/time/verbs.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
-import { killBelow } from './alive.ts';
+import { killProcessesInFolder } from './alive.ts';
 import { sharedDirectory, temporaryDirectory } from './temporary.ts';
 import { until } from './until.ts';
 
@@ -102,7 +102,7 @@ const buildCli = (root: string, options: Options, started: RunningCommand[]): Cl
       for (const { child } of started) if (child.exitCode === null) child.kill('SIGKILL');
       await Promise.all(started.map(({ ended }) => ended));
       // Nodes and servers outlive a killed `up`, and would write to the directory while it is being removed.
-      await until(`the processes in ${root} to exit`, () => (killBelow(root) ? undefined : true));
+      await until(`the processes in ${root} to exit`, () => (killProcessesInFolder(root) ? undefined : true));
       rmSync(root, { recursive: true, force: true, maxRetries: 5 });
     },
   };

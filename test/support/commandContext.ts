@@ -4,7 +4,7 @@
 
 import { PassThrough } from 'node:stream';
 import { type Arguments, type UntypedArguments, withDefaults } from '../../cli/arguments.ts';
-import { runCaptured } from '../../cli/commandLine.ts';
+import { runAndCaptureOutput } from '../../cli/commandLine.ts';
 import { run as init } from '../../cli/commands/cluster/init.ts';
 import type { Context } from '../../cli/context.ts';
 import { type CommandName, manifest } from '../../cli/manifest.ts';
@@ -78,7 +78,7 @@ export const commandContext = ({
     stdin,
     signal: controller.signal,
     onExit: (release) => void releases.push(release),
-    runCommand: (argv) => runCaptured(argv, context),
+    runCommand: (argv) => runAndCaptureOutput(argv, context),
   };
   return {
     context,

@@ -5,7 +5,7 @@ import { decode } from 'cbor-x';
 import type { ServerKeys } from '../../actors/delivery/keys.ts';
 import { deliverySchema } from '../../actors/delivery/storage/schema.ts';
 import { fromHex, fromUtf8 } from '../../protocol/bytes.ts';
-import { createAgreer } from '../../protocol/crypto.ts';
+import { createKeyAgreement } from '../../protocol/crypto.ts';
 import { openCurve } from '../../protocol/delivery/curve.ts';
 import type { Share } from '../../protocol/delivery/limits.ts';
 import { openShare } from '../../protocol/delivery/seal.ts';
@@ -34,7 +34,7 @@ const isBytes = (cell: unknown): cell is Uint8Array => cell instanceof Uint8Arra
  * Returns the secrets that the attacker can reconstruct.
  * @param keys The keys of any validator, which provide the code that opens the tables.
  */
-export const secretsIn = async (
+export const recoverableSecrets = async (
   dir: string,
   keys: ServerKeys,
   holderShares: readonly Share[],
@@ -58,7 +58,7 @@ export const secretsIn = async (
       .rows("SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite_%'")
       .flat();
     for (const name of names) cells.push(...tables.rows(`SELECT * FROM ${name}`).flat());
-    const opener = keys.createBackupDecryptor(tables, secrets.map(createAgreer));
+    const opener = keys.createBackupDecryptor(tables, secrets.map(createKeyAgreement));
     if (opener !== undefined) openers.push(opener);
     tables.close();
   }

@@ -57,9 +57,9 @@ export interface ReportedTransition {
 /** Finds a reported transition in the statechart. Returns undefined if the report is ambiguous. */
 export const findTransition = (chart: Statechart, taken: ReportedTransition): Transition | undefined => {
   const transitions = flattenStates(chart.root).find(({ path }) => path === taken.from)?.transitions ?? [];
-  const sameEvent = transitions.filter(({ event, kind }) => event === taken.event && kind !== 'history');
+  const transitionsForEvent = transitions.filter(({ event, kind }) => event === taken.event && kind !== 'history');
   const candidates =
-    taken.branch === undefined ? sameEvent.filter(({ to }) => String(to) === String(taken.to)) : sameEvent;
+    taken.branch === undefined ? transitionsForEvent.filter(({ to }) => String(to) === String(taken.to)) : transitionsForEvent;
   return candidates.length === 1 ? candidates[0] : candidates.find(({ branch }) => branch === taken.branch);
 };
 

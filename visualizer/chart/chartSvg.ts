@@ -135,8 +135,8 @@ const linkSvg = (link: PlacedLink): string => {
 
 /** Draws an arrowhead with its tip at the first point. The second argument is its direction, as a unit vector. */
 const arrowheadSvg = ({ x, y }: Point, { x: dx, y: dy }: Point): string => {
-  const coordinates = (along: number, across: number): string =>
-    `${formatNumber(x + along * dx - across * dy)} ${formatNumber(y + along * dy + across * dx)}`;
+  const coordinates = (axialOffset: number, lateralOffset: number): string =>
+    `${formatNumber(x + axialOffset * dx - lateralOffset * dy)} ${formatNumber(y + axialOffset * dy + lateralOffset * dx)}`;
   return svgElement('path', {
     class: 'head',
     d: `M${coordinates(0, 0)}L${coordinates(-8, 3.4)} ${coordinates(-6.4, 0)} ${coordinates(-8, -3.4)}z`,
@@ -152,12 +152,12 @@ const roundedPathData = (points: readonly Point[]): string => {
     const next = points[i + 1];
     if (previous === undefined) return `M${coordinates(corner)}`;
     if (next === undefined) return `L${coordinates(corner)}`;
-    const curveEndTowards = (point: Point): Point => {
+    const cornerTangentPoint = (point: Point): Point => {
       const length = Math.hypot(point.x - corner.x, point.y - corner.y);
       const fraction = length === 0 ? 0 : Math.min(radius, length / 2) / length;
       return { x: corner.x + (point.x - corner.x) * fraction, y: corner.y + (point.y - corner.y) * fraction };
     };
-    return `L${coordinates(curveEndTowards(previous))}Q${coordinates(corner)} ${coordinates(curveEndTowards(next))}`;
+    return `L${coordinates(cornerTangentPoint(previous))}Q${coordinates(corner)} ${coordinates(cornerTangentPoint(next))}`;
   });
   return parts.join('');
 };

@@ -227,7 +227,7 @@ const removeKink = (
   if (
     !isKink ||
     !staysOnBox ||
-    neighbours.some(({ x }) => blocksMove(x, routeStart.x, secondBend.x)) ||
+    neighbours.some(({ x }) => obstructsEndpointMove(x, routeStart.x, secondBend.x)) ||
     hasLabelOnSegment(route, routeStart, firstBend)
   )
     return route;
@@ -239,7 +239,7 @@ const removeKink = (
  * Whether an edge at `x` prevents an endpoint from sliding between two x positions. Edges must not come too close to
  * each other or swap places.
  */
-const blocksMove = (x: number, from: number, to: number): boolean =>
+const obstructsEndpointMove = (x: number, from: number, to: number): boolean =>
   Math.abs(x - to) < edgeGap || (x - from) * (x - to) < 0;
 
 /** Whether the label lies on this segment of the edge. */

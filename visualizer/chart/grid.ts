@@ -60,11 +60,11 @@ export const arrangeGrid = (box: Box, innerLayouts: readonly Arrangement[]): Arr
 };
 
 /** Maximum number of regions for which every grouping is tried. Beyond it, only groups of equal length are tried. */
-const regionsMax = 8;
+const exhaustiveSearchRegionsMax = 8;
 
 /** Lists the ways to split the regions into consecutive groups. */
 const listGroupings = (regions: readonly Region[]): readonly (readonly (readonly Region[])[])[] => {
-  if (regions.length > regionsMax)
+  if (regions.length > exhaustiveSearchRegionsMax)
     return regions.map((_, i) =>
       Array.from({ length: Math.ceil(regions.length / (i + 1)) }, (_, groupIndex) =>
         regions.slice(groupIndex * (i + 1), (groupIndex + 1) * (i + 1)),
@@ -97,12 +97,12 @@ const sum = (values: readonly number[]): number => values.reduce((total, value) 
 
 const buildGrid = (groups: Grid['groups'], direction: 'rows' | 'columns', box: Box): Grid => {
   const isInColumns = direction === 'columns';
-  const lengthOf = isInColumns ? heightOf : widthOf;
-  const thicknessOf = isInColumns ? widthOf : heightOf;
-  const length = Math.max(...groups.map((group) => sum(group.map(lengthOf))));
-  const thickness = sum(groups.map((group) => Math.max(...group.map(thicknessOf))));
-  const width = isInColumns ? thickness : length;
-  const height = isInColumns ? length : thickness;
+  const mainAxisSizeOf = isInColumns ? heightOf : widthOf;
+  const crossAxisSizeOf = isInColumns ? widthOf : heightOf;
+  const length = Math.max(...groups.map((group) => sum(group.map(mainAxisSizeOf))));
+  const crossAxisSize = sum(groups.map((group) => Math.max(...group.map(crossAxisSizeOf))));
+  const width = isInColumns ? crossAxisSize : length;
+  const height = isInColumns ? length : crossAxisSize;
   return { isInColumns, groups, width: Math.max(box.width, width), height: box.height + height };
 };
 
@@ -119,15 +119,15 @@ const placeCells = ({ groups, isInColumns, width, height }: Grid, top: number): 
   const thicknessOf = isInColumns ? widthOf : heightOf;
   const length = isInColumns ? height - top : width;
   const thickness = isInColumns ? width : height - top;
-  const thicknesses = groups.map((group) => Math.max(...group.map(thicknessOf)));
-  const extraThickness = (thickness - sum(thicknesses)) / groups.length;
+  const crossAxisSizes = groups.map((group) => Math.max(...group.map(thicknessOf)));
+  const extraCrossAxisSize = (thickness - sum(crossAxisSizes)) / groups.length;
   let groupOffset = 0;
   return groups.flatMap((group, groupIndex) => {
-    const size = (thicknesses[groupIndex] ?? 0) + extraThickness;
-    const extraLength = (length - sum(group.map(lengthOf))) / group.length;
+    const size = (crossAxisSizes[groupIndex] ?? 0) + extraCrossAxisSize;
+    const extraMainAxisSize = (length - sum(group.map(lengthOf))) / group.length;
     let cellOffset = 0;
     const cells = group.map((region): Cell => {
-      const part = lengthOf(region) + extraLength;
+      const part = lengthOf(region) + extraMainAxisSize;
       const position = isInColumns
         ? { x: groupOffset, y: top + cellOffset, width: size, height: part }
         : { x: cellOffset, y: top + groupOffset, width: part, height: size };
@@ -143,7 +143,7 @@ const placeCells = ({ groups, isInColumns, width, height }: Grid, top: number): 
 
 const gap = 16;
 /** The space above each state, for the initial-state marker. */
-const markerSpace = 20;
+const initialMarkerHeight = 20;
 /** The target aspect ratio of the diagram (width divided by height). */
 const aspectRatio = 2;
 
@@ -164,16 +164,16 @@ const placeInRows = (
   innerLayouts: readonly Arrangement[],
   box: Box,
 ): readonly (Point & { readonly layout: Arrangement })[] => {
-  const area = innerLayouts.reduce((sum, { width, height }) => sum + (width + gap) * (height + markerSpace), 0);
+  const area = innerLayouts.reduce((sum, { width, height }) => sum + (width + gap) * (height + initialMarkerHeight), 0);
   const rowWidthMax = Math.max(box.width, Math.sqrt(area * aspectRatio));
   let x = gap;
-  let y = box.height + markerSpace;
+  let y = box.height + initialMarkerHeight;
   let rowHeight = 0;
   return innerLayouts.map((layout) => {
     const { width, height } = layout;
     if (x > gap && x + width > rowWidthMax) {
       x = gap;
-      y = y + rowHeight + markerSpace;
+      y = y + rowHeight + initialMarkerHeight;
       rowHeight = 0;
     }
     const position = { layout, x, y };

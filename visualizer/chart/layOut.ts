@@ -65,8 +65,8 @@ const retrySeedsMax = 3;
  * Limits on the states and edges that ELK processes, across all attempts and in a single attempt. Limiting size instead
  * of time makes the result independent of machine load. One attempt takes at most about five seconds.
  */
-const elementsTotalMax = 400;
-const elementsMax = 500;
+const totalElementBudget = 400;
+const graphElementsMax = 500;
 /** The maximum number of rounds in which edges that cross text are turned into text themselves. */
 const correctionRoundsMax = 4;
 
@@ -76,16 +76,16 @@ export const layOut = async (
   elk: Elk,
   { signal, onFirstLayout }: LayoutOptions = {},
 ): Promise<Layout> => {
-  const textEdgeIds = new Set<string>();
-  for (let corrections = 0; ; corrections += 1) {
-    const plan = buildChartPlan(chart, (id) => textEdgeIds.has(id));
-    const arrangement = await (corrections === 0
+  const undrawnEdgeIds = new Set<string>();
+  for (let correctionRound = 0; ; correctionRound += 1) {
+    const plan = buildChartPlan(chart, (id) => undrawnEdgeIds.has(id));
+    const arrangement = await (correctionRound === 0
       ? findBestArrangement(plan, elk, seedsMax, signal, onFirstLayout)
       : findBestArrangement(plan, elk, retrySeedsMax, signal));
     if (arrangement === undefined) break;
     const overlappingEdges = edgesCrossingText(plan.root, arrangement);
-    if (overlappingEdges.length === 0 || corrections === correctionRoundsMax) return buildLayout(plan, arrangement);
-    for (const id of overlappingEdges) textEdgeIds.add(id);
+    if (overlappingEdges.length === 0 || correctionRound === correctionRoundsMax) return buildLayout(plan, arrangement);
+    for (const id of overlappingEdges) undrawnEdgeIds.add(id);
   }
   const fallbackPlan = buildChartPlan(chart, () => true);
   return buildLayout(fallbackPlan, arrangeInRows(fallbackPlan.root), { isSimple: true });
@@ -100,7 +100,7 @@ const findBestArrangement = async (
 ): Promise<Arrangement | undefined> => {
   const elementCount = flattenBoxes(plan.root).length + plan.links.length;
   const attempts =
-    elementCount > elementsMax ? 0 : Math.min(seeds, Math.max(1, Math.floor(elementsTotalMax / elementCount)));
+    elementCount > graphElementsMax ? 0 : Math.min(seeds, Math.max(1, Math.floor(totalElementBudget / elementCount)));
   const arranger = new Arranger(plan, elk);
   const whenAborted = waitForAbort(signal);
   let best: ScoredArrangement | undefined;
@@ -144,10 +144,10 @@ class Arranger {
   async arrange(seed: number): Promise<ScoredArrangement> {
     const { root } = this.#plan;
     const arrangedBoxes = new Map<string, Arrangement>();
-    for (const parallel of this.#parallelBoxes) {
+    for (const parallelBox of this.#parallelBoxes) {
       const regions: Arrangement[] = [];
-      for (const region of parallel.children) regions.push(await this.#arrangeRegion(region, seed, arrangedBoxes));
-      arrangedBoxes.set(parallel.id, arrangeGrid(parallel, regions));
+      for (const region of parallelBox.children) regions.push(await this.#arrangeRegion(region, seed, arrangedBoxes));
+      arrangedBoxes.set(parallelBox.id, arrangeGrid(parallelBox, regions));
     }
     const arrangement = arrangedBoxes.get(root.id) ?? (await this.#arrangeBox(root, seed, arrangedBoxes));
     return { arrangement, cost: layoutCost(root, arrangement) };

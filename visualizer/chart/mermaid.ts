@@ -45,13 +45,13 @@ const renderChildStates = (parent: Box, ids: MermaidIds, indent: string): readon
   const initialBox = parent.children.find(({ state }) => state !== undefined && state.path === parent.state?.initial);
   const id = ids.get(parent.id);
   // A history state is not a region, so it gets no separator.
-  const laterRegions = isParallel ? parent.children.filter(({ state }) => !isHistory(state)).slice(1) : [];
+  const regionsAfterFirst = isParallel ? parent.children.filter(({ state }) => !isHistory(state)).slice(1) : [];
   return [
     // A composite state cannot hold text, so its text goes into an extra state.
     ...(parent.rows.length === 0 ? [] : renderStateWithText(`${id}__text`, 'in every state', parent.rows, indent)),
     ...(initialBox === undefined || isParallel ? [] : [`${indent}[*] --> ${ids.get(initialBox.id)}`]),
     ...parent.children.flatMap((box) => [
-      ...(laterRegions.includes(box) ? [`${indent}--`] : []),
+      ...(regionsAfterFirst.includes(box) ? [`${indent}--`] : []),
       ...renderState(box, ids, indent),
       ...(box.state?.type === 'final' ? [`${indent}${ids.get(box.id)} --> [*]`] : []),
     ]),

@@ -3,10 +3,10 @@ import { childrenInOrder, type State, type Statechart, StateTree, type Transitio
 import {
   actionWords,
   groupBy,
-  groupIntoPhrases,
+  groupIntoClauses,
   type Line,
   lineHeight,
-  phraseWords,
+  clauseWords,
   textRun,
   type Word,
   widthOf,
@@ -99,14 +99,14 @@ export interface TransitionTarget {
 }
 
 /** A transition back to an earlier state is listed as text instead of being drawn if this many states have it. */
-const sharingStatesMin = 3;
+const sharedEdgeSourcesMin = 3;
 
 /** Decides how each transition is shown. The result is keyed by the path of the source state. */
 const classifyTransitions = (
   tree: StateTree,
   isListedAsText: (id: string) => boolean,
 ): ReadonlyMap<string, readonly TransitionTarget[]> => {
-  const isJump = createJumpDetector(tree);
+  const isOmittedBackEdge = createOmittedBackEdgeFilter(tree);
   const classify = (state: State, transition: Transition, to: string): TransitionTarget => {
     if (isListedAsText(linkId(state.path, to)) || to === state.path || tree.isInside(state.path, to))
       return { transition, to, displayMode: 'text' };
@@ -114,7 +114,7 @@ const classifyTransitions = (
       const isRegion = tree.parentOf(to)?.type === 'parallel';
       return { transition, to, displayMode: isRegion ? 'text' : 'inner' };
     }
-    return { transition, to, displayMode: isJump(transition) ? 'text' : 'line' };
+    return { transition, to, displayMode: isOmittedBackEdge(transition) ? 'text' : 'line' };
   };
   return new Map(
     tree.states.map((state) => [
@@ -132,13 +132,13 @@ const classifyTransitions = (
  * Returns a predicate that detects jumps. A jump is a transition back to an earlier state that several states have in
  * common. Its target must also be reachable by a drawn edge, or it would look unreachable.
  */
-const createJumpDetector = (tree: StateTree): ((transition: Transition) => boolean) => {
+const createOmittedBackEdgeFilter = (tree: StateTree): ((transition: Transition) => boolean) => {
   const transitions = tree.states.flatMap((state) => state.transitions);
   const isShared = createSharedTransitionDetector(
     transitions.filter((transition) => isSingleTargetBackEdge(transition, tree)),
   );
   // If one guarded branch of an event is a jump, so are the other branches that have the same target.
-  const isPartOfJump = (transition: Transition): boolean =>
+  const isSharedBackEdge = (transition: Transition): boolean =>
     transition.to.length === 1 &&
     tree
       .at(transition.from)
@@ -147,12 +147,12 @@ const createJumpDetector = (tree: StateTree): ((transition: Transition) => boole
       );
   const enteredPaths = new Set(
     transitions
-      .filter((transition) => !isPartOfJump(transition))
+      .filter((transition) => !isSharedBackEdge(transition))
       .flatMap(({ from, to }) => to.filter((path) => path !== from)),
   );
   const isOtherwiseReachable = (path: string): boolean =>
     enteredPaths.has(path) || tree.parentOf(path)?.initial === path;
-  return (transition) => transition.to.every(isOtherwiseReachable) && isPartOfJump(transition);
+  return (transition) => transition.to.every(isOtherwiseReachable) && isSharedBackEdge(transition);
 };
 
 const isSingleTargetBackEdge = ({ from, to }: Transition, tree: StateTree): boolean =>
@@ -164,7 +164,7 @@ const createSharedTransitionDetector = (transitions: readonly Transition[]): ((t
   for (const transition of transitions)
     sources.set(signatureOf(transition), (sources.get(signatureOf(transition)) ?? new Set()).add(transition.from));
   const sharedTransitions = new Set(
-    transitions.filter((transition) => (sources.get(signatureOf(transition))?.size ?? 0) >= sharingStatesMin),
+    transitions.filter((transition) => (sources.get(signatureOf(transition))?.size ?? 0) >= sharedEdgeSourcesMin),
   );
   return (transition) => sharedTransitions.has(transition);
 };
@@ -194,13 +194,13 @@ const buildLink = (
 /** Labels wrap at this width, in pixels. */
 const labelWidth = 190;
 /** The gap between two `event [guard]` phrases of a label, in pixels. It shows which event a guard belongs to. */
-const phraseGap = 5;
+const clauseGap = 5;
 
 const buildLabel = (transitions: readonly Transition[], stateTransitions: readonly Transition[]): Label => {
   let y = lineHeight - 2;
-  const lines = groupIntoPhrases(transitions, stateTransitions).flatMap((phrase, i) => {
-    if (i > 0) y += phraseGap;
-    return wrapWords(phraseWords(phrase), labelWidth).map((line) => {
+  const lines = groupIntoClauses(transitions, stateTransitions).flatMap((clause, i) => {
+    if (i > 0) y += clauseGap;
+    return wrapWords(clauseWords(clause), labelWidth).map((line) => {
       const placedLine = { line, y };
       y += lineHeight;
       return placedLine;
@@ -240,7 +240,7 @@ const buildTextRows = (
   const textTargets = transitionTargets.filter(({ displayMode }) => displayMode === 'text');
   return [
     ...wrapIntoRows(entryExitInvokeTexts(state), false),
-    ...wrapIntoRows([...outcomeTexts(textTargets, state, tree), ...ignoredTexts(textTargets)], true),
+    ...wrapIntoRows([...transitionTexts(textTargets, state, tree), ...ignoredEventTexts(textTargets)], true),
     ...wrapIntoRows(state.isTruncated ? [[[textRun('…')]]] : [], false),
   ];
 };
@@ -264,28 +264,28 @@ const isIgnored = ({ transition: { to, missing, actions } }: TransitionTarget): 
 const displayedActions = ({ transition: { to, missing, actions } }: TransitionTarget): readonly string[] =>
   to.length + missing.length === 0 ? actions : [];
 
-const outcomeTexts = (transitionTargets: readonly TransitionTarget[], state: State, tree: StateTree): readonly Text[] =>
+const transitionTexts = (transitionTargets: readonly TransitionTarget[], state: State, tree: StateTree): readonly Text[] =>
   groupBy(
     transitionTargets.filter((transitionTarget) => !isIgnored(transitionTarget)),
-    outcomeGroupKey,
+    targetAndActionsKey,
   ).flatMap((group) => {
     const [first] = group;
     const { to, transition } = first;
     const isSelf = to === state.path;
     const targets = [...(to === undefined || isSelf ? [] : [tree.nameOf(to)]), ...transition.missing];
     const transitions = group.map((transitionTarget) => transitionTarget.transition);
-    return groupIntoPhrases(transitions, state.transitions).map((phrase) => [
+    return groupIntoClauses(transitions, state.transitions).map((phrase) => [
       ...(isSelf ? [[textRun('↻', 'target')]] : []),
-      ...phraseWords(phrase),
+      ...clauseWords(phrase),
       ...targets.map((target) => [textRun(`→ ${target}`, 'target')]),
       ...actionWords(displayedActions(first)),
     ]);
   });
 
-const outcomeGroupKey = (transitionTarget: TransitionTarget): string =>
+const targetAndActionsKey = (transitionTarget: TransitionTarget): string =>
   JSON.stringify([transitionTarget.to, transitionTarget.transition.missing, displayedActions(transitionTarget)]);
 
-const ignoredTexts = (transitionTargets: readonly TransitionTarget[]): readonly Text[] => {
+const ignoredEventTexts = (transitionTargets: readonly TransitionTarget[]): readonly Text[] => {
   const events = transitionTargets.filter(
     (transitionTarget) => isIgnored(transitionTarget) && transitionTarget.transition.text !== '',
   );
@@ -300,12 +300,12 @@ export const boxPaddingX = 12;
 const titleHeight = 30;
 const rowsBottomPadding = 5;
 const atomicWidthMin = 84;
-const historySize = 26;
+const historyMarkerSize = 26;
 const anyStateMarkerHeight = 20;
 
 const stateBox = (id: string, state: State, rows: readonly Row[], children: readonly Box[]): Box => {
   if (isHistory(state)) {
-    return { ...smallBox(id, [textRun(state.type === 'history' ? 'H' : 'H*', 'state')], historySize), state };
+    return { ...pseudostateBox(id, [textRun(state.type === 'history' ? 'H' : 'H*', 'state')], historyMarkerSize), state };
   }
   const isParent = children.length > 0;
   const title = [textRun(state.key, state.path === '' ? 'machine' : 'state')];
@@ -324,10 +324,10 @@ export const isHistory = (state: State | undefined): boolean =>
 /** Creates the `any state` marker for transitions defined on `parent` or one of its ancestors. */
 const anyStateBox = (id: string, from: State, parent: State): Box => {
   const title = [textRun(from === parent ? 'any state' : `any state of ${from.key}`)];
-  return { ...smallBox(id, title, anyStateMarkerHeight), width: Math.ceil(widthOf(title)) + 16 };
+  return { ...pseudostateBox(id, title, anyStateMarkerHeight), width: Math.ceil(widthOf(title)) + 16 };
 };
 
-const smallBox = (id: string, title: Line, size: number): Box => ({
+const pseudostateBox = (id: string, title: Line, size: number): Box => ({
   id,
   title,
   state: undefined,

@@ -2,7 +2,7 @@
  * Parses an XState machine config, or its JSON form, into a plain statechart model. Parsing is lenient: invalid parts
  * are shown as they are or skipped, and only a definition that is not an object is rejected.
  */
-import { functionText } from '../../protocol/supervisor/withoutSchemas.ts';
+import { describeFunction } from '../../protocol/supervisor/withoutSchemas.ts';
 
 export interface Statechart {
   readonly name: string;
@@ -267,10 +267,10 @@ const splitTarget = (target: string): readonly string[] =>
 
 /** Returns the name of an action or an actor. */
 const nameOf = (value: unknown): string => {
-  if (typeof value === 'function') return functionText(value);
+  if (typeof value === 'function') return describeFunction(value);
   const { type, id, config } = asRecord(value);
   const name = asString(type) ?? asString(id) ?? asString(asRecord(config).id) ?? asString(value);
-  return name === undefined ? 'inline' : functionText({ name: name.replace(/^xstate\./, '') });
+  return name === undefined ? 'inline' : describeFunction({ name: name.replace(/^xstate\./, '') });
 };
 
 /** Returns the name of a guard. `and`, `or` and `not` are spelled out if the definition includes their operands. */
@@ -367,10 +367,10 @@ export class StateTree {
   isBackEdge(from: string, to: string): boolean {
     const sourceLineage = this.lineageOf(from);
     const targetLineage = this.lineageOf(to);
-    const forkDepth = sourceLineage.findIndex((state, i) => state !== targetLineage[i]);
-    const commonAncestor = sourceLineage[forkDepth - 1];
-    const sourceBranch = sourceLineage[forkDepth];
-    const targetBranch = targetLineage[forkDepth];
+    const divergenceDepth = sourceLineage.findIndex((state, i) => state !== targetLineage[i]);
+    const commonAncestor = sourceLineage[divergenceDepth - 1];
+    const sourceBranch = sourceLineage[divergenceDepth];
+    const targetBranch = targetLineage[divergenceDepth];
     if (commonAncestor === undefined || sourceBranch === undefined || targetBranch === undefined) return false;
     const order = childrenInOrder(commonAncestor);
     return order.indexOf(sourceBranch) > order.indexOf(targetBranch);

@@ -35,7 +35,7 @@ export const textRun = (text: string, tone: TextStyle = 'plain'): TextRun => ({
 // ── Transition labels ───────────────────────────────────────────────────────
 
 /** A part of a label, such as `A, B [isReady]`: the transitions that share a guard condition. */
-interface Phrase {
+interface LabelClause {
   readonly transitions: readonly Transition[];
   readonly condition: string | undefined;
 }
@@ -44,10 +44,10 @@ interface Phrase {
  * Groups transitions that have the same target into phrases. The guards of one event are joined as `a or b`, or omitted
  * if the event always leads to this target. `stateTransitions` holds every transition of the source state.
  */
-export const groupIntoPhrases = (
+export const groupIntoClauses = (
   transitions: readonly Transition[],
   stateTransitions: readonly Transition[],
-): readonly Phrase[] => {
+): readonly LabelClause[] => {
   const triggerConditions = groupBy(transitions, triggerKeyOf).map((branches) => {
     const [first] = branches;
     const coversAllBranches =
@@ -78,8 +78,8 @@ export const groupBy = <T>(items: readonly T[], keyOf: (item: T) => string): rea
   return [...groups.values()];
 };
 
-export const phraseWords = ({ transitions, condition }: Phrase): readonly Word[] => {
-  const triggers = transitions.map(triggerRun).filter((trigger) => trigger !== undefined);
+export const clauseWords = ({ transitions, condition }: LabelClause): readonly Word[] => {
+  const triggers = transitions.map(triggerTextRun).filter((trigger) => trigger !== undefined);
   if (condition !== undefined) {
     const guard = textRun(`[${condition}]`, triggers.length === 0 ? 'condition' : 'plain');
     return [...withCommas(triggers.map((trigger) => [trigger])), [guard]];
@@ -88,7 +88,7 @@ export const phraseWords = ({ transitions, condition }: Phrase): readonly Word[]
   return withCommas([...triggers.map((trigger) => [trigger]), ...(isAlways ? [[textRun('always')]] : [])]);
 };
 
-const triggerRun = ({ kind, text }: Transition): TextRun | undefined => {
+const triggerTextRun = ({ kind, text }: Transition): TextRun | undefined => {
   if (kind === 'event') return textRun(text, 'event');
   if (kind === 'after') return textRun(`after ${text}`, 'delay');
   if (kind === 'always' || kind === 'history') return undefined;

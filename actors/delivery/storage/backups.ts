@@ -58,9 +58,9 @@ export const saveBackup = async (
   const { backups, clock, log } = world;
   if (backups === undefined) return undefined;
   // Names have a resolution of one second, so a name that is taken is moved to the next second.
-  let nameTimeMs = clock.now();
-  while (backups.names().includes(backupNameAt(nameTimeMs, suffix))) nameTimeMs += 1_000;
-  const name = backupNameAt(nameTimeMs, suffix);
+  let backupTimeMs = clock.now();
+  while (backups.names().includes(backupNameAt(backupTimeMs, suffix))) backupTimeMs += 1_000;
+  const name = backupNameAt(backupTimeMs, suffix);
   await backups.write(name, tables.copy());
   log.info('delivery_backup', { name });
   const backupsOfSameKind = listBackupNames(world).filter((backupName) => backupSuffix(backupName) === suffix);
@@ -85,7 +85,7 @@ const removeFormerKeys = (backups: Backups): void => {
 // ── Restore ─────────────────────────────────────────────────────────────────
 
 /** The backup name that means "continue without the lost deliveries". */
-const noBackup = 'none';
+const acceptDataLossKeyword = 'none';
 
 /** Lists the backups. Given a name, it backs up the current deliveries and then replaces them with that backup. */
 export const restoreDeliveries = async (
@@ -96,10 +96,10 @@ export const restoreDeliveries = async (
   const { backups, log } = world;
   const names = [...listBackupNames(world)].reverse();
   if (backup === undefined || backups === undefined) return { backups: names };
-  if (backup === noBackup && keys.hasDataLoss) {
+  if (backup === acceptDataLossKeyword && keys.hasDataLoss) {
     await keys.acceptDataLoss();
     log.warn('delivery_begun_anew');
-    return { backups: names, restored: noBackup };
+    return { backups: names, restored: acceptDataLossKeyword };
   }
   if (!names.includes(backup)) {
     const hint = names.length === 0 ? 'no backups exist' : `available backups: ${names.join(', ')}`;
@@ -109,7 +109,7 @@ export const restoreDeliveries = async (
   try {
     await createMissingTables(stagedTables);
     await reencryptShares(server, stagedTables, await createBackupDecryptor(server, backups, backup, stagedTables));
-    const lostResharings = resharingsMissingFrom(tables, stagedTables);
+    const lostResharings = findLostResharings(tables, stagedTables);
     await stagedTables.write(() => {
       preserveKeys(server, stagedTables);
       preserveResealedShares(server, stagedTables);
@@ -131,7 +131,7 @@ export const restoreDeliveries = async (
 };
 
 /** Lists the reshared backups whose new shares are missing from the database that is being restored. */
-const resharingsMissingFrom = (tables: Tables, stagedTables: Tables) => {
+const findLostResharings = (tables: Tables, stagedTables: Tables) => {
   const sql = `SELECT backup_id, next_id FROM retired WHERE next_id IS NOT NULL
     UNION SELECT backup_id, next_id FROM reshare WHERE next_id IS NOT NULL`;
   const records = new DeliveryRecords(stagedTables);

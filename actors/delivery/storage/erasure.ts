@@ -30,7 +30,7 @@ const debounceMs = 2_000;
 /** Maximum time for which debouncing can delay an erasure. */
 const debounceMaxMs = 60_000;
 /** Minimum interval between erasures, proportional to the table size (10 seconds per MB). */
-const intervalMsPerByte = 0.01;
+const erasureIntervalMsPerByte = 0.01;
 /** Backoff after a failed erasure. */
 const retryMs = 5_000;
 
@@ -52,7 +52,7 @@ export class ErasureSchedule {
 
   recordErasure(nowMs: number, tableBytes: number): void {
     this.#pendingDeletions = undefined;
-    this.#notBeforeMs = nowMs + tableBytes * intervalMsPerByte;
+    this.#notBeforeMs = nowMs + tableBytes * erasureIntervalMsPerByte;
   }
 
   recordFailure(nowMs: number): void {

@@ -307,9 +307,9 @@ class LeasedPrimary implements DeliveryPrimary {
     // Another validator may have entries that the log has lost, so the one that is furthest ahead uploads its tables
     // first. If nothing was ever logged, the lowest-ranked validator does, because it has the deliveries from before
     // replication. A failure of this first catch-up is ignored, because the second one below reports it.
-    const isLogged = await tables.catchUp().catch(() => false);
-    const initialSource = isLogged || tables.position ? undefined : lowestRankedValidator(this.#world);
-    const source = (await this.#replicas.findFurthestAhead(tables.position)) ?? initialSource;
+    const hasLogEntries = await tables.catchUp().catch(() => false);
+    const seedValidator = hasLogEntries || tables.position ? undefined : lowestRankedValidator(this.#world);
+    const source = (await this.#replicas.findFurthestAhead(tables.position)) ?? seedValidator;
     if (source !== undefined && source !== this.#world.identity.name)
       await this.#replicas.catchUp(source, { copy: true });
     await tables.catchUp();
@@ -360,14 +360,14 @@ class LeasedPrimary implements DeliveryPrimary {
   }
 
   async handleFollowRequest({
-    copy: uploadsSnapshot = false,
-    forget: deletesBackups = false,
+    copy: shouldUploadSnapshot = false,
+    forget: shouldDeleteBackups = false,
     to: targetPosition,
   }: VerbRequest<'delivery.follow'>): Promise<string | undefined> {
     const { tables } = await this.#replicatedTables.get();
     if (this.#role.kind !== 'primary') await tables.catchUp(parsePosition(targetPosition));
-    if (deletesBackups) removeBackups(this.#world);
-    if (uploadsSnapshot) await tables.writeSnapshot();
+    if (shouldDeleteBackups) removeBackups(this.#world);
+    if (shouldUploadSnapshot) await tables.writeSnapshot();
     return tables.position && formatPosition(tables.position);
   }
 

@@ -52,9 +52,9 @@ const columns =
   'number, delivery_id, client_id, backup_id, share, status, created_at, delivered_at, confirmed_at, retry_count, last_error, kept_share, encrypted_share, sealed_at, proof';
 
 const parseDeliveryRow = (row: Row): Delivery => {
-  const [number, deliveryId, clientId, backupId, share, status, createdAt, ...remainingCells] = row;
+  const [number, deliveryId, clientId, backupId, share, status, createdAt, ...remainingColumns] = row;
   const [deliveredAt, confirmedAt, retryCount, lastError, shareUnderDiskKey, encryptedShare, sealedAt, proof] =
-    remainingCells;
+    remainingColumns;
   return {
     number,
     deliveryId,
@@ -181,8 +181,8 @@ export class DeliveryRecords {
 
   putSignedKey(key: KeyApproval): void {
     const { admin, adminProof, challenge, clientId, generation, publicKey, previousKey, signature } = key;
-    const signatureCells = [challenge, signature, adminProof, admin, generation];
-    runCommand(this.#tables, 'client.sign', clientId, publicKey, previousKey, ...signatureCells);
+    const signatureColumns = [challenge, signature, adminProof, admin, generation];
+    runCommand(this.#tables, 'client.sign', clientId, publicKey, previousKey, ...signatureColumns);
   }
 
   /** Returns the generation of the administrator who signed a client's key. */

@@ -8,13 +8,13 @@ import { runCommand } from './commands.ts';
  * An inconsistency in the tables: its description, a query that counts the affected rows, and the command that fixes
  * it.
  */
-interface TableFault {
+interface ConsistencyCheck {
   readonly problem: string;
   readonly countSql: string;
   readonly repair: Parameters<typeof runCommand>[1];
 }
 
-const faults: readonly TableFault[] = [
+const consistencyChecks: readonly ConsistencyCheck[] = [
   {
     problem: 'confirmed shares that are still stored',
     countSql: "SELECT count(*) FROM delivery WHERE status = 'CONFIRMED' AND kept_share IS NOT NULL",
@@ -37,10 +37,10 @@ const faults: readonly TableFault[] = [
 export const repair = async (server: ServerContext, { check: isDryRun = false }: VerbRequest<'delivery.repair'>) => {
   const { tables } = server;
   const problems: VerbReply<'delivery.repair'>['found'] = [];
-  const damage = await tables.findDamage();
-  if (damage !== undefined)
-    problems.push({ problem: `the database file is damaged: ${damage}`, count: 1, mended: false });
-  for (const { problem, countSql, repair: repairCommand } of faults) {
+  const integrityError = await tables.findDamage();
+  if (integrityError !== undefined)
+    problems.push({ problem: `the database file is damaged: ${integrityError}`, count: 1, mended: false });
+  for (const { problem, countSql, repair: repairCommand } of consistencyChecks) {
     const count = Number(tables.rows(countSql)[0]?.[0]);
     if (count === 0) continue;
     if (!isDryRun) await tables.write(() => runCommand(tables, repairCommand));

@@ -22,16 +22,16 @@ import type { NodeActorWorld } from '../../world.ts';
 
 const requestTimeoutMs = 3_000;
 /** A validator that did not reply is skipped for this long, so that it does not delay requests. */
-const skipUnreachableMs = 5_000;
+const unreachableCooldownMs = 5_000;
 /** Timeout for copying the tables, which may be large. */
 const copyTimeoutMs = 50_000;
 const majorityTimeoutMs = 10_000;
 const retryMs = 250;
 const warningIntervalMs = 60_000;
-const noQuorumFields = { reason: 'too few validators are responding' };
+const noQuorumLogFields = { reason: 'too few validators are responding' };
 
 /** Resolves with whether at least `requiredCount` of the promises succeed, as soon as the result is certain. */
-const succeedsAtLeast = (requiredCount: number, promises: readonly Promise<unknown>[]): Promise<boolean> =>
+const awaitQuorum = (requiredCount: number, promises: readonly Promise<unknown>[]): Promise<boolean> =>
   new Promise((resolve) => {
     let successesNeeded = requiredCount;
     let pendingCount = promises.length;
@@ -67,9 +67,9 @@ export class Replicas {
   async waitForMajority(position: LogPosition): Promise<void> {
     this.#newestPosition = position;
     const names = this.#peerNames();
-    const catchUps = names.map((name) => this.#waitForPosition(name, position));
-    if (!(await succeedsAtLeast(peersForMajority(names), catchUps)))
-      this.#warnings.warn('delivery_stored_once', noQuorumFields);
+    const catchUpRequests = names.map((name) => this.#waitForPosition(name, position));
+    if (!(await awaitQuorum(peersNeededForMajority(names), catchUpRequests)))
+      this.#warnings.warn('delivery_stored_once', noQuorumLogFields);
   }
 
   /** Returns the validator that is furthest ahead of this one, if any. It waits for a majority, up to a timeout. */
@@ -79,10 +79,10 @@ export class Replicas {
     const queryMajority = (): Promise<boolean> => {
       const names = this.#peerNames();
       const results = names.map(async (name) => positions.set(name, await this.catchUp(name)));
-      return succeedsAtLeast(peersForMajority(names), results);
+      return awaitQuorum(peersNeededForMajority(names), results);
     };
     const hasMajority = await pollUntil(clock, queryMajority, { intervalMs: retryMs, timeoutMs: majorityTimeoutMs });
-    if (!hasMajority) this.#warnings.warn('delivery_majority_missing', noQuorumFields);
+    if (!hasMajority) this.#warnings.warn('delivery_majority_missing', noQuorumLogFields);
     return findReplicaAhead(ownPosition, positions);
   }
 
@@ -156,7 +156,7 @@ export class Replicas {
     const request = this.catchUp(name, this.#newestPosition && { to: formatPosition(this.#newestPosition) })
       .then((position) => void (position && this.#positions.set(name, position)))
       .catch((error: unknown) => {
-        this.#skipUntilMs.set(name, clock.elapsed() + skipUnreachableMs);
+        this.#skipUntilMs.set(name, clock.elapsed() + unreachableCooldownMs);
         throw error;
       })
       .finally(() => this.#pendingCatchUps.delete(name));
@@ -172,4 +172,4 @@ export class Replicas {
 }
 
 /** Returns how many other validators are needed to form a majority with this node. */
-const peersForMajority = (peers: readonly string[]): number => Math.floor((peers.length + 1) / 2);
+const peersNeededForMajority = (peers: readonly string[]): number => Math.floor((peers.length + 1) / 2);

@@ -25,7 +25,7 @@ import { type BlockSegment, blocksAbove } from './segment.ts';
  * @returns `ahead` if earlier blocks are missing
  * @throws PeerFaultError or WireError if the block is not proven, LocalFaultError
  */
-export const applyAnnounced = (
+export const applyAnnouncedBlock = (
   context: SyncContext,
   { block: bytes, proof }: BlockAnnouncement,
   onVerified: (provenHeader: ProvenHeader, payload: Uint8Array) => void = () => {},
@@ -65,9 +65,9 @@ export const applySegments = (context: ApplyContext, allSegments: readonly Block
     .filter(({ headers }) => headers.length > 0);
   const firstSegment = segments[0];
   if (firstSegment === undefined) return;
-  const linkFault = findLinkFault(new HeaderBatch(firstSegment.headers), blocks.link);
-  if (linkFault !== undefined)
-    throw new LocalFaultError(`block ${linkFault.height} does not follow the last local block`);
+  const parentLinkError = findLinkFault(new HeaderBatch(firstSegment.headers), blocks.link);
+  if (parentLinkError !== undefined)
+    throw new LocalFaultError(`block ${parentLinkError.height} does not follow the last local block`);
   const startedMs = clock.elapsed();
   const undoSteps: (() => void)[] = [];
   try {

@@ -12,7 +12,7 @@ export class BandwidthLimiter {
   readonly #bytesPerMs: number;
   readonly #burstMs: number;
   /** The earliest time at which all bytes charged so far are within the rate limit. */
-  #withinRateAtMs = Number.NEGATIVE_INFINITY;
+  #nextAllowedAtMs = Number.NEGATIVE_INFINITY;
 
   /**
    * @param bytesPerSecond the rate limit, or 0 for none
@@ -27,13 +27,13 @@ export class BandwidthLimiter {
   /** Charges bytes against the limit. A negative number refunds bytes that did not arrive. */
   take(bytes: number): void {
     if (this.#bytesPerMs === 0) return;
-    this.#withinRateAtMs =
-      Math.max(this.#withinRateAtMs, this.#clock.elapsed() - this.#burstMs) + bytes / this.#bytesPerMs;
+    this.#nextAllowedAtMs =
+      Math.max(this.#nextAllowedAtMs, this.#clock.elapsed() - this.#burstMs) + bytes / this.#bytesPerMs;
   }
 
   /** Returns how long to wait until the bytes charged so far are within the rate limit. */
   waitMs(): number {
-    return Math.max(0, this.#withinRateAtMs - this.#clock.elapsed());
+    return Math.max(0, this.#nextAllowedAtMs - this.#clock.elapsed());
   }
 }
 
@@ -69,9 +69,9 @@ export interface DownloadStatistics extends DownloadProgress {
 }
 
 /** Lower bound of the request size on a slow link, as a fraction of a full reply. */
-const requestFractionMin = 1 / 64;
+const requestSizeFactorMin = 1 / 64;
 /** If a reply takes less than this fraction of its timeout, the next one may be twice as large. */
-const fastReplyFraction = 0.25;
+const fastReplyTimeoutFraction = 0.25;
 
 /** Counts downloads, and enforces the total and per-peer bandwidth limits. */
 export class Downloads {
@@ -86,7 +86,7 @@ export class Downloads {
   #doneBlocks = 0;
   #doneBytes = 0;
   #wastedBytes = 0;
-  #requestFraction = 1;
+  #requestSizeFactor = 1;
   readonly #blocksPerPeer = new Map<PeerId, number>();
 
   constructor(
@@ -115,7 +115,7 @@ export class Downloads {
 
   /** The fraction of a full reply to request at once. It is reduced on a slow link, so that replies arrive in time. */
   get share(): number {
-    return this.#requestFraction;
+    return this.#requestSizeFactor;
   }
 
   /**
@@ -123,10 +123,10 @@ export class Downloads {
    * @param elapsedFraction the fraction of the timeout that had passed when the reply arrived or failed
    */
   notePace(elapsedFraction: number, bytes: number): void {
-    const isFull = 2 * bytes >= replyBytesMax * this.#requestFraction;
-    if (elapsedFraction >= 1) this.#requestFraction = Math.max(requestFractionMin, this.#requestFraction / 2);
-    else if (elapsedFraction < fastReplyFraction && isFull)
-      this.#requestFraction = Math.min(1, this.#requestFraction * 2);
+    const isFull = 2 * bytes >= replyBytesMax * this.#requestSizeFactor;
+    if (elapsedFraction >= 1) this.#requestSizeFactor = Math.max(requestSizeFactorMin, this.#requestSizeFactor / 2);
+    else if (elapsedFraction < fastReplyTimeoutFraction && isFull)
+      this.#requestSizeFactor = Math.min(1, this.#requestSizeFactor * 2);
   }
 
   /** Counts the start of a request. */

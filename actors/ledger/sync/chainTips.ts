@@ -22,25 +22,25 @@ import { handlePeerError, requestFromPeer } from './fetch.ts';
  * Returns how many peers to poll. The count can exceed the number of active peers, because in a small sample one
  * malicious peer could hide the tip.
  */
-export const peersToPoll = ({ peers, config }: SyncContext): number =>
+export const countPeersToPoll = ({ peers, config }: SyncContext): number =>
   Math.max(config.maxSyncPeers, Math.ceil(peers.all.length / 3) + 1);
 
 /**
  * Parses a peer's claim about its last block.
  * @throws PeerFaultError, WireError unless the block is final
  */
-export type ReadTip<T extends ChainTip = ChainTip> = (bytes: Uint8Array, peer: PeerId) => T | Promise<T>;
+export type ChainTipParser<T extends ChainTip = ChainTip> = (bytes: Uint8Array, peer: PeerId) => T | Promise<T>;
 
 /**
  * Finds the highest proven block among the peers. The result is certain if enough peers replied that at least one of
  * them is honest and up to date.
  * @throws ConflictError
  */
-export const findTarget = async (context: SyncContext, readTip: ReadTip, signal: AbortSignal) => {
+export const findSyncTarget = async (context: SyncContext, readTip: ChainTipParser, signal: AbortSignal) => {
   const { peers } = context;
   await peers.discoverSyncPeers();
   peers.rotateSyncPeers();
-  const polledPeers = peers.selectOptimalPeers(peersToPoll(context));
+  const polledPeers = peers.selectOptimalPeers(countPeersToPoll(context));
   const requestTip = async (peer: PeerId) => {
     const tip = await requestProvenBlock(context, { peer, question: { want: 'head' }, read: readTip }, signal);
     // A custom-format chain is verified in steps, and a later step may prove a lower height. Keep the highest one.
@@ -70,7 +70,7 @@ export const requestProvenBlock = async <T extends ChainTip>(
     peer,
     question: request,
     read: readTip,
-  }: { readonly peer: PeerId; readonly question: SyncPeerRequest; readonly read: ReadTip<T> },
+  }: { readonly peer: PeerId; readonly question: SyncPeerRequest; readonly read: ChainTipParser<T> },
   signal: AbortSignal,
 ): Promise<T | 'none' | undefined> => {
   const { peers, clock, monitor } = context;
@@ -155,7 +155,7 @@ export const encodeEvidence = ({ header, proof }: ChainTip): Uint8Array =>
   proof === undefined ? encodeHeader(header) : encodeProven({ header, proof });
 
 /** The store key for the proofs of two final blocks at one height. They identify the validators that signed both. */
-export const evidenceKey = 'ledger.conflict';
+export const conflictEvidenceKey = 'ledger.conflict';
 
 export const haltOnConflict = (
   { store, log }: SyncContext,
@@ -163,7 +163,7 @@ export const haltOnConflict = (
   evidence: Uint8Array,
   conflictingEvidence: Uint8Array,
 ): never => {
-  store.put(evidenceKey, { height, one: evidence, other: conflictingEvidence });
+  store.put(conflictEvidenceKey, { height, one: evidence, other: conflictingEvidence });
   log.error('ledger_conflict', { height });
   throw new ConflictError(height);
 };

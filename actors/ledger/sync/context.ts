@@ -89,14 +89,14 @@ export interface SyncContext extends Omit<ChainWorld, 'metrics'>, Pick<ChainOpti
 }
 
 /** Wraps an application callback. If it throws, the error is logged once and the sync continues. */
-const guardCallback = <A extends readonly unknown[]>(log: Log, callback: string, call: (...args: A) => void) => {
+const guardCallback = <A extends readonly unknown[]>(log: Log, callbackName: string, call: (...args: A) => void) => {
   let lastError = '';
   return (...args: A): void => {
     try {
       call(...args);
     } catch (cause) {
       const error = errorText(cause);
-      if (error !== lastError) log.error('callback_failed', { callback, error });
+      if (error !== lastError) log.error('callback_failed', { callback: callbackName, error });
       lastError = error;
     }
   };
@@ -174,7 +174,7 @@ const listChainKeys = (store: SyncContext['store']): readonly string[] =>
   ['ledger.blocks.', 'ledger.first', 'ledger.last', 'ledger.proven'].flatMap((prefix) => store.keys(prefix));
 
 /** Returns the reason why a stored ledger has to be dropped, or undefined if it is usable. */
-export const findLedgerDamage = (context: Pick<SyncContext, 'blocks' | 'state' | 'store'>): string | undefined => {
+export const findLedgerCorruption = (context: Pick<SyncContext, 'blocks' | 'state' | 'store'>): string | undefined => {
   const { blocks, store } = context;
   // A ledger that has lost only its tip would look new, and block 1 would be applied to the state of a later block.
   if (blocks.last === undefined && listChainKeys(store).length > 0) return 'the chain tip is missing';

@@ -16,7 +16,7 @@ export const summarizePeerErrors = ({ peers, chain }: Pick<SyncContext, 'peers' 
     const error = peers.errorOf(peer);
     const banReason = peers.bannedFor(peer);
     const fallbackText = banReason === undefined ? 'no answer' : `temporarily banned (${banReason})`;
-    const text = error === undefined ? fallbackText : textWithCause(error);
+    const text = error === undefined ? fallbackText : formatErrorWithCause(error);
     peersByError.set(text, [...(peersByError.get(text) ?? []), peer]);
   }
   const parts = [...peersByError].slice(0, listedPeersMax).map(([text, names]) => `${formatPeerNames(names)}: ${text}`);
@@ -30,7 +30,7 @@ export const noPeerError = (context: Pick<SyncContext, 'peers' | 'chain'>, range
   new NoPeerError(range, summarizePeerErrors(context));
 
 /** Formats an error together with its cause. Errors such as `fetch failed` give the reason only in the cause. */
-const textWithCause = (error: unknown): string => {
+const formatErrorWithCause = (error: unknown): string => {
   const text = errorText(error);
   const { cause } = Object(error) as { readonly cause?: unknown };
   return cause === undefined || text.includes(errorText(cause)) ? text : `${text}: ${errorText(cause)}`;
@@ -66,7 +66,7 @@ const isUnreachable = (error: unknown): boolean => {
 };
 
 /** Number of consecutive failures after which `startSync` gives up. They take about four seconds. */
-const stalledFailuresMax = 4;
+const consecutiveFailuresMax = 4;
 
 /** Tracks the failures of a sync. */
 export class FailureTracker {
@@ -74,7 +74,7 @@ export class FailureTracker {
   /** The most recent error. The statecharts carry only its code. */
   last: unknown;
   /** Number of consecutive failures without a new block, either stored or in the database. */
-  #stalledFailures = 0;
+  #consecutiveFailures = 0;
   #lastHeight = 0;
 
   constructor(context: SyncContext) {
@@ -83,12 +83,12 @@ export class FailureTracker {
 
   /** Whether the sync keeps failing for a reason that is not transient. */
   get isPermanent(): boolean {
-    return this.#stalledFailures >= stalledFailuresMax && !isTransient(this.last, this.#context);
+    return this.#consecutiveFailures >= consecutiveFailuresMax && !isTransient(this.last, this.#context);
   }
 
   /** Resets the failure count for a new sync request. */
   reset(): void {
-    this.#stalledFailures = 0;
+    this.#consecutiveFailures = 0;
   }
 
   /** Runs work, and records the error if it fails without having been cancelled. */
@@ -106,9 +106,9 @@ export class FailureTracker {
     const error = errorText(failure);
     this.last = failure;
     const { blocks, feed, log } = this.#context;
-    const combinedHeight = blocks.height + (feed?.height ?? 0);
-    this.#stalledFailures = combinedHeight > this.#lastHeight ? 1 : this.#stalledFailures + 1;
-    this.#lastHeight = combinedHeight;
+    const progressMarker = blocks.height + (feed?.height ?? 0);
+    this.#consecutiveFailures = progressMarker > this.#lastHeight ? 1 : this.#consecutiveFailures + 1;
+    this.#lastHeight = progressMarker;
     if (error !== previousError && !isTransient(failure, this.#context)) log.error('sync_fault', { error });
   }
 }

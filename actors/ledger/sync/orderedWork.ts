@@ -1,6 +1,6 @@
 /** Runs work concurrently and consumes the results in order. */
 
-interface OrderedWork<T, R> {
+interface OrderedPipelineOptions<T, R> {
   readonly items: Iterable<T>;
   readonly concurrency: number;
   /** Number of results that may be buffered and consumed together. */
@@ -14,8 +14,8 @@ interface OrderedWork<T, R> {
  * Runs `work` on the items concurrently, and passes the results to `consume` in item order. The first failure in that
  * order cancels the remaining work and rejects.
  */
-export const workInOrder = async <T, R>(
-  { items, concurrency, bufferSize, work, consume }: OrderedWork<T, R>,
+export const processConcurrentlyInOrder = async <T, R>(
+  { items, concurrency, bufferSize, work, consume }: OrderedPipelineOptions<T, R>,
   signal: AbortSignal,
 ) => {
   const controller = new AbortController();

@@ -10,7 +10,7 @@ import { PeerFaultError, UselessReplyError } from '../errors.ts';
 import { encodeEvidence, haltOnConflict } from './chainTips.ts';
 import type { SyncContext } from './context.ts';
 import { fetchFromPeers, handlePeerError } from './fetch.ts';
-import { workInOrder } from './orderedWork.ts';
+import { processConcurrentlyInOrder } from './orderedWork.ts';
 
 /** Maximum size of the headers held in memory. Those of higher blocks are spilled to disk. */
 const memoryBytesMax = 167_772_160;
@@ -18,7 +18,7 @@ const headerConcurrency = 3;
 const spillKeyPrefix = 'ledger.headers.';
 
 /** Verified headers from one reply. */
-interface HeaderPiece extends BlockRange {
+interface VerifiedHeaderRange extends BlockRange {
   /** The headers, or undefined while they are on disk. */
   headers: HeaderBatch | undefined;
 }
@@ -33,7 +33,7 @@ export class PendingHeaders {
   readonly #context: SyncContext;
   readonly #memoryBytes: number;
   /** Header pieces, keyed by their highest height. */
-  readonly #pieces = new Map<number, HeaderPiece>();
+  readonly #verifiedRanges = new Map<number, VerifiedHeaderRange>();
   /** Block hashes that are known to be final because a proven block descends from them, keyed by height. */
   readonly #finalHashes = new Map<number, Uint8Array>();
 
@@ -52,7 +52,7 @@ export class PendingHeaders {
     const { height, hash } = this.#context.blocks.link;
     this.#finalHashes.set(height, hash);
     this.#recordFinalHash(target.header.height, blockHash(target.header), target);
-    await workInOrder(
+    await processConcurrentlyInOrder(
       {
         items: this.#missingRanges(target.header.height, height),
         concurrency: headerConcurrency,
@@ -69,7 +69,7 @@ export class PendingHeaders {
 
   /** Returns the headers from this height to the end of their piece. */
   from(height: number): HeaderBatch {
-    for (const piece of this.#pieces.values()) {
+    for (const piece of this.#verifiedRanges.values()) {
       if (height < piece.from || height > piece.to) continue;
       piece.headers ??= this.#load(piece);
       return new HeaderBatch(piece.headers.bytes.subarray((height - piece.from) * blockHeaderBytes));
@@ -82,9 +82,9 @@ export class PendingHeaders {
     const gaps: BlockRange[] = [];
     const count = Math.ceil(headersMax * this.#context.downloads.share);
     for (let to = targetHeight; to > localHeight; ) {
-      const piece = this.#pieces.get(to);
-      const previousPieceEnd = Math.max(localHeight, ...[...this.#pieces.keys()].filter((height) => height < to));
-      const from = piece?.from ?? Math.max(previousPieceEnd + 1, to - count + 1);
+      const piece = this.#verifiedRanges.get(to);
+      const previousRangeEnd = Math.max(localHeight, ...[...this.#verifiedRanges.keys()].filter((height) => height < to));
+      const from = piece?.from ?? Math.max(previousRangeEnd + 1, to - count + 1);
       if (piece === undefined) gaps.push({ from, to });
       to = from - 1;
     }
@@ -120,14 +120,14 @@ export class PendingHeaders {
 
   #retain(range: BlockRange, headers: HeaderBatch, target: ChainTip): void {
     this.#recordFinalHash(range.from - 1, headers.parent(0), target, headers);
-    this.#pieces.set(range.to, { ...range, headers });
-    const piecesInMemory = [...this.#pieces.values()].filter((piece) => piece.headers !== undefined);
-    const highestPiece = piecesInMemory.reduce((a, b) => (b.to > a.to ? b : a));
-    const bytes = piecesInMemory.reduce((sum, piece) => sum + (piece.headers?.bytes.length ?? 0), 0);
-    if (bytes <= this.#memoryBytes || highestPiece.headers === undefined) return;
+    this.#verifiedRanges.set(range.to, { ...range, headers });
+    const rangesInMemory = [...this.#verifiedRanges.values()].filter((piece) => piece.headers !== undefined);
+    const highestRange = rangesInMemory.reduce((a, b) => (b.to > a.to ? b : a));
+    const bytes = rangesInMemory.reduce((sum, piece) => sum + (piece.headers?.bytes.length ?? 0), 0);
+    if (bytes <= this.#memoryBytes || highestRange.headers === undefined) return;
     // Spill the highest piece, because it is needed last.
-    this.#context.store.put(spillKey(highestPiece), highestPiece.headers.bytes);
-    highestPiece.headers = undefined;
+    this.#context.store.put(spillKey(highestRange), highestRange.headers.bytes);
+    highestRange.headers = undefined;
   }
 
   /**
@@ -147,19 +147,19 @@ export class PendingHeaders {
     this.#finalHashes.set(height, hash);
   }
 
-  #load(piece: HeaderPiece): HeaderBatch {
+  #load(piece: VerifiedHeaderRange): HeaderBatch {
     const bytes = this.#context.store.get(spillKey(piece));
     if (bytes instanceof Uint8Array) return new HeaderBatch(bytes);
-    this.#pieces.delete(piece.to);
+    this.#verifiedRanges.delete(piece.to);
     throw new UselessReplyError(`the headers up to ${piece.to} are missing from local storage`);
   }
 
   /** Releases the headers of blocks that have been applied. */
   dropUpTo(appliedHeight: number): void {
     for (const height of this.#finalHashes.keys()) if (height < appliedHeight) this.#finalHashes.delete(height);
-    for (const piece of this.#pieces.values()) {
+    for (const piece of this.#verifiedRanges.values()) {
       if (piece.to > appliedHeight) continue;
-      this.#pieces.delete(piece.to);
+      this.#verifiedRanges.delete(piece.to);
       this.#context.store.delete(spillKey(piece));
     }
   }

@@ -35,7 +35,7 @@ interface HeightSample {
 const windowMs = 10_000;
 const msPerSecond = 1_000;
 /** A change in rate of up to this fraction is treated as noise. */
-const noiseFraction = 0.2;
+const trendThresholdFraction = 0.2;
 
 export class SyncProgressTracker {
   readonly #clock: Pick<Clock, 'elapsed'>;
@@ -98,7 +98,7 @@ export class SyncProgressTracker {
     const earlierRate = this.#rate(windowMs, windowMs / 2);
     const recentRate = this.#rate(windowMs / 2, 0);
     if (recentRate === 0) return this.#targetHeight > this.#currentHeight ? 'stalled' : 'steady';
-    if (earlierRate === 0 || Math.abs(recentRate / earlierRate - 1) <= noiseFraction) return 'steady';
+    if (earlierRate === 0 || Math.abs(recentRate / earlierRate - 1) <= trendThresholdFraction) return 'steady';
     return recentRate > earlierRate ? 'faster' : 'slower';
   }
 

@@ -10,13 +10,13 @@ import { concatBytes, toHex } from '../../../protocol/bytes.ts';
 import { equalBytes } from '../../../protocol/crypto.ts';
 import { blockHash } from '../../../protocol/ledger/block.ts';
 import type { ProvenHeader } from '../../../protocol/ledger/certificate.ts';
-import { decodeChunk, decodePart, readLeaves, totalBuckets, verifyChunk } from '../../../protocol/ledger/state.ts';
+import { decodeChunk, decodePartialChunk, readLeaves, totalBuckets, verifyChunk } from '../../../protocol/ledger/state.ts';
 import type { PeerId, StateMachine } from '../chain.ts';
 import { LocalFaultError, NoPeerError, PeerFaultError, UselessReplyError } from '../errors.ts';
-import { checkForConflicts, peersToPoll, requestProvenBlock, verifyProvenBlock } from './chainTips.ts';
+import { checkForConflicts, countPeersToPoll, requestProvenBlock, verifyProvenBlock } from './chainTips.ts';
 import type { SyncContext } from './context.ts';
 import { fetchFromPeers, requestFromPeer } from './fetch.ts';
-import { workInOrder } from './orderedWork.ts';
+import { processConcurrentlyInOrder } from './orderedWork.ts';
 import { StagedSnapshot } from './stagedSnapshot.ts';
 
 // ── Offers ──────────────────────────────────────────────────────────────────
@@ -42,7 +42,7 @@ export const findOffers = async (
   const polledPeers = peers
     .selectOptimalPeers(peers.all.length)
     .toSorted(compareReliability)
-    .slice(0, peersToPoll(context));
+    .slice(0, countPeersToPoll(context));
   const verifyOffer = async (bytes: Uint8Array, peer: PeerId): Promise<ProvenHeader> => {
     const provenHeader = await verifyProvenBlock(context, peer, bytes, signal);
     checkForConflicts(context, provenHeader);
@@ -119,7 +119,7 @@ export class SnapshotDownload {
   async fetch(signal: AbortSignal, onProgress: ProgressListener = () => {}): Promise<boolean> {
     const staging = this.#staging;
     try {
-      if (staging.hasOtherSnapshots) staging.reuseOtherSnapshots(await fetchLeaves(this.#context, this.#offer, signal));
+      if (staging.hasOtherSnapshots) staging.reuseOtherSnapshots(await fetchBucketHashes(this.#context, this.#offer, signal));
       await fetchChunks(this.#context, this.#offer, staging, signal, onProgress);
       return true;
     } catch (error) {
@@ -162,7 +162,7 @@ export class SnapshotDownload {
 }
 
 /** Fetches the hashes of all buckets. Returns undefined if no peer provides them, as in version 0.2. */
-const fetchLeaves = async (context: SyncContext, offer: SnapshotOffer, signal: AbortSignal) => {
+const fetchBucketHashes = async (context: SyncContext, offer: SnapshotOffer, signal: AbortSignal) => {
   const { height, stateRoot } = offer.proven.header;
   const verify = (bytes: Uint8Array): readonly Uint8Array[] => {
     const leaves = readLeaves(stateRoot, bytes);
@@ -170,7 +170,7 @@ const fetchLeaves = async (context: SyncContext, offer: SnapshotOffer, signal: A
     return leaves;
   };
   const peerRequest = { want: 'leaves', height } as const;
-  return fetchFromPeers(context, { ...restrictToOffer(offer), question: peerRequest, verify }, signal).catch(
+  return fetchFromPeers(context, { ...fetchOptionsForOffer(offer), question: peerRequest, verify }, signal).catch(
     (error: unknown) => {
       if (!(error instanceof NoPeerError)) throw error;
       return undefined;
@@ -179,7 +179,7 @@ const fetchLeaves = async (context: SyncContext, offer: SnapshotOffer, signal: A
 };
 
 /** Number of buckets whose chunks are fetched sequentially. Several such regions are downloaded at once. */
-const bucketsPerRegion = 64;
+const bucketsPerTaskMin = 64;
 
 const fetchChunks = async (
   context: SyncContext,
@@ -199,16 +199,16 @@ const fetchChunks = async (
     return bucket + chunk.bucketCount;
   };
   // Fetch the first chunk alone, because it may contain all of a small state. Its length determines the region size.
-  const regionSize = Math.max(bucketsPerRegion, await fetchNext(0, totalBuckets, signal));
+  const bucketsPerTask = Math.max(bucketsPerTaskMin, await fetchNext(0, totalBuckets, signal));
   staging.dropOtherSnapshots();
-  await workInOrder(
+  await processConcurrentlyInOrder(
     {
-      items: Array.from({ length: Math.ceil(totalBuckets / regionSize) }, (_, i) => i * regionSize),
+      items: Array.from({ length: Math.ceil(totalBuckets / bucketsPerTask) }, (_, i) => i * bucketsPerTask),
       concurrency: context.config.parallelDownloadLimit,
       bufferSize: 0,
       work: async (start, workSignal) => {
-        for (let nextBucket = start; nextBucket < start + regionSize; )
-          nextBucket = await fetchNext(nextBucket, start + regionSize, workSignal);
+        for (let nextBucket = start; nextBucket < start + bucketsPerTask; )
+          nextBucket = await fetchNext(nextBucket, start + bucketsPerTask, workSignal);
       },
       consume: () => {},
     },
@@ -217,7 +217,7 @@ const fetchChunks = async (
 };
 
 /** Maximum size of a chunk. Even a bucket of a 1 GB state with the largest values is smaller. */
-const longChunkBytesMax = 33_554_432;
+const multipartChunkBytesMax = 33_554_432;
 
 const fetchChunk = (
   context: SyncContext,
@@ -229,13 +229,13 @@ const fetchChunk = (
   const peerRequest = { want: 'chunk', height, ...bucketRange, at: 0 } as const;
   const ask = async (peer: PeerId, workSignal: AbortSignal): Promise<Uint8Array> => {
     const bytes = await requestFromPeer(context, peer, peerRequest, workSignal);
-    const firstReply = decodePart(bytes);
+    const firstReply = decodePartialChunk(bytes);
     if (firstReply === undefined) return bytes;
-    if (firstReply.length > longChunkBytesMax)
+    if (firstReply.length > multipartChunkBytesMax)
       throw new PeerFaultError('too_large', `a chunk of ${firstReply.length} bytes`);
     const parts = [firstReply.part];
     for (let offset = firstReply.part.length; offset < firstReply.length; ) {
-      const nextReply = decodePart(await requestFromPeer(context, peer, { ...peerRequest, at: offset }, workSignal));
+      const nextReply = decodePartialChunk(await requestFromPeer(context, peer, { ...peerRequest, at: offset }, workSignal));
       if (nextReply === undefined || nextReply.part.length === 0)
         throw new UselessReplyError('the reply contains only part of the requested chunk');
       parts.push(nextReply.part);
@@ -249,11 +249,11 @@ const fetchChunk = (
     if (chunk.firstBucket === bucketRange.bucket && leaves !== undefined) return { chunk, leaves };
     throw new PeerFaultError('bad_snapshot', `bucket ${bucketRange.bucket} at height ${height}`);
   };
-  return fetchFromPeers(context, { ...restrictToOffer(offer), ask, question: peerRequest, verify }, signal);
+  return fetchFromPeers(context, { ...fetchOptionsForOffer(offer), ask, question: peerRequest, verify }, signal);
 };
 
 /** Returns fetch options that select only the peers that offered the snapshot. */
-const restrictToOffer = ({ proven: { header }, peers }: SnapshotOffer) => ({
+const fetchOptionsForOffer = ({ proven: { header }, peers }: SnapshotOffer) => ({
   range: { from: header.height, to: header.height },
   isEligible: (peer: PeerId): boolean => peers.includes(peer),
 });

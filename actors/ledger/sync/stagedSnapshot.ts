@@ -102,8 +102,8 @@ export class StagedSnapshot {
       const entriesByBucket = groupByBucket(part.entries);
       for (const [i, leaf] of hashBuckets(part).entries()) {
         const index = part.firstBucket + i;
-        const isSame = equalBytes(leaf, leaves[index] ?? leaf);
-        if (isSame && !this.#isStaged[index]) {
+        const isBucketUnchanged = equalBytes(leaf, leaves[index] ?? leaf);
+        if (isBucketUnchanged && !this.#isStaged[index]) {
           this.stage({ firstBucket: index, bucketCount: 1, entries: entriesByBucket.get(index) ?? new Map() }, [leaf]);
         }
       }

@@ -22,9 +22,9 @@ const snapshotsMax = 4;
 /** Burst allowance for concurrent requests, expressed as time at the full rate. */
 const burstMs = 100;
 /** Smaller replies are not worth compressing. */
-const deflatedBytesMin = 1_024;
+const compressionThresholdBytes = 1_024;
 
-interface SuppliedSnapshot {
+interface ServedSnapshot {
   readonly proven: ProvenHeader;
   readonly state: FrozenState;
   /** Whether a peer has requested part of this snapshot since the newest one was taken. */
@@ -47,7 +47,7 @@ export interface SupplierOptions {
 export class Supplier {
   readonly #options: SupplierOptions;
   readonly #limiters: PeerLimiters;
-  #snapshots: readonly SuppliedSnapshot[] = [];
+  #snapshots: readonly ServedSnapshot[] = [];
 
   constructor(options: SupplierOptions) {
     this.#options = options;
@@ -130,8 +130,8 @@ export class Supplier {
 
   #compress(request: SyncPeerRequest, reply: SyncPeerReply): SyncPeerReply {
     const { deflate } = this.#options;
-    const isAccepted = 'deflate' in request && request.deflate === true;
-    if (!isAccepted || deflate === undefined || reply.bytes === undefined || reply.bytes.length < deflatedBytesMin)
+    const peerAcceptsDeflate = 'deflate' in request && request.deflate === true;
+    if (!peerAcceptsDeflate || deflate === undefined || reply.bytes === undefined || reply.bytes.length < compressionThresholdBytes)
       return reply;
     const bytes = deflate(reply.bytes);
     return bytes.length < reply.bytes.length ? { ...reply, bytes, deflated: true } : reply;

@@ -7,7 +7,7 @@ import {
   anyDefinition,
   defineActor,
 } from '../../../runtime/core/definition/define.ts';
-import { evidenceKey } from './chainTips.ts';
+import { conflictEvidenceKey } from './chainTips.ts';
 import { defineFastSync } from './strategies/fastSync.ts';
 import { defineIncrementalSync } from './strategies/incrementalSync.ts';
 import { defineParallelSync } from './strategies/parallelSync.ts';
@@ -64,7 +64,7 @@ const defineSync = (
         },
         resumeConsensus: () => run.resumeConsensus(),
         storePause: ({ pause }) => storePause?.(world, pause),
-        clearConflict: () => store.delete(evidenceKey),
+        clearConflict: () => store.delete(conflictEvidenceKey),
       };
     },
     operable: ['sync.stop'],

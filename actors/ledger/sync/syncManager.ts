@@ -22,12 +22,12 @@ import { DeadlineError } from '../../../timing/waiting.ts';
 import type { BlockAnnouncement, PeerId, StateMachine } from '../chain.ts';
 import { LocalFaultError, MissingBlockError, SyncArgumentError, toBlockBytes } from '../errors.ts';
 import { DownloadCoordinator, SyncBlockValidator } from '../library.ts';
-import { applyAnnounced } from './apply.ts';
+import { applyAnnouncedBlock } from './apply.ts';
 import {
   type ChainOptions,
   createContext,
   dropLedger,
-  findLedgerDamage,
+  findLedgerCorruption,
   isStateAtLastBlock,
   type SyncContext,
 } from './context.ts';
@@ -92,12 +92,12 @@ export class SyncIncompleteError extends IsochronError {
  */
 const checkOptions = ({ chain, link, format, database, after }: SyncManagerOptions): void => {
   if (typeof chain !== 'string' || chain === '') throw new SyncArgumentError('chain', 'expected a chain name');
-  const functions = {
+  const requiredCallbacks = {
     'link.discover': link?.discover,
     ...(format && { 'format.read': format.read, 'format.isFinal': format.isFinal }),
     ...(database && { 'database.height': database.height, 'database.apply': database.apply }),
   };
-  for (const [field, value] of Object.entries(functions)) {
+  for (const [field, value] of Object.entries(requiredCallbacks)) {
     if (typeof value !== 'function') throw new SyncArgumentError(field, 'expected a function');
   }
   if (after !== undefined && format === undefined)
@@ -112,7 +112,7 @@ const requireHeights = (heights: Readonly<Record<string, unknown>>): void => {
 };
 
 /** Timeout of `startSync`. A day is enough for a chain of any length. */
-const syncMsMax = 86_400_000;
+const syncTimeoutMs = 86_400_000;
 const retryMs = 500;
 
 type ManagerContext = SyncContext & { readonly downloads: DownloadCoordinator };
@@ -175,11 +175,11 @@ export class SyncManager {
     failures.reset();
     sync.send({ type: 'sync.start', to: targetHeight ?? null, strategy: strategy ?? null });
     let outcome = undefined as ReturnType<typeof waitOutcome>;
-    const isOver = (view: View): boolean => {
+    const isWaitFinished = (view: View): boolean => {
       outcome = waitOutcome(view);
       return outcome !== undefined;
     };
-    const view = await sync.waitFor(isOver, { withinMs: syncMsMax }).catch((error: unknown) => {
+    const view = await sync.waitFor(isWaitFinished, { withinMs: syncTimeoutMs }).catch((error: unknown) => {
       if (this.#state === 'closed') throw new SyncEndedError('closed', null);
       throw error instanceof DeadlineError ? (failures.last ?? error) : error;
     });
@@ -227,7 +227,7 @@ export class SyncManager {
     const { from, proof = new Uint8Array() } = announcement;
     try {
       const block = toBlockBytes('block', announcement.block);
-      return customFormat?.announce(from, block) ?? applyAnnounced(this.context, { block, proof }) !== 'ahead';
+      return customFormat?.announce(from, block) ?? applyAnnouncedBlock(this.context, { block, proof }) !== 'ahead';
     } catch (error) {
       // After a local fault, start a sync, which fails for the same reason and reports it.
       if (error instanceof LocalFaultError) return false;
@@ -401,7 +401,7 @@ const openChain = (options: SyncManagerOptions, world: World): SyncContext => {
   const open = (): SyncContext =>
     createContext({ ...options, state: typeof state === 'function' ? state(world.store) : state }, world);
   const chainContext = open();
-  const damage = findLedgerDamage(chainContext);
+  const damage = findLedgerCorruption(chainContext);
   if (damage === undefined || typeof state !== 'function') return chainContext;
   dropLedger(world, damage);
   return open();

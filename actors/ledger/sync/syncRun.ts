@@ -1,5 +1,5 @@
 /** The state that the `sync` actor shares with its three strategies: the proven target, headers and errors. */
-import type { TipPoll } from '../../../machines/sync.ts';
+import type { ChainTipPollResult } from '../../../machines/sync.ts';
 import type { ApplyResult, Heights, LocalHeight } from '../../../machines/syncStrategy.ts';
 import { equalBytes } from '../../../protocol/crypto.ts';
 import { type BlockHeader, blockHash } from '../../../protocol/ledger/block.ts';
@@ -8,14 +8,14 @@ import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import type { ChainTip } from '../chain.ts';
 import { CustomFormatSync } from '../customFormat.ts';
 import { LocalFaultError, NoPeerError, PeerUnavailableError, TooFewPeersError } from '../errors.ts';
-import { findTarget, type ReadTip, verifyProvenBlock } from './chainTips.ts';
+import { findSyncTarget, type ChainTipParser, verifyProvenBlock } from './chainTips.ts';
 import type { SyncContext } from './context.ts';
 import { type BlockTransfer, type DownloadedRange, HeadersFirstTransfer } from './download.ts';
 import { FailureTracker, noPeerError, summarizePeerErrors } from './failure.ts';
 import { repairBlocks } from './repair.ts';
 
 /** Minimum interval between repairs. Scanning all blocks takes about a second per gigabyte. */
-const repairEveryMs = 60_000;
+const repairIntervalMs = 60_000;
 
 interface SyncGoal {
   /** The highest proven block. */
@@ -50,14 +50,14 @@ export class SyncRun {
    * Polls the peers to find out which blocks are missing and how they can be fetched.
    * @throws ConflictError
    */
-  async pollPeers(requestedHeight: number | null, signal: AbortSignal): Promise<TipPoll> {
+  async pollPeers(requestedHeight: number | null, signal: AbortSignal): Promise<ChainTipPollResult> {
     const { chain, blocks, config, peers, monitor, log, prepare, state, feed } = this.context;
     await prepare?.(signal);
     await feed?.catchUp();
     await this.customFormat?.applyBufferedBlocks();
-    const verifyTip: ReadTip = (bytes, peer) =>
+    const verifyTip: ChainTipParser = (bytes, peer) =>
       this.customFormat?.verifyChainTip(bytes, peer, signal) ?? verifyProvenBlock(this.context, peer, bytes, signal);
-    const { target, isCertain } = await findTarget(this.context, verifyTip, signal);
+    const { target, isCertain } = await findSyncTarget(this.context, verifyTip, signal);
     const localFaultReason = peers.suspectSelf();
     if (localFaultReason !== undefined) log.error('sync_suspects_itself', { reason: localFaultReason, chain });
     if (target !== undefined) await this.customFormat?.skipToDatabase(target, signal);
@@ -90,7 +90,7 @@ export class SyncRun {
   async #repair(signal: AbortSignal): Promise<void> {
     const { blocks, clock } = this.context;
     if (blocks.isChecked || clock.elapsed() < this.#repairAtMs) return;
-    this.#repairAtMs = clock.elapsed() + repairEveryMs;
+    this.#repairAtMs = clock.elapsed() + repairIntervalMs;
     await repairBlocks(this.context, signal, this.customFormat?.repair).catch((error: unknown) => {
       if (!(error instanceof NoPeerError)) throw error;
     });
@@ -153,8 +153,8 @@ export class SyncRun {
 
   /** @throws LocalFaultError, ConflictError */
   async applyRanges(downloads: readonly DownloadedRange[], signal: AbortSignal): Promise<ApplyResult> {
-    const areFinal = await this.transfer.applyRanges(downloads, this.#requiredGoal.proven, signal);
-    return { height: this.context.blocks.height, isNextBlockRejected: !areFinal };
+    const areBlocksFinal = await this.transfer.applyRanges(downloads, this.#requiredGoal.proven, signal);
+    return { height: this.context.blocks.height, isNextBlockRejected: !areBlocksFinal };
   }
 
   /** @throws LocalFaultError if the local chain tip is not the proven one */

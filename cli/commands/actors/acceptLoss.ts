@@ -11,7 +11,7 @@ import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { formatCount } from '../../render/text.ts';
 import { resolveStoreLocation, throwWithLoginAdvice } from '../../storedActors.ts';
 
-const formatLoss = ({ actor, error }: DataLoss): string => `  ${actor}: ${error.summary}`;
+const formatDataLoss = ({ actor, error }: DataLoss): string => `  ${actor}: ${error.summary}`;
 
 export const run = async (context: Context, args: Arguments<'accept-loss'>): Promise<ExitCode | undefined> => {
   const { clock, output } = context;
@@ -29,18 +29,18 @@ export const run = async (context: Context, args: Arguments<'accept-loss'>): Pro
       cluster: standaloneClusterName,
       actors: actor === undefined ? undefined : [actor],
     };
-    let losses = await findDataLosses(options);
-    if (losses.length > 0) {
-      output.message(['Acknowledged data is missing:', ...losses.map(formatLoss)].join('\n'));
+    let dataLosses = await findDataLosses(options);
+    if (dataLosses.length > 0) {
+      output.message(['Acknowledged data is missing:', ...dataLosses.map(formatDataLoss)].join('\n'));
       const risk = 'the affected actors would continue without the missing data';
       if (!(await confirmRisk(context, risk, 'Continue without this data?'))) return exitCodes.failure;
-      losses = await findDataLosses({ ...options, actors: losses.map((loss) => loss.actor), accepts: true });
+      dataLosses = await findDataLosses({ ...options, actors: dataLosses.map((dataLoss) => dataLoss.actor), accepts: true });
     }
-    const acceptedLosses = losses.map((loss) => ({ actor: loss.actor, ...loss.error.details }));
-    output.result({ accepted: acceptedLosses }, () =>
-      losses.length === 0
+    const acceptedDataLosses = dataLosses.map((dataLoss) => ({ actor: dataLoss.actor, ...dataLoss.error.details }));
+    output.result({ accepted: acceptedDataLosses }, () =>
+      dataLosses.length === 0
         ? `No lost data was found${actor === undefined ? '' : ` for '${actor}'`}.`
-        : `Accepted the loss in ${formatCount(losses.length, 'stream')}. Running applications resume within a few seconds.`,
+        : `Accepted the loss in ${formatCount(dataLosses.length, 'stream')}. Running applications resume within a few seconds.`,
     );
     return undefined;
   } finally {

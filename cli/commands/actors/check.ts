@@ -30,14 +30,14 @@ export const run = async (context: Context, args: Arguments<'check'>): Promise<E
     throwWithLoginAdvice,
   );
   const uncheckedNames = unknownNames.filter((name) => !jobNames.has(name));
-  const hasIncompatible = checkResults.some(({ stuck: incompatibleGroups }) => incompatibleGroups.length > 0);
-  output.result({ ok: !hasIncompatible, actors: checkResults, notChecked: uncheckedNames }, () =>
+  const hasIncompatibleActors = checkResults.some(({ stuck: incompatibleGroups }) => incompatibleGroups.length > 0);
+  output.result({ ok: !hasIncompatibleActors, actors: checkResults, notChecked: uncheckedNames }, () =>
     [
       ...checkResults.flatMap(formatCheckResult),
       ...uncheckedNames.map((name) => `${plain(name)}: not checked, because no exported definition has this name`),
     ].join('\n'),
   );
-  return hasIncompatible ? exitCodes.failure : exitCodes.ok;
+  return hasIncompatibleActors ? exitCodes.failure : exitCodes.ok;
 };
 
 const formatGroup = ({ count: total, why: reason, keys }: IncompatibleActors): string =>

@@ -130,7 +130,7 @@ const isTransientError = (error: unknown): boolean =>
   ['UNIT_STATE', 'NO_RESPONDERS', 'ASK_TIMEOUT', 'BUS_UNAVAILABLE', 'UNKNOWN_VERB'].includes(error.code);
 
 /** The status that each action leads to. A target that already has this status is left alone. */
-const finalStatus: { readonly [A in ControlAction]?: TreeNode['status'] } = { start: 'running', stop: 'stopped' };
+const targetStatusByAction: { readonly [A in ControlAction]?: TreeNode['status'] } = { start: 'running', stop: 'stopped' };
 
 /** Confirmation prompts for stopping or killing a whole node. */
 const prompts: { readonly [A in ControlAction]?: string } = {
@@ -145,7 +145,7 @@ const confirmTargets = async (
 ): Promise<boolean> => {
   const question = prompts[action];
   for (const { id, isBare, status } of targets) {
-    const needsConfirmation = question !== undefined && isBare && status !== finalStatus[action];
+    const needsConfirmation = question !== undefined && isBare && status !== targetStatusByAction[action];
     if (needsConfirmation && !(await confirm(context, `${id} ${question}`))) return false;
   }
   return true;
@@ -169,9 +169,9 @@ const applyAction = async (
 ): Promise<void> => {
   const { clock, output, signal } = context;
   const { id, status } = target;
-  if (status !== undefined && status === finalStatus[action])
+  if (status !== undefined && status === targetStatusByAction[action])
     return output.confirmation({ id, action, done: true }, () => `${id} is already ${status}`);
-  const mayRecover = hasEarlierTargets && (action === 'start' || status === 'running');
+  const shouldRetry = hasEarlierTargets && (action === 'start' || status === 'running');
   let lastError: unknown;
   const trySend = async (): Promise<boolean> => {
     try {
@@ -183,7 +183,7 @@ const applyAction = async (
       return false;
     }
   };
-  const timeoutMs = mayRecover ? recoveryTimeoutMs : 0;
+  const timeoutMs = shouldRetry ? recoveryTimeoutMs : 0;
   if (!(await pollUntil(clock, trySend, { intervalMs: pollIntervalMs, timeoutMs, signal }))) throw lastError;
   output.confirmation({ id, action, done: true }, () =>
     successMessages[action](id, commandFor(context, connection.dir, ['start', id])),
@@ -244,7 +244,7 @@ const startAndWait = async (
   let previousChild = await fetchChild(connection, address);
   // A starting child may still show its previous incarnation number, so wait until the number is reliable.
   if (previousChild.status === 'starting') previousChild = await waitForChild(({ status }) => status !== 'starting');
-  const needsRequest = previousChild.status !== finalStatus[action];
+  const needsRequest = previousChild.status !== targetStatusByAction[action];
   if (needsRequest) await sendControlRequest(action, connection, address);
   const expectedIncarnation = previousChild.incarnation + (needsRequest ? 1 : 0);
   await waitForChild((child) => hasStarted(child, expectedIncarnation));
@@ -255,7 +255,7 @@ const startAndWait = async (
 /** How long a restarted node may take to synchronize its clock again. */
 const resyncTimeoutMs = 60_000;
 const pollIntervalMs = 200;
-const epochTimeout = { timeoutMs: 1_000 };
+const epochRequestOptions = { timeoutMs: 1_000 };
 
 const restartAll = async (context: Context, waitMs: number | undefined): Promise<ExitCode> => {
   const { output } = context;
@@ -299,7 +299,7 @@ const waitUntilSynchronized = async (
     const child = await fetchProcessNode(connection, id);
     if (child === undefined || child.incarnation <= incarnation) return false;
     // A node that is still starting cannot reply, so an error only means that the poll continues.
-    const epoch = await askVerb(connection.bus, id, 'epoch.get', {}, epochTimeout).catch(() => undefined);
+    const epoch = await askVerb(connection.bus, id, 'epoch.get', {}, epochRequestOptions).catch(() => undefined);
     return epoch?.synchronized;
   };
   return (

@@ -34,7 +34,7 @@ export const run = async (context: Context, args: Arguments<'dead-letters'>): Pr
       ? 'no dead letters'
       : tableLines(deadLetterColumns(clock.now()), deadLetters.letters, output).join('\n'),
   );
-  if (!output.json) for (const line of omissionNotes(deadLetters)) output.message(line);
+  if (!output.json) for (const line of truncationNotes(deadLetters)) output.message(line);
   for (const line of unresponsiveWarnings) output.message(line);
   return undefined;
 };
@@ -57,7 +57,7 @@ const assertKnownId = async (connection: Connection, text: string): Promise<void
 };
 
 /** Returns a note that says how many dead letters the table omits. */
-export const omissionNotes = ({ total, dropped, letters }: ClusterDeadLetters): readonly string[] => {
+export const truncationNotes = ({ total, dropped, letters }: ClusterDeadLetters): readonly string[] => {
   if (letters.length === 0 || letters.length >= total) return [];
   const droppedText = dropped === 0 ? '' : `; ${dropped} no longer retained`;
   return [`showing ${formatCount(letters.length, 'dead letter')} of ${total}${droppedText}`];

@@ -42,11 +42,11 @@ export const run = async (context: Context, args: Arguments<'inspect'>): Promise
 
 const inspectNode = async (output: Output, connection: Connection, address: ActorAddress): Promise<void> => {
   const { id } = address;
-  const ownTree = await fetchNodeTree(connection, id);
-  const processNode = await fetchProcessNode(connection, address, ownTree);
-  const tree = ownTree ?? processNode;
-  const extraFields = await fetchNodeFields(connection, id, ownTree);
-  output.result({ unit: { ...processNode, ...extraFields, children: [] }, tree: ownTree ?? null }, (paint) => {
+  const nodeTree = await fetchNodeTree(connection, id);
+  const processNode = await fetchProcessNode(connection, address, nodeTree);
+  const tree = nodeTree ?? processNode;
+  const extraFields = await fetchNodeFields(connection, id, nodeTree);
+  output.result({ unit: { ...processNode, ...extraFields, children: [] }, tree: nodeTree ?? null }, (paint) => {
     const actors = renderTree(toTreeItem(tree), (branch) => paint('dim', branch), output.width).slice(1);
     return [
       ...statusLines(processNode, paint),
@@ -74,7 +74,7 @@ const fetchNodeTree = async ({ bus, nodes }: Connection, id: string): Promise<Tr
 const fetchProcessNode = async (
   connection: Connection,
   address: ActorAddress,
-  ownTree: TreeNode | undefined,
+  nodeTree: TreeNode | undefined,
 ): Promise<TreeNode> => {
   try {
     const processNode = findInTree(
@@ -84,9 +84,9 @@ const fetchProcessNode = async (
     if (processNode !== undefined) return processNode;
   } catch (error) {
     // If `host` is absent or fails to reply, the node's own tree is enough.
-    if (ownTree === undefined) throw error;
+    if (nodeTree === undefined) throw error;
   }
-  if (ownTree !== undefined) return ownTree;
+  if (nodeTree !== undefined) return nodeTree;
   const names = connection.nodes.map(({ name }) => name);
   throw (await suggestActorId(connection, address.id)) ?? new UnknownIdError(address.id, names);
 };
@@ -164,7 +164,7 @@ const fetchSnapshot = (connection: Connection, address: ActorAddress, key: strin
   );
 
 /** A long history is stored in many segments, so reading it gets a longer timeout. */
-const historyTimeout = { timeoutMs: 10_000 };
+const historyRequestOptions = { timeoutMs: 10_000 };
 
 /** Returns the history of a keyed actor. It is empty for applications that run 0.3 or earlier. */
 const fetchHistory = async (
@@ -179,7 +179,7 @@ const fetchHistory = async (
       address,
       'actor.history',
       { id: address.id, key },
-      historyTimeout,
+      historyRequestOptions,
     );
     return history.steps ?? [];
   } catch (error) {
@@ -243,7 +243,7 @@ const snapshotLines = (
   {
     tags,
     context,
-    operable: operableEvents,
+    operable: sendableEvents,
     pending: pendingWork,
     unreadable: unreadableReason,
   }: VerbReply<'actor.snapshot'>,
@@ -251,7 +251,7 @@ const snapshotLines = (
   paint: Paint,
 ): readonly string[] => [
   labelledLine('tags', tags.length === 0 ? '-' : tags.map(plain).join(', ')),
-  labelledLine('accepts', operableEvents.length === 0 ? 'no external events' : operableEvents.map(plain).join(', ')),
+  labelledLine('accepts', sendableEvents.length === 0 ? 'no external events' : sendableEvents.map(plain).join(', ')),
   ...(unreadableReason === undefined
     ? []
     : [labelledLine('problem', paint('yellow', `unreadable: ${plain(unreadableReason)}`))]),

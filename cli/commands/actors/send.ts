@@ -39,19 +39,19 @@ export const run = async (context: Context, args: Arguments<'send'>): Promise<Ex
   const address = key === undefined ? parsedAddress : await resolveKeyedAddress(connection, text);
   const { id } = address;
   if (args.dryRun) {
-    if (key !== undefined) await checkKeyedPreview(context, connection, address);
+    if (key !== undefined) await rejectKeyedDryRun(context, connection, address);
     return preview(context, connection, address, event);
   }
-  const ignoredInState = key === undefined ? await findStateIgnoringEvent(connection, address, type) : undefined;
+  const stateIgnoringEvent = key === undefined ? await findStateIgnoringEvent(connection, address, type) : undefined;
   await requestForActor(connection, address, 'actor.send', { id, key, event, by: callerName() });
   const recipient = key === undefined ? id : `${id} (key ${plain(key)})`;
   context.output.result(
     { id, ...(key !== undefined && { key }), event, done: true },
     () => `sent ${type} to ${recipient}`,
   );
-  if (ignoredInState !== undefined)
+  if (stateIgnoringEvent !== undefined)
     context.output.message(
-      `the actor was in the state '${plain(ignoredInState)}', which does not handle ${plain(type)}`,
+      `the actor was in the state '${plain(stateIgnoringEvent)}', which does not handle ${plain(type)}`,
     );
   return exitCodes.ok;
 };
@@ -61,7 +61,7 @@ export const run = async (context: Context, args: Arguments<'send'>): Promise<Ex
  * with a warning.
  * @throws UsageError for a keyed actor
  */
-const checkKeyedPreview = async ({ output }: Context, connection: Connection, address: ActorAddress): Promise<void> => {
+const rejectKeyedDryRun = async ({ output }: Context, connection: Connection, address: ActorAddress): Promise<void> => {
   const tree = await requestForActor(connection, address, 'supervisor.tree', {});
   const actor = findInTree(tree, address.id);
   if (actor?.hasKeys)
@@ -85,10 +85,10 @@ const preview = async (
 
 const previewText = (id: string, type: string, { value, status, changed, actions }: Preview): string => {
   if (!changed) return `${id} would ignore ${type}`;
-  const finishText = status === 'done' ? ' and finish' : '';
+  const finalStateSuffix = status === 'done' ? ' and finish' : '';
   const actionsText =
     actions.length === 0 ? '' : `; it would run ${actions.map((action) => plain(action.type)).join(', ')}`;
-  return `${type} would move ${id} to '${plain(stateText(value))}'${finishText}${actionsText}`;
+  return `${type} would move ${id} to '${plain(stateText(value))}'${finalStateSuffix}${actionsText}`;
 };
 
 /**

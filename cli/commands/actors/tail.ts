@@ -71,8 +71,8 @@ const parseBroadcastTarget = (
 ): BroadcastTarget => {
   if (extraTokens.length > 0 || (!isWildcard(from) && !isName(from ?? ''))) throw badSubjectError(subject);
   const matchingTopics = broadcastTopics.filter((topic) => {
-    const [topicConcern, topicMessage] = topic.split('.');
-    return (isWildcard(concern) || concern === topicConcern) && (isWildcard(message) || message === topicMessage);
+    const [topicPrefix, topicMessageName] = topic.split('.');
+    return (isWildcard(concern) || concern === topicPrefix) && (isWildcard(message) || message === topicMessageName);
   });
   if (matchingTopics.length === 0) throw badSubjectError(subject);
   return { mode: 'say', from: isWildcard(from) ? undefined : from, topics: matchingTopics };

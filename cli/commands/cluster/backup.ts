@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { basename, dirname, resolve, sep } from 'node:path';
 import { writeBackup } from '../../../cluster/files/backup.ts';
-import { realDir } from '../../../cluster/files/clusterFiles.ts';
+import { resolveRealDir } from '../../../cluster/files/clusterFiles.ts';
 import { refuseOverwriteError } from '../../../cluster/files/read.ts';
 import { openMembership, saveNewestMembership } from '../../../cluster/membership/members.ts';
 import { isBackup, writeActorBackup } from '../../../runtime/durable/admin/backup.ts';
@@ -18,7 +18,7 @@ export const backup = async (context: Context, args: Arguments<'backup'>): Promi
   if (from !== undefined) return backupActors(context, args.file, from);
   const { clock, cwd, output, random } = context;
   const requestedPath = resolve(cwd, args.file);
-  const file = resolve(realDir(dirname(requestedPath)), basename(requestedPath));
+  const file = resolve(resolveRealDir(dirname(requestedPath)), basename(requestedPath));
   const membership = await openMembership(context);
   const { files } = membership;
   saveNewestMembership(membership);
@@ -51,12 +51,12 @@ const backupActors = async (context: Context, name: string, from: string): Promi
   if (existsSync(file) && !(await isBackup(file))) throw refuseOverwriteError(file, 'this backup');
   const { place: storeLocation, login } = resolveStoreLocation(context, from);
   let isConsistent = true;
-  const onPauseMissed = (): void => {
+  const onPauseFailed = (): void => {
     isConsistent = false;
     output.message(inconsistentBackupWarning);
   };
   // `cut` pauses the actors briefly, so that the backup is a consistent snapshot of all of them.
-  const storage = await openItemSource(storeLocation, login, { cut: { onMissed: onPauseMissed } }).catch(
+  const storage = await openItemSource(storeLocation, login, { cut: { onMissed: onPauseFailed } }).catch(
     throwWithLoginAdvice,
   );
   try {

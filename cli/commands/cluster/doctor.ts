@@ -5,7 +5,7 @@ import { isLoopback } from '../../../bus/nats/servers.ts';
 import { connectObserver, tryFindCluster } from '../../../cluster/connect.ts';
 import { ClusterStoppedError, ClusterUnavailableError, messageOf, UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths, readClusterFiles } from '../../../cluster/files/clusterFiles.ts';
-import { bootstrapExpected, dnsServerExpected, dnsServerSchema } from '../../../cluster/files/configSchema.ts';
+import { invalidBootstrapMessage, invalidDnsServerMessage, dnsServerSchema } from '../../../cluster/files/configSchema.ts';
 import { readText } from '../../../cluster/files/read.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
 import { type FoundCluster, findCluster, InMemoryClusterError, NoClusterError } from '../../../cluster/findCluster.ts';
@@ -60,10 +60,10 @@ const findStandaloneServerUrl = (context: Context): string | undefined => {
 
 /** @throws UsageError */
 const checkBootstrap = async ({ clock, cwd, globals }: Context, args: Arguments<'doctor'>, from: string) => {
-  if (!isBootstrapAddress(from)) throw new UsageError(`--bootstrap: ${bootstrapExpected}, got '${from}'`);
+  if (!isBootstrapAddress(from)) throw new UsageError(`--bootstrap: ${invalidBootstrapMessage}, got '${from}'`);
   const dnsServers = args.dnsServer;
   const invalidServer = dnsServers.find((text) => !dnsServerSchema.safeParse(text).success);
-  if (invalidServer !== undefined) throw new UsageError(`--dns-server: ${dnsServerExpected}, got '${invalidServer}'`);
+  if (invalidServer !== undefined) throw new UsageError(`--dns-server: ${invalidDnsServerMessage}, got '${invalidServer}'`);
   const caFile = globals.dir === undefined ? undefined : clusterPaths(resolve(cwd, globals.dir)).authority;
   return bootstrapChecks({
     from,
@@ -106,14 +106,14 @@ const clusterChecks = async (context: Context): Promise<readonly CheckResult[]> 
     (error: unknown) => ({ error }),
   );
   const isReachable = 'observer' in connectionResult;
-  const runningResults = isReachable
+  const liveCheckResults = isReachable
     ? await runningClusterChecks(context, connectionResult.observer)
     : [unreachableResult(connectionResult.error, cluster)];
   const fileResults = await directoryChecks(dir, record !== undefined || isReachable ? nats : undefined, context.clock);
   return [
     ...fileResults,
     ...(record === undefined ? [] : [ok('cluster', `supervised by process ${record.pid}`)]),
-    ...runningResults,
+    ...liveCheckResults,
   ];
 };
 

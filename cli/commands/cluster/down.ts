@@ -3,7 +3,7 @@
 import { resolve } from 'node:path';
 import { type ClusterRecord, ClusterRecords, isRecordedProcessAlive } from '../../../cluster/clusterRecords.ts';
 import { ClusterUnavailableError } from '../../../cluster/errors.ts';
-import { realDir } from '../../../cluster/files/clusterFiles.ts';
+import { resolveRealDir } from '../../../cluster/files/clusterFiles.ts';
 import { locateCluster } from '../../../cluster/findCluster.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { pollUntil } from '../../../timing/waiting.ts';
@@ -35,7 +35,7 @@ export const down = async (context: Context, args: Arguments<'down'>): Promise<E
 /** Finds the cluster to stop, even one that is still starting, so that `down` works right after `up -d`. */
 const findRecord = (context: Context, dir: string | undefined): ClusterRecord | undefined => {
   const records = new ClusterRecords(context.env);
-  if (dir !== undefined) return records.recordOf(realDir(resolve(context.cwd, dir)));
+  if (dir !== undefined) return records.recordOf(resolveRealDir(resolve(context.cwd, dir)));
   try {
     return locateCluster(context).record;
   } catch (error) {

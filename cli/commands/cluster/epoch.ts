@@ -43,10 +43,10 @@ const pollsMax = 3;
  * different epochs.
  */
 const pollWithinOneEpoch = async ({ gatherer }: ClusterObserver): Promise<ClusterView> => {
-  const crossesBoundary = (view: ClusterView): boolean =>
+  const crossesEpochBoundary = (view: ClusterView): boolean =>
     isAgreed(view) && new Set(view.nodes.map(({ epoch }) => epoch?.epoch)).size > 1;
   let view = await gatherer.gather();
-  for (let polls = 1; polls < pollsMax && crossesBoundary(view); polls++) view = await gatherer.gather();
+  for (let polls = 1; polls < pollsMax && crossesEpochBoundary(view); polls++) view = await gatherer.gather();
   return view;
 };
 
@@ -142,7 +142,7 @@ const showConfig = async ({ output }: Context, { connection }: ClusterObserver):
  * @throws the most informative error if none does
  */
 const firstReply = async <T>(candidates: readonly string[], request: (to: string) => Promise<T>): Promise<T> => {
-  let bestError: unknown;
+  let mostInformativeError: unknown;
   for (const to of candidates) {
     try {
       return await request(to);
@@ -150,11 +150,11 @@ const firstReply = async <T>(candidates: readonly string[], request: (to: string
       if (!(error instanceof IsochronError) || error.code === 'BUS_UNAVAILABLE') throw error;
       // An error about the configuration is more informative than "no validator is ready".
       const isMoreInformative =
-        exitCodeOf(bestError) === exitCodes.unavailable && exitCodeOf(error) !== exitCodes.unavailable;
-      if (bestError === undefined || isMoreInformative) bestError = error;
+        exitCodeOf(mostInformativeError) === exitCodes.unavailable && exitCodeOf(error) !== exitCodes.unavailable;
+      if (mostInformativeError === undefined || isMoreInformative) mostInformativeError = error;
     }
   }
-  throw bestError;
+  throw mostInformativeError;
 };
 
 const fieldWidth = 20;

@@ -5,13 +5,13 @@ import { isLoopback } from '../../../bus/nats/servers.ts';
 import { cliProgramName, commandText } from '../../../cluster/commandText.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths } from '../../../cluster/files/clusterFiles.ts';
-import { natsUrlExpected, normalizeServerUrl } from '../../../cluster/files/configSchema.ts';
+import { invalidNatsUrlMessage, normalizeServerUrl } from '../../../cluster/files/configSchema.ts';
 import { type CreatedCluster, makeCluster, type NewCluster } from '../../../cluster/files/makeCluster.ts';
 import { readText } from '../../../cluster/files/read.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
 import { planServer } from '../../../cluster/files/servers/serverPlan.ts';
 import { planLocalServers, publicAddress } from '../../../cluster/host/servers/ports.ts';
-import { fromHex, macWithColons, readMac, senderMacProblem } from '../../../protocol/bytes.ts';
+import { fromHex, macWithColons, readMac, validateSenderMac } from '../../../protocol/bytes.ts';
 import { fieldParameters, type Parameters, type Preset, parseParameters } from '../../../protocol/parameters.ts';
 import { isName } from '../../../protocol/roles.ts';
 import type { Arguments } from '../../arguments.ts';
@@ -89,7 +89,7 @@ const parseServers = (urls: string, validators: number): NewCluster['nats'] => {
 
 const parseServer = (text: string) => {
   const url = normalizeServerUrl(text);
-  if (url === undefined) throw new UsageError(`--nats: ${natsUrlExpected}, got '${text}'`);
+  if (url === undefined) throw new UsageError(`--nats: ${invalidNatsUrlMessage}, got '${text}'`);
   if (url.startsWith('nats://') && !isLoopback(hostAndPort(url).host))
     throw new UsageError(`--nats: expected tls:// for a server on another machine, got '${url}'`);
   return planServer(url);
@@ -177,7 +177,7 @@ export const parseMacOptions = (
     const [, node = '', macText = ''] = /^([^=]+)=(.*)$/.exec(text) ?? [];
     const mac = readMac(macText);
     if (mac === undefined) throw new UsageError(`--mac: expected device-1=02:00:5e:10:00:01, got '${text}'`);
-    const problem = senderMacProblem(mac);
+    const problem = validateSenderMac(mac);
     if (problem !== undefined) throw new UsageError(`--mac: expected a unicast MAC address, got ${problem} ${text}`);
     if (!hasNode(counts, node)) throw new UsageError(`--mac: expected a node of this cluster, got '${node}'`);
     const existingOwner = nodesByMac.get(mac);

@@ -86,7 +86,7 @@ const openRemoteLogs = async (
   const requestedNodes = [
     ...new Set(ids.map(parseActorAddress).map(({ id, isBare, to: nodeName }) => (isBare ? id : nodeName))),
   ];
-  const suggestJournal = (names: readonly string[], reason: string): void => {
+  const suggestJournalctl = (names: readonly string[], reason: string): void => {
     if (names.length > 0)
       output.message([`${reason}:`, ...names.map((name) => `  ${journalCommand(name)}`)].join('\n'));
   };
@@ -95,13 +95,13 @@ const openRemoteLogs = async (
     const members = nodes.flatMap(({ name, role }) => (role === 'client' ? [] : [name]));
     const remoteLogs = new RemoteLogs(bus, requestedNodes.length === 0 ? members : requestedNodes);
     onExit(() => rmSync(remoteLogs.folder, { recursive: true, force: true }));
-    suggestJournal(await remoteLogs.fetch(), 'these nodes returned no logs; run this command on their machines');
+    suggestJournalctl(await remoteLogs.fetch(), 'these nodes returned no logs; run this command on their machines');
     return remoteLogs;
   } catch (error) {
     if (!(error instanceof IsochronError) || error.status !== 503) throw error;
     if (error instanceof ClusterStoppedError) output.message(`no logs in ${dir}: the cluster has not run yet`);
     else
-      suggestJournal(
+      suggestJournalctl(
         requestedNodes.length === 0 ? tryListDirectory(clusterPaths(dir).nodes) : requestedNodes,
         `${error.message}; run this command on the nodes' machines`,
       );

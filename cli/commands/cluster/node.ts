@@ -108,7 +108,7 @@ const openNodeRuntime = async (files: NodeFiles, context: Context, args: Argumen
   const nats = async (): Promise<string> => {
     // A node started by `isochron up` does not start its server, because the parent process runs all servers.
     if (explicitUrls === undefined && !hasParent) server = await startServer(files, context);
-    return withoutForeignServer(initialServers.urls, server?.unavailableUrl).join(',');
+    return withoutUnavailableServer(initialServers.urls, server?.unavailableUrl).join(',');
   };
   const nodeRuntime = await openNodeWorld({ files, clock, random, env, signal, udp: args.udp, nats });
   context.onExit(nodeRuntime.close);
@@ -123,7 +123,7 @@ const openNodeRuntime = async (files: NodeFiles, context: Context, args: Argumen
 /** Creates the node's actors and the tasks that react to membership changes. */
 const createActors = async (
   files: NodeFiles,
-  { askOwn, config, health, mayFind, onQuorumRegained, reconnect, server, urls, world }: NodeRuntime,
+  { askOwn, config, health, mayFind: allowsDiscovery, onQuorumRegained, reconnect, server, urls, world }: NodeRuntime,
   { clock, onExit, signal }: Context,
   exitWith: (code: ExitCode) => void,
 ): Promise<System> => {
@@ -169,7 +169,7 @@ const createActors = async (
   server?.follow(system);
   followTokenKey(files, world, system);
   maintainConnection(
-    { config, hasServer: server !== undefined, mayFind, onQuorumRegained, reconnect, servers: urls, system, world },
+    { config, hasServer: server !== undefined, mayFind: allowsDiscovery, onQuorumRegained, reconnect, servers: urls, system, world },
     signal,
   );
   return system;
@@ -269,17 +269,17 @@ const resolveInitialServers = async (
   if (explicitUrls !== undefined && !hasParent) return { config, mayFind: false, urls: splitServerUrls(explicitUrls) };
   const nats =
     explicitUrls === undefined ? config.nats : { ...config.nats, servers: [...splitServerUrls(explicitUrls)] };
-  const seededConfig: NodeConfigJson = { ...config, nats };
-  const urls = await resolveServers(seededConfig, snapshot, (problem) => output.message(problem));
-  return { config: seededConfig, mayFind: true, urls };
+  const configWithSeedServers: NodeConfigJson = { ...config, nats };
+  const urls = await resolveServers(configWithSeedServers, snapshot, (problem) => output.message(problem));
+  return { config: configWithSeedServers, mayFind: true, urls };
 };
 
 /**
  * Omits the node's own server while another process is using its port. That process could be an unauthenticated
  * nats-server.
  */
-const withoutForeignServer = (urls: readonly string[], foreignUrl: string | undefined): readonly string[] => {
-  const remainingUrls = urls.filter((url) => url !== foreignUrl);
+const withoutUnavailableServer = (urls: readonly string[], unavailableUrl: string | undefined): readonly string[] => {
+  const remainingUrls = urls.filter((url) => url !== unavailableUrl);
   return remainingUrls.length === 0 ? urls : remainingUrls;
 };
 

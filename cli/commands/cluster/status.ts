@@ -19,7 +19,7 @@ import {
   inspectServerStorage,
   replicasText,
   type StorageReport,
-  unknownStorage,
+  unknownStorageReport,
   validatorsOnlyText,
 } from '../../../cluster/status/storage.ts';
 import { type ClusterView, isTruncated } from '../../../cluster/status/view.ts';
@@ -59,8 +59,8 @@ export const run = async (context: Context, args: Arguments<'status'>): Promise<
     const { dir, record } = connection;
     const inspectStorage = () =>
       inspectClusterStorage(dir, connection.login.server).then(
-        (storage) => storage ?? unknownStorage(validatorsOnlyText),
-        failedInspection,
+        (storage) => storage ?? unknownStorageReport(validatorsOnlyText),
+        storageReportFromError,
       );
     const report = await fetchHealthReport(context, args, inspectStorage, async () => {
       const view = await gatherer.gather({ trees: true, elections: true, partitions: true });
@@ -99,25 +99,25 @@ const showProcesses = async (
       ? undefined
       : inspectServerStorage(resolveServerLogin(context, connection.login.server), args.monitor, context.clock),
   ]);
-  const unreadableProblems = allRows(view).flatMap(({ id, state }) =>
+  const unreadableStateProblems = allRows(view).flatMap(({ id, state }) =>
     unreadableStatusPattern.test(state) ? `${id}: ${state}` : [],
   );
   const actors = await countStuckActors(
     connection,
     view.nodes.flatMap(({ tree }) => tree ?? []),
   );
-  unreadableProblems.push(...actors.flatMap(unreadableText));
-  const problems = [...unreadableProblems, ...(storage ? confirmedStorageProblems(storage) : [])];
+  unreadableStateProblems.push(...actors.flatMap(unreadableText));
+  const problems = [...unreadableStateProblems, ...(storage ? confirmedStorageProblems(storage) : [])];
   context.output.result({ programs: processNames, problems, actors, storage }, (paint) => {
     const summary = `no cluster, but these processes are running actors: ${processNames.map(plain).join(', ')}; list them with: ${commandText(['ps', '--all'])}`;
-    const lines = unreadableProblems.map((problem) => labelledLine('problem', paint('yellow', plain(problem))));
+    const lines = unreadableStateProblems.map((problem) => labelledLine('problem', paint('yellow', plain(problem))));
     const notes = actors.flatMap(deadLettersText).map((note) => labelledLine('warning', plain(note)));
     return [summary, ...lines, ...notes, ...storageLines(storage, paint)].join('\n');
   });
   return args.check && problems.length > 0 ? exitCodes.inactive : exitCodes.ok;
 };
 
-const failedInspection = (error: unknown): StorageReport => unknownStorage(messageOf(error));
+const storageReportFromError = (error: unknown): StorageReport => unknownStorageReport(messageOf(error));
 
 const storageLines = (storage: StorageReport | undefined, paint: Paint): readonly string[] => {
   if (storage === undefined || (storage.streams === 0 && storage.error === null)) return [];
@@ -163,7 +163,7 @@ const showLocalNode = async (context: Context, args: Arguments<'status'>, dir: s
   if (args.id !== undefined)
     throw new UsageError(`${dir} is the directory of node ${config.name}; omit the id, or use the cluster directory`);
   try {
-    const inspectStorage = () => inspectNodeStorage(dir, config).catch(failedInspection);
+    const inspectStorage = () => inspectNodeStorage(dir, config).catch(storageReportFromError);
     const report = await fetchHealthReport(context, args, inspectStorage, () => fetchNodeReport(dir, config));
     return showReport(context, args, { ...report, healthUrl: null, node: config.name }, nodeCommandFormatter(dir));
   } catch (error) {
@@ -211,7 +211,7 @@ const showReport = (
       `${paint('bold', cluster)}  ${paint(healthColours[health], health)}${node === undefined ? '' : `  as seen by ${node}`}`,
       labelledLine(
         'leader',
-        leader === null ? 'none' : `${leader}${leadershipDuration}, term ${term}${roundText(term)}`,
+        leader === null ? 'none' : `${leader}${leadershipDuration}, term ${term}${electionRoundSuffix(term)}`,
       ),
       labelledLine('epoch', epoch === null ? 'unknown' : `${epoch}, ${Math.floor((phase ?? 0) * 100)} % through`),
       labelledLine('synchronized', `${report.synchronized} of ${report.nodes} nodes`),
@@ -235,7 +235,7 @@ const showReport = (
 };
 
 /** Formats the election round that a term encodes, because terms are not consecutive numbers. */
-const roundText = (term: number | null): string => (term === null ? '' : ` (election round ${roundOf(term)})`);
+const electionRoundSuffix = (term: number | null): string => (term === null ? '' : ` (election round ${roundOf(term)})`);
 
 const labelledLine = (label: string, text: string): string => `${label.padEnd(14)}${text}`;
 

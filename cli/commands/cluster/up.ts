@@ -15,7 +15,7 @@ import type { Context } from '../../context.ts';
 import { type ExitCode, reportError } from '../../exitCodes.ts';
 import { defaultTemporaryCluster } from '../../manifest/defaults.ts';
 import { clusterEndedError, type OpenedCluster, obtainServerBinary, openCluster } from './upCluster.ts';
-import { isDetached, notifyParent, upDetached } from './upDetached.ts';
+import { isDetached, notifyParent, startDetached } from './upDetached.ts';
 import { readyLine, readyMessage } from './upReady.ts';
 
 /** After this long without agreement between the nodes, `up` prints that it is still waiting. */
@@ -29,7 +29,7 @@ export const run = async (context: Context, args: Arguments<'up'>): Promise<Exit
   if (args.detach) {
     // Obtain nats-server first, so that downloading it does not count towards the startup timeout.
     await obtainServerBinary(context, { isRequired: true });
-    return upDetached(context, {
+    return startDetached(context, {
       dir,
       temporary: temporaryOptions,
       wait: args.wait,
@@ -87,19 +87,19 @@ const runUntilStopped = async (
   signal.addEventListener('abort', () => stopRequested.resolve('stop'), { once: true });
   if (signal.aborted) stopRequested.resolve('stop');
   // Report uncaught errors without exiting, because exiting would also stop all node and server processes.
-  const reportStrayError = (error: unknown): void => {
+  const reportUncaughtError = (error: unknown): void => {
     cluster.log.error('stray_error', {
       reason: messageOf(error),
       stack: error instanceof Error ? error.stack : undefined,
     });
     reportError(error, output);
   };
-  installCrashHandlers(reportStrayError);
+  installCrashHandlers(reportUncaughtError);
   const reportingAbort = new AbortController();
   void reportStartup(context, openedCluster, reportingAbort.signal)
     .catch((error: unknown) => {
       // Stopping the cluster aborts the report, and a failed start is reported below through `cluster.ended`.
-      if (!reportingAbort.signal.aborted && !(error instanceof StartFailedError)) reportStrayError(error);
+      if (!reportingAbort.signal.aborted && !(error instanceof StartFailedError)) reportUncaughtError(error);
     })
     .finally(() => {
       if (runDurationMs !== undefined && !reportingAbort.signal.aborted)

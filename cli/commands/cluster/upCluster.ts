@@ -8,7 +8,7 @@ import { type ClusterRecord, ClusterRecords } from '../../../cluster/clusterReco
 import { commandText } from '../../../cluster/commandText.ts';
 import { connectedServerUrl } from '../../../cluster/connect.ts';
 import { ClusterEndedError, FileError, messageOf } from '../../../cluster/errors.ts';
-import { realDir } from '../../../cluster/files/clusterFiles.ts';
+import { resolveRealDir } from '../../../cluster/files/clusterFiles.ts';
 import {
   makeTemporaryCluster,
   removeTemporaryCluster,
@@ -136,7 +136,7 @@ const serveWebUi = async (context: Context, files: LoadedCluster, cluster: Runni
 
 /** @throws FileError if the directory does not exist */
 const requireDirectory = (dir: string): string => {
-  if (existsSync(dir)) return realDir(dir);
+  if (existsSync(dir)) return resolveRealDir(dir);
   throw new FileError(dir, '', `expected a cluster, found none; create it with: ${commandText(['init', dir])}`);
 };
 
@@ -151,8 +151,8 @@ export const obtainServerBinary = async (
   try {
     return await ensureNatsServer({ env, signal, announce: (message) => output.message(message) });
   } catch (error) {
-    const isAbsent = error instanceof NatsServerMissingError || error instanceof BusOptionError;
-    if (isAbsent && !isRequired) return error;
+    const isServerMissing = error instanceof NatsServerMissingError || error instanceof BusOptionError;
+    if (isServerMissing && !isRequired) return error;
     throw error;
   }
 };

@@ -16,12 +16,12 @@ type StartupMessage =
   | { readonly type: 'ready'; readonly line: ReadyLine };
 
 /** `up -d` sets this variable for the background process. */
-const detachedVariable = 'ISOCHRON_DETACHED';
+const detachedEnvVar = 'ISOCHRON_DETACHED';
 
 type Env = Readonly<Record<string, string | undefined>>;
 
 /** Whether `up -d` started this process. */
-export const isDetached = (env: Env): boolean => env[detachedVariable] === '1' && process.send !== undefined;
+export const isDetached = (env: Env): boolean => env[detachedEnvVar] === '1' && process.send !== undefined;
 
 /** Sends a message to the `up -d` that started this process, if there is one and it is still waiting. */
 export const notifyParent = (env: Env, message: StartupMessage): void => {
@@ -45,7 +45,7 @@ type StartupOutcome =
   | 'timeout'
   | 'interrupted';
 
-export const upDetached = async (context: Context, options: DetachOptions): Promise<ExitCode> => {
+export const startDetached = async (context: Context, options: DetachOptions): Promise<ExitCode> => {
   const child = spawnBackground(context, options);
   const { timeoutMs = detachTimeoutMsDefault } = options;
   const outcome = await waitForStartupOutcome(context, child, options.wait ? 'ready' : 'started', timeoutMs);
@@ -80,7 +80,7 @@ const spawnBackground = (
     detached: true,
     // The child's stderr is forwarded until this command returns. Its log is in logs/host.ndjson.
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
-    env: { ...env, [detachedVariable]: '1' },
+    env: { ...env, [detachedEnvVar]: '1' },
   });
   child.stderr?.on('data', (chunk: Buffer) => process.stderr.write(chunk));
   return child;

@@ -10,14 +10,14 @@ import {
   readClusterFiles,
   readClusterMembership,
 } from '../../../cluster/files/clusterFiles.ts';
-import { singleServerDrafts } from '../../../cluster/files/membershipFiles.ts';
+import { prepareSingleServerFiles } from '../../../cluster/files/membershipFiles.ts';
 import { tlsFiles } from '../../../cluster/files/nodeFiles.ts';
 import { readText } from '../../../cluster/files/read.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
-import { reissueCertificates, renewedCertificateDrafts } from '../../../cluster/files/servers/certificateFiles.ts';
+import { reissueCertificates, prepareRenewedCertificateFiles } from '../../../cluster/files/servers/certificateFiles.ts';
 import {
   countMissingServers,
-  migrateToOwnServers,
+  migrateToServerPerValidator,
   revertToSingleServer,
 } from '../../../cluster/files/servers/serverLayout.ts';
 import { writeFilesAtomic } from '../../../cluster/files/write.ts';
@@ -31,7 +31,7 @@ import type { Arguments } from '../../arguments.ts';
 import { confirm } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
-import { confirmAndReplace, loadAdministrator, signChange } from '../membership/signedChange.ts';
+import { confirmAndApplyMembership, loadAdministrator, signChange } from '../membership/signedChange.ts';
 
 interface OutdatedReport {
   /** Requests that the nats-server forbids. */
@@ -40,17 +40,17 @@ interface OutdatedReport {
   readonly earlier: readonly string[];
 }
 
-const upToDate: OutdatedReport = { forbidden: [], earlier: [] };
+const emptyOutdatedReport: OutdatedReport = { forbidden: [], earlier: [] };
 
 export const run = async (context: Context, args: Arguments<'upgrade'>): Promise<ExitCode> => {
   const { output } = context;
   if (args.check && (args.ownServers || args.oneServer || args.certificates))
     throw new UsageError('--check changes nothing, so omit it to use --own-servers, --one-server or --certificates');
-  if (args.ownServers || args.oneServer) return changeServers(context, args.ownServers);
+  if (args.ownServers || args.oneServer) return changeServerLayout(context, args.ownServers);
   if (args.certificates) return renewCertificates(context);
   const membership = await openMembership(context);
   const { cluster } = membership.files.config;
-  if (membership.connection === undefined) return upgradeStopped(context, membership, args.check);
+  if (membership.connection === undefined) return upgradeStoppedCluster(context, membership, args.check);
   const initialReport = await findOutdated(membership, membership.connection);
   const missingServerCount = countMissingServers(membership.files, membership.present.snapshot);
   if (missingServerCount > 0)
@@ -70,7 +70,7 @@ export const run = async (context: Context, args: Arguments<'upgrade'>): Promise
     return exitCodes.failure;
   }
   const nextSteps = await upgrade(context, membership, membership.connection, initialReport);
-  const finalReport = nextSteps.length === 0 ? upToDate : await findOutdated(membership, membership.connection);
+  const finalReport = nextSteps.length === 0 ? emptyOutdatedReport : await findOutdated(membership, membership.connection);
   output.result({ cluster, ...finalReport, next: nextSteps }, () =>
     nextSteps.length === 0 ? upToDateText(cluster) : ['Next:', ...nextSteps.map((line) => `  ${line}`)].join('\n'),
   );
@@ -119,10 +119,10 @@ const upgrade = async (
 ): Promise<readonly string[]> => {
   const { files, present: currentMembership } = membership;
   const { clock, output } = context;
-  const isRenewed =
+  const arePermissionsRenewed =
     forbiddenRequests.length > 0 &&
     (await renewPermissions({ bus: connection.bus, clock }, files, currentMembership.snapshot));
-  if (isRenewed) output.message('The nats-server permissions were updated.');
+  if (arePermissionsRenewed) output.message('The nats-server permissions were updated.');
   const { earlier: outdatedNodes, forbidden: stillForbidden } = await findOutdated(membership, connection);
   if (outdatedNodes.includes('host')) return restartInstructions(context, files.dir, { isRunning: true });
   return [
@@ -161,12 +161,12 @@ const nodeInstructions = (names: readonly string[]): readonly string[] => [
  * Upgrades a stopped cluster by rewriting `nats.conf`, which a manually started server uses. All other files are
  * updated at startup.
  */
-const upgradeStopped = async (
+const upgradeStoppedCluster = async (
   context: Context,
   { files, present: currentMembership }: Membership,
   isCheckOnly: boolean,
 ): Promise<ExitCode> => {
-  const outdatedFiles = singleServerDrafts(files, currentMembership.snapshot).filter(
+  const outdatedFiles = prepareSingleServerFiles(files, currentMembership.snapshot).filter(
     ({ file, content }) => readText(file) !== content,
   );
   const { output } = context;
@@ -174,13 +174,13 @@ const upgradeStopped = async (
   if (isCheckOnly && outdatedFiles.length > 0) {
     const command = commandFor(context, files.dir, ['upgrade']);
     output.result(
-      { cluster, ...upToDate, next: [command] },
+      { cluster, ...emptyOutdatedReport, next: [command] },
       () => `${clusterPaths(files.dir).natsConf} is out of date. Update it with: ${command}`,
     );
     return exitCodes.failure;
   }
   writeFilesAtomic(files.dir, outdatedFiles);
-  output.result({ cluster, ...upToDate, next: [] }, () =>
+  output.result({ cluster, ...emptyOutdatedReport, next: [] }, () =>
     [
       `Cluster ${cluster} is not running, or is unreachable from here.`,
       outdatedFiles.length === 0
@@ -216,7 +216,7 @@ const renewCertificates = async (context: Context): Promise<ExitCode> => {
   );
   const { members } = currentMembership.snapshot;
   const names = members.map(({ name }) => name);
-  const drafts = [...signedMembership.drafts, ...renewedCertificateDrafts(files, names, settings)];
+  const pendingFiles = [...signedMembership.drafts, ...prepareRenewedCertificateFiles(files, names, settings)];
   const renewedNames = Object.keys(settings.certificates ?? {});
   context.output.message(
     `Issued new certificates for the CA and ${renewedNames.length} servers; their keys are unchanged.`,
@@ -227,42 +227,42 @@ const renewCertificates = async (context: Context): Promise<ExitCode> => {
     context.output.message(
       `${name} keeps its old certificate; copy ${tlsFiles.keyFile} from its machine to ${nodes}/${name}/ and run this command again`,
     );
-  return confirmAndReplace(context, membership, { ...signedMembership, drafts });
+  return confirmAndApplyMembership(context, membership, { ...signedMembership, drafts: pendingFiles });
 };
 
 // ── Switching between one server and a server per validator ─────────────────
 
-const changeServers = async (context: Context, usesOwnServers: boolean): Promise<ExitCode> => {
+const changeServerLayout = async (context: Context, usesServerPerValidator: boolean): Promise<ExitCode> => {
   const { env, globals, output, random } = context;
   const { dir, record } = findCluster({ ...context, globals: { ...globals, nats: undefined } });
   const files = readClusterFiles(dir);
   const { snapshot } = readClusterMembership(files);
-  const question = usesOwnServers ? 'Give each validator a nats-server?' : 'Switch to one nats-server for all nodes?';
+  const question = usesServerPerValidator ? 'Give each validator a nats-server?' : 'Switch to one nats-server for all nodes?';
   if (!(await confirm(context, `${question} The cluster will be unavailable while it restarts.`))) {
     output.message('cancelled; nothing was changed');
     return exitCodes.failure;
   }
   const urls = splitServerUrls(globals.nats ?? (env.ISOCHRON_NATS || ''));
-  const nodes = usesOwnServers
-    ? await migrateToOwnServers(files, snapshot, urls.length === 0 ? undefined : urls, random)
+  const nodes = usesServerPerValidator
+    ? await migrateToServerPerValidator(files, snapshot, urls.length === 0 ? undefined : urls, random)
     : revertToSingleServer(files, snapshot);
   const isLocal = isLoopback(hostAndPort(readClusterFiles(dir).config.nats.url).host);
   const nextSteps = isLocal
     ? restartInstructions(context, dir, { isRunning: record !== undefined })
-    : copyInstructions(dir, nodes, usesOwnServers);
+    : copyInstructions(dir, nodes, usesServerPerValidator);
   output.result({ cluster: files.config.cluster, nodes, next: nextSteps }, () =>
     ['The files are ready. Next:', ...nextSteps.map((line) => `  ${line}`)].join('\n'),
   );
   return exitCodes.ok;
 };
 
-const copyInstructions = (dir: string, nodes: readonly string[], usesOwnServers: boolean): readonly string[] => [
+const copyInstructions = (dir: string, nodes: readonly string[], usesServerPerValidator: boolean): readonly string[] => [
   ...nodes.map(
     (name) => `copy ${clusterPaths(dir).node(name)}/ to ${name}'s machine, replacing the existing directory`,
   ),
-  usesOwnServers
+  usesServerPerValidator
     ? "open ports 4222, 5222 and 6222 on the validators' machines, or the ports derived from their URLs"
     : `start nats-server -c ${clusterPaths(dir).natsConf} on the first validator's machine`,
   'then restart all nodes, validators first; the cluster is unavailable until a majority is back',
-  ...(usesOwnServers ? ['then stop the old shared nats-server'] : []),
+  ...(usesServerPerValidator ? ['then stop the old shared nats-server'] : []),
 ];

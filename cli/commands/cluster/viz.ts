@@ -11,7 +11,7 @@ import { listApplications, tryFindCluster } from '../../../cluster/connect.ts';
 import { ClusterUnavailableError, messageOf, UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths, readClusterFiles, readNkey } from '../../../cluster/files/clusterFiles.ts';
 import { withFileErrors } from '../../../cluster/files/read.ts';
-import { allowsApplications, withServerOrApplications } from '../../../cluster/findApplications.ts';
+import { canFallBackToApplications, withServerOrApplications } from '../../../cluster/findApplications.ts';
 import { type FoundCluster, NoClusterError } from '../../../cluster/findCluster.ts';
 import { connectLocalApplications } from '../../../cluster/localApplications.ts';
 import { resolveServerLogin } from '../../../cluster/serverLogin.ts';
@@ -74,13 +74,13 @@ const showRunningActors = async (context: Context, access: AccessOptions): Promi
   try {
     return await withServerOrApplications(
       context,
-      () => showOverNats(context, access),
+      () => serveWebUiOverNats(context, access),
       async ({ hub }) => printAndWait(context, await serveStandalone(context, { getLocalHub: () => hub }, access)),
     );
   } catch (error) {
     if (role === 'operator' || !(error instanceof ClusterUnavailableError)) throw error;
     context.output.message(error.message);
-    const webUiUrl = allowsApplications(context, error)
+    const webUiUrl = canFallBackToApplications(context, error)
       ? await serveWhileAwaitingApplications(context, port)
       : await serveApplications(context, { port });
     return printAndWait(context, webUiUrl);
@@ -111,7 +111,7 @@ const serveWhileAwaitingApplications = async (context: Context, port: number | u
   return `${url}/`;
 };
 
-const showOverNats = async (context: Context, { as: role, port }: AccessOptions): Promise<ExitCode | undefined> => {
+const serveWebUiOverNats = async (context: Context, { as: role, port }: AccessOptions): Promise<ExitCode | undefined> => {
   const cluster = tryFindCluster(context);
   if (cluster instanceof NoClusterError) {
     await listApplications(context, cluster);

@@ -20,7 +20,7 @@ import { askNewPassphrase, askPassphrase } from '../../passphrase.ts';
  * Returns the context with the system key recovered from the `--deputy` files. It also decrypts a restored backup's
  * keys.
  */
-export const withDeputies = async (
+export const withRecoveredSystemKey = async (
   context: Context,
   args: Pick<Arguments<'membership'>, 'deputy'>,
 ): Promise<Context> => {
@@ -37,13 +37,13 @@ export const withDeputies = async (
 };
 
 /** Valid deputy names. They are restricted because they are also used as file names. */
-const deputyNamePattern = /^[\p{L}\p{N}][\p{L}\p{N}._-]{0,63}$/u;
+const custodianNamePattern = /^[\p{L}\p{N}][\p{L}\p{N}._-]{0,63}$/u;
 
 export const run = async (baseContext: Context, args: Arguments<'deputies'>): Promise<undefined> => {
-  const context = await withDeputies(baseContext, args);
+  const context = await withRecoveredSystemKey(baseContext, args);
   const { clock, cwd, output, random } = context;
   const { names } = args;
-  const invalidName = names.find((name, index) => !deputyNamePattern.test(name) || names.indexOf(name) < index);
+  const invalidName = names.find((name, index) => !custodianNamePattern.test(name) || names.indexOf(name) < index);
   if (invalidName !== undefined)
     throw new UsageError(`expected distinct names made of letters, digits, dots and -, got '${invalidName}'`);
   const { needed: threshold } = args;

@@ -1,7 +1,7 @@
 /** `isochron enrol <file>` enrols a fleet of devices with every validator. */
 
 import { describeCapacityProblem } from '../../../actors/identity/fleet.ts';
-import { type Asker, askVerb } from '../../../bus/requester.ts';
+import { type RequestSender, askVerb } from '../../../bus/requester.ts';
 import { callerName, connectOperator, type OperatorConnection, validatorNames } from '../../../cluster/connect.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { enrolDevicesMax } from '../../../protocol/identity/verbs.ts';
@@ -61,7 +61,7 @@ const enrolWithValidator = async ({ bus }: OperatorConnection, validator: string
   const enrolBatch = async (batch: readonly Device[]): Promise<void> => {
     try {
       if (batch.length > 0)
-        await askVerb(bus, validator, 'keys.enrol', { devices: [...batch], by: callerName() }, batchTimeout);
+        await askVerb(bus, validator, 'keys.enrol', { devices: [...batch], by: callerName() }, batchRequestOptions);
     } catch (error) {
       const mac = error instanceof IsochronError ? error.details.deviceMac : undefined;
       const remainingDevices = batch.filter(({ deviceMac }) => deviceMac !== mac);
@@ -87,7 +87,7 @@ const isTransientError = (error: IsochronError | undefined): boolean => {
 };
 
 /** The timeout for one batch, which allows the validator to compute and store a secret for each device. */
-const batchTimeout = { timeoutMs: 10_000 };
+const batchRequestOptions = { timeoutMs: 10_000 };
 
 // ── Checking the epoch length ───────────────────────────────────────────────
 
@@ -101,11 +101,11 @@ const warnIfEpochTooShort = async ({ output }: Context, { bus }: OperatorConnect
   }
 };
 
-const fleetTimeout = { timeoutMs: 1_500 };
+const fleetStatsRequestOptions = { timeoutMs: 1_500 };
 
 /** Returns each validator's fleet statistics, or undefined if it does not respond or runs 0.1. */
 const fetchFleetStats = (
-  bus: Asker,
+  bus: RequestSender,
   validators: readonly string[],
 ): Promise<readonly (VerbReply<'keys.fleet'> | undefined)[]> =>
-  Promise.all(validators.map((name) => askVerb(bus, name, 'keys.fleet', {}, fleetTimeout).catch(() => undefined)));
+  Promise.all(validators.map((name) => askVerb(bus, name, 'keys.fleet', {}, fleetStatsRequestOptions).catch(() => undefined)));

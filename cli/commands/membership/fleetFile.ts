@@ -2,8 +2,8 @@
 import { FileError } from '../../../cluster/errors.ts';
 import { readInput } from '../../../cluster/files/read.ts';
 import { formatNameList } from '../../../cluster/status/view.ts';
-import { macWithColons, readMac, senderMacProblem } from '../../../protocol/bytes.ts';
-import { wordsOf } from '../../../protocol/text.ts';
+import { macWithColons, readMac, validateSenderMac } from '../../../protocol/bytes.ts';
+import { splitWords } from '../../../protocol/text.ts';
 import type { VerbRequest } from '../../../protocol/verbs.ts';
 import type { Context } from '../../context.ts';
 
@@ -51,7 +51,7 @@ export function* parseDevices(source: string, text: string): Generator<NumberedD
   const invalidLineError = (line: number): FileError => new FileError(source, `line ${line}`, invalidLineMessage);
   for (const [index, words] of text
     .split(/\r\n?|\n/)
-    .map(wordsOf)
+    .map(splitWords)
     .entries()) {
     if (words[0]?.startsWith('#') || !words.some(looksLikeMacOrKey)) continue;
     const line = incompleteEntry?.line ?? index + 1;
@@ -76,7 +76,7 @@ const checkMac = (
   previousEntry?: NumberedDevice,
 ): void => {
   const mac = macWithColons(deviceMac);
-  const problem = senderMacProblem(deviceMac);
+  const problem = validateSenderMac(deviceMac);
   if (problem !== undefined)
     throw new FileError(source, `line ${line}`, `expected a unicast MAC address, got ${problem} ${mac}`);
   if (previousEntry === undefined || previousEntry.kexKey === kexKey) return;

@@ -4,11 +4,11 @@ import { basename, resolve } from 'node:path';
 import { commandText } from '../../../cluster/commandText.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import {
-  bootstrapExpected,
-  dnsServerExpected,
+  invalidBootstrapMessage,
+  invalidDnsServerMessage,
   dnsServerSchema,
   type NodeConfigJson,
-  natsUrlExpected,
+  invalidNatsUrlMessage,
   normalizeServerUrl,
 } from '../../../cluster/files/configSchema.ts';
 import { writeJoiningNode } from '../../../cluster/files/newNode.ts';
@@ -73,11 +73,11 @@ const buildNodeConfig = async (context: Context, args: Arguments<'join'>, dir: s
     isNkeyPublic,
     "the cluster's public system key (U…)",
   );
-  const bootstrap = validateAll(args.bootstrap, isBootstrapAddress, `--bootstrap: ${bootstrapExpected}`);
+  const bootstrap = validateAll(args.bootstrap, isBootstrapAddress, `--bootstrap: ${invalidBootstrapMessage}`);
   const dnsServers = validateAll(
     args.dnsServer,
     (text) => dnsServerSchema.safeParse(text).success,
-    `--dns-server: ${dnsServerExpected}`,
+    `--dns-server: ${invalidDnsServerMessage}`,
   );
   const servers = await resolveServers(context, bootstrap, dnsServers);
   const [url = ''] = servers;
@@ -102,16 +102,16 @@ const buildNodeConfig = async (context: Context, args: Arguments<'join'>, dir: s
   };
 };
 
-const greetingTimeoutMs = 3_000;
+const serverInfoTimeoutMs = 3_000;
 
 /**
  * Reads the cluster name from the servers' INFO greeting. It is verified later against the membership.
  * @throws UsageError
  */
 const fetchClusterName = async ({ clock }: Context, servers: readonly string[]): Promise<string> => {
-  const greetings = await Promise.all(servers.map((url) => probeServerInfo(url, clock, greetingTimeoutMs)));
-  const names = greetings.flatMap((greeting) =>
-    greeting === undefined ? [] : [greeting.cluster || greeting.server_name],
+  const serverInfos = await Promise.all(servers.map((url) => probeServerInfo(url, clock, serverInfoTimeoutMs)));
+  const names = serverInfos.flatMap((info) =>
+    info === undefined ? [] : [info.cluster || info.server_name],
   );
   const name = names.find((text) => text.startsWith('isochron-'))?.slice('isochron-'.length);
   if (name !== undefined && isName(name)) return name;
@@ -135,7 +135,7 @@ const resolveServers = async (
   if (globals.nats !== undefined)
     return globals.nats.split(',').map((text) => {
       const url = normalizeServerUrl(text);
-      if (url === undefined) throw new UsageError(`--nats: ${natsUrlExpected}, got '${text}'`);
+      if (url === undefined) throw new UsageError(`--nats: ${invalidNatsUrlMessage}, got '${text}'`);
       return url;
     });
   if (bootstrap.length === 0)

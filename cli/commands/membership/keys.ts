@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { shellQuote } from '../../../cluster/commandText.ts';
 import { FileError } from '../../../cluster/errors.ts';
-import { realDir } from '../../../cluster/files/clusterFiles.ts';
+import { resolveRealDir } from '../../../cluster/files/clusterFiles.ts';
 import { type KeyFile, listKeyFiles } from '../../../cluster/files/keyFiles.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
 import { locateCluster } from '../../../cluster/findCluster.ts';
@@ -17,7 +17,7 @@ export const run = async (context: Context): Promise<ExitCode | undefined> => {
   if (keys.length === 0) throw new FileError(dir, '', 'no cluster or node key files found');
   const width = context.output.width;
   context.output.result({ dir, keys }, (paint) =>
-    wrappedTableLines(columns, keys, { paint, width }, keyChars).join('\n'),
+    wrappedTableLines(columns, keys, { paint, width }, keyColumnWidth).join('\n'),
   );
   const problemKeys = keys.filter((key) => !key.private || key.problem !== null);
   for (const { file, mode, problem } of problemKeys) {
@@ -32,11 +32,11 @@ export const run = async (context: Context): Promise<ExitCode | undefined> => {
 /** Returns the given directory if it belongs to a node, and the cluster directory otherwise. */
 const findKeyDirectory = (context: Context): string => {
   const dir = resolve(context.cwd, context.globals.dir ?? '.');
-  return existsSync(nodePaths(dir).memberKey) ? realDir(dir) : locateCluster(context).dir;
+  return existsSync(nodePaths(dir).memberKey) ? resolveRealDir(dir) : locateCluster(context).dir;
 };
 
 /** The length of the longest public key, so that no key is truncated. */
-const keyChars = 64;
+const keyColumnWidth = 64;
 
 const columns = [
   { title: 'FILE', text: ({ file }: KeyFile) => file },

@@ -46,7 +46,7 @@ export const applyDeputyOption = async (
   context: Context,
   args: Pick<Arguments<'membership'>, 'deputy'>,
 ): Promise<Context> =>
-  args.deputy.length === 0 ? context : (await import('./deputies.ts')).withDeputies(context, args);
+  args.deputy.length === 0 ? context : (await import('./deputies.ts')).withRecoveredSystemKey(context, args);
 
 /** Warns if the membership has changed since the last backup. It prints nothing if there has never been a backup. */
 const warnIfBackupOutdated = (context: Context): void => {
@@ -112,9 +112,9 @@ const expiryWarningDays = 30n;
 const renewHint = (expiresAtNs: bigint, nowMs: number): readonly string[] => {
   const remainingNs = expiresAtNs - BigInt(Math.floor(nowMs)) * 1_000_000n;
   if (remainingNs >= expiryWarningDays * nsPerDay) return [];
-  const expiry = remainingNs > 0n ? 'expires soon' : 'has expired';
+  const expiryText = remainingNs > 0n ? 'expires soon' : 'has expired';
   return [
-    `The administrator authorisation ${expiry}; renew it with keys/system.nk: ${commandText(['membership', 'renew'])}`,
+    `The administrator authorisation ${expiryText}; renew it with keys/system.nk: ${commandText(['membership', 'renew'])}`,
   ];
 };
 
@@ -183,14 +183,14 @@ const colours = { healthy: 'green', degraded: 'yellow', unconfigured: 'red', sil
 /** Formats the majority view and any dissenting observers: `unreachable (validator-2 sees it as online)`. */
 const presenceText = ({ seen: presence }: MemberRow): string => {
   if (presence === undefined) return '-';
-  const dissenters = Object.entries(presence.seenBy).filter(
+  const disagreeingObservers = Object.entries(presence.seenBy).filter(
     ([, state]) => state !== presence.state && state !== 'unknown',
   );
-  const dissent = dissenters
+  const minorityViewText = disagreeingObservers
     .map(([observer, state]) => `${plain(observer)} sees it as ${presenceLabels[state]}`)
     .join(', ');
-  const majority = presenceLabels[presence.state];
-  return dissent === '' ? majority : `${majority} (${dissent})`;
+  const majorityStateLabel = presenceLabels[presence.state];
+  return minorityViewText === '' ? majorityStateLabel : `${majorityStateLabel} (${minorityViewText})`;
 };
 
 const statusColumns: readonly TableColumn<MemberRow>[] = [

@@ -13,7 +13,7 @@ import { commandText } from '../../../cluster/commandText.ts';
 import { FileError, UsageError } from '../../../cluster/errors.ts';
 import { type ClusterFiles, clusterPaths, readMembership } from '../../../cluster/files/clusterFiles.ts';
 import { normalizeServerUrl } from '../../../cluster/files/configSchema.ts';
-import { loadOrGenerateKeys, newNodeDrafts } from '../../../cluster/files/newNode.ts';
+import { loadOrGenerateKeys, prepareNewNodeFiles } from '../../../cluster/files/newNode.ts';
 import type { Administrator, LoginKeys } from '../../../cluster/files/nextMembership.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
 import { planNewServer } from '../../../cluster/files/servers/newServer.ts';
@@ -28,7 +28,7 @@ import { toPublicMember } from '../../../protocol/material.ts';
 import { envelopeSchema } from '../../../protocol/membership/envelope.ts';
 import { decodeJoinRequest, isJoinRequest } from '../../../protocol/membership/joinRequest.ts';
 import {
-  assertBuiltOn,
+  assertExtendsSnapshot,
   isSuccessor,
   withMember,
   withoutMember,
@@ -42,7 +42,7 @@ import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { parseMacOption } from '../../manifest/values.ts';
 import {
   checkedSigningTime,
-  confirmAndReplace,
+  confirmAndApplyMembership,
   findOutdatedNodes,
   loadAdministrator,
   rejectIfOutdated,
@@ -92,7 +92,7 @@ const addFromJoinRequest = (context: Context, membership: Membership, admin: Adm
   if (member.role === 'validator') throw new UsageError(`a validator needs a share of the token key: ${advice}`);
   const { snapshot } = membership.present;
   assertNameAvailable(member.name, snapshot);
-  return confirmAndReplace(context, membership, signChange(context, membership, admin, withMember(snapshot, member)));
+  return confirmAndApplyMembership(context, membership, signChange(context, membership, admin, withMember(snapshot, member)));
 };
 
 /**
@@ -124,9 +124,9 @@ const addWithNewKeys = async (context: Context, membership: Membership, admin: A
   const copyInstruction = `copy ${dir}/ to ${name}'s machine and start it there: sudo systemctl enable --now isochron@${name}, or isochron node ${name}`;
   const signers = tokenKey && { threshold: tokenKey.threshold, validators: tokenKey.shares.size };
   const thresholdHint = signers && thresholdAdvice(signers, (words) => commandFor(context, files.dir, words));
-  return confirmAndReplace(context, membership, {
+  return confirmAndApplyMembership(context, membership, {
     ...nextMembership,
-    drafts: [...nextMembership.drafts, ...newNodeDrafts(files, node, server)],
+    drafts: [...nextMembership.drafts, ...prepareNewNodeFiles(files, node, server)],
     next: [
       ...(isRemote ? [copyInstruction] : []),
       ...(thresholdHint === undefined ? [] : [`once ${name} is running: ${thresholdHint}`]),
@@ -173,14 +173,14 @@ const removeOrRevoke = async (
   const fields = (isRevoked ? withRevokedMember : withoutMember)(currentMembership.snapshot, name);
   const admin = loadAdministrator(context, args, membership);
   if (currentMembership.snapshot.members.every((member) => member.name !== name || member.role !== 'validator'))
-    return confirmAndReplace(context, membership, signChange(context, membership, admin, fields));
+    return confirmAndApplyMembership(context, membership, signChange(context, membership, admin, fields));
   // A departing validator still has its token key share, so the others need a new key.
   const outdatedNodes = (await findOutdatedNodes(membership, 'routes')).filter(
     (node) => node !== 'host' && node !== name,
   );
   if (outdatedNodes.length > 0) {
     const followUp = `${outdatedNodes.join(', ')}: restart with this version, then rotate the secrets that ${name} knows with ${commandText(['mat', 'redeal', files.dir])}`;
-    return confirmAndReplace(context, membership, {
+    return confirmAndApplyMembership(context, membership, {
       ...signChange(context, membership, admin, fields),
       next: [followUp],
     });
@@ -194,7 +194,7 @@ const removeOrRevoke = async (
   const { servers, url } = files.config.nats;
   const knowsRouteSecret = !disconnectsImmediately && servers !== undefined && !isLoopback(hostAndPort(url).host);
   const nextSteps = knowsRouteSecret ? [routeSecretHint(name, files.dir)] : [];
-  return confirmAndReplace(context, membership, { ...signedMembership, next: nextSteps });
+  return confirmAndApplyMembership(context, membership, { ...signedMembership, next: nextSteps });
 };
 
 const hasJetStream = ({ config }: ClusterFiles, name: string): boolean =>
@@ -225,11 +225,11 @@ const pushSignedMembership = async (context: Context, args: Arguments<'membershi
   const membership = await openMembership(context);
   const { files, present: currentMembership } = membership;
   const nextMembership = readMembership(file, files.config, checkedSigningTime(context, membership));
-  assertBuiltOn(nextMembership.snapshot, currentMembership.snapshot);
+  assertExtendsSnapshot(nextMembership.snapshot, currentMembership.snapshot);
   // `isSuccessor` is called because it throws for a conflicting membership. Its result is ignored, because pushing the
   // current membership again is allowed.
   isSuccessor(nextMembership.snapshot, currentMembership.snapshot);
-  return confirmAndReplace(context, membership, {
+  return confirmAndApplyMembership(context, membership, {
     ...nextMembership,
     envelope: envelopeSchema.parse(nextMembership.envelope),
     drafts: [],
@@ -247,7 +247,7 @@ const renew = async (context: Context, args: Arguments<'membership'>): Promise<E
   const { files, present: currentMembership } = membership;
   const expiresAtNs = effectiveExpiryNs(currentMembership.snapshot);
   if (effectiveExpiryNs(nextMembership.snapshot) > expiresAtNs)
-    return confirmAndReplace(context, membership, nextMembership);
+    return confirmAndApplyMembership(context, membership, nextMembership);
   const unchangedText = `the membership still expires on ${new Date(Number(expiresAtNs / nsPerMs)).toISOString().slice(0, 10)}, and nothing was signed`;
   const systemKeyFile = clusterPaths(files.dir).key('system');
   if (!existsSync(systemKeyFile))
@@ -278,11 +278,11 @@ const generateLoginKeys = async (
 };
 
 /** Rotates the operator and viewer keys. The servers then reject the old ones. */
-const rotateLogins = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
+const rotateCredentials = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
   const admin = loadAdministrator(context, args, membership);
   const userKeys = await generateLoginKeys(context, membership, 'logins');
-  return confirmAndReplace(context, membership, signChange(context, membership, admin, {}, { people: userKeys }));
+  return confirmAndApplyMembership(context, membership, signChange(context, membership, admin, {}, { people: userKeys }));
 };
 
 /**
@@ -293,13 +293,13 @@ const rotateLogins = async (context: Context, args: Arguments<'membership'>): Pr
 const handOverCluster = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
   const { files, present: currentMembership } = membership;
-  const earlierFile = args.operand;
+  const rollbackMembershipFile = args.operand;
   const userKeys = await generateLoginKeys(context, membership, 'routes');
   const admin = generateNkey((length) => context.random.bytes(length));
   const { members, revoked = [] } =
-    earlierFile === undefined
+    rollbackMembershipFile === undefined
       ? currentMembership.snapshot
-      : readMembership(resolve(context.cwd, earlierFile), files.config).snapshot;
+      : readMembership(resolve(context.cwd, rollbackMembershipFile), files.config).snapshot;
   const tokenKey = await dealShares(membership, members, context.random);
   const change = { members, revoked: revoked.slice(-revokedKeysMax) };
   const nextMembership = signChange(context, membership, admin, change, {
@@ -307,12 +307,12 @@ const handOverCluster = async (context: Context, args: Arguments<'membership'>):
     people: userKeys,
     tokenKey,
   });
-  const adminKeyDraft = secretFile(clusterPaths(files.dir).key('admin'), `${admin.seed}\n`);
-  const code = await confirmAndReplace(context, membership, {
+  const adminKeyFile = secretFile(clusterPaths(files.dir).key('admin'), `${admin.seed}\n`);
+  const code = await confirmAndApplyMembership(context, membership, {
     ...nextMembership,
-    drafts: [adminKeyDraft, ...nextMembership.drafts],
+    drafts: [adminKeyFile, ...nextMembership.drafts],
   });
-  if (code === exitCodes.ok && membership.connection !== undefined) await warnAboutHolders(context);
+  if (code === exitCodes.ok && membership.connection !== undefined) await warnAboutStaleHolderSignatures(context);
   return code;
 };
 
@@ -320,7 +320,7 @@ const handOverCluster = async (context: Context, args: Arguments<'membership'>):
 const revokedKeysMax = 2_000;
 
 /** Warns about holder keys that need a new signature, because a former administrator could have signed a forged one. */
-const warnAboutHolders = async (context: Context): Promise<void> => {
+const warnAboutStaleHolderSignatures = async (context: Context): Promise<void> => {
   const { holdersToConfirm } = await import('../../delivery/status.ts');
   // The hand-over has already succeeded, so if the holders cannot be listed, the warning just omits their names.
   const names = await holdersToConfirm(context).catch(() => undefined);
@@ -337,6 +337,6 @@ export const changeActions = {
   revoke: revokeMember,
   push: pushSignedMembership,
   renew,
-  'new-logins': rotateLogins,
+  'new-logins': rotateCredentials,
   'hand-over': handOverCluster,
 };

@@ -23,7 +23,7 @@ export const redeal = async (context: Context, args: Arguments<'mat'>): Promise<
   const membership = await openMembership(clusterContext);
   await rejectIfOutdated(membership, 'routes');
   const redealOptions = { ...membership, nowMs: checkedSigningTime(context, membership), threshold: args.threshold };
-  const { next: nextMembership, redealt: redealResult } = await redealCluster(redealOptions, random);
+  const { next: nextMembership, result: redealResult } = await redealCluster(redealOptions, random);
   if (!(await confirm(context, `Create a new group key for ${dir}?`))) {
     output.message('cancelled; nothing was changed');
     return exitCodes.failure;

@@ -6,24 +6,24 @@ import { commandText } from '../../../cluster/commandText.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths } from '../../../cluster/files/clusterFiles.ts';
 import { type ClusterConfigJson, normalizeServerUrl } from '../../../cluster/files/configSchema.ts';
-import { formerKeyDrafts, loadOrGenerateKeys, newNodeDrafts } from '../../../cluster/files/newNode.ts';
+import { preparePreviousKeyFiles, loadOrGenerateKeys, prepareNewNodeFiles } from '../../../cluster/files/newNode.ts';
 import { tlsFiles } from '../../../cluster/files/nodeFiles.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
-import { movedServerDrafts } from '../../../cluster/files/servers/movedServer.ts';
+import { prepareMovedServerFiles } from '../../../cluster/files/servers/movedServer.ts';
 import { type NewServer, planNewServer } from '../../../cluster/files/servers/newServer.ts';
 import { readServerFile } from '../../../cluster/files/servers/serverFile.ts';
 import { planServer } from '../../../cluster/files/servers/serverPlan.ts';
 import { dealShares } from '../../../cluster/files/tokenKey.ts';
-import type { FileDraft } from '../../../cluster/files/write.ts';
+import type { PendingFile } from '../../../cluster/files/write.ts';
 import { type Membership, openMembership } from '../../../cluster/membership/members.ts';
 import { toPublicMember } from '../../../protocol/material.ts';
-import { memberNamed, withUpdatedMember } from '../../../protocol/membership/successor.ts';
+import { getMemberByName, withUpdatedMember } from '../../../protocol/membership/successor.ts';
 import type { Member } from '../../../protocol/membership/types.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import type { ExitCode } from '../../exitCodes.ts';
 import {
-  confirmAndReplace,
+  confirmAndApplyMembership,
   loadAdministrator,
   type MembershipChange,
   rejectIfOutdated,
@@ -39,7 +39,7 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
   const { files, present: currentMembership } = membership;
   const { snapshot } = currentMembership;
   const admin = loadAdministrator(context, args, membership);
-  const member = memberNamed(snapshot, args.node);
+  const member = getMemberByName(snapshot, args.node);
   const { addresses, mac, name, role } = member;
   if (role === 'client') throw new UsageError(`${name} is a client application, not a node`);
   const isRevoked = args.revoke;
@@ -54,12 +54,12 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
       : undefined;
   const signedMembership = signChange(context, membership, admin, change, { tokenKey });
   const node = { ...nodeKeys, groupShare: tokenKey?.shares.get(name) };
-  const formerDrafts = formerKeyDrafts(files, node, context.clock.now());
-  const drafts = [...signedMembership.drafts, ...newNodeDrafts(files, node, relocation?.server), ...formerDrafts];
+  const previousKeyFiles = preparePreviousKeyFiles(files, node, context.clock.now());
+  const pendingFiles = [...signedMembership.drafts, ...prepareNewNodeFiles(files, node, relocation?.server), ...previousKeyFiles];
   const dir = clusterPaths(files.dir).node(name);
-  return confirmAndReplace(context, membership, {
+  return confirmAndApplyMembership(context, membership, {
     ...signedMembership,
-    drafts: [...drafts, ...(relocation?.drafts(drafts) ?? [])],
+    drafts: [...pendingFiles, ...(relocation?.drafts(pendingFiles) ?? [])],
     ...nextSteps(
       membership,
       name,
@@ -73,9 +73,9 @@ export const moveServer = async (context: Context, args: Arguments<'move'>): Pro
   const membership = await openMembership(context);
   const { files, present: currentMembership } = membership;
   const admin = loadAdministrator(context, args, membership);
-  const member = memberNamed(currentMembership.snapshot, args.node);
+  const member = getMemberByName(currentMembership.snapshot, args.node);
   const relocation = await relocateServer(context, membership, member, args.address);
-  if (relocation === undefined) throw new UsageError(explainUnmovable(member, files.config));
+  if (relocation === undefined) throw new UsageError(explainMissingServer(member, files.config));
   const { addresses } = relocation.server;
   const signedMembership = signChange(
     context,
@@ -84,10 +84,10 @@ export const moveServer = async (context: Context, args: Arguments<'move'>): Pro
     withUpdatedMember(currentMembership.snapshot, { ...member, addresses }),
   );
   const dir = clusterPaths(files.dir).node(member.name);
-  const drafts = [...signedMembership.drafts, ...relocation.server.drafts];
-  return confirmAndReplace(context, membership, {
+  const pendingFiles = [...signedMembership.drafts, ...relocation.server.drafts];
+  return confirmAndApplyMembership(context, membership, {
     ...signedMembership,
-    drafts: [...drafts, ...relocation.drafts(drafts)],
+    drafts: [...pendingFiles, ...relocation.drafts(pendingFiles)],
     ...nextSteps(
       membership,
       member.name,
@@ -96,7 +96,7 @@ export const moveServer = async (context: Context, args: Arguments<'move'>): Pro
   });
 };
 
-const explainUnmovable = ({ name, role }: Member, { nats }: ClusterConfigJson): string =>
+const explainMissingServer = ({ name, role }: Member, { nats }: ClusterConfigJson): string =>
   role === 'validator' && nats.servers === undefined
     ? `all nodes in this cluster share one nats-server at ${nats.url}: change that URL in isochron.json here and in each node directory`
     : `${name} has no nats-server, so it has no address to change: copy its directory to the new machine and start it there`;
@@ -104,10 +104,10 @@ const explainUnmovable = ({ name, role }: Member, { nats }: ClusterConfigJson): 
 interface ServerRelocation {
   readonly server: NewServer;
   /**
-   * Returns the files that mention the old address, rewritten with the new one. `pendingDrafts` are the unwritten file
+   * Returns the files that mention the old address, rewritten with the new one. `pendingFiles` are the unwritten file
    * changes to build on.
    */
-  readonly drafts: (pendingDrafts: readonly FileDraft[]) => readonly FileDraft[];
+  readonly drafts: (pendingFiles: readonly PendingFile[]) => readonly PendingFile[];
 }
 
 /**
@@ -133,8 +133,8 @@ const relocateServer = async (
   const endpoints = [planServer(currentServer.url, file), planServer(url)] as const;
   return {
     server,
-    drafts: (pendingDrafts) =>
-      url === currentServer.url ? [] : movedServerDrafts(files, name, endpoints, pendingDrafts),
+    drafts: (pendingFiles) =>
+      url === currentServer.url ? [] : prepareMovedServerFiles(files, name, endpoints, pendingFiles),
   };
 };
 

@@ -41,7 +41,7 @@ export const rejectIfOutdated = async (membership: Membership, changedField: Ext
   const outdatedNodes = await findOutdatedNodes(membership, changedField);
   if (outdatedNodes.length === 0) return;
   throw new UsageError(
-    `${outdatedNodes.join(', ')}: restart with this version first; an earlier version ${incompatibilities[changedField]}`,
+    `${outdatedNodes.join(', ')}: restart with this version first; an earlier version ${incompatibilityTextByField[changedField]}`,
   );
 };
 
@@ -49,7 +49,7 @@ export const rejectIfOutdated = async (membership: Membership, changedField: Ext
  * What goes wrong if a node ignores each field. Nodes support `logins` and `token_shares` since 0.3, and `routes` since
  * 0.4.
  */
-const incompatibilities: Readonly<Record<ExtensionField, string>> = {
+const incompatibilityTextByField: Readonly<Record<ExtensionField, string>> = {
   logins: 'would not accept the new operator and viewer keys',
   token_shares: 'would not find its new share of the token key',
   routes: 'would not find the new nats-server route secret',
@@ -142,7 +142,7 @@ const recoveryLines = (context: Context, dir: string, before: Snapshot, after: S
 };
 
 /** Shows the difference, asks for confirmation, writes the files and sends the membership to all nodes. */
-export const confirmAndReplace = async (
+export const confirmAndApplyMembership = async (
   context: Context,
   membership: Membership,
   change: MembershipChange,
@@ -158,7 +158,7 @@ export const confirmAndReplace = async (
     output.message('cancelled; nothing was changed');
     return exitCodes.failure;
   }
-  const { hasHost, hasOldServer, nodes: pushResults } = await replaceMembership(context, membership, change);
+  const { hasHost, needsManualServerReload, nodes: pushResults } = await replaceMembership(context, membership, change);
   const names = {
     added: difference.added.map(({ name }) => name),
     removed: difference.removed.map(({ name }) => name),
@@ -177,7 +177,7 @@ export const confirmAndReplace = async (
         ...pushResultLines(reportedResults, isRunning),
         ...(change.notes ?? []),
         ...nextStepLines(
-          { ...change, next: [...(change.next ?? []), ...(hasOldServer ? [serverHint(files.dir)] : [])] },
+          { ...change, next: [...(change.next ?? []), ...(needsManualServerReload ? [serverHint(files.dir)] : [])] },
           hasHost,
         ).map((line) => output.rewriteCommands(line)),
         ...recoveryLines(context, files.dir, currentMembership.snapshot, change.snapshot),

@@ -11,7 +11,7 @@ import { FileError } from '../../errors.ts';
 import { type ClusterFiles, clusterPaths } from '../clusterFiles.ts';
 import { nodePaths } from '../nodeFiles.ts';
 import { readText } from '../read.ts';
-import { type FileDraft, readableFile, secretFile, writeFilesAtomic } from '../write.ts';
+import { type PendingFile, readableFile, secretFile, writeFilesAtomic } from '../write.ts';
 import { hostAndPort } from './addresses.ts';
 import {
   type Authority,
@@ -33,12 +33,12 @@ interface Server {
  * Prepares the certificates for a new cluster or a new set of servers.
  * @param nodes all nodes, because each must trust the servers
  */
-export const certificateDrafts = (
+export const prepareCertificateFiles = (
   dir: string,
   authority: Authority,
   servers: readonly Server[],
   nodes: readonly string[],
-): readonly FileDraft[] => {
+): readonly PendingFile[] => {
   const { authority: file, authorityKey, node } = clusterPaths(dir);
   const hosts = servers.map(({ url }) => hostAndPort(url).host);
   return [
@@ -56,7 +56,7 @@ const issueServerCertificate = (
   authority: Authority,
   name: string,
   hosts: readonly string[],
-): readonly FileDraft[] => {
+): readonly PendingFile[] => {
   const { tls } = nodePaths(clusterPaths(dir).node(name));
   const { cert, key } = authority.issue(...hosts);
   return [readableFile(tls('certFile'), cert), secretFile(tls('keyFile'), key)];
@@ -69,7 +69,7 @@ const issueServerCertificate = (
 export const issueAddedServerCertificate = (
   { config, dir }: ClusterFiles,
   { name, url }: Server,
-): readonly FileDraft[] => {
+): readonly PendingFile[] => {
   const hosts = (config.nats.servers ?? []).map((serverUrl) => hostAndPort(serverUrl).host);
   return issueServerCertificate(
     dir,
@@ -114,13 +114,13 @@ export const reissueCertificates = (files: ClusterFiles): Pick<Required<Settings
 };
 
 /** Prepares the renewed certificates in the cluster directory, for nodes that are copied from there. */
-export const renewedCertificateDrafts = (
+export const prepareRenewedCertificateFiles = (
   { dir }: ClusterFiles,
   nodes: readonly string[],
   certificateSettings: Pick<Required<Settings>, 'ca' | 'certificates'>,
-): readonly FileDraft[] => [
+): readonly PendingFile[] => [
   readableFile(clusterPaths(dir).authority, certificateSettings.ca ?? ''),
-  ...nodes.flatMap((name) => nodeCertificateDrafts(clusterPaths(dir).node(name), name, certificateSettings)),
+  ...nodes.flatMap((name) => prepareNodeCertificateFiles(clusterPaths(dir).node(name), name, certificateSettings)),
 ];
 
 /**
@@ -129,16 +129,16 @@ export const renewedCertificateDrafts = (
  * @throws FileError; a system error if the disk is full
  */
 export const installCertificates = (dir: string, name: string, settings: Partial<Settings> | undefined): boolean => {
-  const drafts = settings?.certificates === undefined ? [] : nodeCertificateDrafts(dir, name, settings);
-  if (drafts.length > 0) writeFilesAtomic(dir, drafts);
-  return drafts.length > 0;
+  const pendingFiles = settings?.certificates === undefined ? [] : prepareNodeCertificateFiles(dir, name, settings);
+  if (pendingFiles.length > 0) writeFilesAtomic(dir, pendingFiles);
+  return pendingFiles.length > 0;
 };
 
-const nodeCertificateDrafts = (
+const prepareNodeCertificateFiles = (
   dir: string,
   name: string,
   { ca, certificates }: Partial<Settings>,
-): readonly FileDraft[] => {
+): readonly PendingFile[] => {
   const { tls } = nodePaths(dir);
   const ownCertificate = certificates?.[name];
   const shouldReplace = (newPem: string | undefined, file: string): newPem is string => {

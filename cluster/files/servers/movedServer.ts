@@ -6,7 +6,7 @@ import { decodeAdminBundle, encodeAdminBundle } from '../../../protocol/membersh
 import { type ClusterFiles, clusterPaths } from '../clusterFiles.ts';
 import { nodePaths } from '../nodeFiles.ts';
 import { readText, withFileErrors } from '../read.ts';
-import { type FileDraft, readableFile, secretFile } from '../write.ts';
+import { type PendingFile, readableFile, secretFile } from '../write.ts';
 import { hostAndPort } from './addresses.ts';
 import { serverFilePath } from './serverFile.ts';
 import { type PlannedServer, serverMultiaddrs } from './serverPlan.ts';
@@ -38,14 +38,14 @@ const createAddressReplacer = (from: PlannedServer, to: PlannedServer): ((text: 
 /**
  * Prepares new contents for every file that contains the server's old address.
  * @param name the validator whose server has moved; its own `server.json` is written elsewhere
- * @param otherDrafts drafts that are written together with these and may contain a newer admin bundle
+ * @param otherPendingFiles drafts that are written together with these and may contain a newer admin bundle
  */
-export const movedServerDrafts = (
+export const prepareMovedServerFiles = (
   { config: { nats }, dir }: ClusterFiles,
   name: string,
   [from, to]: readonly [PlannedServer, PlannedServer],
-  otherDrafts: readonly FileDraft[],
-): readonly FileDraft[] => {
+  otherPendingFiles: readonly PendingFile[],
+): readonly PendingFile[] => {
   const { adminBundle, config, dns, node, nodes } = clusterPaths(dir);
   const replaceAddresses = createAddressReplacer(from, to);
   // The cluster's `isochron.json` holds only the first server's WebSocket port, so it changes only if that server
@@ -57,16 +57,16 @@ export const movedServerDrafts = (
   const names = readdirSync(nodes);
   const publicFiles = [config, dns, ...names.map((nodeName) => nodePaths(node(nodeName)).config)];
   const secretFiles = names.filter((nodeName) => nodeName !== name).map((nodeName) => serverFilePath(node(nodeName)));
-  const rewriteAs = (createDraft: typeof secretFile) => (file: string) => {
+  const createFileRewriter = (createPendingFile: typeof secretFile) => (file: string) => {
     const text = existsSync(file) ? readText(file) : '';
     const newText = file === config ? replaceAddressesAndPort(text) : replaceAddresses(text);
-    return newText === text ? [] : [createDraft(file, newText)];
+    return newText === text ? [] : [createPendingFile(file, newText)];
   };
   const bundle =
-    otherDrafts.find(({ file }) => file === adminBundle)?.content ?? (existsSync(adminBundle) && readText(adminBundle));
+    otherPendingFiles.find(({ file }) => file === adminBundle)?.content ?? (existsSync(adminBundle) && readText(adminBundle));
   return [
-    ...publicFiles.flatMap(rewriteAs(readableFile)),
-    ...secretFiles.flatMap(rewriteAs(secretFile)),
+    ...publicFiles.flatMap(createFileRewriter(readableFile)),
+    ...secretFiles.flatMap(createFileRewriter(secretFile)),
     ...(bundle === false
       ? []
       : [secretFile(adminBundle, `${rewriteBundleAddresses(adminBundle, String(bundle), replaceAddresses)}\n`)]),

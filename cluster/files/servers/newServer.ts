@@ -11,17 +11,17 @@ import { findFreeServerPort, serversMax } from '../../host/servers/ports.ts';
 import { type ClusterFiles, clusterPaths } from '../clusterFiles.ts';
 import type { NodeConfigJson } from '../configSchema.ts';
 import { nodePaths, tlsFiles } from '../nodeFiles.ts';
-import type { FileDraft } from '../write.ts';
+import type { PendingFile } from '../write.ts';
 import { hostAndPort } from './addresses.ts';
 import { issueAddedServerCertificate } from './certificateFiles.ts';
-import { initialValidatorNames, type KnownServer, listServers, type ServerJson, serverDraft } from './serverFile.ts';
+import { initialValidatorNames, type KnownServer, listServers, type ServerJson, prepareServerFile } from './serverFile.ts';
 import { planServer, serverJson, serverMultiaddrs } from './serverPlan.ts';
 
 export interface NewServer {
   readonly url: string;
   readonly addresses: readonly string[];
   readonly tls: NodeConfigJson['nats']['tls'];
-  readonly drafts: readonly FileDraft[];
+  readonly drafts: readonly PendingFile[];
 }
 
 /**
@@ -56,12 +56,12 @@ export const planNewServer = async (
   const { logins, routes } = initialServer.file;
   const peerRoutes = previousFile?.routes.others ?? chooseRoutes(name, initialServer);
   const file = serverJson(plan, { logins, secret: routes.secret }, peerRoutes);
-  const { drafts, tls } = prepareCertificate(files, name, url, previousFile?.url === url);
+  const { drafts: certificateFiles, tls } = prepareCertificate(files, name, url, previousFile?.url === url);
   return {
     url,
     addresses: serverMultiaddrs(plan),
     tls,
-    drafts: [...drafts, serverDraft(clusterPaths(dir).node(name), file)],
+    drafts: [...certificateFiles, prepareServerFile(clusterPaths(dir).node(name), file)],
   };
 };
 

@@ -23,11 +23,11 @@ import type { Parameters } from '../../../protocol/parameters.ts';
 import { type ClusterFiles, clusterPaths, resolveTlsFiles } from '../clusterFiles.ts';
 import { type ClusterConfigJson, type NodeConfigJson, natsUrlSchema, port, publicKeySchema } from '../configSchema.ts';
 import { parseJsonText, readValidatedJson, validateFileJson } from '../read.ts';
-import { type FileDraft, jsonText, secretFile } from '../write.ts';
+import { type PendingFile, jsonText, secretFile } from '../write.ts';
 import { defaultRoutePort, hostAndPort, resolveListenAddress } from './addresses.ts';
 
-const secretExpected = 'expected 64 hexadecimal digits';
-const addressExpected = 'expected host:port';
+const invalidSecretMessage = 'expected 64 hexadecimal digits';
+const invalidAddressMessage = 'expected host:port';
 
 const serverSchema = z.strictObject({
   url: natsUrlSchema,
@@ -35,9 +35,9 @@ const serverSchema = z.strictObject({
   /** The connections between the servers. `secret` authenticates them, and is the same in every validator's file. */
   routes: z.strictObject({
     port,
-    secret: z.string(secretExpected).regex(/^[0-9a-f]{64}$/, secretExpected),
+    secret: z.string(invalidSecretMessage).regex(/^[0-9a-f]{64}$/, invalidSecretMessage),
     /** The route addresses of the other servers. */
-    others: z.array(z.string(addressExpected).regex(/^\S+:\d{1,5}$/, addressExpected)),
+    others: z.array(z.string(invalidAddressMessage).regex(/^\S+:\d{1,5}$/, invalidAddressMessage)),
   }),
   logins: z.strictObject({ host: publicKeySchema, operator: publicKeySchema, viewer: publicKeySchema }),
 });
@@ -58,7 +58,7 @@ export const readServerFile = (nodeDir: string): ServerJson | undefined => {
 export const parseServerFile = (file: string, text: string): ServerJson =>
   validateFileJson(file, parseJsonText(file, text), serverSchema);
 
-export const serverDraft = (nodeDir: string, server: ServerJson): FileDraft =>
+export const prepareServerFile = (nodeDir: string, server: ServerJson): PendingFile =>
   secretFile(serverFilePath(nodeDir), jsonText(server));
 
 /** The member fields needed to create its NATS users. */
@@ -101,7 +101,7 @@ interface NonMemberKeys extends Readonly<Record<keyof Logins, string | undefined
 }
 
 /** The membership fields that determine who may connect to a server. */
-export type AccessMembership = Pick<Snapshot, 'logins' | 'revoked'> & {
+export type AccessControlFields = Pick<Snapshot, 'logins' | 'revoked'> & {
   readonly members: readonly MemberCredentials[];
 };
 
@@ -110,7 +110,7 @@ export type AccessMembership = Pick<Snapshot, 'logins' | 'revoked'> & {
  * been rotated, they come from the membership.
  */
 export const serverUsers = (
-  { logins, members, revoked = [] }: AccessMembership,
+  { logins, members, revoked = [] }: AccessControlFields,
   { host, store, ...fileKeys }: NonMemberKeys,
 ): readonly ServerUser[] => [
   ...members.map(memberUser),
@@ -124,7 +124,7 @@ export const serverUsers = (
 ];
 
 /** Updates a server configuration with the users of another membership and a new route secret. */
-export const withMembership = (config: ServerConfig, membership: AccessMembership, secret?: string): ServerConfig => {
+export const withMembership = (config: ServerConfig, membership: AccessControlFields, secret?: string): ServerConfig => {
   const keysByName = Object.fromEntries(config.users.map(({ name, natsKey }) => [name, natsKey]));
   const { host = '', operator, viewer } = keysByName;
   const storeKey = config.users.find(({ name }) => name === 'host')?.storeKey;
@@ -145,7 +145,7 @@ export const withMembership = (config: ServerConfig, membership: AccessMembershi
 
 /** Returns the current route addresses of the initial servers. Those in this server's file may be outdated. */
 const currentRoutes = (
-  { members }: AccessMembership,
+  { members }: AccessControlFields,
   { others: peerRoutes, server }: Pick<Routes, 'others' | 'server'>,
 ): string[] => {
   const names = initialValidatorNames(peerRoutes.length + 1);
@@ -169,9 +169,9 @@ export const initialValidatorNames = (count: number): readonly string[] =>
  */
 export const jetStreamServers = ({ name, nats }: NodeConfigJson, dir: string, reachableUrls: readonly string[]) => {
   const ownServer = readServerFile(dir);
-  const joinedLater =
+  const isAddedValidator =
     ownServer !== undefined && !initialValidatorNames(ownServer.routes.others.length + 1).includes(name);
-  const initialUrls = nats.servers?.filter((url) => !joinedLater || url !== ownServer.url) ?? [];
+  const initialUrls = nats.servers?.filter((url) => !isAddedValidator || url !== ownServer.url) ?? [];
   const preferredUrls = initialUrls.filter((url) => reachableUrls.includes(url));
   return preferredUrls.length === 0
     ? reachableUrls
@@ -182,7 +182,7 @@ type Routes = NonNullable<ServerConfig['routes']>;
 
 /** Returns the route addresses (`host:port`) of validators added later. The route ports are derived from their URLs. */
 const addedValidatorRoutes = (
-  { members }: AccessMembership,
+  { members }: AccessControlFields,
   { others: peerRoutes, server }: Pick<Routes, 'others' | 'server'>,
 ): readonly string[] => {
   const excludedNames = new Set([...initialValidatorNames(peerRoutes.length + 1), server]);
@@ -223,7 +223,7 @@ export const clusteredServerConfig = (
   options: {
     readonly cluster: string;
     readonly name: string;
-    readonly membership: AccessMembership;
+    readonly membership: AccessControlFields;
     readonly tls: ServerTls | undefined;
     /** The validator's directory. */
     readonly dir: string;

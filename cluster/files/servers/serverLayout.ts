@@ -10,14 +10,14 @@ import { FileError, UsageError } from '../../errors.ts';
 import { findFreePorts, portsPerServer, serversMax } from '../../host/servers/ports.ts';
 import { type ClusterFiles, clusterPaths, readNkey } from '../clusterFiles.ts';
 import { type ClusterConfigJson, type NodeConfigJson, nodeConfigSchema } from '../configSchema.ts';
-import { singleServerDrafts } from '../membershipFiles.ts';
+import { prepareSingleServerFiles } from '../membershipFiles.ts';
 import { nodePaths, tlsFiles } from '../nodeFiles.ts';
 import { readValidatedJson } from '../read.ts';
-import { type FileDraft, jsonText, readableFile, writeFilesAtomic } from '../write.ts';
+import { type PendingFile, jsonText, readableFile, writeFilesAtomic } from '../write.ts';
 import { defaultWebsocketPort, hostAndPort, withOwnServerFirst } from './addresses.ts';
-import { certificateDrafts } from './certificateFiles.ts';
+import { prepareCertificateFiles } from './certificateFiles.ts';
 import { createAuthority } from './certificates.ts';
-import { initialValidatorNames, type ServerJson, serverDraft, serverFilePath } from './serverFile.ts';
+import { initialValidatorNames, type ServerJson, prepareServerFile, serverFilePath } from './serverFile.ts';
 import { createServerFiles, type PlannedServer, planServer } from './serverPlan.ts';
 
 interface Server extends PlannedServer {
@@ -52,7 +52,7 @@ export const countMissingServers = (files: ClusterFiles, snapshot: Snapshot): nu
  * @returns the nodes whose files changed
  * @throws UsageError; FileError
  */
-export const migrateToOwnServers = async (
+export const migrateToServerPerValidator = async (
   files: ClusterFiles,
   snapshot: Snapshot,
   requestedUrls: readonly string[] | undefined,
@@ -81,10 +81,10 @@ export const migrateToOwnServers = async (
     ...(hasTls ? { tls: { caFile: tlsFiles.caFile } } : {}),
   };
   const changedNodes = listNodeNames(dir);
-  const drafts = changedNodes.map((name) => {
+  const nodeConfigFiles = changedNodes.map((name) => {
     const ownUrl = servers.find((server) => server.name === name)?.url;
     const tls = ownUrl === undefined ? { caFile: tlsFiles.caFile } : tlsFiles;
-    return nodeDraft(dir, name, {
+    return prepareNodeConfigUpdate(dir, name, {
       url: ownUrl ?? firstServer.url,
       servers: withOwnServerFirst(urls, ownUrl),
       ...(hasTls ? { tls } : {}),
@@ -92,11 +92,11 @@ export const migrateToOwnServers = async (
   });
   writeFilesAtomic(dir, [
     ...createServerFiles(servers, readPublicKeys(files), (length) => random.bytes(length)).map((file, index) =>
-      serverDraft(clusterPaths(dir).node(servers[index]?.name ?? ''), file),
+      prepareServerFile(clusterPaths(dir).node(servers[index]?.name ?? ''), file),
     ),
-    ...(hasTls ? certificateDrafts(dir, createAuthority(config.cluster), servers, changedNodes) : []),
-    ...drafts,
-    configDraft(files, newNatsConfig),
+    ...(hasTls ? prepareCertificateFiles(dir, createAuthority(config.cluster), servers, changedNodes) : []),
+    ...nodeConfigFiles,
+    prepareClusterConfigUpdate(files, newNatsConfig),
   ]);
   return changedNodes;
 };
@@ -171,15 +171,15 @@ export const revertToSingleServer = (files: ClusterFiles, snapshot: Snapshot): r
   };
   const newNatsConfig = { ...nats, ...(hasTls ? { tls } : {}) };
   const changedNodes = listNodeNames(dir);
-  const serverConfigDrafts = singleServerDrafts({ ...files, config: { ...config, nats: newNatsConfig } }, snapshot);
-  if (serverConfigDrafts.length === 0)
+  const serverConfigFiles = prepareSingleServerFiles({ ...files, config: { ...config, nats: newNatsConfig } }, snapshot);
+  if (serverConfigFiles.length === 0)
     throw new FileError(natsConf, '', "expected this file and the cluster's keys in the same directory");
   writeFilesAtomic(dir, [
     ...changedNodes.map((name) =>
-      nodeDraft(dir, name, { url: nats.url, ...(hasTls ? { tls: { caFile: tlsFiles.caFile } } : {}) }),
+      prepareNodeConfigUpdate(dir, name, { url: nats.url, ...(hasTls ? { tls: { caFile: tlsFiles.caFile } } : {}) }),
     ),
-    ...serverConfigDrafts,
-    configDraft(files, newNatsConfig),
+    ...serverConfigFiles,
+    prepareClusterConfigUpdate(files, newNatsConfig),
   ]);
   for (const name of changedNodes) rmSync(serverFilePath(node(name)), { force: true });
   return changedNodes;
@@ -190,10 +190,10 @@ const listNodeNames = (dir: string): readonly string[] => {
   return readdirSync(nodes).filter((name) => existsSync(nodePaths(node(name)).config));
 };
 
-const configDraft = ({ config, dir }: ClusterFiles, nats: ClusterConfigJson['nats']): FileDraft =>
+const prepareClusterConfigUpdate = ({ config, dir }: ClusterFiles, nats: ClusterConfigJson['nats']): PendingFile =>
   readableFile(clusterPaths(dir).config, jsonText({ ...config, nats }));
 
-const nodeDraft = (dir: string, name: string, nats: NodeConfigJson['nats']): FileDraft => {
+const prepareNodeConfigUpdate = (dir: string, name: string, nats: NodeConfigJson['nats']): PendingFile => {
   const { config } = nodePaths(clusterPaths(dir).node(name));
   return readableFile(config, jsonText({ ...readValidatedJson(config, nodeConfigSchema), nats }));
 };

@@ -7,7 +7,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { type ServerConfig, serverName } from '../../../bus/nats/serverConfig.ts';
-import { rankMaxOf } from '../../../protocol/membership/successor.ts';
+import { highestAssignedRank } from '../../../protocol/membership/successor.ts';
 import type { Snapshot } from '../../../protocol/membership/types.ts';
 import { type Peers, peerIdOf } from '../../../storage/jetstream/peers.ts';
 import { initialValidatorNames } from '../../files/servers/serverFile.ts';
@@ -82,7 +82,7 @@ export const listPossibleServers = (
   cluster: string,
   initialCount: number,
 ): readonly KnownServer[] => {
-  const rankMax = rankMaxOf(members);
+  const rankMax = highestAssignedRank(members);
   const suffixNumbers = Array.from({ length: sparesPerValidator * (rankMax + 1) }, (_, index) => index);
   const rejoinRanks = suffixNumbers.filter((rank) => rank > initialCount && rank <= rankMax);
   return initialValidatorNames(initialCount).flatMap((validator) => {
@@ -117,9 +117,9 @@ export const planPeerChanges = (
   const missingCount = Math.max(0, replicas - members.length);
   const spares = spareCandidates.filter(({ id }) => ids.has(id)).slice(0, missingCount);
   // Spare servers with this number or a higher one have never been used.
-  const firstUnusedNumber = sparesPerValidator * rankMaxOf(snapshot);
+  const firstUnusedSpareNumber = sparesPerValidator * highestAssignedRank(snapshot);
   const isUnusedSpare = ({ id, server, validator }: KnownServer): boolean =>
-    validator === firstValidator && !ids.has(id) && Number(/\d+$/.exec(server)) >= firstUnusedNumber;
+    validator === firstValidator && !ids.has(id) && Number(/\d+$/.exec(server)) >= firstUnusedSpareNumber;
   const runningServers = servers.filter(({ name }) => respondingNames.has(name));
   const activeValidators = new Set(runningServers.map(({ validator }) => validator));
   // A validator that was added again keeps only its running server. While it is down, all of its servers are kept.

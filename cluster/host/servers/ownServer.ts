@@ -20,7 +20,7 @@ import { messageOf } from '../../errors.ts';
 import { resolveTlsFiles } from '../../files/clusterFiles.ts';
 import { updatedServerFile } from '../../files/membershipFiles.ts';
 import type { NodeFiles } from '../../files/nodeFiles.ts';
-import { readServerFile, type ServerJson, serverDraft } from '../../files/servers/serverFile.ts';
+import { readServerFile, type ServerJson, prepareServerFile } from '../../files/servers/serverFile.ts';
 import { writeFileAtomic } from '../../files/write.ts';
 import { natsServerName } from '../../status/view.ts';
 import { hostRestartBudget } from '../hostSystem.ts';
@@ -122,7 +122,7 @@ export class OwnServer {
       isLastServer: () => false,
       bus,
       clock: this.#clock,
-      onHung: (heldMs) => log.error('process_silent', { heldMs }),
+      onHung: (unresponsiveMs) => log.error('process_silent', { heldMs: unresponsiveMs }),
     });
     const children = [program(definition)];
     return supervisor(defineSupervisor({ name: 'server', strategy: 'one_for_one', ...hostRestartBudget, children }));
@@ -191,7 +191,7 @@ export class OwnServer {
     if (isDeepStrictEqual(updatedFile, this.#serverJson)) return;
     this.#serverJson = updatedFile;
     try {
-      writeFileAtomic(serverDraft(this.#files.dir, updatedFile));
+      writeFileAtomic(prepareServerFile(this.#files.dir, updatedFile));
     } catch (error) {
       this.#log?.warn('server_file_not_stored', { reason: messageOf(error) });
     }

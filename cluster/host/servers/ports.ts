@@ -87,20 +87,20 @@ export const isPortFree = (port: number, host = '127.0.0.1'): Promise<boolean> =
   });
 
 /** Networks that are not globally reachable, from the IANA special-purpose address registry. */
-const specialAddresses = new BlockList();
-specialAddresses.addSubnet('0.0.0.0', 8);
-specialAddresses.addSubnet('10.0.0.0', 8);
-specialAddresses.addSubnet('100.64.0.0', 10);
-specialAddresses.addSubnet('127.0.0.0', 8);
-specialAddresses.addSubnet('169.254.0.0', 16);
-specialAddresses.addSubnet('172.16.0.0', 12);
-specialAddresses.addSubnet('192.0.0.0', 24);
-specialAddresses.addSubnet('192.0.2.0', 24);
-specialAddresses.addSubnet('192.168.0.0', 16);
-specialAddresses.addSubnet('198.18.0.0', 15);
-specialAddresses.addSubnet('198.51.100.0', 24);
-specialAddresses.addSubnet('203.0.113.0', 24);
-specialAddresses.addSubnet('224.0.0.0', 3);
+const nonPublicAddresses = new BlockList();
+nonPublicAddresses.addSubnet('0.0.0.0', 8);
+nonPublicAddresses.addSubnet('10.0.0.0', 8);
+nonPublicAddresses.addSubnet('100.64.0.0', 10);
+nonPublicAddresses.addSubnet('127.0.0.0', 8);
+nonPublicAddresses.addSubnet('169.254.0.0', 16);
+nonPublicAddresses.addSubnet('172.16.0.0', 12);
+nonPublicAddresses.addSubnet('192.0.0.0', 24);
+nonPublicAddresses.addSubnet('192.0.2.0', 24);
+nonPublicAddresses.addSubnet('192.168.0.0', 16);
+nonPublicAddresses.addSubnet('198.18.0.0', 15);
+nonPublicAddresses.addSubnet('198.51.100.0', 24);
+nonPublicAddresses.addSubnet('203.0.113.0', 24);
+nonPublicAddresses.addSubnet('224.0.0.0', 3);
 
 /**
  * Returns this machine's first public IPv4 address.
@@ -111,4 +111,4 @@ export const publicAddress = (
 ): string | undefined =>
   Object.values(interfaces)
     .flatMap((addresses = []) => addresses)
-    .find(({ address, family }) => family === 'IPv4' && !specialAddresses.check(address))?.address;
+    .find(({ address, family }) => family === 'IPv4' && !nonPublicAddresses.check(address))?.address;

@@ -36,7 +36,7 @@ const reloadAfterMs = 250;
  */
 const renewRoutesAfterMs = 2_000;
 /** How long a server drops its routes. The other servers retry a lost route after a second. */
-const routesDroppedMs = 2_000;
+const routeDowntimeMs = 2_000;
 /** The interval between two servers' turns, which is long enough to drop the routes and restore them. */
 const routeRenewalStaggerMs = 2_500;
 
@@ -117,7 +117,7 @@ export class ServerReloader {
   #renewRoutes(): void {
     this.#areRoutesDropped = true;
     if (!this.#reload()) return;
-    this.#nextStep.start(routesDroppedMs, () => {
+    this.#nextStep.start(routeDowntimeMs, () => {
       this.#areRoutesDropped = false;
       if (this.#reload()) this.#needsRouteRenewal = false;
     });

@@ -77,7 +77,7 @@ interface NatsProcessOptions extends LivenessOptions {
 export const defineNatsProcess = (options: NatsProcessOptions): ProgramDefinition => ({
   name: options.id,
   // The last server must keep running, because a command to start it again could not be delivered.
-  refuseStop: () => (options.isLastServer() ? serverNeededError(options.id) : undefined),
+  refuseStop: () => (options.isLastServer() ? lastServerError(options.id) : undefined),
   start: (hooks, incarnation) =>
     new SupervisedNatsServer(
       options,
@@ -86,7 +86,7 @@ export const defineNatsProcess = (options: NatsProcessOptions): ProgramDefinitio
     ),
 });
 
-const serverNeededError = (id: string): IsochronError => {
+const lastServerError = (id: string): IsochronError => {
   const reason = 'cannot be stopped on its own, because commands reach the cluster through it; use isochron down';
   return new IsochronError('SERVER_NEEDED', 403, `'${id}' ${reason}`, { details: { id } });
 };

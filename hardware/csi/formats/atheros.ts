@@ -11,7 +11,7 @@ import {
   type CaptureRecordReader,
   headerRecord,
   incompleteRecord,
-  lostSync,
+  outOfSyncRecord,
   nonCsiRecord,
   type ParsedRecord,
   readSenderMac,
@@ -79,7 +79,7 @@ export const readTenBitCsi = (
   return csi;
 };
 
-const isBetweenOneAnd = (value: number, max: number): boolean => value >= 1 && value <= max;
+const isCountInRange = (value: number, max: number): boolean => value >= 1 && value <= max;
 
 class AtherosReader implements CaptureRecordReader {
   readonly headerBytes = lengthBytes + statusBytes;
@@ -87,9 +87,9 @@ class AtherosReader implements CaptureRecordReader {
   /** Whether the log starts with a byte-order flag, which newer tools write. */
   #hasByteOrderFlag: boolean;
 
-  constructor(isLittleEndian: boolean, hasFlag: boolean) {
+  constructor(isLittleEndian: boolean, hasByteOrderFlag: boolean) {
     this.#isLittleEndian = isLittleEndian;
-    this.#hasByteOrderFlag = hasFlag;
+    this.#hasByteOrderFlag = hasByteOrderFlag;
   }
 
   isRecordStart({ view }: CaptureBytes, offset: number): boolean {
@@ -100,8 +100,8 @@ class AtherosReader implements CaptureRecordReader {
     const csiBytes = view.getUint16(statusOffset + statusFields.csiBytes, this.#isLittleEndian);
     const isCsi =
       (tones === 56 || tones === 114) &&
-      isBetweenOneAnd(receivers, chainsMax) &&
-      isBetweenOneAnd(transmitters, chainsMax) &&
+      isCountInRange(receivers, chainsMax) &&
+      isCountInRange(transmitters, chainsMax) &&
       csiBytes === atherosCsiBytes(tones, receivers * transmitters);
     return (isCsi || csiBytes === 0) && this.#areLengthsConsistent(view, offset, csiBytes);
   }
@@ -121,7 +121,7 @@ class AtherosReader implements CaptureRecordReader {
       return headerRecord(1);
     }
     if (end - offset < this.headerBytes) return incompleteRecord(this.headerBytes);
-    if (!this.isRecordStart(bytes, offset)) return lostSync('no record');
+    if (!this.isRecordStart(bytes, offset)) return outOfSyncRecord('no record');
     const recordBytes = lengthBytes + view.getUint16(offset, this.#isLittleEndian);
     if (end - offset < recordBytes) return incompleteRecord(recordBytes);
     if (view.getUint16(offset + lengthBytes + statusFields.csiBytes, this.#isLittleEndian) === 0)

@@ -17,7 +17,7 @@ import {
   damagedRecord,
   headerRecord,
   incompleteRecord,
-  lostSync,
+  outOfSyncRecord,
   measuredDbm,
   nonCsiRecord,
   type ParsedRecord,
@@ -26,14 +26,14 @@ import {
 import { ColumnFinder, type ColumnIndices, type ColumnLayout } from './esp32Columns.ts';
 import {
   type Esp32Row,
-  findPcTime,
+  findTimestampInText,
   joinNumberCells,
-  leadingPcTime,
+  parseLeadingTimestamp,
   markerPattern,
   parseFractionalCells,
   parseLocaleNumber,
   parseNumberList,
-  pcTimeInClockColumn,
+  parseClockColumnTimestamp,
   splitRow,
 } from './esp32Rows.ts';
 import { mapEsp32Tones } from './esp32Tones.ts';
@@ -86,14 +86,14 @@ const parseInteger = (buffer: Buffer, from: number, to: number): number | undefi
 const lineSuffixBytesMax = 8;
 const macTextBytes = 17;
 /** Minimum length of a PC timestamp, because Unix time in seconds has ten digits. */
-const pcTimeBytesMin = 10;
+const timestampLengthMin = 10;
 
 /**
  * Whether the text before the `CSI_DATA` marker is the remainder of another line. A valid prefix has at most a row
  * number and a timestamp.
  */
 const isPreviousLineRemainder = (prefix: string): boolean =>
-  !/^[\s"\d,;\u00EF\u00BB\u00BF]*$/.test(prefix) && findPcTime(prefix) === undefined;
+  !/^[\s"\d,;\u00EF\u00BB\u00BF]*$/.test(prefix) && findTimestampInText(prefix) === undefined;
 
 /** A parsed line, independent of its original formatting. */
 interface ParsedLine {
@@ -190,17 +190,17 @@ const parseRow = (
   const cell = (column: number): string | undefined => (column < 0 ? undefined : cells[start + column]);
   const hasDecimals = /[.,]/.test(cell(columns.length) ?? '');
   const sender = cell(columns.mac);
-  const clockColumnPcTime = pcTimeInClockColumn(cell(columns.time));
+  const clockColumnTimestamp = parseClockColumnTimestamp(cell(columns.time));
   return {
-    columns: clockColumnPcTime === undefined ? columns : { ...columns, time: -1 },
+    columns: clockColumnTimestamp === undefined ? columns : { ...columns, time: -1 },
     // The ESP32 prints the imaginary part first, so `i ^ 1` swaps each pair.
     csi: numbers.map((_, i) => numbers[i ^ 1] ?? 0),
     sender: sender === undefined ? undefined : readMac(sender),
     pcTime:
-      clockColumnPcTime ??
-      findPcTime(cells.slice(listIndex + 1).join(' ')) ??
-      findPcTime(cells.slice(0, start).join(' ')) ??
-      leadingPcTime(cell(columns.pcTime)),
+      clockColumnTimestamp ??
+      findTimestampInText(cells.slice(listIndex + 1).join(' ')) ??
+      findTimestampInText(cells.slice(0, start).join(' ')) ??
+      parseLeadingTimestamp(cell(columns.pcTime)),
     integerAt: (column) => {
       const value = parseLocaleNumber(cell(column), hasDecimals || column !== columns.time);
       // The tools write whole microseconds, so a value with a fraction is in seconds.
@@ -249,7 +249,7 @@ class Esp32Reader implements CaptureRecordReader {
     const nextOffset = from < 0 ? -1 : text.indexOf(lineMarker, from + lineMarker.length);
     const recordBytes = nextOffset < 0 ? lineEnd - offset : nextOffset;
     if (recordBytes > lineBytesMax)
-      return from < 0 ? lostSync('line is too long') : damagedRecord(recordBytes, 'line is too long');
+      return from < 0 ? outOfSyncRecord('line is too long') : damagedRecord(recordBytes, 'line is too long');
     const fastResult = from < 0 ? undefined : this.#readLine(buffer, offset, offset + from, offset + recordBytes);
     if (typeof fastResult === 'object') return { kind: 'frame', bytes: recordBytes, frame: fastResult };
     return this.#readSlowPath(bytes, offset, recordBytes, fastResult);
@@ -257,13 +257,13 @@ class Esp32Reader implements CaptureRecordReader {
 
   /**
    * The slow path for lines that are not in the native format.
-   * @param fastPathProblem why the fast path rejected the line
+   * @param fastPathError why the fast path rejected the line
    */
   #readSlowPath(
     bytes: CaptureBytes,
     offset: number,
     recordBytes: number,
-    fastPathProblem: string | undefined,
+    fastPathError: string | undefined,
   ): ParsedRecord {
     const totalBytes = lengthWithContinuation(bytes, offset, recordBytes);
     if (totalBytes === undefined) return incompleteRecord(bytes.end - offset + 1);
@@ -272,11 +272,11 @@ class Esp32Reader implements CaptureRecordReader {
     const slowResult = this.#readText(text);
     if (typeof slowResult === 'object') return { kind: 'frame', bytes: totalBytes, frame: slowResult };
     if (slowResult === 'header') return { ...nonCsiRecord(recordBytes), headerPart: 'first' };
-    const prefersSlowReason =
-      fastPathProblem === columnsMissingReason ||
+    const shouldReportSlowPathError =
+      fastPathError === columnsMissingReason ||
       slowResult === amplitudesOnlyReason ||
       slowResult === listTruncatedReason;
-    const reason = prefersSlowReason ? slowResult : (fastPathProblem ?? slowResult);
+    const reason = shouldReportSlowPathError ? slowResult : (fastPathError ?? slowResult);
     return reason === undefined ? nonCsiRecord(recordBytes) : damagedRecord(recordBytes, reason);
   }
 
@@ -321,7 +321,7 @@ class Esp32Reader implements CaptureRecordReader {
         buffer[macOffset + macTextBytes] === comma
           ? this.#parseSender(buffer.toString('latin1', macOffset, macOffset + macTextBytes))
           : undefined,
-      pcTime: findPcTimestamp(buffer, lineStart, from, listEnd.offset, to) ?? this.#pcTimeAt(buffer, columns.pcTime),
+      pcTime: findPcTimestamp(buffer, lineStart, from, listEnd.offset, to) ?? this.#readHostTimestamp(buffer, columns.pcTime),
       integerAt: (column) => this.#integerAt(buffer, from, column),
     });
   }
@@ -347,10 +347,10 @@ class Esp32Reader implements CaptureRecordReader {
     return parseInteger(buffer, cellStart, this.#commaOffsets[column] ?? 0);
   }
 
-  #pcTimeAt(buffer: Buffer, column: number): string | undefined {
+  #readHostTimestamp(buffer: Buffer, column: number): string | undefined {
     const from = (this.#commaOffsets[column - 1] ?? 0) + 1;
     const to = this.#commaOffsets[column] ?? 0;
-    return column < 1 || to - from < pcTimeBytesMin ? undefined : leadingPcTime(buffer.toString('latin1', from, to));
+    return column < 1 || to - from < timestampLengthMin ? undefined : parseLeadingTimestamp(buffer.toString('latin1', from, to));
   }
 
   /**
@@ -398,10 +398,10 @@ const findPcTimestamp = (
   to: number,
 ): string | undefined => {
   const suffixTime =
-    to - listEnd > lineSuffixBytesMax ? findPcTime(buffer.toString('latin1', listEnd + 1, to)) : undefined;
+    to - listEnd > lineSuffixBytesMax ? findTimestampInText(buffer.toString('latin1', listEnd + 1, to)) : undefined;
   return (
     suffixTime ??
-    (from - lineStart > lineSuffixBytesMax ? findPcTime(buffer.toString('latin1', lineStart, from)) : undefined)
+    (from - lineStart > lineSuffixBytesMax ? findTimestampInText(buffer.toString('latin1', lineStart, from)) : undefined)
   );
 };
 
@@ -435,7 +435,7 @@ const lineStartPattern =
   /csi_data["']?\s*[,;\t|](?![^\n]{0,60}(?:"\s*:|(?![\s\x80-\x9f])\p{Cc}(?!\[)))(?:[^,;\t|\n]{0,40}[,;\t|]){3}/iu;
 
 /** Number of lines searched for a header, because a title or comments may precede it. */
-const titleLinesMax = 10;
+const headerSearchLinesMax = 10;
 
 /** The ESP32 format. Detection searches for the first CSI line, because the chip may print other text before it. */
 export const esp32: CaptureFormat = {
@@ -443,7 +443,7 @@ export const esp32: CaptureFormat = {
   name: 'ESP32 (ESP32-CSI-Tool, esp-csi)',
   open({ buffer, end }, offset) {
     const text = buffer.toString('latin1', offset, end);
-    const lines = text.slice(0, lineBytesMax).split('\n', titleLinesMax);
+    const lines = text.slice(0, lineBytesMax).split('\n', headerSearchLinesMax);
     const [title = ''] = lines;
     const isHeader = (line: string): boolean => new ColumnFinder().readHeader(splitRow(line).cells);
     const isEsp32 = lineStartPattern.test(text)

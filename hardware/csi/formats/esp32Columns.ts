@@ -96,7 +96,7 @@ const csiColumnNames: readonly string[] = [
 ];
 
 /** Normalises a column title, for example `RSSI (dBm)` to `rssi`. */
-const normaliseTitle = (title: string): string => {
+const normaliseColumnName = (title: string): string => {
   const columnName = title
     .toLowerCase()
     .replace(/[([].*$/, '')
@@ -110,7 +110,7 @@ const essentialColumns: readonly string[] = ['mac', 'rssi'];
 
 /** Whether a line is the header of a table with a column of CSI lists, but without any of the essential columns. */
 export const lacksEssentialColumns = (line: string): boolean => {
-  const names = splitCells(line).map(normaliseTitle);
+  const names = splitCells(line).map(normaliseColumnName);
   return names.some((name) => csiColumnNames.includes(name)) && !names.some((name) => essentialColumns.includes(name));
 };
 
@@ -131,7 +131,7 @@ export class ColumnFinder {
 
   /** Returns whether these cells are a header, and if so remembers its columns. */
   readHeader(cells: readonly string[]): boolean {
-    const names = cells.map(normaliseTitle);
+    const names = cells.map(normaliseColumnName);
     const listIndex = names.findLastIndex((name) => csiColumnNames.includes(name));
     if (listIndex < 0 || names.filter((name) => knownColumnNames.has(name)).length < 2) return false;
     const firstColumn = Math.max(0, names.indexOf('type'));

@@ -50,7 +50,7 @@ const isNumberList = (cell: string): boolean =>
 
 /** Matches complex literals such as `(25+4j)` and `25.-4.j`. */
 const complexNumberPattern = /\(?(-?[\d.]+)(?:\+|(?=-))(-?[\d.]+)[ij]\)?/g;
-const otherBracketsPattern = /[({]((?:\s*-?[\d.]+\s*[\s,;|]){16}[^\])}]*)[)}]/;
+const nonSquareBracketListPattern = /[({]((?:\s*-?[\d.]+\s*[\s,;|]){16}[^\])}]*)[)}]/;
 
 /** Patterns for Python representations of numbers, such as `'12'`, `np.int8(12)` and `[12, 4], [11, 8]`. */
 const wrappedNumberPattern = /(?:'|np\.int\d+\()(-?\d+)(?:'|\))/g;
@@ -64,7 +64,7 @@ const normaliseList = (text: string): string =>
     .replace(wrappedNumberPattern, '$1')
     .replace(pairSeparatorPattern, '$1,')
     .replace(complexNumberPattern, '$2,$1')
-    .replace(otherBracketsPattern, '[$1]');
+    .replace(nonSquareBracketListPattern, '[$1]');
 
 export const splitRow = (text: string): Esp32Row => {
   const cells = splitCells(normaliseList(text));
@@ -139,11 +139,11 @@ const timePatterns = [
  * Returns the PC timestamp if a script wrote one into the device clock column, which normally holds whole microseconds
  * since boot.
  */
-export const pcTimeInClockColumn = (cell: string | undefined): string | undefined =>
-  cell !== undefined && (/\D/.test(cell.replace(/^-/, '')) || cell.length > 12) ? leadingPcTime(cell) : undefined;
+export const parseClockColumnTimestamp = (cell: string | undefined): string | undefined =>
+  cell !== undefined && (/\D/.test(cell.replace(/^-/, '')) || cell.length > 12) ? parseLeadingTimestamp(cell) : undefined;
 
 /** Returns the first PC timestamp in the text, verbatim. */
-export const findPcTime = (text: string): string | undefined => {
+export const findTimestampInText = (text: string): string | undefined => {
   for (const pattern of timePatterns) {
     const [timestamp] = pattern.exec(text) ?? [];
     if (timestamp !== undefined) return timestamp;
@@ -155,7 +155,7 @@ export const findPcTime = (text: string): string | undefined => {
  * Returns a timestamp only if the cell starts with it. For example, `1,1400000000000001` is seconds since boot, not a
  * Unix time in 2014.
  */
-export const leadingPcTime = (cell = ''): string | undefined => {
-  const timestamp = findPcTime(cell);
+export const parseLeadingTimestamp = (cell = ''): string | undefined => {
+  const timestamp = findTimestampInText(cell);
   return timestamp !== undefined && cell.trimStart().startsWith(timestamp) ? timestamp : undefined;
 };

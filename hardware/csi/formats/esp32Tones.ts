@@ -11,8 +11,8 @@ type ToneRange = readonly [from: number, to: number, step?: number];
 type TonesByCount = ReadonlyMap<number, Int16Array>;
 
 /** Values of `secondary_channel`. */
-const secondaryAbove = 1;
-const secondaryBelow = 2;
+const secondaryChannelAbove = 1;
+const secondaryChannelBelow = 2;
 
 const indexByToneCount = (layouts: readonly Int16Array[]): TonesByCount =>
   new Map(layouts.map((tones) => [tones.length, tones]));
@@ -38,16 +38,16 @@ const layoutsWithoutNullTones = (legacy: Int16Array, highThroughput: Int16Array)
   concatTones(legacy, highThroughput),
   concatTones(legacy, highThroughput, highThroughput),
 ];
-const wideUsedTones = toneRanges([2, 29], [31, 58], [-58, -31], [-29, -2]);
-const wideUsedToneCount = 164;
+const usedTones40Mhz = toneRanges([2, 29], [31, 58], [-58, -31], [-29, -2]);
+const usedToneCount40Mhz = 164;
 
 /** Returns the possible tone layouts in a 40 MHz channel, by their total number of tones. */
-const wideLayouts = (legacy: ToneRange, stbc: ToneRange): TonesByCount => {
+const build40MhzLayouts = (legacy: ToneRange, stbc: ToneRange): TonesByCount => {
   const [from] = legacy;
   const usedLegacyTones = toneRanges([from + 6, from + 31], [from + 33, from + 58]);
   return indexByToneCount([
     ...layoutsWithoutNullTones(usedLegacyTones, toneRanges([from + 2, from + 29], [from + 31, from + 58])),
-    concatTones(usedLegacyTones, wideUsedTones, wideUsedTones),
+    concatTones(usedLegacyTones, usedTones40Mhz, usedTones40Mhz),
     ...[
       [legacy],
       [legacy, legacy],
@@ -58,16 +58,16 @@ const wideLayouts = (legacy: ToneRange, stbc: ToneRange): TonesByCount => {
   ]);
 };
 
-const wideLayoutsSecondaryBelow = wideLayouts(upperTones, [0, 62]);
-const wideLayoutsSecondaryAbove = wideLayouts(lowerTones, [-62, -1]);
-const wideSingleFieldTones = toneRanges(...fullRanges);
-const wideUsedTonesSecondaryBelow = concatTones(toneRanges([6, 31], [33, 58]), wideUsedTones);
-const wideUsedTonesSecondaryAbove = concatTones(toneRanges([-58, -33], [-31, -6]), wideUsedTones);
+const ht40MinusLayouts = build40MhzLayouts(upperTones, [0, 62]);
+const ht40PlusLayouts = build40MhzLayouts(lowerTones, [-62, -1]);
+const singleFieldTones40Mhz = toneRanges(...fullRanges);
+const ht40MinusUsedTones = concatTones(toneRanges([6, 31], [33, 58]), usedTones40Mhz);
+const ht40PlusUsedTones = concatTones(toneRanges([-58, -33], [-31, -6]), usedTones40Mhz);
 
 const repeatTones = (tones: Int16Array, times: number): Int16Array =>
   concatTones(...Array.from({ length: times }, () => tones));
 
-const narrowLayouts = indexByToneCount([
+const layouts20Mhz = indexByToneCount([
   ...layoutsWithoutNullTones(toneRanges([1, 26], [-26, -1]), toneRanges([1, 28], [-28, -1])),
   ...[1, 2, 3].map((times) => repeatTones(fftOrder(64), times)),
 ]);
@@ -90,8 +90,8 @@ const ascendingLayouts = indexByToneCount([
   toneRanges([-64, 63]),
   toneRanges([-128, 127]),
 ]);
-const narrowTwoFieldTones = repeatTones(toneRanges([-32, 31]), 2);
-const wideTwoFieldTones = repeatTones(toneRanges([-64, 63]), 2);
+const twoFieldTones20Mhz = repeatTones(toneRanges([-32, 31]), 2);
+const twoFieldTones40Mhz = repeatTones(toneRanges([-64, 63]), 2);
 
 const isZero = (csi: Float64Array, index: number): boolean => csi[2 * index] === 0 && csi[2 * index + 1] === 0;
 const areZero = (csi: Float64Array, indices: readonly number[]): boolean =>
@@ -101,8 +101,8 @@ const areZero = (csi: Float64Array, indices: readonly number[]): boolean =>
  * Indices that are zero if the list holds two fields: around each field's carrier, and at the boundary between them.
  */
 const twoFieldLayouts = new Map([
-  [128, { zeroIndices: [32, 61, 62, 66, 67, 96], tones: narrowTwoFieldTones }],
-  [256, { zeroIndices: [63, 64, 65, 191, 192, 193], tones: wideTwoFieldTones }],
+  [128, { zeroIndices: [32, 61, 62, 66, 67, 96], tones: twoFieldTones20Mhz }],
+  [256, { zeroIndices: [63, 64, 65, 191, 192, 193], tones: twoFieldTones40Mhz }],
 ]);
 
 /**
@@ -112,7 +112,7 @@ const twoFieldLayouts = new Map([
  */
 const ascendingEdgeIndices = [1, 2, 3, 61, 62, 63];
 const carrierFirstEdgeIndices = [29, 30, 31, 33, 34, 35];
-const beginsWithCarrier = (csi: Float64Array): boolean =>
+const startsWithDcSubcarrier = (csi: Float64Array): boolean =>
   csi.length % 128 === 0 &&
   csi.length <= 384 &&
   ascendingEdgeIndices.filter((index) => isZero(csi, index)).length < 3 &&
@@ -177,22 +177,22 @@ export interface MappedTones {
 }
 
 /** Tone counts that indicate 40 MHz on an ESP32-C5 or -C6. 256 is excluded, because 802.11ax also uses it at 20 MHz. */
-const wideToneCounts: readonly number[] = [117, 128, 234];
+const toneCounts40Mhz: readonly number[] = [117, 128, 234];
 
 const unknownToneCountReason = 'unknown number of tones';
 
-const withTones = (csi: Float64Array, tones: Int16Array | undefined, isWide = false): MappedTones | string =>
+const toMappedTones = (csi: Float64Array, tones: Int16Array | undefined, isWide = false): MappedTones | string =>
   tones === undefined ? unknownToneCountReason : { tones, csi, isWide };
 
 const mapAscendingTones = (csi: Float64Array): MappedTones | string => {
   if (has16BitWords(csi) && areWordsIntact(csi)) return mapAscendingTones(decode16BitWords(csi));
   if (has16BitWords(csi) && !isSmooth(csi)) return 'numbers are damaged';
   const toneCount = csi.length / 2;
-  if (beginsWithCarrier(csi)) return withTones(csi, narrowLayouts.get(toneCount));
+  if (startsWithDcSubcarrier(csi)) return toMappedTones(csi, layouts20Mhz.get(toneCount));
   const layout = twoFieldLayouts.get(toneCount);
   if (layout !== undefined && areZero(csi, layout.zeroIndices))
-    return withTones(csi, layout.tones, layout.tones === wideTwoFieldTones);
-  return withTones(csi, ascendingLayouts.get(toneCount), wideToneCounts.includes(toneCount));
+    return toMappedTones(csi, layout.tones, layout.tones === twoFieldTones40Mhz);
+  return toMappedTones(csi, ascendingLayouts.get(toneCount), toneCounts40Mhz.includes(toneCount));
 };
 
 /** Maps the values to tones. Returns the reason as a string if the layout is unknown. */
@@ -203,14 +203,14 @@ export const mapEsp32Tones = (
   const toneCount = csi.length / 2;
   if (secondary === undefined) {
     // On older chips, multiple fields can be distinguished only if the secondary channel is known.
-    const isLayoutKnown = !isPreWifi6 || toneCount === 64 || beginsWithCarrier(csi) || toneCount === 52;
+    const isLayoutKnown = !isPreWifi6 || toneCount === 64 || startsWithDcSubcarrier(csi) || toneCount === 52;
     return isLayoutKnown ? mapAscendingTones(csi) : 'the secondary channel is missing';
   }
-  if (isWide && secondary !== 0 && toneCount === wideSingleFieldTones.length)
-    return withTones(csi, wideSingleFieldTones);
-  if (isWide && secondary !== 0 && toneCount === wideUsedToneCount)
-    return withTones(csi, secondary === secondaryBelow ? wideUsedTonesSecondaryBelow : wideUsedTonesSecondaryAbove);
-  if (secondary === secondaryBelow) return withTones(csi, wideLayoutsSecondaryBelow.get(toneCount));
-  if (secondary === secondaryAbove) return withTones(csi, wideLayoutsSecondaryAbove.get(toneCount));
-  return withTones(csi, narrowLayouts.get(toneCount));
+  if (isWide && secondary !== 0 && toneCount === singleFieldTones40Mhz.length)
+    return toMappedTones(csi, singleFieldTones40Mhz);
+  if (isWide && secondary !== 0 && toneCount === usedToneCount40Mhz)
+    return toMappedTones(csi, secondary === secondaryChannelBelow ? ht40MinusUsedTones : ht40PlusUsedTones);
+  if (secondary === secondaryChannelBelow) return toMappedTones(csi, ht40MinusLayouts.get(toneCount));
+  if (secondary === secondaryChannelAbove) return toMappedTones(csi, ht40PlusLayouts.get(toneCount));
+  return toMappedTones(csi, layouts20Mhz.get(toneCount));
 };

@@ -9,10 +9,10 @@ import {
   type CaptureFormat,
   type CaptureRecordReader,
   incompleteRecord,
-  lostSync,
+  outOfSyncRecord,
   macAt,
   type ParsedRecord,
-  pcTimeDetail,
+  hostTimestampField,
   readUint64,
 } from '../records.ts';
 import { usedTonesForCount } from '../tones.ts';
@@ -86,8 +86,8 @@ const readDoubles = (view: DataView, offset: number, count: number): Float64Arra
 /**
  * Returns the RSSI of the stronger antenna in dBm. The chip reports each level in dB below 1 mW, with 0 for no signal.
  */
-const strongestRssi = (firstLevel: number, secondLevel: number): number | undefined => {
-  const levels = [firstLevel, secondLevel].filter((level) => level > 0 && level < 128);
+const strongestRssi = (rssiA: number, rssiB: number): number | undefined => {
+  const levels = [rssiA, rssiB].filter((level) => level > 0 && level < 128);
   return levels.length === 0 ? undefined : -Math.min(...levels);
 };
 
@@ -121,7 +121,7 @@ const readFrame = ({ buffer, view }: CaptureBytes, offset: number): CsiFrame => 
       rssi1: readWord(headerFields.rssi1),
       rssi2: readWord(headerFields.rssi2),
       ftmClock: readWord(headerFields.ftmClock),
-      ...pcTimeDetail(readUint64(view, offset + headerFields.pcTime, true)),
+      ...hostTimestampField(readUint64(view, offset + headerFields.pcTime, true)),
     },
   });
 };
@@ -145,7 +145,7 @@ class FeitCsiReader implements CaptureRecordReader {
 
   read(bytes: CaptureBytes, offset: number): ParsedRecord {
     if (bytes.end - offset < headerBytes) return incompleteRecord(headerBytes);
-    if (!this.isRecordStart(bytes, offset)) return lostSync('no record');
+    if (!this.isRecordStart(bytes, offset)) return outOfSyncRecord('no record');
     const recordBytes = headerBytes + bytes.view.getUint32(offset, true);
     return bytes.end - offset < recordBytes
       ? incompleteRecord(recordBytes)

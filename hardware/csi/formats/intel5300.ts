@@ -11,12 +11,12 @@ import {
   type CaptureRecordReader,
   damagedRecord,
   incompleteRecord,
-  lostSync,
+  outOfSyncRecord,
   macAt,
   measuredDbm,
   nonCsiRecord,
   type ParsedRecord,
-  pcTimeDetail,
+  hostTimestampField,
   readSenderMac,
 } from '../records.ts';
 import { intelTones20Mhz, intelTones40Mhz } from '../tones.ts';
@@ -43,7 +43,7 @@ const bodyFields = {
   rate: 18,
 } as const;
 /** Size of the WSR toolbox fields between header and values: Unix time (s, µs), sender and frame number. */
-const wsrBytes = 18;
+const wsrExtensionBytes = 18;
 const toneGroupCount = 30;
 const chainsMax = 3;
 /** The bit in `rate_n_flags` that marks a 40 MHz packet. */
@@ -108,7 +108,7 @@ const readWsrFields = ({ buffer, view }: CaptureBytes, offset: number) => ({
   sender: macAt(buffer, offset + 8),
   details: {
     sequence: view.getUint32(offset + 14, true),
-    ...pcTimeDetail(1e6 * view.getUint32(offset, true) + view.getUint32(offset + 4, true)),
+    ...hostTimestampField(1e6 * view.getUint32(offset, true) + view.getUint32(offset + 4, true)),
   },
 });
 
@@ -118,7 +118,7 @@ const readWsrFields = ({ buffer, view }: CaptureBytes, offset: number) => ({
  */
 const readFrame = (bytes: CaptureBytes, offset: number, extraBytes: number, sender: string | undefined): CsiFrame => {
   const { view } = bytes;
-  const wsrFields = extraBytes === wsrBytes ? readWsrFields(bytes, offset + bodyBytes) : undefined;
+  const wsrFields = extraBytes === wsrExtensionBytes ? readWsrFields(bytes, offset + bodyBytes) : undefined;
   const receivers = view.getUint8(offset + bodyFields.receivers);
   const transmitters = view.getUint8(offset + bodyFields.transmitters);
   const antennaSelection = view.getUint8(offset + bodyFields.antennaSelection);
@@ -153,7 +153,7 @@ const readFrame = (bytes: CaptureBytes, offset: number, extraBytes: number, send
   });
 };
 
-const isBetweenOneAnd = (value: number, max: number): boolean => value >= 1 && value <= max;
+const isCountInRange = (value: number, max: number): boolean => value >= 1 && value <= max;
 
 class IntelReader implements CaptureRecordReader {
   readonly headerBytes = headerBytes + bodyBytes;
@@ -167,10 +167,10 @@ class IntelReader implements CaptureRecordReader {
     const transmitters = view.getUint8(bodyOffset + bodyFields.transmitters);
     const expectedBytes = intelCsiBytes(receivers * transmitters);
     return (
-      isBetweenOneAnd(receivers, chainsMax) &&
-      isBetweenOneAnd(transmitters, chainsMax) &&
+      isCountInRange(receivers, chainsMax) &&
+      isCountInRange(transmitters, chainsMax) &&
       view.getUint16(bodyOffset + bodyFields.csiBytes, true) === expectedBytes &&
-      [0, wsrBytes].includes(view.getUint16(offset) - 1 - bodyBytes - expectedBytes)
+      [0, wsrExtensionBytes].includes(view.getUint16(offset) - 1 - bodyBytes - expectedBytes)
     );
   }
 
@@ -182,7 +182,7 @@ class IntelReader implements CaptureRecordReader {
     if (code !== csiCode) {
       return nonCsiCodes.includes(code) && recordBytes >= headerBytes
         ? this.#skip(bytes, offset, recordBytes)
-        : lostSync('no record');
+        : outOfSyncRecord('no record');
     }
     if (end - offset < this.headerBytes) return incompleteRecord(this.headerBytes);
     if (!this.isRecordStart(bytes, offset)) return this.#handleLengthMismatch(bytes, offset, recordBytes);
@@ -200,7 +200,7 @@ class IntelReader implements CaptureRecordReader {
     if (end < nextOffset || (end < nextOffset + headerBytes && !isFinal))
       return incompleteRecord(recordBytes + headerBytes);
     const code = end < nextOffset + headerBytes ? csiCode : view.getUint8(nextOffset + 2);
-    if (code !== csiCode && !nonCsiCodes.includes(code)) return lostSync('no record');
+    if (code !== csiCode && !nonCsiCodes.includes(code)) return outOfSyncRecord('no record');
     if (view.getUint8(offset + 2) === packetCode)
       this.#lastSender = readSenderMac(buffer, offset + headerBytes, nextOffset);
     return nonCsiRecord(recordBytes);
@@ -209,10 +209,10 @@ class IntelReader implements CaptureRecordReader {
   /** Handles a record whose lengths disagree. The outer length is trusted if another record follows at that offset. */
   #handleLengthMismatch(bytes: CaptureBytes, offset: number, recordBytes: number): ParsedRecord {
     const nextOffset = offset + recordBytes;
-    if (bytes.end - nextOffset < this.headerBytes) return lostSync('lengths differ');
+    if (bytes.end - nextOffset < this.headerBytes) return outOfSyncRecord('lengths differ');
     return this.isRecordStart(bytes, nextOffset)
       ? damagedRecord(recordBytes, 'lengths differ')
-      : lostSync('lengths differ');
+      : outOfSyncRecord('lengths differ');
   }
 }
 

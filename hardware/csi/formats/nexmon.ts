@@ -160,7 +160,7 @@ const currentHeader: HeaderLayout = { bytes: 18, senderOffset: 4, sequenceOffset
 const legacyHeader: HeaderLayout = { ...currentHeader, isImaginaryFirst: true };
 /** The "-plus" firmware for the Raspberry Pi: three addresses, frame control, sequence, RSSI, ten reserved bytes. */
 const plusFirmwareHeader: HeaderLayout = { bytes: 44, senderOffset: 10, sequenceOffset: 24, isImaginaryFirst: false };
-const plusRssiOffset = 26;
+const plusFirmwareRssiOffset = 26;
 
 /** The header of the first Nexus 5 firmware (2018): sender and rate, followed by 255 tones for 80 MHz. */
 const nexus5Header = { bytes: 14, sender: 4, tones: fftOrder(256).subarray(0, 255) };
@@ -237,7 +237,7 @@ const readNexus5Frame = (buffer: Buffer, view: DataView, offset: number, timeUs:
 };
 
 const readRssi = (view: DataView, offset: number, header: HeaderLayout): number | undefined => {
-  if (header === plusFirmwareHeader) return view.getInt16(offset + plusRssiOffset, true);
+  if (header === plusFirmwareHeader) return view.getInt16(offset + plusFirmwareRssiOffset, true);
   return header === currentHeader ? view.getInt8(offset + 2) : undefined;
 };
 

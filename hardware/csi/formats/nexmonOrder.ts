@@ -66,7 +66,7 @@ type IqOrder = 'unknown' | 'assumed' | 'imaginaryFirst' | 'realFirst';
 export class IqOrderDetector {
   #bufferedFrames: CsiFrame[] = [];
   /** Number of early packets minus number of late packets, assuming that the imaginary part comes first. */
-  #earlyVoteMargin = 0;
+  #voteMargin = 0;
   #order: IqOrder = 'unknown';
 
   /**
@@ -84,13 +84,13 @@ export class IqOrderDetector {
     if (this.#bufferedFrames.length === 0 && !frames.some(hasAmbiguousOrder)) return frames;
     for (const frame of frames) {
       const timingOffset =
-        hasAmbiguousOrder(frame) && Math.abs(this.#earlyVoteMargin) < voteMarginMin ? estimateTimingOffset(frame) : 0;
-      if (Math.abs(timingOffset) >= timingOffsetMin) this.#earlyVoteMargin += Math.sign(timingOffset);
+        hasAmbiguousOrder(frame) && Math.abs(this.#voteMargin) < voteMarginMin ? estimateTimingOffset(frame) : 0;
+      if (Math.abs(timingOffset) >= timingOffsetMin) this.#voteMargin += Math.sign(timingOffset);
     }
     const bufferedFrames = [...this.#bufferedFrames, ...frames];
     this.#bufferedFrames = [];
-    if (Math.abs(this.#earlyVoteMargin) >= (isFinal ? finalVoteMarginMin : voteMarginMin))
-      this.#order = this.#earlyVoteMargin > 0 ? 'imaginaryFirst' : 'realFirst';
+    if (Math.abs(this.#voteMargin) >= (isFinal ? finalVoteMarginMin : voteMarginMin))
+      this.#order = this.#voteMargin > 0 ? 'imaginaryFirst' : 'realFirst';
     else if (isFinal || bufferedFrames.length >= bufferedFramesMax) this.#order = 'assumed';
     else this.#bufferedFrames = bufferedFrames;
     return this.#order === 'unknown' ? [] : this.releaseFrames(bufferedFrames, isFinal);

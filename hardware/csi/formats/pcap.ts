@@ -10,7 +10,7 @@ import {
   damagedRecord,
   headerRecord,
   incompleteRecord,
-  lostSync,
+  outOfSyncRecord,
   nonCsiRecord,
   type ParsedRecord,
 } from '../records.ts';
@@ -172,7 +172,7 @@ class PcapReader extends PacketReader implements CaptureRecordReader {
 
   #readRecord(bytes: CaptureBytes, offset: number): ParsedRecord {
     const { view } = bytes;
-    if (!this.#isRecordHeader(view, offset)) return lostSync('no packet');
+    if (!this.#isRecordHeader(view, offset)) return outOfSyncRecord('no packet');
     const capturedBytes = view.getUint32(offset + 8, this.#isLittleEndian);
     const recordLength = recordHeaderBytes + capturedBytes;
     if (bytes.end - offset < recordLength) return incompleteRecord(recordLength);
@@ -248,9 +248,9 @@ class PcapngReader extends PacketReader implements CaptureRecordReader {
       this.#interfaces = [];
     }
     const recordLength = view.getUint32(offset + 4, this.#isLittleEndian);
-    if (!this.#isValidLength(recordLength, otherBlockBytesMax)) return lostSync('no block');
+    if (!this.#isValidLength(recordLength, otherBlockBytesMax)) return outOfSyncRecord('no block');
     if (bytes.end - offset < recordLength) return incompleteRecord(recordLength);
-    if (view.getUint32(offset + recordLength - 4, this.#isLittleEndian) !== recordLength) return lostSync('no block');
+    if (view.getUint32(offset + recordLength - 4, this.#isLittleEndian) !== recordLength) return outOfSyncRecord('no block');
     const type = view.getUint32(offset, this.#isLittleEndian);
     if (type === interfaceBlock && recordLength >= 20) this.#addInterface(view, offset, recordLength);
     if (type === sectionBlock || type === interfaceBlock)

@@ -10,11 +10,11 @@ import {
   type CaptureRecordReader,
   damagedRecord,
   incompleteRecord,
-  lostSync,
+  outOfSyncRecord,
   measuredDbm,
   nonCsiRecord,
   type ParsedRecord,
-  pcTimeDetail,
+  hostTimestampField,
   readSenderMac,
   readUint64,
   wifiChannelNumber,
@@ -50,7 +50,7 @@ const readSegments = ({ buffer, view }: CaptureBytes, offset: number, end: numbe
 interface ReceptionInfo {
   readonly ticks: number;
   /** PC clock in µs, or 0 before version 4. */
-  readonly pcUs: number;
+  readonly hostTimeUs: number;
   readonly noiseDbm: number | undefined;
   readonly rssiDbm: number | undefined;
 }
@@ -81,7 +81,7 @@ const readReception = (view: DataView, { version, offset, end }: Segment): Recep
   const rssiDbm = version < 3 ? noise + rssi : rssi;
   return {
     ticks: readUint64(view, offset + 2, true),
-    pcUs: version >= firstPcClockVersion ? readUint64(view, offset + 10, true) / 1_000 : 0,
+    hostTimeUs: version >= firstPcClockVersion ? readUint64(view, offset + 10, true) / 1_000 : 0,
     noiseDbm: measuredDbm(noise),
     rssiDbm: isMeasured ? rssiDbm : undefined,
   };
@@ -108,12 +108,12 @@ const readChipClock = (view: DataView, segments: readonly Segment[]): number | u
 class Timeline {
   /** The last frame that had both clocks. */
   #clockReference: { readonly receptionUs: number; readonly chipUs: number } | undefined;
-  #isOnChipClock = false;
+  #usesChipClock = false;
 
   toCaptureTimeUs(receptionUs: number | undefined, chipUs: number | undefined): number | undefined {
     if (chipUs === undefined) return receptionUs;
-    if (receptionUs !== undefined && !this.#isOnChipClock) this.#clockReference = { receptionUs, chipUs };
-    this.#isOnChipClock = this.#clockReference === undefined;
+    if (receptionUs !== undefined && !this.#usesChipClock) this.#clockReference = { receptionUs, chipUs };
+    this.#usesChipClock = this.#clockReference === undefined;
     // The chip clock wraps at 32 bits, so the difference is taken modulo 2³².
     return this.#clockReference === undefined
       ? chipUs
@@ -160,7 +160,7 @@ const readFrame = (
       device: measurement.device,
       modulation: measurement.modulation,
       carrierHz: measurement.carrierHz,
-      ...pcTimeDetail(reception?.pcUs ?? 0),
+      ...hostTimestampField(reception?.hostTimeUs ?? 0),
     },
   });
 };
@@ -176,10 +176,10 @@ class PicoScenesReader implements CaptureRecordReader {
   read(bytes: CaptureBytes, offset: number): ParsedRecord {
     if (bytes.end - offset < headerBytes) return incompleteRecord(headerBytes);
     const recordBytes = 4 + bytes.view.getUint32(offset, true);
-    if (!this.isRecordStart(bytes, offset) || recordBytes > frameBytesMax) return lostSync('no frame');
+    if (!this.isRecordStart(bytes, offset) || recordBytes > frameBytesMax) return outOfSyncRecord('no frame');
     if (bytes.end - offset < recordBytes) return incompleteRecord(recordBytes);
     const segmentList = readSegments(bytes, offset, offset + recordBytes);
-    if (segmentList === undefined) return lostSync('segments reach beyond the frame');
+    if (segmentList === undefined) return outOfSyncRecord('segments reach beyond the frame');
     // If no frame follows, the length may be damaged. In that case skip only the segments, so that no valid frame is
     // lost.
     const isFollowedByFrame =

@@ -199,13 +199,13 @@ interface Device {
   readonly csiBytes?: (tones: number, antennaPairs: number) => number;
 }
 
-const axCsiBytes = (tones: number, antennaPairs: number): number => 4 * tones * antennaPairs;
+const intelAxCsiBytes = (tones: number, antennaPairs: number): number => 4 * tones * antennaPairs;
 
 const devices: ReadonlyMap<number, Device> = new Map<number, Device>([
   [0x9300, { name: 'QCA9300', read: readAtheros, csiBytes: atherosCsiBytes }],
   [0x5300, { name: 'IWL5300', read: readIntel5300, csiBytes: (_, antennaPairs) => intelCsiBytes(antennaPairs) }],
-  [0x2000, { name: 'AX200', read: readIntelAx, csiBytes: axCsiBytes }],
-  [0x2100, { name: 'AX210', read: readIntelAx, csiBytes: axCsiBytes }],
+  [0x2000, { name: 'AX200', read: readIntelAx, csiBytes: intelAxCsiBytes }],
+  [0x2100, { name: 'AX210', read: readIntelAx, csiBytes: intelAxCsiBytes }],
   [0x1234, { name: 'USRP', read: readSdr }],
 ]);
 

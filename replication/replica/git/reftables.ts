@@ -6,7 +6,7 @@
  */
 import type { FileMetadata } from '../../messages/change.ts';
 import { hashOf, inlineBytesMax } from '../../messages/content.ts';
-import { inlineLines, isGitInternal, tablesListSuffix } from '../../messages/gitFiles.ts';
+import { inlinedContentLines, isGitInternal, tablesListSuffix } from '../../messages/gitFiles.ts';
 import { joinPath, parentOf } from '../../messages/paths.ts';
 import { losingVersions } from '../../messages/versions.ts';
 import type { FolderContext } from '../context.ts';
@@ -28,10 +28,10 @@ export const describeReftableConflict = (
   { path, versions }: FileRecord,
 ): ReftableConflict | undefined => {
   if (!isGitInternal(path) || !path.endsWith(tablesListSuffix)) return undefined;
-  const losersWithCopies = losingVersions(versions).filter((version) => replica.hasConflictCopy(version));
+  const versionsWithConflictCopies = losingVersions(versions).filter((version) => replica.hasConflictCopy(version));
   return {
     directory: path.slice(0, -tablesListSuffix.length),
-    others: losersWithCopies.map((version) => ({
+    others: versionsWithConflictCopies.map((version) => ({
       region: version.region,
       name: replica.conflictCopyPathOf(version).slice(parentOf(path).length + 1),
     })),
@@ -43,7 +43,7 @@ export const restoreListedTables = async (context: FolderContext): Promise<void>
   const { replica } = context;
   const { records, tables } = replica;
   for (const { path, versions } of records.conflictsEndingWith(tablesListSuffix))
-    for (const name of new Set(versions.flatMap(({ file }) => inlineLines(file) ?? []))) {
+    for (const name of new Set(versions.flatMap(({ file }) => inlinedContentLines(file) ?? []))) {
       const record = records.file(joinPath(parentOf(path), name));
       const table = record?.versions[0].file.kind === 'deleted' ? readLastContent(context, record) : undefined;
       if (table !== undefined) await tables.write(() => replica.overrideVersions(table));

@@ -56,7 +56,7 @@ const retentionRefreshIntervalMs = 3_600_000;
 /** Only the first version within this interval is kept, because some applications save every second. */
 const coalesceWindowMs = 10_000;
 /** How long an archived file is assumed to be still open. Most applications close a file within this time. */
-const assumedOpenMs = 60_000;
+const openFileGraceMs = 60_000;
 /** Maximum bytes of inlined old content stored in the database for local edits. */
 const inlineHistoryBytesMax = 67_108_864;
 const hourMs = 3_600_000;
@@ -200,7 +200,7 @@ export class VersionHistory {
   recentStamps(): Map<string, string> {
     const sql = 'SELECT name, stamp FROM version WHERE needed > ? AND name IS NOT NULL';
     return new Map(
-      this.#tables.rows(sql, this.nowMs - assumedOpenMs).map(([name, stamp]) => [name as string, stamp as string]),
+      this.#tables.rows(sql, this.nowMs - openFileGraceMs).map(([name, stamp]) => [name as string, stamp as string]),
     );
   }
 

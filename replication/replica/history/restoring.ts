@@ -115,8 +115,8 @@ const restoreFile = async (
     if (!createParentDirectories(disk, path)) throw new Error('its folder has been replaced by a file');
     // `install` replaces the file only if it is unchanged since `stat`, so a concurrent edit is preserved and causes a
     // retry.
-    const isStateKnown = entry === undefined || currentHash !== undefined;
-    const installedEntry = isStateKnown
+    const isSafeToReplace = entry === undefined || currentHash !== undefined;
+    const installedEntry = isSafeToReplace
       ? disk.install({ ...file, path, stamp: entry?.stamp }, stagedName, currentHash)
       : undefined;
     disk.dropStaged(stagedName);

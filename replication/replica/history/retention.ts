@@ -45,14 +45,14 @@ export const maintainArchive = async (
 ): Promise<void> => {
   const { disk, replica } = context;
   const yielder = new Yielder(world.clock, signal);
-  const stamps = replica.history.archivedStamps();
+  const fingerprintsByName = replica.history.archivedStamps();
   for (const name of disk.archive.names()) {
     await yielder.yieldIfDue();
-    await recoverLateWrite(world, context, name, stamps.get(name), report, yielder);
-    stamps.delete(name);
+    await recoverLateWrite(world, context, name, fingerprintsByName.get(name), report, yielder);
+    fingerprintsByName.delete(name);
   }
   // Remove the rows that have no file. The file was deleted manually, or the process was killed before it was archived.
-  for (const name of stamps.keys()) if (disk.archive.stat(name) === undefined) replica.history.remove(name);
+  for (const name of fingerprintsByName.keys()) if (disk.archive.stat(name) === undefined) replica.history.remove(name);
   await expireVersions(context, yielder);
 };
 
@@ -132,12 +132,12 @@ export const clockConfirmedKey = 'clockRightAt';
  * How long the local clock is trusted after the server has confirmed it. This stops a clock that jumps years ahead from
  * expiring old versions.
  */
-const clockTrustMs = 30 * dayMs;
+const clockCheckValidityMs = 30 * dayMs;
 
 const expireVersions = async (context: FolderContext, yielder: Yielder): Promise<void> => {
   const { disk, replica } = context;
   const { history, records } = replica;
-  if (history.nowMs > Number(records.metadata(clockConfirmedKey) ?? history.nowMs) + clockTrustMs) return;
+  if (history.nowMs > Number(records.metadata(clockConfirmedKey) ?? history.nowMs) + clockCheckValidityMs) return;
   const neededHashes = hashesInConflict(replica);
   const yesterdayMs = history.nowMs - dayMs;
   history.extendRetention(neededHashes);
@@ -173,7 +173,7 @@ export const evictionCandidates = async (
   const neededHashes = hashesInConflict(replica);
   await addPendingWriteHashes(neededHashes, replica, yielder);
   const candidates = files.filter(({ file }) => !neededHashes.has(file.hash)).sort((a, b) => b.untilMs - a.untilMs);
-  const intradayVersions = laterVersionsOfDay(candidates, replica.history.nowMs - dayMs);
+  const intradayVersions = allButFirstPerDay(candidates, replica.history.nowMs - dayMs);
   return [...candidates.filter((version) => !intradayVersions.has(version)), ...intradayVersions].map(
     ({ file, name = '' }) => ({
       name,
@@ -186,7 +186,7 @@ export const evictionCandidates = async (
  * Returns all but the first version of each file on each day. These are evicted first, so that the state at the start
  * of each day survives longest.
  */
-const laterVersionsOfDay = (newestFirst: readonly OldVersion[], beforeMs: number): ReadonlySet<OldVersion> => {
+const allButFirstPerDay = (newestFirst: readonly OldVersion[], beforeMs: number): ReadonlySet<OldVersion> => {
   const firstVersionByDay = new Map(newestFirst.map((version) => [dailyGroupKey(version), version]));
   return new Set(
     newestFirst.filter(

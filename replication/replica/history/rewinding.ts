@@ -89,10 +89,10 @@ export const buildPointInTimeView = async (
     requestedPaths === undefined
       ? await findFilesWithoutHistory(replica, path, new Set(oldVersions.map((file) => file.path)), yielder)
       : [];
-  const shareCreatedMs = unchangedRecords.some((record) => addedAtMs(record) > atMs)
+  const syncGroupCreatedAtMs = unchangedRecords.some((record) => addedAtMs(record) > atMs)
     ? await findShareCreationTime(replica, yielder)
     : 0;
-  const isNew = (record: FileRecord): boolean => addedAtMs(record) > atMs && atMs >= shareCreatedMs;
+  const isNew = (record: FileRecord): boolean => addedAtMs(record) > atMs && atMs >= syncGroupCreatedAtMs;
   const addedFiles = unchangedRecords.filter(isNew).map(winningFile);
   const unchangedFiles = unchangedRecords.filter((record) => !isNew(record)).map(winningFile);
   return {

@@ -7,7 +7,7 @@ import { isOnline } from '../../messages/regionState.ts';
 import type { Concurrency, FolderContext, IncomingFile, ReplicaContext } from '../context.ts';
 import { copyToStaging, type ReadPart, readAndHash, tryRead } from '../disk.ts';
 import { Yielder } from '../yielder.ts';
-import { streamingStageName } from './streamingUpload.ts';
+import { streamingTempName } from './streamingUpload.ts';
 
 const concurrencyMax = 6;
 /** If a piece takes longer than this, concurrency drops to one, so that a slow link still responds in time. */
@@ -248,7 +248,7 @@ export class ContentFetcher {
   async #adoptStreamedPieces(hash: string, firstPieceHash: string | undefined): Promise<void> {
     const { disk, downloads, peers } = this.#context;
     const { stagedPieces } = downloads;
-    for (const stagedName of [...peers.keys()].map(streamingStageName)) {
+    for (const stagedName of [...peers.keys()].map(streamingTempName)) {
       if (disk.stagedBytes(stagedName) < pieceBytes) continue;
       const cachedHashes = stagedPieces.get(stagedName);
       if ((cachedHashes?.[0] ?? this.#hashStagedPiece(stagedName, 0)) !== firstPieceHash) continue;

@@ -14,7 +14,7 @@ import { type ChangeEvent, wireFieldIndex } from '../../messages/change.ts';
 import { dominatesOrEquals } from '../../messages/clocks.ts';
 import { decodePieceList, inlineBytesMax, pieceBytes } from '../../messages/content.ts';
 import { ReplicationError } from '../../messages/errors.ts';
-import type { RegionState } from '../../messages/regionState.ts';
+import type { ReplicaState } from '../../messages/regionState.ts';
 import { addVersion, type Versions } from '../../messages/versions.ts';
 import { removeOldInvitations } from '../../server/coordinatorEncrypted.ts';
 import type { GarbageCollectionPlan, ReplicaContext } from '../context.ts';
@@ -53,7 +53,7 @@ export const collectGarbage = async (
   if (replica.records.queue.size > 0) return;
   if (plan !== undefined) {
     const inactiveAfterMs = context.inactiveAfterMs ?? inactiveAfterMsDefault;
-    const isReady = (peer: RegionState): boolean =>
+    const isReady = (peer: ReplicaState): boolean =>
       peer.atMs < nowMs - inactiveAfterMs || hasAcknowledged(peer, replica.region, plan);
     if (![...peers.values()].every(isReady) || (replica.position?.sequence ?? 0) < plan.sequence) return;
     await executePlan(world, context, plan, signal);
@@ -69,7 +69,7 @@ export const collectGarbage = async (
 };
 
 const hasAcknowledged = (
-  { seen: acknowledgedPlans, sequence = 0 }: RegionState,
+  { seen: acknowledgedPlans, sequence = 0 }: ReplicaState,
   region: string,
   plan: GarbageCollectionPlan,
 ): boolean => acknowledgedPlans?.[region] === plan.id && sequence >= plan.sequence;
@@ -170,7 +170,7 @@ class LiveVersions {
   readonly #sequences = new Map<ChangeEvent, number>();
   /** Number of live changes in each message. */
   readonly #liveCounts = new Map<number, number>();
-  readonly #unknownBlobs: BlobRef[] = [];
+  readonly #invalidChangeBlobs: BlobRef[] = [];
 
   add(sequence: number, batch: ReceivedChanges): void {
     this.#liveCounts.set(sequence, 0);
@@ -182,7 +182,7 @@ class LiveVersions {
         // Keep a change that fails validation, because a later release may understand it.
         this.#adjustLiveCount(sequence, 1);
         if (Array.isArray(wireChange))
-          this.#unknownBlobs.push({ hash: String(wireChange[wireFieldIndex.hash]), size: 0 });
+          this.#invalidChangeBlobs.push({ hash: String(wireChange[wireFieldIndex.hash]), size: 0 });
       }
     }
   }
@@ -215,7 +215,7 @@ class LiveVersions {
   }
 
   *referencedBlobs(): Iterable<BlobRef> {
-    yield* this.#unknownBlobs;
+    yield* this.#invalidChangeBlobs;
     for (const versions of this.#versions.values())
       for (const { file } of versions) if (file.kind === 'file' && file.size > inlineBytesMax) yield file;
   }

@@ -12,7 +12,7 @@ import { verifyBody } from '../../messages/change.ts';
 import { ReplicationError } from '../../messages/errors.ts';
 import type { ShareEntry, StoredMessage, StreamState } from '../../server/coordinator.ts';
 import { checkNotEncrypted } from '../../server/coordinatorEncrypted.ts';
-import type { DetectResult, StepResult } from '../../statecharts/replication.ts';
+import type { ConflictDetectionResult, StepResult } from '../../statecharts/replication.ts';
 import { type ReplicaContext, strategyName } from '../context.ts';
 import { clockConfirmedKey } from '../history/retention.ts';
 import { clockSkewMaxMs, type ReceivedChanges, type StreamPosition } from '../replica.ts';
@@ -23,7 +23,7 @@ import { isReadOnlyReplica } from '../status.ts';
 const messagesPerRound = 32;
 
 /** Returns the key of the entry that holds a replica's public key. */
-export const regionEntryKey = (region: string): string => `region.${region}`;
+export const replicaEntryKey = (region: string): string => `region.${region}`;
 const strategyEntryKey = 'strategy';
 
 /**
@@ -40,7 +40,7 @@ export const joinShare = async (world: ActorWorld, context: ReplicaContext): Pro
   if (isReadOnlyReplica(context)) await checkJoinable(context);
   else {
     checkStrategy(context, await getOrCreateEntry(context, strategyEntryKey, strategyName(strategy)));
-    const key = await getOrCreateEntry(context, regionEntryKey(replica.region), world.identity.peerId);
+    const key = await getOrCreateEntry(context, replicaEntryKey(replica.region), world.identity.peerId);
     if (key.text !== world.identity.peerId)
       throw new ReplicationError(
         'REGION_TAKEN',
@@ -192,7 +192,7 @@ export const verifyAndDecodeMessage = async (
   message: StoredMessage,
 ): Promise<ReceivedChanges | undefined> => {
   const { region, data, sequence, storedMs } = message;
-  const key = await fetchRegionKey(context, region);
+  const key = await fetchReplicaPublicKey(context, region);
   const verify = (bytes: Uint8Array, signature: Uint8Array): boolean =>
     key !== undefined && ed25519Verify(key, bytes, signature);
   const body = verifyBody(context.share, region, data, verify);
@@ -211,13 +211,13 @@ export const verifyAndDecodeMessage = async (
   }
 };
 
-const fetchRegionKey = async (
+const fetchReplicaPublicKey = async (
   { coordinator, link: { publicKeys } }: ReplicaContext,
   region: string,
 ): Promise<Uint8Array | undefined> => {
   const cachedKey = publicKeys.get(region);
   if (cachedKey !== undefined) return cachedKey;
-  const entry = await coordinator.getEntry(regionEntryKey(region));
+  const entry = await coordinator.getEntry(replicaEntryKey(region));
   if (entry === undefined) return undefined;
   const key = parsePublicKey(entry.text);
   if (key !== undefined) publicKeys.set(region, key);
@@ -236,7 +236,7 @@ const parsePublicKey = (text: string): Uint8Array | undefined => {
 // ── Merging
 
 /** Merges the fetched changes into the replica, keeping both sides of each conflict. */
-export const mergeFetchedChanges = async (world: ActorWorld, context: ReplicaContext): Promise<DetectResult> => {
+export const mergeFetchedChanges = async (world: ActorWorld, context: ReplicaContext): Promise<ConflictDetectionResult> => {
   const { link, replica } = context;
   const { unmergedBatch: batch } = link;
   link.unmergedBatch = undefined;

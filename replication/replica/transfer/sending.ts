@@ -43,13 +43,13 @@ const changesPerBatch = 1_000;
 const targetMessageBytes = 100_000;
 const retryMinMs = 1_000;
 /** Every nth batch sends the oldest changes first, to prevent starvation. */
-const oldestFirstInterval = 4;
+const fifoBatchInterval = 4;
 const attemptsMax = 3;
 /**
  * The key under which a rejected file is reported in `ReplicaContext.failures`. Sync rounds succeed while the file
  * waits for its retry, but `status` must still show the reason.
  */
-const rejectedFailureKey = 'file_refused';
+const rejectedFileStatusKey = 'file_refused';
 const deltaBasesMax = 1_000;
 /** Number of pieces that are looked up on the server concurrently. */
 const lookupConcurrency = 16;
@@ -65,9 +65,9 @@ export const pushQueued = async (
   const { records } = context.replica;
   const deadlineMs = clock.elapsed() + timeSliceMs;
   if (records.queue.size > 0) await checkClockJump(world, context);
-  else context.failures.delete(rejectedFailureKey);
+  else context.failures.delete(rejectedFileStatusKey);
   for (let batchNumber = 1; clock.elapsed() < deadlineMs; batchNumber++) {
-    const orderBy = batchNumber % oldestFirstInterval === 0 ? 'age' : 'priority';
+    const orderBy = batchNumber % fifoBatchInterval === 0 ? 'age' : 'priority';
     const queuedChanges = records.queue.listReady(clock.now(), changesPerBatch, orderBy);
     if (queuedChanges.length === 0) return { hasMoreWork: false };
     if (await withdrawIgnored(context, queuedChanges)) continue;
@@ -168,7 +168,7 @@ const sendWithContents = async (
     // If the server is full, postpone only the large files, because smaller ones may still fit.
     const rejectedChanges = isServerFull(error) ? queuedChanges.filter(({ change }) => isLarge(change.file)) : [];
     for (const entry of rejectedChanges) await postpone(world, context, entry);
-    if (rejectedChanges.length > 0) context.failures.set(rejectedFailureKey, errorText(error));
+    if (rejectedChanges.length > 0) context.failures.set(rejectedFileStatusKey, errorText(error));
     throw error;
   });
   const finishedChanges = queuedChanges.filter((_, i) => outcomes[i] !== 'inProgress');
@@ -178,7 +178,7 @@ const sendWithContents = async (
     (entry, i) => outcomes[i] === 'stored' || (outcomes[i] === 'changed' && isContentLost(context, entry)),
   );
   await sendChanges(world, context, readyChanges);
-  if (readyChanges.some(({ attempts }) => attempts > 0)) context.failures.delete(rejectedFailureKey);
+  if (readyChanges.some(({ attempts }) => attempts > 0)) context.failures.delete(rejectedFileStatusKey);
   for (const entry of finishedChanges) if (!readyChanges.includes(entry)) await postpone(world, context, entry);
   return finishedChanges.length === queuedChanges.length;
 };

@@ -15,7 +15,7 @@ import type { PeerTransferStatus } from '../../server/peerProtocol.ts';
 import type { FolderContext, IncomingFile, ReplicaContext } from '../context.ts';
 import { ContentFetcher } from './contentFetcher.ts';
 import { verifyAndDecodeMessage } from './receiving.ts';
-import { placeholderNames, streamingStageName } from './streamingUpload.ts';
+import { placeholderNames, streamingTempName } from './streamingUpload.ts';
 
 const pathSchema = z.string().refine((path) => pathProblem(path) === undefined);
 const hashSchema = z.string().regex(/^[0-9a-f]{64}$/);
@@ -93,7 +93,7 @@ const handleOffer = async (
 };
 
 const handleStreamingOffer = (context: ReplicaContext, sourcePeer: string, path: string, size: number): boolean => {
-  const hash = streamingStageName(sourcePeer);
+  const hash = streamingTempName(sourcePeer);
   // All files streamed by this peer use the same staging name, so discard the piece hashes of the previous file.
   context.downloads.stagedPieces.delete(hash);
   context.downloads.incoming.set(sourcePeer, {

@@ -23,7 +23,7 @@ export const placeholderNames = ({ path, size }: StreamedFile): readonly string[
   Array.from({ length: Math.ceil(size / pieceBytes) }, (_, index) => hashOf(utf8(`${index} ${path}`)));
 
 /** Returns the staging name for the file that a peer is streaming. */
-export const streamingStageName = (region: string): string => `early-${region}`;
+export const streamingTempName = (region: string): string => `early-${region}`;
 
 /** Offers a file for streaming. Returns whether peers can now fetch it. */
 export const offerStreaming = async (

@@ -119,7 +119,7 @@ interface TimeSlice {
 }
 
 /** A next-check time that sets no timer, so the file is checked again in the next sync round. */
-const untilNextEvent = Number.POSITIVE_INFINITY;
+const noScheduledCheckMs = Number.POSITIVE_INFINITY;
 
 /** Checks or uploads one file. Returns the monotonic time of its next check, or 0 if its upload was interrupted. */
 const processUpload = async (timeSlice: TimeSlice, file: PendingUpload): Promise<number | 'finished'> => {
@@ -127,7 +127,7 @@ const processUpload = async (timeSlice: TimeSlice, file: PendingUpload): Promise
   const { backgroundUploads, replica } = context;
   const nowMs = world.clock.elapsed();
   const localCopy = findLocalCopy(replica, file);
-  if (localCopy === undefined) return isAboutToBeWritten(context, file) ? untilNextEvent : 'finished';
+  if (localCopy === undefined) return isAboutToBeWritten(context, file) ? noScheduledCheckMs : 'finished';
   const isAuthor = localCopy.versions[0].region === replica.region;
   const isNew = !backgroundUploads.uploads.has(file.hash);
   const upload = backgroundUploads.uploads.get(file.hash) ?? {
@@ -138,7 +138,7 @@ const processUpload = async (timeSlice: TimeSlice, file: PendingUpload): Promise
     notBeforeMs: context.isOnce === true || isAuthor ? nowMs : nowMs + uploadDelayMs + recipientExtraDelayMs,
   };
   backgroundUploads.uploads.set(file.hash, upload);
-  if (isUploadedByPeer(timeSlice, file, localCopy)) return untilNextEvent;
+  if (isUploadedByPeer(timeSlice, file, localCopy)) return noScheduledCheckMs;
   const startMs = Math.max(
     upload.notBeforeMs,
     context.isOnce === true ? 0 : backgroundUploads.lastServedMs + uploadDelayMs,
@@ -173,9 +173,9 @@ const isUploadedByPeer = (
   { hash }: PendingUpload,
   { versions: [version] }: FileRecord,
 ): boolean => {
-  const localRegion = context.replica.region;
+  const localReplicaName = context.replica.region;
   const hasPriority = (region: string): boolean =>
-    isReadOnlyReplica(context) || region === version.region || (localRegion !== version.region && region < localRegion);
+    isReadOnlyReplica(context) || region === version.region || (localReplicaName !== version.region && region < localReplicaName);
   return [...context.peers.values()].some(
     (peer) => isOnline(peer, world.clock.now()) && peer.uploading?.includes(hash) === true && hasPriority(peer.region),
   );

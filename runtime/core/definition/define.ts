@@ -23,7 +23,7 @@ import type { Bus, BusMessage, BusRequest } from '../../../bus/bus.ts';
 import type { Topic } from '../../../protocol/topics.ts';
 import type { GivenReply, Verb, VerbRequest } from '../../../protocol/verbs.ts';
 import { checkRenamedStates } from '../../durable/evolution/stateNames.ts';
-import { checkSchedules, type ScheduleTime, type Times, type TimesIn } from '../../durable/schedules.ts';
+import { checkSchedules, type ScheduleTime, type EventSchedules, type TimesIn } from '../../durable/schedules.ts';
 import {
   checkMisplacedOptions,
   checkRestoreOptions,
@@ -52,7 +52,7 @@ import {
   hasEventType,
   type IsAny,
   type PartsOf,
-  withChildMachines,
+  collectMachines,
 } from './machineNames.ts';
 import { type Placeholder, type PlaceholderKind, placeholderKind } from './placeholder.ts';
 import type { AnyErrors, AnyReplies, DeclaredError, ReplyFunctions, Replying, Requestable } from './replies.ts';
@@ -445,7 +445,7 @@ const findPlaceholders = (machine: AnyStateMachine): Placeholders => {
 };
 
 /** Returns why `machine` cannot be run, or undefined if it can. */
-export const machineProblem = (machine: unknown): string | undefined => {
+export const findMachineProblem = (machine: unknown): string | undefined => {
   const { provide, implementations, options, withConfig } = (machine ?? {}) as Readonly<Record<string, unknown>>;
   if (typeof withConfig === 'function') return `was made by XState 4; this needs ${supportedXState}`;
   if (typeof provide !== 'function') return 'is missing: setup(…).createMachine(…)';
@@ -468,7 +468,7 @@ export const defineActor: DefineActor<ActorWorld> = (definition) => {
 const checkDefinition = (definition: AnyDefinition): void => {
   checkMisplacedOptions(definition.name, definition.durable);
   checkOptions(definition.name, definition, optionTable.defineActor);
-  const fault = machineProblem(definition.machine);
+  const fault = findMachineProblem(definition.machine);
   if (fault !== undefined) throw new DefinitionError(definition.name, 'machine', fault);
   const isMachineEvent = (type: string): boolean => hasEventType(definition.machine, type);
   for (const field of ['operable', 'defers'] as const) {
@@ -489,7 +489,7 @@ const checkDefinition = (definition: AnyDefinition): void => {
       'every',
       'needs `durable`, because missed schedule times are tracked in the store',
     );
-  checkSchedules(definition.name, definition.every as Times | undefined, eventTypesOf(definition.machine));
+  checkSchedules(definition.name, definition.every as EventSchedules | undefined, eventTypesOf(definition.machine));
   checkRenamedStates(definition.name, definition.machine, definition.durable?.renamed);
   checkRestoreOptions(definition.name, definition.machine, definition.restore as RestoreOptions);
   registerDefinition(definition);
@@ -502,7 +502,7 @@ const allowedEffectNames = (machine: AnyStateMachine): ReadonlySet<string> => {
   const names =
     effectNameCache.get(machine) ??
     new Set(
-      [...withChildMachines(machine)].map(placeholdersOf).flatMap(({ actions, actors }) => [...actions, ...actors]),
+      [...collectMachines(machine)].map(placeholdersOf).flatMap(({ actions, actors }) => [...actions, ...actors]),
     );
   effectNameCache.set(machine, names);
   return names;

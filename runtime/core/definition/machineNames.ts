@@ -44,7 +44,7 @@ export const isMachine = (logic: unknown): logic is AnyStateMachine =>
   typeof (logic as { readonly provide?: unknown } | undefined)?.provide === 'function';
 
 /** Returns a machine and all the child machines that it registers or invokes, at any depth. */
-export const withChildMachines = (machine: AnyStateMachine): ReadonlySet<AnyStateMachine> => {
+export const collectMachines = (machine: AnyStateMachine): ReadonlySet<AnyStateMachine> => {
   const machines = new Set([machine]);
   for (const { implementations, root } of machines) {
     const invokedLogics = stateNodesOf(root).flatMap(({ config }) =>

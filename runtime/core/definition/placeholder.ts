@@ -23,7 +23,7 @@ export const brandPlaceholder = <Kind extends PlaceholderKind, T extends object>
   part: T,
 ): T & Placeholder<Kind> => Object.assign(part, { [placeholderBrand]: kind });
 
-const throwUnprovided = (): never => {
+const throwNotImplemented = (): never => {
   throw new Error('unprovided effect: define the actor with defineActor()');
 };
 
@@ -33,18 +33,18 @@ export const placeholderKind = (part: unknown): PlaceholderKind | undefined =>
 
 /** Declares a fire-and-forget action for `setup({ actions })`. Implement it in `effects` as `(params) => void`. */
 export const action = <Params = undefined>(): ((args: unknown, params: Params) => void) =>
-  brandPlaceholder('action', () => throwUnprovided());
+  brandPlaceholder('action', () => throwNotImplemented());
 
 /**
  * Declares an invoked task for `setup({ actors })`. Implement it in `effects` as `(input, signal) => Promise<Output>`.
  * Leaving the invoking state aborts the signal.
  */
 export const task = <Output, Input = undefined>(): PromiseActorLogic<Output, Input> & Placeholder<'task'> =>
-  brandPlaceholder('task', fromPromise<Output, Input>(throwUnprovided));
+  brandPlaceholder('task', fromPromise<Output, Input>(throwNotImplemented));
 
 /**
  * Declares an activity for `setup({ actors })`, which runs as long as its state is active. Implement it in `effects` as
  * `(input, signal, send) => void`, where `send` delivers events to the machine. Leaving the state aborts the signal.
  */
 export const activity = <Input = undefined>(): CallbackActorLogic<EventObject, Input> & Placeholder<'activity'> =>
-  brandPlaceholder('activity', fromCallback<EventObject, Input>(throwUnprovided));
+  brandPlaceholder('activity', fromCallback<EventObject, Input>(throwNotImplemented));

@@ -21,8 +21,8 @@ export class ActorStatus {
   #state = '';
   #stateEnteredAtMs = 0;
   /** The numbers that represent the actor's id and state on the activity board. */
-  #actorNumber: number;
-  #stateNumber = 0;
+  #actorIdSlot: number;
+  #stateSlot = 0;
 
   constructor(
     definition: AnyDefinition,
@@ -35,7 +35,7 @@ export class ActorStatus {
     this.#log = log;
     this.#hooks = hooks;
     this.#publishedFacts = factsPublishedBy(definition);
-    this.#actorNumber = board.allocateString(id);
+    this.#actorIdSlot = board.allocateString(id);
   }
 
   get state(): string {
@@ -49,7 +49,7 @@ export class ActorStatus {
 
   /** Marks the start of a dispatch. The caller must call `endDispatch` afterwards. */
   beginDispatch(): void {
-    board.beginDispatch(this.#actorNumber, this.#stateNumber);
+    board.beginDispatch(this.#actorIdSlot, this.#stateSlot);
   }
 
   endDispatch(): void {
@@ -72,7 +72,7 @@ export class ActorStatus {
     if (state === this.#state) return;
     this.#log.debug('state_entered', { from: this.#state, to: state });
     this.#state = state;
-    this.#stateNumber = board.intern(state);
+    this.#stateSlot = board.intern(state);
     this.#stateEnteredAtMs = clock.elapsed();
     this.#hooks.changed?.(state);
     this.#hooks.transitioned?.(state, event, snapshot);
@@ -81,13 +81,13 @@ export class ActorStatus {
   /**
    * Publishes, for each of the actor's facts, the value that applies once its publisher has stopped (`Fact.orphaned`).
    */
-  orphanFacts(): void {
+  publishExitFacts(): void {
     for (const { fact } of this.#publishedFacts) this.#world.facts.orphan(fact);
   }
 
   /** Frees the actor's slot on the activity board. */
   end(): void {
-    board.releaseString(this.#actorNumber);
-    this.#actorNumber = 0;
+    board.releaseString(this.#actorIdSlot);
+    this.#actorIdSlot = 0;
   }
 }

@@ -13,9 +13,9 @@ import type { AnyActorRef, AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { Clock } from '../../../timing/clock.ts';
-import { ScheduleRunner, type Times } from '../../durable/schedules.ts';
+import { ScheduleRunner, type EventSchedules } from '../../durable/schedules.ts';
 import type { Repair } from '../../durable/state/failedTasks.ts';
-import { finalStateOf, lostOutputEvent, storeFirstStorable, withoutOutput } from '../../durable/state/finished.ts';
+import { finalStateOf, lostOutputEvent, storeWithFallbacks, withoutOutput } from '../../durable/state/finished.ts';
 import type { StateToRestore } from '../../durable/state/restoration.ts';
 import { UnrestorableError } from '../../durable/state/restore.ts';
 import type { StateSaver } from '../../durable/state/stateSaver.ts';
@@ -87,7 +87,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   readonly #environment: InstanceEnvironment;
   readonly #hooks: ChildHooks;
   readonly #status: ActorStatus;
-  readonly #saver: StateSaver | undefined;
+  readonly #stateSaver: StateSaver | undefined;
   readonly #deferredEvents: DeferredEvents | undefined;
   #phase: InstancePhase = 'running';
   /** The error that made the state `unrestorable`. */
@@ -118,13 +118,13 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     const { inbox, key, keyFor, forgetKey, reach: router, storesResult, isTransactional = false } = options;
     this.#environment = { world, log, inbox, key, keyFor, forgetKey, reach: router, storesResult, isTransactional };
     this.#hooks = hooks;
-    this.#saver = createSaver(this, this.#environment, hooks, options);
+    this.#stateSaver = createSaver(this, this.#environment, hooks, options);
     if (key === undefined)
-      this.#deferredEvents = DeferredEvents.open(definition, this.#saver?.durable, isTransactional);
+      this.#deferredEvents = DeferredEvents.open(definition, this.#stateSaver?.durable, isTransactional);
     this.#status = new ActorStatus(definition, id, world, log, hooks);
     this.#observer = world.observerOf(id);
     try {
-      const savedState = this.#saver?.loadInitialState(options.restore);
+      const savedState = this.#stateSaver?.loadInitialState(options.restore);
       this.#parts = (savedState && this.#tryRestore(savedState)) ?? createParts(this, this.#environment);
     } catch (error) {
       this.#phase = 'ended';
@@ -139,8 +139,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     for (const event of this.#deferredEvents?.takePoisonMessages() ?? []) this.#reportDeadLetter(event, 'deadly');
     this.#startMachine();
     // Each iteration drops or postpones one task, so the loop terminates.
-    while (this.#phase === 'resumeFailed') this.#restartMachine(() => this.#saver?.loadInitialState(this.persist()));
-    if (this.#phase === 'unrestorable') this.#restartMachine(() => void this.#saver?.reject(this.#restoreError));
+    while (this.#phase === 'resumeFailed') this.#restartMachine(() => this.#stateSaver?.loadInitialState(this.persist()));
+    if (this.#phase === 'unrestorable') this.#restartMachine(() => void this.#stateSaver?.reject(this.#restoreError));
     this.#replayDeferred();
     if (!this.#isOpen) return;
     const { world } = this.#parts;
@@ -159,7 +159,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     } catch (error) {
       // Only an unusable saved state justifies starting from scratch. Any other error fails the start.
       if (!(error instanceof UnrestorableError)) throw error;
-      this.#saver?.reject(error);
+      this.#stateSaver?.reject(error);
       return undefined;
     }
   }
@@ -202,7 +202,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     return this.#phase === 'running' || this.#phase === 'resuming';
   }
 
-  #startSchedules(schedules: Times): void {
+  #startSchedules(schedules: EventSchedules): void {
     const { store } = this.#environment.world;
     this.#scheduleRunner = new ScheduleRunner(schedules, this, { clock: this.#parts.scope, store }, (event) =>
       this.accept(markScheduled(event)),
@@ -236,7 +236,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
    */
   #isTaskRetryRequest(event: AnyEventObject): boolean {
     if (!this.isSaved || this.#storesDeadLetters || !String(event.type).startsWith('xstate.error.')) return false;
-    return 'rerun' in (this.#planRepair(event) ?? {});
+    return 'rerun' in (this.#planRedelivery(event) ?? {});
   }
 
   /**
@@ -245,7 +245,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
    */
   redeliver(event: AnyEventObject): boolean {
     if (!this.#isOpen) return this.#reportDeadLetter(event, 'stopped');
-    const repair = this.#planRepair(event);
+    const repair = this.#planRedelivery(event);
     if (repair !== undefined) return this.#parts.engine.repair(repair);
     return this.#isOpen && this.#deferredEvents?.defers(event) === true && this.#dispatch(event);
   }
@@ -253,7 +253,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   /**
    * Works out what a resent dead letter should do. This runs as a dispatch, because the guards of `onError` may throw.
    */
-  #planRepair(event: AnyEventObject): Repair | undefined {
+  #planRedelivery(event: AnyEventObject): Repair | undefined {
     let repair: Repair | undefined;
     this.guard(() => {
       const matchesById = !this.#storesDeadLetters;
@@ -309,7 +309,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   /** Returns the last good state for the next incarnation, or undefined if states are not saved. */
   persist(): PersistedState | undefined {
-    return this.#saver?.persist(this.#parts.engine);
+    return this.#stateSaver?.persist(this.#parts.engine);
   }
 
   /** Returns the machine's current snapshot. */
@@ -355,19 +355,19 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   /** Returns whether only an external event can change the state. */
   isQuiescent(): boolean {
-    return this.#isOnlyWaiting(0);
+    return this.#isIdle(0);
   }
 
   /** Returns whether the instance is waiting only for events and for delays, which its stored state preserves. */
   canPassivate(): boolean {
     const scheduleTimerCount = this.#scheduleRunner === undefined ? 0 : 1;
-    return this.#isOnlyWaiting(this.#parts.engine.delayCount + scheduleTimerCount);
+    return this.#isIdle(this.#parts.engine.delayCount + scheduleTimerCount);
   }
 
   /** Returns whether the instance has no work in progress and at most `timersMax` timers. */
-  #isOnlyWaiting(timersMax: number): boolean {
+  #isIdle(timersMax: number): boolean {
     const { timers, effects, subscriptions } = this.held;
-    const isBusy = effects + subscriptions + (this.#deferredEvents?.size ?? 0) > 0 || this.#parts.engine.hasWork;
+    const isBusy = effects + subscriptions + (this.#deferredEvents?.size ?? 0) > 0 || this.#parts.engine.hasRunningEffects;
     return !isBusy && timers <= timersMax;
   }
 
@@ -428,7 +428,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
    */
   #removeCrashCause(error: unknown): boolean {
     try {
-      const verdict = this.#saver?.onCrashed(this.#parts.engine, error, this.currentEvent);
+      const verdict = this.#stateSaver?.onCrashed(this.#parts.engine, error, this.currentEvent);
       if (verdict?.deadLetter !== undefined)
         this.#reportDeadLetter(verdict.deadLetter, 'crashed', redactedErrorText(error));
       return verdict !== undefined;
@@ -465,7 +465,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   }
 
   get isSaved(): boolean {
-    return this.#saver !== undefined;
+    return this.#stateSaver !== undefined;
   }
 
   get isDispatching(): boolean {
@@ -560,7 +560,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
       if (typeof storesResult === 'function') storesResult(this.look());
       else if (storesResult === true) this.#storeResult();
     } catch (error) {
-      this.#saver?.noteUnstorable(error);
+      this.#stateSaver?.noteUnstorable(error);
       this.crash(error);
       return;
     }
@@ -569,9 +569,9 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   #storeResult(): void {
     const state = finalStateOf(this.definition, this.look());
-    const durable = this.#saver?.durable;
+    const durable = this.#stateSaver?.durable;
     // The workflow has run, so it must be recorded as finished even if its output or context cannot be stored.
-    const error = storeFirstStorable([state, withoutOutput(state), { value: state.value, context: {} }], (candidate) =>
+    const error = storeWithFallbacks([state, withoutOutput(state), { value: state.value, context: {} }], (candidate) =>
       durable?.saveFinal(candidate),
     );
     if (error === undefined) return;
@@ -604,7 +604,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     this.#status.endDispatch();
     if (--this.#dispatchDepth > 0) return;
     this.#environment.world.holders?.ends(this.#dispatchStartMs, this.id, this.#status.state, this.currentEvent);
-    if (this.#saver !== undefined && this.#isHealthy) this.#save(this.#saver);
+    if (this.#stateSaver !== undefined && this.#isHealthy) this.#save(this.#stateSaver);
     if (this.#isHealthy) this.#hooks.dispatched?.();
     this.#parts.engine.cause = undefined;
     this.currentEvent = undefined;
@@ -652,13 +652,13 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     this.#observer = undefined;
     this.#parts.engine.stop();
     this.currentEvent = undefined;
-    this.#status.orphanFacts();
+    this.#status.publishExitFacts();
     return pendingWork;
   }
 
   #saveBeforeExit(): void {
     try {
-      this.#saver?.onStopping(this.#parts.engine);
+      this.#stateSaver?.onStopping(this.#parts.engine);
     } catch (error) {
       this.releaseFailed(error);
     }
@@ -671,7 +671,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     if (isOpen) void this.#release();
     this.#status.end();
     if (reason.type === 'normal') {
-      this.#saver?.durable?.forget();
+      this.#stateSaver?.durable?.forget();
       this.#scheduleRunner?.deleteStored();
     }
     if (this.#deferredEvents !== undefined) this.#closeDeferred(this.#deferredEvents, reason);

@@ -108,8 +108,8 @@ export const createParts = (
       checkEffects(definition, effects);
       const input = world && definition.input?.(world, environment.key ?? '');
       const machine = withBoundEffects(definition);
-      const renewedState = savedState && withRenewedContext({ ...definition, machine }, savedState, input);
-      const engine = new Engine(machine, input, scope, owner, renewedState);
+      const stateToRestore = savedState && withRenewedContext({ ...definition, machine }, savedState, input);
+      const engine = new Engine(machine, input, scope, owner, stateToRestore);
       if (definition.restore?.concurrency !== undefined)
         engine.limitTasks(
           (task) => findTaskSlots(definition, environment.world.random, task),

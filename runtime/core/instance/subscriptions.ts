@@ -93,7 +93,7 @@ export class Subscriptions {
       this.#subscribeToTopic(topic as Topic, receiver as AnyReceiver);
     }
     for (const [verb, requestHandler] of Object.entries(definition.answers?.(this.#parts.world) ?? {})) {
-      this.#serveVerb(verb, requestHandler as AnyRequestHandler | AnyEventBasedHandler);
+      this.#serveMethod(verb, requestHandler as AnyRequestHandler | AnyEventBasedHandler);
     }
     for (const binding of definition.serves?.(handlerBuilder as never, this.#parts.world) ?? []) this.#serve(binding);
     for (const subscription of definition.hears?.(this.#parts.world) ?? []) this.#subscribeLocally(subscription);
@@ -120,7 +120,7 @@ export class Subscriptions {
 
   #serve(binding: HandlerBinding): void {
     if ('verb' in binding)
-      this.#serveVerb(binding.verb.name, binding.answer as AnyRequestHandler | AnyEventBasedHandler, binding.verb);
+      this.#serveMethod(binding.verb.name, binding.answer as AnyRequestHandler | AnyEventBasedHandler, binding.verb);
     else this.#subscribeToMessage(binding.message, binding.event as AnyReceiver);
   }
 
@@ -199,10 +199,10 @@ export class Subscriptions {
   }
 
   /** Serves a verb. If the handler throws, the caller gets an error reply and the actor keeps running. */
-  #serveVerb(
+  #serveMethod(
     verb: string,
     requestHandler: AnyRequestHandler | AnyEventBasedHandler,
-    verbOptions: Partial<RpcMethod> = {},
+    methodOptions: Partial<RpcMethod> = {},
   ): void {
     const handle = (request: BusRequest): unknown => {
       if (typeof requestHandler !== 'function') return this.#handleViaEvent(verb, requestHandler, request);
@@ -210,8 +210,8 @@ export class Subscriptions {
       return runAttributedTo(this.#subscriber, () => requestHandler(this.#parts.engine.view(), request, { stateMs }));
     };
     const validateAndHandle = (request: BusRequest): unknown => {
-      if (verbOptions.request === undefined) return handle(request);
-      const payload = validateBySchema(verbOptions.request, request.payload);
+      if (methodOptions.request === undefined) return handle(request);
+      const payload = validateBySchema(methodOptions.request, request.payload);
       if (!isPromiseLike(payload)) return handle({ ...request, payload });
       return payload.then((validPayload) => handle({ ...request, payload: validPayload }));
     };
@@ -219,7 +219,7 @@ export class Subscriptions {
       const reply = validateAndHandle(request);
       return isPromiseLike(reply) ? this.#rejectOnExit(reply) : reply;
     };
-    const { subject, summary } = verbOptions;
+    const { subject, summary } = methodOptions;
     const subscribe = () => this.#parts.world.bus.answer(verb, handleUntilExit, { subject, summary });
     this.#parts.scope.addCleanup(runUnattributed(subscribe));
   }

@@ -6,29 +6,29 @@
  */
 export const deepCopy = (value: unknown, copies = new Map<unknown, unknown>()): unknown => {
   if (copies.has(value)) return copies.get(value);
-  const remember = <T>(copy: T): T => {
+  const cacheCopy = <T>(copy: T): T => {
     copies.set(value, copy);
     return copy;
   };
   if (Array.isArray(value)) {
-    const copy: unknown[] = remember([]);
+    const copy: unknown[] = cacheCopy([]);
     for (const item of value) copy.push(deepCopy(item, copies));
     return copy;
   }
   if (value instanceof Map) {
-    const copy = remember(new Map<unknown, unknown>());
+    const copy = cacheCopy(new Map<unknown, unknown>());
     for (const [key, item] of value) copy.set(deepCopy(key, copies), deepCopy(item, copies));
     return copy;
   }
   if (value instanceof Set) {
-    const copy = remember(new Set<unknown>());
+    const copy = cacheCopy(new Set<unknown>());
     for (const item of value) copy.add(deepCopy(item, copies));
     return copy;
   }
-  if (value instanceof Date) return remember(new Date(value));
-  if (ArrayBuffer.isView(value) && !(value instanceof DataView)) return remember(copyTypedArray(value));
+  if (value instanceof Date) return cacheCopy(new Date(value));
+  if (ArrayBuffer.isView(value) && !(value instanceof DataView)) return cacheCopy(copyTypedArray(value));
   if (!isPlainObject(value)) return value;
-  const copy: object = remember(Object.create(Object.getPrototypeOf(value) as object | null));
+  const copy: object = cacheCopy(Object.create(Object.getPrototypeOf(value) as object | null));
   for (const [key, item] of Object.entries(value)) {
     Object.defineProperty(copy, key, {
       value: deepCopy(item, copies),

@@ -42,7 +42,7 @@ import { type AnyDefinition, placeholdersOf } from '../definition/define.ts';
 import { hasEventType, isMachine } from '../definition/machineNames.ts';
 import { brandPlaceholder, placeholderKind } from '../definition/placeholder.ts';
 import type { Scope } from '../instance/scope.ts';
-import { guardedCopyOf } from './guardedMachine.ts';
+import { copyWithSafetyChecks } from './guardedMachine.ts';
 import { isTaskLogic } from './taskLogic.ts';
 import type { MachineView } from './view.ts';
 import { createActor } from './xstate.ts';
@@ -153,7 +153,7 @@ export class Engine {
       ...(host.inspect !== undefined && { inspect: host.inspect }),
       ...(savedState !== undefined && { snapshot: rootSnapshotOf(machine, savedState.state) }),
     });
-    (this.#actor.system as HostedSystem)[hostSymbol] = host;
+    (this.#actor.system as SystemWithHost)[hostSymbol] = host;
     trackActors(this.#actor);
     if (host.isSaved) this.#installInterceptor();
     if (savedState === undefined) {
@@ -301,7 +301,7 @@ export class Engine {
   }
 
   /** Whether a promise, callback or other task is running at any depth. A child machine alone does not count. */
-  get hasWork(): boolean {
+  get hasRunningEffects(): boolean {
     return runningActorsOf(this.#actor).some(
       (actor) => !isMachine(logicOf(actor)) && logicOf(actor).start !== undefined,
     );
@@ -365,9 +365,9 @@ const initEvent: AnyEventObject = { type: 'xstate.init' };
 const hostSymbol: unique symbol = Symbol('host');
 
 /** An XState actor system, tagged with the instance whose effects it uses. */
-type HostedSystem = object & { [hostSymbol]?: EngineHost };
+type SystemWithHost = object & { [hostSymbol]?: EngineHost };
 
-const requireHost = (system: HostedSystem): EngineHost => {
+const requireHost = (system: SystemWithHost): EngineHost => {
   const host = system[hostSymbol];
   if (host === undefined) throw new Error('an effect ran in an XState actor system that Isochron does not host');
   return host;
@@ -389,7 +389,7 @@ export const withBoundEffects = ({ machine, durable }: AnyDefinition): AnyStateM
   const copies = boundMachineCache.get(machine) ?? new Map<string | undefined, AnyStateMachine>();
   const cachedMachine = copies.get(cacheKey);
   if (cachedMachine !== undefined) return cachedMachine;
-  const boundMachine = withEventReporting(guardedCopyOf(machine, unstoredFields, bindPlaceholders));
+  const boundMachine = withEventReporting(copyWithSafetyChecks(machine, unstoredFields, bindPlaceholders));
   boundMachineCache.set(machine, copies.set(cacheKey, boundMachine));
   return boundMachine;
 };

@@ -27,23 +27,23 @@ const mapFields = (fields: object, map: (value: unknown, name: string) => unknow
  * @param unstoredFields the context fields in `durable.except`, or undefined if the actor is not durable
  * @param bindEffects returns the implementations of a machine's placeholders
  */
-export const guardedCopyOf = (
+export const copyWithSafetyChecks = (
   machine: AnyStateMachine,
   unstoredFields: readonly string[] | undefined,
   bindEffects?: EffectBinder,
 ): AnyStateMachine => {
   const { actions, actors, delays } = machine.implementations;
   // `durable.except` applies only to the root machine, so the children of a durable actor get an empty list.
-  const guardLogic = <T>(logic: T): T =>
-    isMachine(logic) ? (guardedCopyOf(logic, unstoredFields && [], bindEffects) as T) : logic;
-  const guardAction = <T>(action: T): T => withCheckedDelay(machine, action);
+  const wrapLogic = <T>(logic: T): T =>
+    isMachine(logic) ? (copyWithSafetyChecks(logic, unstoredFields && [], bindEffects) as T) : logic;
+  const wrapAction = <T>(action: T): T => withCheckedDelay(machine, action);
   const effects = bindEffects?.(machine);
   const copy = machine.provide({
-    actions: { ...mapFields(actions, guardAction), ...effects?.actions },
-    actors: { ...mapFields(actors, guardLogic), ...effects?.actors },
+    actions: { ...mapFields(actions, wrapAction), ...effects?.actions },
+    actors: { ...mapFields(actors, wrapLogic), ...effects?.actors },
     delays: mapFields(delays, (delay, name) => checkedDelay(machine, `the delay '${name}'`, delay)),
   } as never);
-  for (const node of stateNodesOf(copy.root)) replaceInlineParts(node, guardAction, guardLogic);
+  for (const node of stateNodesOf(copy.root)) replaceInlineParts(node, wrapAction, wrapLogic);
   copy.options = {
     ...copy.options,
     maxIterations: Math.min(copy.options.maxIterations ?? microstepsMax, microstepsMax),
@@ -59,7 +59,7 @@ const isolateInitialContexts = (
   unstoredFields: readonly string[],
   bindEffects?: EffectBinder,
 ): void => {
-  const guard = (logic: unknown): unknown => guardSpawnedMachine(logic, bindEffects);
+  const guard = (logic: unknown): unknown => wrapSpawnedMachine(logic, bindEffects);
   const { getInitialSnapshot, restoreSnapshot } = copy;
   copy.config = { ...copy.config, context: createContextFactory(copy.config.context, unstoredFields) };
   copy.getInitialSnapshot = (scope, input) => {
@@ -72,13 +72,13 @@ const isolateInitialContexts = (
   };
 };
 
-const spawnedCopies = new WeakMap<AnyStateMachine, AnyStateMachine>();
+const spawnedMachineCache = new WeakMap<AnyStateMachine, AnyStateMachine>();
 
 /** Returns the guarded copy of a machine that was passed directly to `spawn`, and so could not be copied in advance. */
-const guardSpawnedMachine = (logic: unknown, bindEffects?: EffectBinder): unknown => {
+const wrapSpawnedMachine = (logic: unknown, bindEffects?: EffectBinder): unknown => {
   if (!isMachine(logic) || originalMachines.has(logic)) return logic;
-  if (!spawnedCopies.has(logic)) spawnedCopies.set(logic, guardedCopyOf(logic, [], bindEffects));
-  return spawnedCopies.get(logic);
+  if (!spawnedMachineCache.has(logic)) spawnedMachineCache.set(logic, copyWithSafetyChecks(logic, [], bindEffects));
+  return spawnedMachineCache.get(logic);
 };
 
 /**

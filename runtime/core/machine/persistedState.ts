@@ -31,7 +31,7 @@ export interface DelayedEvent {
 }
 
 /** A child actor, invoked or spawned: a machine, a promise, a task, an activity or any other logic. */
-export interface InvokedWork {
+export interface PersistedChild {
   /** The id of the child, as in `xstate.error.actor.<id>`. */
   readonly id: string;
   /** The name under which the child's logic is registered (XState's `src`). */
@@ -85,9 +85,9 @@ export interface PersistedState {
    */
   readonly spent?: readonly { readonly id: string; readonly origin?: string }[];
   /** The children that were running. */
-  readonly invoked: readonly InvokedWork[];
+  readonly invoked: readonly PersistedChild[];
   /** The children that have finished and that the machine can still address. */
-  readonly finished?: readonly InvokedWork[];
+  readonly finished?: readonly PersistedChild[];
   /** Delayed events between actors and in nested children. `from` and `to` are paths of child ids; the root's is empty. */
   readonly timers?: readonly (DelayedEvent & { readonly from: readonly string[]; readonly to: readonly string[] })[];
 }

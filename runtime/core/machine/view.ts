@@ -70,7 +70,7 @@ export interface VisibleState {
 }
 
 /** Returns the view of a stored state without starting its machine. */
-export const viewOfStored = (
+export const storedStateToView = (
   machine: AnyStateMachine,
   { value, context, output }: VisibleState,
   status: 'active' | 'done',

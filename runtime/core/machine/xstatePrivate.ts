@@ -162,7 +162,7 @@ export const hasUnguardedOnError = ({ _nodes }: AnyMachineSnapshot, id: string):
   _nodes.some(({ transitions }) => transitions.get(`xstate.error.actor.${id}`)?.some(({ guard }) => !guard));
 
 /** Returns whether an active state has transitions for this event, and their guards all reject it. */
-export const failsAllGuardsIn = (snapshot: AnyMachineSnapshot, event: AnyEventObject): boolean =>
+export const isRejectedByGuards = (snapshot: AnyMachineSnapshot, event: AnyEventObject): boolean =>
   isEventHandled(snapshot, event.type) && snapshot.machine.getTransitionData(snapshot, event).length === 0;
 
 /** Returns whether an error handler would handle this event now. A catch-all `*` transition does not count. */
@@ -248,15 +248,15 @@ export const spawnedLogicOf = (action: unknown): AnyActorLogic | undefined => {
   return type === 'xstate.spawnChild' && typeof src === 'object' ? (src as AnyActorLogic) : undefined;
 };
 
-const promiseLogics = new WeakMap<AnyActorLogic, boolean>();
+const isPromiseLogicCache = new WeakMap<AnyActorLogic, boolean>();
 
 /**
  * Whether `fromPromise` created this logic. XState does not tag its logic objects, so this probes the behaviour: only
  * promise logic finishes when it receives a resolve event.
  */
 export const isPromiseLogic = (logic: AnyActorLogic): boolean => {
-  if (!promiseLogics.has(logic)) promiseLogics.set(logic, finishesOnResolve(logic));
-  return promiseLogics.get(logic) === true;
+  if (!isPromiseLogicCache.has(logic)) isPromiseLogicCache.set(logic, finishesOnResolve(logic));
+  return isPromiseLogicCache.get(logic) === true;
 };
 
 const finishesOnResolve = (logic: AnyActorLogic): boolean => {

@@ -21,14 +21,14 @@ import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import type { ActorRouter, EventOrigin } from '../../core/messaging/recipient.ts';
 import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import type { World } from '../../world/world.ts';
-import { lostEventResult } from '../evolution/eventHandlers.ts';
+import { deadLetterResultIfIgnored } from '../evolution/eventHandlers.ts';
 import { type RecordSnapshot, RecordTooLargeError } from '../record.ts';
 import type { ActorRecord, PendingRecord, RecordOptions } from './actorRecord.ts';
 import { type Awaitable, andThen, forEachSequentially } from './awaitable.ts';
 import { type Batch, eventIdOf } from './batch.ts';
 import type { DeadLetterStore } from './deadLetters.ts';
 import { encodeOutcomes, isRequest, isResentDeadLetter, isResentInternalEvent } from './outcomes.ts';
-import { markedCrashesMax, type Probation } from './quarantine.ts';
+import { recordedCrashesMax, type PoisonMessageIsolator } from './quarantine.ts';
 import type { SenderSweep } from './senderSweep.ts';
 import { commitWaiterOf, runTask, settleTask, type Task } from './task.ts';
 import type { TimeSlices } from './timeSlices.ts';
@@ -63,7 +63,7 @@ export interface ActivationHost {
   readonly definition: AnyDefinition;
   readonly router: ActorRouter;
   readonly deadLetters: DeadLetterStore;
-  readonly probation: Probation;
+  readonly probation: PoisonMessageIsolator;
   readonly senderSweep: SenderSweep;
   /** Keeps many busy actors from blocking the event loop. A singleton is only one actor, and needs none. */
   readonly timeSlices?: TimeSlices;
@@ -102,11 +102,11 @@ export class Activation<R extends Runner> {
   readonly #tasks: Task<R>[] = [];
   #phase: 'idle' | 'busy' | 'ended' = 'idle';
   /** Set while the activation is paused because its ownership is in doubt. Resolves when it resumes or ends. */
-  #resumption: Deferred<void> | undefined;
+  #pauseEnded: Deferred<void> | undefined;
   /** Whether a batch has been handled without killing this process. After a crash, events are suspects until then. */
-  #hasSurvivedBatch = false;
-  /** Releases the process-wide lock under which suspected poison messages run one at a time (see `Probation`). */
-  #releaseProbationLock: (() => void) | undefined;
+  #hasCompletedBatch = false;
+  /** Releases the process-wide lock under which suspected poison messages run one at a time (see `PoisonMessageIsolator`). */
+  #releaseSuspectLock: (() => void) | undefined;
 
   constructor(options: ActivationOptions<R>) {
     this.#options = options;
@@ -118,7 +118,7 @@ export class Activation<R extends Runner> {
 
   /** Whether everything that the actor has done is committed. */
   get isSettled(): boolean {
-    return this.#phase === 'idle' && this.#resumption === undefined && this.runner?.record.isChanged !== true;
+    return this.#phase === 'idle' && this.#pauseEnded === undefined && this.runner?.record.isChanged !== true;
   }
 
   /** Returns the options that connect a record to this activation. */
@@ -147,7 +147,7 @@ export class Activation<R extends Runner> {
   }
 
   #enqueue(task: Task<R>): void {
-    if (this.hasEnded) task.reject(this.#movedError);
+    if (this.hasEnded) task.reject(this.#actorMovedError);
     else this.#tasks.push(task);
     this.flush();
   }
@@ -163,14 +163,14 @@ export class Activation<R extends Runner> {
       const run = (runner: R) => andThen(this.#handleBatch(runner, batch), (outcomes) => reply(outcomes, runner));
       const fail = (error: unknown): void => {
         if (!(error instanceof RecordTooLargeError) || batch.isDivisible === true) reject(error);
-        else resolve(this.#rejectOversized(batch, error).then((outcomes) => reply(outcomes, undefined, error)));
+        else resolve(this.#deadLetterOversizedBatch(batch, error).then((outcomes) => reply(outcomes, undefined, error)));
       };
       this.#enqueue({ run, resolve, reject: fail, waiter } as Task<R>);
     });
   }
 
   /** Turns the events into dead letters. A retry would make the record too large again, and repeat their effects. */
-  async #rejectOversized(batch: Batch, error: RecordTooLargeError): Promise<readonly EventOutcome[]> {
+  async #deadLetterOversizedBatch(batch: Batch, error: RecordTooLargeError): Promise<readonly EventOutcome[]> {
     const { host, id } = this.#options;
     host.world.log.error('actor_crashed', { unit: id, ...crashFields(error) });
     const reason = 'crashed' as const;
@@ -198,17 +198,17 @@ export class Activation<R extends Runner> {
         const slice = this.#options.host.timeSlices?.enter();
         if (slice !== undefined) await slice;
         if (this.hasEnded) break;
-        const roundSize = this.#tasks[0]?.needsOwnCommit ? 1 : this.#tasks.length;
-        round = this.#tasks.splice(0, roundSize);
+        const tasksInCommit = this.#tasks[0]?.needsOwnCommit ? 1 : this.#tasks.length;
+        round = this.#tasks.splice(0, tasksInCommit);
         const { runner } = this;
         try {
           const running = this.#runRound(runner, round);
           if (running instanceof Promise) await running;
           // The activation may be paused again while it waits, and must not commit during a pause.
           for (let pause = this.#whenActive(); pause instanceof Promise; pause = this.#whenActive()) await pause;
-          const writing = this.#beginCommit(runner, round);
-          if (writing instanceof Promise) await writing;
-          if (writing !== false) runner.record.onCommitted();
+          const pendingWrite = this.#beginCommit(runner, round);
+          if (pendingWrite instanceof Promise) await pendingWrite;
+          if (pendingWrite !== false) runner.record.onCommitted();
           for (const task of round) settleTask(task);
         } catch (error) {
           // Yield once, so that the failure is handled after the sender's call has returned, even with a synchronous
@@ -217,7 +217,7 @@ export class Activation<R extends Runner> {
           this.#retrySeparately(round, error);
         }
         round = [];
-        this.#endProbationTurn();
+        this.#releaseSuspectLockIfHeld();
       }
     } catch (error) {
       for (const { reject } of round) reject(error);
@@ -266,9 +266,9 @@ export class Activation<R extends Runner> {
   }
 
   #handleBatch(runner: R, batch: Batch): Awaitable<readonly EventOutcome[]> {
-    const loading = isRequest(batch.sender) ? runner.record.requests.load() : undefined;
-    if (loading !== undefined)
-      return loading.then(() => this.#whenActive()).then(() => this.#handleBatch(runner, batch));
+    const pendingLoad = isRequest(batch.sender) ? runner.record.requests.load() : undefined;
+    if (pendingLoad !== undefined)
+      return pendingLoad.then(() => this.#whenActive()).then(() => this.#handleBatch(runner, batch));
     const storedOutcomes = runner.record.findOutcomes(batch.sender, batch.number);
     if (storedOutcomes !== undefined) return storedOutcomes;
     const { tracing } = this.#options.host.world;
@@ -299,9 +299,9 @@ export class Activation<R extends Runner> {
     const { sender, number, events, origins = [], settled = [], fences = {} } = batch;
     const deduplication = origins.length === 0 ? undefined : record.origins;
     deduplication?.checkFences(fences);
-    const isNew = deduplication?.areNew(origins) ?? [];
-    const isSuspect = batch.isRepeated === true || (ownership.followsCrash && !this.#hasSurvivedBatch);
-    const checkpoint = isSuspect ? this.checkpoint(runner) : undefined;
+    const isNew = deduplication?.checkWhichAreNew(origins) ?? [];
+    const mayBePoisonMessage = batch.isRepeated === true || (ownership.followsCrash && !this.#hasCompletedBatch);
+    const checkpoint = mayBePoisonMessage ? this.checkpoint(runner) : undefined;
     const outcomes = events.map((): EventOutcome => true);
     const deadLetters: FailedEvent[] = [];
     const results = batch.wantsResults === true ? events.map((): EventResult => ({})) : undefined;
@@ -309,14 +309,14 @@ export class Activation<R extends Runner> {
       if (isNew[index] === false) return;
       const id = eventIdOf(batch, index);
       const run = () => this.#dispatch(runner, event, id, batch, index);
-      const attempt = checkpoint === undefined ? run() : this.#markOrQuarantine(runner, event, id, checkpoint, run);
+      const attempt = checkpoint === undefined ? run() : this.#dispatchSuspectedPoison(runner, event, id, checkpoint, run);
       return andThen(attempt, (dispatch) => {
         const wasIgnored = dispatch.outcome === false;
-        const deadLetterResult = wasIgnored ? lostEventResult(host.definition.machine, batch, index) : undefined;
+        const deadLetterResult = wasIgnored ? deadLetterResultIfIgnored(host.definition.machine, batch, index) : undefined;
         const { outcome, error, result }: DispatchResult = deadLetterResult ?? dispatch;
         // If the activation was aborted during the dispatch, the event is not to blame for the killed machine. Fail the
         // batch, so that the sender retries it with the next activation.
-        if (this.hasEnded) throw this.#movedError;
+        if (this.hasEnded) throw this.#actorMovedError;
         outcomes[index] = outcome;
         if (results !== undefined && result !== undefined) results[index] = result;
         // A boolean outcome means handled or ignored, and a string is the reason for a dead letter.
@@ -328,7 +328,7 @@ export class Activation<R extends Runner> {
       });
     });
     return andThen(allDispatched, () => {
-      this.#hasSurvivedBatch = true;
+      this.#hasCompletedBatch = true;
       deduplication?.recordHandled(
         origins,
         settled.concat(host.senderSweep.takeSettled(this.#options.id, deduplication)),
@@ -362,7 +362,7 @@ export class Activation<R extends Runner> {
    * Commits a crash mark for a suspected poison message and then dispatches it. An event that has already hung a
    * process or killed too many is quarantined instead (quarantine.ts).
    */
-  async #markOrQuarantine(
+  async #dispatchSuspectedPoison(
     runner: R,
     event: AnyEventObject,
     id: string,
@@ -373,16 +373,16 @@ export class Activation<R extends Runner> {
     const { crashMarks, finalState } = runner.record;
     const { crashes } = crashMarks.crashHistoryOf(event);
     const isHung = ownership.hungDispatch?.token === token && ownership.hungDispatch.eventId === id;
-    if (isHung || crashes >= markedCrashesMax) {
+    if (isHung || crashes >= recordedCrashesMax) {
       crashMarks.remove(event);
       return this.reportQuarantined(runner.record, event, isHung ? 'hung' : 'deadly');
     }
     // A finished actor runs no code and cannot crash the process, so its events need no mark.
     if (finalState === undefined) {
-      const runsAlone = crashes > 0;
-      if (runsAlone) this.#releaseProbationLock ??= await host.probation.acquireLock();
-      crashMarks.add(event, runsAlone);
-      await this.commitMarks(runner.record, checkpoint);
+      const mustRunInIsolation = crashes > 0;
+      if (mustRunInIsolation) this.#releaseSuspectLock ??= await host.probation.acquireLock();
+      crashMarks.add(event, mustRunInIsolation);
+      await this.commitCrashMarks(runner.record, checkpoint);
     }
     try {
       return await run();
@@ -411,20 +411,20 @@ export class Activation<R extends Runner> {
   }
 
   /** Commits the crash marks, without the changes made since the checkpoint. It must be called from a task. */
-  async commitMarks(record: ActorRecord, { snapshot, dueMs }: Checkpoint): Promise<void> {
+  async commitCrashMarks(record: ActorRecord, { snapshot, dueMs }: Checkpoint): Promise<void> {
     try {
       await this.#whenActive();
       // If the actor was deleted earlier in this round, the snapshot no longer refers to its request table's pages, so
       // this write must delete them.
       const pages = record.requests.takePageChanges();
-      await this.#options.write({ record: record.withMarks(snapshot), erases: false, pages }, { dueMs });
+      await this.#options.write({ record: record.withCrashMarks(snapshot), erases: false, pages }, { dueMs });
       await this.#whenActive();
     } catch (error) {
       if (this.hasEnded) throw error;
       // Part of a batch may have been dispatched, so the state in memory must never be committed.
       this.abort();
       this.#options.onFailure(error);
-      throw this.#movedError;
+      throw this.#actorMovedError;
     }
   }
 
@@ -451,26 +451,26 @@ export class Activation<R extends Runner> {
 
   /** Starts nothing new while ownership is in doubt. Running tasks continue, and their results wait. */
   pause(): void {
-    this.#resumption ??= deferred();
+    this.#pauseEnded ??= deferred();
     this.runner?.pause?.();
   }
 
   resume(): void {
     this.runner?.resume?.();
     if (this.runner?.record.unreadableReason === undefined) this.runner?.record.outbox.flush();
-    this.#resumption?.resolve();
-    this.#resumption = undefined;
+    this.#pauseEnded?.resolve();
+    this.#pauseEnded = undefined;
   }
 
   /** Waits while the activation is paused, and rejects if it has ended. */
   #whenActive(): Awaitable<void> {
-    if (this.hasEnded) return Promise.reject(this.#movedError);
-    return this.#resumption?.promise.then(() => this.#whenActive());
+    if (this.hasEnded) return Promise.reject(this.#actorMovedError);
+    return this.#pauseEnded?.promise.then(() => this.#whenActive());
   }
 
   /** Commits everything, and then ends the activation. */
   async drain(): Promise<void> {
-    this.runner?.record.crashMarks.withdrawThisProcess();
+    this.runner?.record.crashMarks.removeOwnCrashMarks();
     // The rejection can be ignored: the failure has been reported through `onFailure`, and has ended the activation.
     while (!this.hasEnded && !this.isSettled) await this.execute(() => undefined).catch(() => undefined);
     this.passivate();
@@ -484,7 +484,7 @@ export class Activation<R extends Runner> {
   }
 
   /** Ends the activation at once and discards what is not committed, because another process may run the actor. */
-  abort(error: unknown = this.#movedError): void {
+  abort(error: unknown = this.#actorMovedError): void {
     if (this.#end() && this.runner !== undefined) this.#discard(this.runner);
     for (const { reject } of this.#tasks.splice(0)) reject(error);
   }
@@ -492,8 +492,8 @@ export class Activation<R extends Runner> {
   #end(): boolean {
     if (this.hasEnded) return false;
     this.#phase = 'ended';
-    this.#resumption?.resolve();
-    this.#endProbationTurn();
+    this.#pauseEnded?.resolve();
+    this.#releaseSuspectLockIfHeld();
     return true;
   }
 
@@ -502,12 +502,12 @@ export class Activation<R extends Runner> {
     runner.record.outbox.close();
   }
 
-  #endProbationTurn(): void {
-    this.#releaseProbationLock?.();
-    this.#releaseProbationLock = undefined;
+  #releaseSuspectLockIfHeld(): void {
+    this.#releaseSuspectLock?.();
+    this.#releaseSuspectLock = undefined;
   }
 
-  get #movedError(): Error {
+  get #actorMovedError(): Error {
     return new UnitStateError(this.#options.id, 'is no longer running in this process');
   }
 }

@@ -15,7 +15,7 @@ import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import type { HandledBatch, KeyedRecord, RecordSnapshot } from '../record.ts';
 import { ActorStore, recordKeyOf } from './actorStore.ts';
 import { DeduplicationTable } from './deduplication.ts';
-import { EmittedEventLog, emittedSuffix } from './emittedEvents.ts';
+import { EmittedEventLog, emittedEventsKeySuffix } from './emittedEvents.ts';
 import { type ActorHistory, historySuffix } from './history.ts';
 import { Outbox, type OutboxOptions } from './outbox.ts';
 import { decodeOutcomes, expiredReply, isRequest } from './outcomes.ts';
@@ -48,14 +48,14 @@ export interface RecordOptions {
  * The content of one commit. An undefined `record` deletes the actor, and `erases` also wipes its older versions from
  * disk.
  */
-export interface PendingRecord<Form = KeyedRecord> {
-  readonly record: Form | undefined;
+export interface PendingRecord<RecordType = KeyedRecord> {
+  readonly record: RecordType | undefined;
   readonly erases: boolean;
   readonly pages?: PageChanges | undefined;
 }
 
 export const outboxSuffix = '.outbox';
-export const originsSuffix = '.heard';
+export const deduplicationKeySuffix = '.heard';
 /**
  * The size limit for the stored replies of one batch. It is low, because a request without an id needs its stored reply
  * only if it is retried across a failover.
@@ -111,8 +111,8 @@ export class ActorRecord {
       return entry && decodeEntry(key, entry, () => {});
     };
     this.outbox = predecessor?.outbox ?? new Outbox({ onChange, ...options.outbox }, takeEntry(outboxSuffix));
-    const origins = takeEntry(originsSuffix);
-    const emitted = takeEntry(emittedSuffix);
+    const origins = takeEntry(deduplicationKeySuffix);
+    const emitted = takeEntry(emittedEventsKeySuffix);
     if (predecessor !== undefined) this.#deduplicationTable = predecessor.#deduplicationTable;
     else if (origins !== undefined) this.#deduplicationTable = new DeduplicationTable(origins, settledOriginsMax);
     this.requests = predecessor?.requests ?? new StoredRequests(options.pages, takeEntry);
@@ -121,8 +121,8 @@ export class ActorRecord {
     this.history = options.openHistory?.(takeEntry(historySuffix));
     this.store = new ActorStore(id, entries, () => this.#markChanged(), entryBytesMax);
     this.crashMarks = new CrashMarks(this.store, this.stateKey, options.ownership);
-    const hasDataBesidesMarks = [...entries.keys()].some((key) => !key.endsWith(crashMarksSuffix));
-    this.exists = isPermanent || this.#finalState !== undefined || hasDataBesidesMarks;
+    const hasActorData = [...entries.keys()].some((key) => !key.endsWith(crashMarksSuffix));
+    this.exists = isPermanent || this.#finalState !== undefined || hasActorData;
   }
 
   /** The key of the machine's state in `store`. */
@@ -148,8 +148,8 @@ export class ActorRecord {
   }
 
   get isChanged(): boolean {
-    const hasNewSteps = this.exists && this.history?.isChanged === true;
-    return (this.#isChanged || this.outbox.isChanged || hasNewSteps) && this.unreadableReason === undefined;
+    const hasHistoryChanged = this.exists && this.history?.isChanged === true;
+    return (this.#isChanged || this.outbox.isChanged || hasHistoryChanged) && this.unreadableReason === undefined;
   }
 
   /** Returns the outcomes of a batch that has already been handled. */
@@ -254,7 +254,7 @@ export class ActorRecord {
     const pages = this.requests.takePageChanges();
     // Store the crash marks even if the actor does not exist yet, because its very first event may be a poison message.
     if (!this.#isStored && this.crashMarks.hasSuspects)
-      return { record: this.withMarks({ key: this.key, entries: new Map(), senders: new Map() }), erases, pages };
+      return { record: this.withCrashMarks({ key: this.key, entries: new Map(), senders: new Map() }), erases, pages };
     if (!this.#isStored) return wasStored || pages !== undefined ? { record: undefined, erases, pages } : undefined;
     if (senders.size > retainedSendersMin) this.#evictOldSenders();
     return { record: this.snapshot(), erases, pages };
@@ -280,16 +280,16 @@ export class ActorRecord {
       entries.set(key, encodeValidEntry(id, key, value, Number.POSITIVE_INFINITY, shortLivedSlabs));
     };
     addEntry(outboxSuffix, this.outbox.serialize());
-    addEntry(originsSuffix, this.#deduplicationTable?.serialize());
+    addEntry(deduplicationKeySuffix, this.#deduplicationTable?.serialize());
     addEntry(historySuffix, this.history?.serialize());
     this.requests.serialize(addEntry);
-    addEntry(emittedSuffix, this.#emittedLog?.serialize());
+    addEntry(emittedEventsKeySuffix, this.#emittedLog?.serialize());
     const { key, senders, version } = this;
     return { key, entries, senders, done: this.#finalState, version };
   }
 
   /** Returns an earlier snapshot with the current marks, to be committed in the middle of a batch. */
-  withMarks(snapshot: RecordSnapshot): RecordSnapshot {
+  withCrashMarks(snapshot: RecordSnapshot): RecordSnapshot {
     this.#isStored = true;
     const marks = [...this.store.encodeEntries()].filter(([key]) => key.endsWith(crashMarksSuffix));
     return { ...snapshot, entries: new Map([...snapshot.entries, ...marks]) };

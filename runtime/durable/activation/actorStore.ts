@@ -41,7 +41,7 @@ export class ActorStore implements StagingStore {
    * False once a state has failed the fast path for plain data, for example because it holds a `Date`. Later states
    * would probably fail too, so they skip the fast path.
    */
-  #mayStateBePlain = true;
+  #canUseFastEncoding = true;
   #isOpen = true;
 
   /** @param entries the encoded entries of the record, which this store takes over */
@@ -63,25 +63,25 @@ export class ActorStore implements StagingStore {
   }
 
   get(key: string): StoreValue | undefined {
-    const name = this.#checkedRecordKey(key);
+    const name = this.#toValidatedRecordKey(key);
     const entry = this.#encodeEntry(name);
     // A damaged entry counts as missing, and the machine reports it when it starts.
     return entry && decodeEntry(name, entry, () => {});
   }
 
   put(key: string, value: StoreValue): void {
-    const name = this.#checkedRecordKey(key);
+    const name = this.#toValidatedRecordKey(key);
     this.#entries.set(name, encodeEntry(this.#id, name, value, this.#bytesMax));
     this.#onWrite();
   }
 
   putPlainState(entry: StateEntry): boolean {
-    if (this.#hasUncommittedState || !this.#mayStateBePlain) return false;
+    if (this.#hasUncommittedState || !this.#canUseFastEncoding) return false;
     // Leave a new key or a closed store to the slow path, `stage`, which validates the key and throws the right error.
     const name = this.#recordKey;
     if (!this.#isOpen || !this.#entries.has(name)) return false;
     const encoded = encodeEntryIfPlain(name, entry, this.#bytesMax);
-    this.#mayStateBePlain = encoded !== undefined;
+    this.#canUseFastEncoding = encoded !== undefined;
     if (encoded === undefined) return false;
     this.#hasUncommittedState = true;
     this.#entries.set(name, encoded);
@@ -90,7 +90,7 @@ export class ActorStore implements StagingStore {
   }
 
   stage(key: string, value: StoreValue, bytesMax: number): void {
-    const name = this.#checkedRecordKey(key);
+    const name = this.#toValidatedRecordKey(key);
     // A value that may be too large is serialised at once, so that the error reaches the event that caused it.
     const isSurelyWithinLimit = bytesMax <= this.#bytesMax && Number.isFinite(bytesMax);
     this.#entries.set(
@@ -102,7 +102,7 @@ export class ActorStore implements StagingStore {
 
   putAll(values: Readonly<Record<string, StoreValue>>): void {
     const entries = Object.entries(values).map(([key, value]) => {
-      const name = this.#checkedRecordKey(key);
+      const name = this.#toValidatedRecordKey(key);
       return [name, encodeEntry(this.#id, name, value, this.#bytesMax)] as const;
     });
     for (const [name, entry] of entries) this.#entries.set(name, entry);
@@ -110,7 +110,7 @@ export class ActorStore implements StagingStore {
   }
 
   delete(key: string): void {
-    this.#entries.delete(this.#checkedRecordKey(key));
+    this.#entries.delete(this.#toValidatedRecordKey(key));
     this.#onWrite();
   }
 
@@ -149,7 +149,7 @@ export class ActorStore implements StagingStore {
   }
 
   /** Returns the key in the record. @throws StoreError if the store is closed or the key is invalid */
-  #checkedRecordKey(key: string): string {
+  #toValidatedRecordKey(key: string): string {
     if (!this.#isOpen) throw new StoreError('STORE_CLOSED', this.#id, 'the store is closed');
     const name = this.#toRecordKey(key);
     if (!this.#entries.has(name)) checkKey(this.#id, name);

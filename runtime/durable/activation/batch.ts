@@ -2,7 +2,7 @@
 import type { AnyEventObject } from 'xstate';
 import type { EventOrigin } from '../../core/messaging/recipient.ts';
 import type { Fences } from './deduplication.ts';
-import { withoutUnknownScope } from './requestScopes.ts';
+import { stripUnknownScopeMarker } from './requestScopes.ts';
 
 /** Events of one sender, in order. This is a wire format between releases, so its fields must stay compatible. */
 export interface Batch {
@@ -53,5 +53,5 @@ export interface Batch {
 export const eventIdOf = ({ sender, number, first, origins }: Batch, index: number): string => {
   const origin = origins?.[index];
   if (origin !== undefined) return `${origin.from}.${origin.number}`;
-  return first === undefined ? `${sender}.${number}.${index}` : `${withoutUnknownScope(sender)}-${first + index}`;
+  return first === undefined ? `${sender}.${number}.${index}` : `${stripUnknownScopeMarker(sender)}-${first + index}`;
 };

@@ -10,7 +10,7 @@
 
 import type { AnyEventObject } from 'xstate';
 import { z } from 'zod';
-import { decodeCborExactly, encodeCbor } from '../../../bus/codec.ts';
+import { decodeCborKeepingBigints, encodeCbor } from '../../../bus/codec.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { DeadLetterLog } from '../../../storage/actorStorage.ts';
 import { isBrokerFailure } from '../../../storage/broker.ts';
@@ -32,7 +32,7 @@ import { decodeValue, encodeValue, isStorable } from '../state/values.ts';
 /** Tags a final state from which a resent dead letter restarts the actor, as it does for a failed job. */
 export const restartableTag = 'mayBeginAnew';
 
-const storedReasons: ReadonlySet<DeadLetterReason> = new Set([
+const persistedDeadLetterReasons: ReadonlySet<DeadLetterReason> = new Set([
   'crashed',
   'hung',
   'deadly',
@@ -98,10 +98,10 @@ export class DeadLetterStore implements StoredDeadLetters {
 
   async #tryAdd(token: string, key: string, letters: readonly FailedEvent[]): Promise<boolean> {
     const { clock, log } = this.#world;
-    const storableLetters = letters.filter(({ reason }) => storedReasons.has(reason));
-    if (storableLetters.length === 0) return true;
+    const deadLettersToStore = letters.filter(({ reason }) => persistedDeadLetterReasons.has(reason));
+    if (deadLettersToStore.length === 0) return true;
     const limit = recordLimitOf(this.#world);
-    const encodedValue = storableLetters.map(({ id, event, reason, error, isInternal = false }) => {
+    const encodedDeadLetters = deadLettersToStore.map(({ id, event, reason, error, isInternal = false }) => {
       const errorField = error === undefined ? {} : { error: error.slice(0, errorLengthMax) };
       return {
         id,
@@ -116,10 +116,10 @@ export class DeadLetterStore implements StoredDeadLetters {
       };
     });
     try {
-      await retry(() => this.#storage.add(token, encodedValue), { clock, withinMs: storeTimeoutMs, isTransient });
+      await retry(() => this.#storage.add(token, encodedDeadLetters), { clock, withinMs: storeTimeoutMs, isTransient });
       return true;
     } catch (error) {
-      log.warn('letters_not_kept', { actor: this.#actor, count: storableLetters.length, error: errorText(error) });
+      log.warn('letters_not_kept', { actor: this.#actor, count: deadLettersToStore.length, error: errorText(error) });
       return false;
     }
   }
@@ -129,12 +129,12 @@ export class DeadLetterStore implements StoredDeadLetters {
     const total = await this.#storage.count(token);
     let bytes = 0;
     for (let number = after; letters.length < Math.min(limit, total); ) {
-      const storedLetter = await this.#storage.next(number, token);
-      if (storedLetter === undefined) break;
-      bytes += storedLetter.data.length;
+      const storedDeadLetter = await this.#storage.next(number, token);
+      if (storedDeadLetter === undefined) break;
+      bytes += storedDeadLetter.data.length;
       if (letters.length > 0 && bytes > pageBytesMax) break;
-      number = storedLetter.number;
-      letters.push(decodeDeadLetter(storedLetter));
+      number = storedDeadLetter.number;
+      letters.push(decodeDeadLetter(storedDeadLetter));
     }
     return { total, letters };
   }
@@ -180,7 +180,7 @@ const decodeDeadLetter = ({
     event,
     isInternal: storedIsInternal,
     ...letter
-  } = deadLetterSchema.parse(decodeCborExactly(data)) as Omit<StoredDeadLetter, 'number'>;
+  } = deadLetterSchema.parse(decodeCborKeepingBigints(data)) as Omit<StoredDeadLetter, 'number'>;
   // Releases up to 0.5 did not store `isInternal`, so infer it from the event type. An invalid event always came from
   // outside, whatever its type.
   const isInternal = storedIsInternal ?? (letter.reason !== 'invalid' && internalTypePattern.test(event.type));

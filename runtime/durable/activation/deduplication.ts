@@ -38,12 +38,12 @@ export class DeduplicationTable {
   readonly #settledSendersMax: number;
 
   /** @param stored a value that `serialize` returned */
-  constructor(stored: StoreValue | undefined, settledMax = 0) {
+  constructor(stored: StoreValue | undefined, settledSendersMax = 0) {
     const { last = {}, fences = {}, settled = [] } = (stored ?? {}) as Partial<SerializedTable>;
     this.#lastSequences = new Map(Object.entries(last));
     this.#fences = new Map(Object.entries(fences));
     this.#settledSenders = new Set(settled);
-    this.#settledSendersMax = settledMax;
+    this.#settledSendersMax = settledSendersMax;
   }
 
   get size(): number {
@@ -62,11 +62,11 @@ export class DeduplicationTable {
   }
 
   /** Returns for each origin whether its event has not been handled before. */
-  areNew(origins: readonly EventOrigin[]): readonly boolean[] {
-    const lastInBatch = new Map<string, number>();
+  checkWhichAreNew(origins: readonly EventOrigin[]): readonly boolean[] {
+    const lastSequenceBySender = new Map<string, number>();
     return origins.map(({ from: senderId, number }) => {
-      const isNew = number > (lastInBatch.get(senderId) ?? this.#lastSequences.get(senderId) ?? 0);
-      if (isNew) lastInBatch.set(senderId, number);
+      const isNew = number > (lastSequenceBySender.get(senderId) ?? this.#lastSequences.get(senderId) ?? 0);
+      if (isNew) lastSequenceBySender.set(senderId, number);
       return isNew;
     });
   }

@@ -8,7 +8,7 @@ import type { StoreValue } from '../../../storage/store.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { valueFromBytes, valueToBytes } from '../state/valueBytes.ts';
 
-export const emittedSuffix = '.emitted';
+export const emittedEventsKeySuffix = '.emitted';
 
 export const missedEventsReason = 'a listener fell behind, and the emitted events were no longer stored';
 
@@ -37,7 +37,7 @@ export class EmittedEventLog {
   #count: number;
   #events: readonly EmittedEntry[];
   /** The events of the current dispatch, which may still fail. */
-  #dispatchEvents: EmittedEntry[] = [];
+  #currentDispatchEvents: EmittedEntry[] = [];
 
   /** @param stored a value that `serialize` returned */
   constructor(clock: Clock, stored: StoreValue | undefined) {
@@ -51,19 +51,19 @@ export class EmittedEventLog {
   /** @throws if the event is not plain data, or is too large */
   add(event: AnyEventObject): void {
     const data = valueToBytes(event, 'event', bytesMax);
-    this.#dispatchEvents.push([Math.round(this.#clock.now()), data]);
+    this.#currentDispatchEvents.push([Math.round(this.#clock.now()), data]);
   }
 
   /** Accepts the events of a dispatch that succeeded, and returns whether there were any. */
   acceptDispatch(): boolean {
-    if (this.#dispatchEvents.length === 0) return false;
-    this.#count += this.#dispatchEvents.length;
-    this.#events = [...this.#events, ...this.#dispatchEvents.splice(0)].slice(-eventsMax);
+    if (this.#currentDispatchEvents.length === 0) return false;
+    this.#count += this.#currentDispatchEvents.length;
+    this.#events = [...this.#events, ...this.#currentDispatchEvents.splice(0)].slice(-eventsMax);
     return true;
   }
 
   discardDispatch(): void {
-    this.#dispatchEvents = [];
+    this.#currentDispatchEvents = [];
   }
 
   serialize(): SerializedLog | undefined {

@@ -44,7 +44,7 @@ export interface HistoryOptions {
 export const historySuffix = '.past';
 const keyBytes = 32;
 const nonceBytes = 12;
-const noAad = new Uint8Array();
+const emptyAssociatedData = new Uint8Array();
 /** Steps move from the record to a segment once they reach this count or size. */
 const segmentStepsMax = 20;
 const segmentBytesMax = 16_384;
@@ -99,7 +99,7 @@ export class ActorHistory {
   #nextStepNumber: number;
   #steps: readonly Uint8Array[];
   /** The transitions of the current dispatch, which may still fail. */
-  #dispatchTransitions: {
+  #pendingTransitions: {
     readonly event: AnyEventObject;
     readonly view: MachineView;
     readonly taken: readonly TakenTransition[];
@@ -137,18 +137,18 @@ export class ActorHistory {
     taken: readonly TakenTransition[],
     isEmitted = false,
   ): void => {
-    if (!isEmitted) this.#dispatchTransitions.push({ event, view, taken });
+    if (!isEmitted) this.#pendingTransitions.push({ event, view, taken });
   };
 
   /** Adds the transitions of a dispatch that succeeded. */
   recordSuccess(): void {
-    for (const { event, view, taken } of this.#dispatchTransitions.splice(0))
+    for (const { event, view, taken } of this.#pendingTransitions.splice(0))
       this.#addStep({ ...this.#copyEvent(event), taken }, view);
   }
 
   /** Discards the transitions of a dispatch that failed, and records its event and error. */
   recordFailure(event?: AnyEventObject, error?: string): void {
-    this.#dispatchTransitions = [];
+    this.#pendingTransitions = [];
     if (event !== undefined) this.#addStep({ ...this.#copyEvent(event), taken: [], error });
   }
 
@@ -157,13 +157,13 @@ export class ActorHistory {
    */
   async onCommitted(): Promise<void> {
     const segmentSteps = this.#steps;
-    if (this.#isWritingSegment || !fillsSegment(segmentSteps)) return;
+    if (this.#isWritingSegment || !hasEnoughStepsForSegment(segmentSteps)) return;
     const { segments, random } = this.#options;
     this.#isWritingSegment = true;
     this.#lastContext = undefined;
     try {
       const nonce = random.bytes(nonceBytes);
-      const ciphertext = aesGcmSeal(this.#encryptionKey, nonce, encodeCbor(segmentSteps), noAad);
+      const ciphertext = aesGcmSeal(this.#encryptionKey, nonce, encodeCbor(segmentSteps), emptyAssociatedData);
       await segments.add(this.#token, concatBytes(nonce, ciphertext));
       this.#steps = this.#steps.filter((step) => !segmentSteps.includes(step));
     } catch {
@@ -196,7 +196,7 @@ export class ActorHistory {
    * effect.
    */
   #sanitize(value: Fields, kind: 'event' | 'context'): Fields {
-    const { sanitize = leaveUnchanged } = this.#options;
+    const { sanitize = identitySanitizer } = this.#options;
     try {
       return (sanitize(value, kind) ?? {}) as Fields;
     } catch (error) {
@@ -279,18 +279,18 @@ const withoutCredentials = (encoded: unknown): unknown => {
   return Object.fromEntries(Object.entries(encoded).map(([name, part]) => [name, withoutCredentials(part)]));
 };
 
-const withExactFields = <T extends object>(plain: T, exact: Uint8Array | undefined): T =>
+const mergeLosslessFields = <T extends object>(plain: T, exact: Uint8Array | undefined): T =>
   exact === undefined ? plain : Object.assign({ ...plain }, ...(valueFromBytes(exact) as readonly Fields[]));
 
 /**
  * Whether there are enough steps for a segment. The largest step's size is ignored, because the first step holds the
  * whole context, and could otherwise fill every segment on its own.
  */
-const fillsSegment = (steps: readonly Uint8Array[]): boolean =>
+const hasEnoughStepsForSegment = (steps: readonly Uint8Array[]): boolean =>
   steps.length >= segmentStepsMax ||
   totalBytes(steps) - Math.max(0, ...steps.map(({ length }) => length)) >= segmentBytesMax;
 
-const leaveUnchanged: SanitizeHistory = (value) => value;
+const identitySanitizer: SanitizeHistory = (value) => value;
 const totalBytes = (steps: readonly Uint8Array[]): number => steps.reduce((sum, { length }) => sum + length, 0);
 
 /**
@@ -312,7 +312,7 @@ export const decodeSteps = (
   return [...steps.values()]
     .sort((a, b) => a.number - b.number)
     .map((step) => {
-      previous = expandStep(previous, step);
+      previous = applyStepDelta(previous, step);
       return previous;
     });
 };
@@ -320,15 +320,15 @@ export const decodeSteps = (
 /** Decrypts a segment. The segments of a deleted actor with the same key cannot be decrypted, and are skipped. */
 const decrypt = (key: Uint8Array, part: Uint8Array): readonly Uint8Array[] => {
   try {
-    return decodeCbor(aesGcmOpen(key, part.subarray(0, nonceBytes), part.subarray(nonceBytes), noAad)) as Uint8Array[];
+    return decodeCbor(aesGcmOpen(key, part.subarray(0, nonceBytes), part.subarray(nonceBytes), emptyAssociatedData)) as Uint8Array[];
   } catch {
     return [];
   }
 };
 
-const expandStep = (previous: HistoryStep | undefined, step: Step): HistoryStep => {
-  const event = step.event && withExactFields(step.event, step.exactEvent);
-  const fields = withExactFields(step.fields ?? {}, step.exactFields);
+const applyStepDelta = (previous: HistoryStep | undefined, step: Step): HistoryStep => {
+  const event = step.event && mergeLosslessFields(step.event, step.exactEvent);
+  const fields = mergeLosslessFields(step.fields ?? {}, step.exactFields);
   const { number, atMs, taken, state, gone: removedFields = [], isWhole = false, isCut = false, error } = step;
   const previousSnapshot = previous?.snapshot;
   const inheritedFields = isWhole ? {} : ((previousSnapshot?.context ?? {}) as Fields);

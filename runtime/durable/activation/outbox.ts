@@ -50,7 +50,7 @@ export class Outbox {
   /** The entries, in the order in which they were sent. */
   #entries: OutboxEntry[];
   /** The entries of the current dispatch, which may still fail. */
-  #dispatchEntries: OutboxEntry[] = [];
+  #currentDispatchEntries: OutboxEntry[] = [];
   /** The entries whose new phase is being committed. */
   #committingEntries: readonly OutboxEntry[] = [];
   /** The receivers to which a delivery is in progress. */
@@ -122,7 +122,7 @@ export class Outbox {
       // A request bypasses the outbox, so it waits for the events that it would overtake.
       const to = router.lastingPlace?.(id);
       await Promise.all(
-        [...this.#entries, ...this.#dispatchEntries].filter((entry) => entry.to === to).map((entry) => entry.outcome),
+        [...this.#entries, ...this.#currentDispatchEntries].filter((entry) => entry.to === to).map((entry) => entry.outcome),
       );
       return this.#isClosed
         ? { outcome: 'failed', reason: 'stopped' }
@@ -139,7 +139,7 @@ export class Outbox {
   }
 
   #hasPendingFor(receiver: string): boolean {
-    return [...this.#entries, ...this.#dispatchEntries].some(
+    return [...this.#entries, ...this.#currentDispatchEntries].some(
       ({ to, phase }) => to === receiver && phase !== 'delivered',
     );
   }
@@ -156,16 +156,16 @@ export class Outbox {
     const stored = [to, this.#senderId, ++this.#lastSequence, data] as const;
     const trace = currentCarrier(this.#options.tracing);
     const entry = new OutboxEntry(this, trace === undefined ? stored : [...stored, trace], 'new');
-    this.#dispatchEntries.push(entry);
+    this.#currentDispatchEntries.push(entry);
     if (isOutsideDispatch) this.acceptDispatch();
     return entry.outcome;
   }
 
   /** Accepts the entries of a dispatch that succeeded. */
   acceptDispatch(): void {
-    if (this.#dispatchEntries.length === 0) return;
-    this.#entries.push(...this.#dispatchEntries);
-    this.#dispatchEntries = [];
+    if (this.#currentDispatchEntries.length === 0) return;
+    this.#entries.push(...this.#currentDispatchEntries);
+    this.#currentDispatchEntries = [];
     this.#markChanged();
   }
 
@@ -175,8 +175,8 @@ export class Outbox {
   }
 
   discardDispatch(): void {
-    for (const entry of this.#dispatchEntries) entry.settle(false);
-    this.#dispatchEntries = [];
+    for (const entry of this.#currentDispatchEntries) entry.settle(false);
+    this.#currentDispatchEntries = [];
   }
 
   /** Notes which entries the commit that is starting adds or removes, for `onCommitted`. */

@@ -8,7 +8,7 @@
 import { sha256Hex } from '../../../protocol/crypto.ts';
 import type { EventOutcome, StoredDeadLetter } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../system/deadLetters.ts';
-import { decodeValue, isRefinement } from '../state/values.ts';
+import { decodeValue, isExactTypeWrapper } from '../state/values.ts';
 import { parseScopeTag } from './requestScopes.ts';
 import { fingerprintBytes, hashBytes } from './requests/requestRow.ts';
 
@@ -50,7 +50,7 @@ const internalEventSuffix = '!!';
  * Returns the sender id for resending a dead letter. The id also carries `StoredDeadLetter.isInternal`, because it is
  * the only part of a resent event that a caller cannot forge.
  */
-export const resendingSenderId = ({ number, atMs, isInternal }: StoredDeadLetter): string =>
+export const deadLetterSenderId = ({ number, atMs, isInternal }: StoredDeadLetter): string =>
   syntheticSenderId('letter', `${number}/${atMs}`) + (isInternal === true ? internalEventSuffix : '');
 
 /** @param eventId an id that begins with the sender id */
@@ -91,7 +91,7 @@ const hashValue = (value: unknown): number => {
   if (value instanceof Uint8Array) return value.reduce(mixHash, 3);
   if (Array.isArray(value)) return value.map(hashValue).reduce(mixHash, 4);
   // Hash a `Buffer`, a negative zero or ill-formed text without its type tag, to match the fingerprints of release 0.5.
-  if (isRefinement(value)) return hashValue(decodeValue(value));
+  if (isExactTypeWrapper(value)) return hashValue(decodeValue(value));
   let sum = 5;
   for (const [name, field] of Object.entries(value))
     if (field !== undefined) sum = (sum + mixHash(hashText(6, name), hashValue(field))) | 0;

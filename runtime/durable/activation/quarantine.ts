@@ -18,7 +18,7 @@ import { delay } from '../../../timing/waiting.ts';
 
 /** The number of processes that a poison message may kill. */
 export const crashesMax = 3;
-export const markedCrashesMax = crashesMax - 1;
+export const recordedCrashesMax = crashesMax - 1;
 
 export const crashMarksSuffix = '.tried';
 /** Crash marks expire after this time. A real poison message is retried much sooner. */
@@ -82,7 +82,7 @@ export class CrashMarks {
   }
 
   /** Removes this process from all marks, because it is stopping gracefully. */
-  withdrawThisProcess(): void {
+  removeOwnCrashMarks(): void {
     const { processId } = this.#ownership;
     const marks = this.#marks;
     if (marks.some(({ by: processIds }) => processIds.includes(processId)))
@@ -99,19 +99,19 @@ export class CrashMarks {
   }
 }
 
-const waveCount = 4;
+const trialGroupCount = 4;
 /**
  * How long to collect suspects before the first wave. After a start, they appear gradually as their records are read.
  */
-const suspectCollectionMs = 250;
+const firstTrialDelayMs = 250;
 
 /**
  * Runs suspected poison messages separately, so that the next crash is not blamed on harmless events that merely ran at
  * the same time.
  */
-export class Probation {
+export class PoisonMessageIsolator {
   readonly #clock: Clock;
-  #lastTurn: Promise<void> = Promise.resolve();
+  #lockQueueTail: Promise<void> = Promise.resolve();
   readonly #waitingTrials: ((isAlone: boolean) => Promise<void>)[] = [];
   #isRunning = false;
 
@@ -121,9 +121,9 @@ export class Probation {
 
   /** Waits until no other suspect event is running, and resolves with the function that releases the lock. */
   async acquireLock(): Promise<() => void> {
-    const previous = this.#lastTurn;
+    const previous = this.#lockQueueTail;
     const turn = deferred<void>();
-    this.#lastTurn = turn.promise;
+    this.#lockQueueTail = turn.promise;
     await previous;
     return () => turn.resolve();
   }
@@ -135,27 +135,27 @@ export class Probation {
    */
   scheduleTrial(trial: (isAlone: boolean) => Promise<void>): void {
     this.#waitingTrials.push(trial);
-    if (!this.#isRunning) void this.#runWaves();
+    if (!this.#isRunning) void this.#runTrialGroups();
   }
 
-  async #runWaves(): Promise<void> {
+  async #runTrialGroups(): Promise<void> {
     this.#isRunning = true;
-    await delay(this.#clock, suspectCollectionMs);
-    for (let admittedCount = 0; this.#waitingTrials.length > 0; ) {
-      const suspectCount = admittedCount + this.#waitingTrials.length;
-      const wave = this.#waitingTrials.splice(0, Math.ceil(suspectCount / waveCount));
-      admittedCount += wave.length;
-      await Promise.all(wave.map((trial) => trial(wave.length === 1)));
+    await delay(this.#clock, firstTrialDelayMs);
+    for (let startedTrialCount = 0; this.#waitingTrials.length > 0; ) {
+      const suspectCount = startedTrialCount + this.#waitingTrials.length;
+      const trialGroup = this.#waitingTrials.splice(0, Math.ceil(suspectCount / trialGroupCount));
+      startedTrialCount += trialGroup.length;
+      await Promise.all(trialGroup.map((trial) => trial(trialGroup.length === 1)));
     }
     this.#isRunning = false;
   }
 }
 
-const probations = new WeakMap<Clock, Probation>();
+const isolatorsByClock = new WeakMap<Clock, PoisonMessageIsolator>();
 
 /** A crash ends the whole process, so all definitions on the process's clock share one probation. */
-export const getProbation = (clock: Clock): Probation => {
-  const probation = probations.get(clock) ?? new Probation(clock);
-  probations.set(clock, probation);
-  return probation;
+export const getPoisonMessageIsolator = (clock: Clock): PoisonMessageIsolator => {
+  const isolator = isolatorsByClock.get(clock) ?? new PoisonMessageIsolator(clock);
+  isolatorsByClock.set(clock, isolator);
+  return isolator;
 };

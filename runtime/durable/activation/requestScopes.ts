@@ -21,8 +21,8 @@ export const callerOfScope = (scope: string | undefined): string | undefined =>
   scope?.startsWith(callerPrefix) ? scope.slice(callerPrefix.length) : undefined;
 
 /** The request table stores a scope as a *tag*, which is its hash in hex. These two tags are reserved. */
-const unknownTag = '00'.repeat(tagBytes);
-const localTag = 'ff'.repeat(tagBytes);
+const unknownScopeTag = '00'.repeat(tagBytes);
+const localScopeTag = 'ff'.repeat(tagBytes);
 
 /**
  * One of these characters is appended to a request's sender id. Unless the scope is unknown, the scope's hash follows.
@@ -47,13 +47,13 @@ export const scopedSender = (sender: string, scope: string | undefined, actor: s
 /**
  * Strips the marker of an unknown scope, so that a request from release 0.5 gets the same event id as in that release.
  */
-export const withoutUnknownScope = (sender: string): string =>
+export const stripUnknownScopeMarker = (sender: string): string =>
   sender.endsWith(scopeMarkers.unknown) ? sender.slice(0, -1) : sender;
 
 /** @param suffix what follows the hash of the id in a sender id */
 export const parseScopeTag = (suffix: string): string => {
-  if (suffix === scopeMarkers.unknown) return unknownTag;
-  return remoteSuffixPattern.test(suffix) ? suffix.slice(1) : localTag;
+  if (suffix === scopeMarkers.unknown) return unknownScopeTag;
+  return remoteSuffixPattern.test(suffix) ? suffix.slice(1) : localScopeTag;
 };
 
 export const hasIdentifiedCaller = (sender: string): boolean => sender.includes(scopeMarkers.identified);

@@ -12,7 +12,7 @@ import type { World } from '../../world/world.ts';
 import type { DeduplicationTable } from './deduplication.ts';
 
 /** A sweep reads the whole store, so it waits until a table has gained this many senders. */
-export const sweepThresholdSenders = 2_000;
+export const newSendersPerSweep = 2_000;
 const retryMs = 60_000;
 /**
  * A sweep's result is held until its receiver's next event, for at most this many receivers. An evicted sweep is
@@ -45,7 +45,7 @@ export class SenderSweep {
     lastSweep.settled = [];
     if (retainedCount === undefined || settled.length > 0) return settled;
     lastSweep.retainedCount = Math.min(retainedCount, table.size);
-    if (table.size >= retainedCount + sweepThresholdSenders && this.#world.clock.elapsed() >= this.#retryAtMs)
+    if (table.size >= retainedCount + newSendersPerSweep && this.#world.clock.elapsed() >= this.#retryAtMs)
       void this.#sweep(receiver, table.origins());
     return settled;
   }

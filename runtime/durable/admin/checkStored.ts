@@ -4,12 +4,12 @@
  * Several services may store actors under the same definition name, each in its own namespace, so results are collected
  * per service. An actor that could not resume is called *stuck*.
  */
-import { decodeCborExactly } from '../../../bus/codec.ts';
+import { decodeCborKeepingBigints } from '../../../bus/codec.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { SingletonItem, StoredItem } from '../../../storage/actorStorage.ts';
 import { withoutNamespace } from '../../../storage/distributed/layout.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
-import { type Finding, findBlocker } from '../evolution/findings.ts';
+import { type Finding, findBlockingFinding } from '../evolution/findings.ts';
 import { matchFinalState, matchStoredState, type StateEntry, type StoredFinalState } from '../evolution/matchStored.ts';
 import { matchRecord, type NamedDefinition } from '../keyed/queries/storedActor.ts';
 import { decodeRecord, keyOf } from '../record.ts';
@@ -56,7 +56,7 @@ interface ServiceCheckResult {
 /** Checks the stored state of a singleton or a plain durable actor, which have the same format. */
 const checkSingleton = (definition: NamedDefinition, data: Uint8Array): readonly Finding[] => {
   const { name, durable } = definition;
-  const { entries } = decodeCborExactly(data) as SingletonItem;
+  const { entries } = decodeCborKeepingBigints(data) as SingletonItem;
   const store = createMemoryStore({ image: new Map(Object.entries(entries)) });
   const finalState = store.get(finishedKey(name));
   if (finalState !== undefined)
@@ -84,7 +84,7 @@ const addActor = (service: ServiceCheckResult, key: string, findings: readonly F
   };
   const reasons = new Set(findings.flatMap(({ severity, why }) => (severity === 'warning' ? [] : why)));
   service.total++;
-  if (findBlocker(findings)?.severity === 'unreadable') service.unreadable++;
+  if (findBlockingFinding(findings)?.severity === 'unreadable') service.unreadable++;
   if (reasons.size > 0) addKey(service.stuck, [...reasons].join('; '));
   else for (const why of new Set(findings.map((finding) => finding.why))) addKey(service.warnings, why);
 };
@@ -116,12 +116,12 @@ export const checkStoredActors = async (
     addActor(service, kind === 'record' ? keyOf(name) : definitionName, checkItem(definition, item));
   }
   const results = [...resultsByName].map(([actor, services]) => {
-    const ownServices = withoutUnrelatedServices([...services.values()]);
-    const warnings = ownServices.flatMap((service) => summarize(service.warnings));
+    const matchingServices = withoutUnrelatedServices([...services.values()]);
+    const warnings = matchingServices.flatMap((service) => summarize(service.warnings));
     return {
       actor,
-      total: ownServices.reduce((sum, { total }) => sum + total, 0),
-      stuck: ownServices.flatMap(({ stuck }) => summarize(stuck)),
+      total: matchingServices.reduce((sum, { total }) => sum + total, 0),
+      stuck: matchingServices.flatMap(({ stuck }) => summarize(stuck)),
       ...(warnings.length > 0 && { warnings }),
     };
   });

@@ -12,7 +12,7 @@ import { hasBroker, withBroker } from '../openStorage.ts';
 import { decodeRecord, type KeyedRecord } from '../record.ts';
 
 /** A local store is synchronous, so the event loop gets a turn after this many records. */
-const recordsPerTurn = 256;
+const recordsBetweenYields = 256;
 const noData = new Uint8Array();
 
 const mayHaveOutbox = ({ buffer, byteOffset, length }: Uint8Array): boolean =>
@@ -53,7 +53,7 @@ export const findPendingSenders = async (world: World): Promise<ReadonlySet<stri
   let count = 0;
   for await (const item of items) {
     for (const sender of listSenders(item)) senders.add(sender);
-    if (++count % recordsPerTurn === 0) await delay(clock, 0);
+    if (++count % recordsBetweenYields === 0) await delay(clock, 0);
   }
   return senders;
 };

@@ -30,7 +30,7 @@ import { mayReferToPages, pageSlots } from '../activation/requests/storedRequest
 import { keyOf, tryDecodeRecord } from '../record.ts';
 import { toSingletonRecord } from '../singleton/compat.ts';
 import { isActorState } from './backup.ts';
-import { type RestoredSingleton, restoredSingleton } from './restoredInbox.ts';
+import { type SingletonRestoreData, prepareSingletonRestore } from './restoredInbox.ts';
 import { isServerUrl, openServer, type ServerOptions } from './stores.ts';
 
 export interface RestoreSettings {
@@ -113,9 +113,9 @@ export const restoreItems = async (
   const restore = new RestoreOperation(target, settings);
   try {
     await target.checkStopped([...kindsByActor.keys()]);
-    const hadLosses = await target.acceptLosses?.([...kindsByActor.keys()]);
+    const hadDataLoss = await target.acceptLosses?.([...kindsByActor.keys()]);
     await Promise.all([...kindsByActor].map(([actor, itemKinds]) => restore.open(actor, itemKinds.has('record'))));
-    if (hadLosses && !settings.replaces) return await restore.writeAll(restore.filterAbsentActors(items()));
+    if (hadDataLoss && !settings.replaces) return await restore.writeAll(restore.filterAbsentActors(items()));
     if (!settings.replaces) await restore.checkAbsent(items());
     return await restore.writeAll(items());
   } finally {
@@ -244,7 +244,7 @@ const openDatabaseTarget = ({ place, clock, random }: RestoreSettings): RestoreT
       const { actor, name: process } = item;
       const singleton = new LocalSingletonStore(store, `${process}/${withoutNamespace(actor)}`);
       singleton.read();
-      singleton.write(restoredSingleton(item, restoreId, { hasInbox: false }).entries);
+      singleton.write(prepareSingletonRestore(item, restoreId, { hasInbox: false }).entries);
     },
     close: () => store.close(),
   };
@@ -279,7 +279,7 @@ const openServerTarget = async (settings: RestoreSettings): Promise<RestoreTarge
       return (await new Bucket(broker, bucket).get(stateKey(addressOf(actor))))?.value !== undefined;
     },
     writeSingleton: (item, restoreId) =>
-      writeSharedSingleton(broker, settings, item.actor, restoredSingleton(item, restoreId, { hasInbox: true })),
+      writeSharedSingleton(broker, settings, item.actor, prepareSingletonRestore(item, restoreId, { hasInbox: true })),
     close,
   };
 };
@@ -288,7 +288,7 @@ const writeSharedSingleton = async (
   broker: Broker,
   settings: RestoreSettings,
   actor: string,
-  { entries, inbox }: RestoredSingleton,
+  { entries, inbox }: SingletonRestoreData,
 ) => {
   const { clock, random } = settings;
   const store = await SingletonStore.open({

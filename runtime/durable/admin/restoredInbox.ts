@@ -6,14 +6,14 @@ import { decodeCbor } from '../../../bus/codec.ts';
 import type { SingletonItem, StoredItem } from '../../../storage/actorStorage.ts';
 import { withoutNamespace } from '../../../storage/distributed/layout.ts';
 import { checksumBytes, decodeEntry, encodeEntry, entryFromCbor } from '../../../storage/entries.ts';
-import { originsSuffix, outboxSuffix } from '../activation/actorRecord.ts';
+import { deduplicationKeySuffix, outboxSuffix } from '../activation/actorRecord.ts';
 import { DeduplicationTable, restoredSenderPrefix } from '../activation/deduplication.ts';
 import type { KeyedRecord } from '../record.ts';
 import { eventKey, parseOrigins, toActorRecord } from '../singleton/compat.ts';
 
 type OutboxEntry = readonly [to: string, from: string, number: number, event: Uint8Array];
 
-export interface RestoredSingleton {
+export interface SingletonRestoreData {
   readonly entries: KeyedRecord['entries'];
   readonly inbox: SingletonItem['inbox'];
 }
@@ -23,17 +23,17 @@ export interface RestoredSingleton {
  * @param restoreId a unique id for the events' new sender. Under their old ids, the server might drop them as
  * duplicates.
  */
-export const restoredSingleton = (
+export const prepareSingletonRestore = (
   { actor, data }: StoredItem,
   restoreId: string,
   { hasInbox }: { readonly hasInbox: boolean },
-): RestoredSingleton => {
+): SingletonRestoreData => {
   const name = withoutNamespace(actor);
   const stored = decodeCbor(data) as SingletonItem;
   const { entries } = toActorRecord(name, { handled: 0, entries: stored.entries });
   const readEntry = (key: string) => entries[key] && decodeEntry(key, entries[key], () => {});
   const outboxKey = `actor.${name}${outboxSuffix}`;
-  const originsKey = `actor.${name}${originsSuffix}`;
+  const originsKey = `actor.${name}${deduplicationKeySuffix}`;
   const outbox = (readEntry(outboxKey) ?? []) as unknown as readonly OutboxEntry[];
   const isRestored = ([, from]: OutboxEntry): boolean => from.startsWith(restoredSenderPrefix);
   const queuedEvents = [
@@ -47,7 +47,7 @@ export const restoredSingleton = (
   // The original senders are restored too and may resend these events, so record the events' origins as already
   // handled.
   for (const { origins, event } of queuedEvents) {
-    if (!deduplication.areNew(origins).includes(false)) events.push([name, sender, events.length + 1, event]);
+    if (!deduplication.checkWhichAreNew(origins).includes(false)) events.push([name, sender, events.length + 1, event]);
     deduplication.recordHandled(origins);
   }
   const unsentEvents = [...(hasInbox ? [] : events), ...outbox.filter((entry) => !isRestored(entry))];

@@ -22,53 +22,53 @@ interface InitialContext {
 }
 
 /** Aborts a context function that loops over the stand-in, whose properties are nested without end. */
-const standInReadsMax = 10_000;
+const proxyReadsMax = 10_000;
 
-const namesSignature = (names: readonly string[]): string => signatureOf(names.toSorted().join());
+const hashFieldNames = (names: readonly string[]): string => signatureOf(names.toSorted().join());
 
 /** Returns a value on which every property read and every call succeeds. */
-const createStandIn = (onRead: () => void): unknown => {
+const createPlaceholderProxy = (onRead: () => void): unknown => {
   const get = (_: unknown, name: string | symbol): unknown => {
     onRead();
     if (name === Symbol.toPrimitive) return () => 1;
     if (name === Symbol.iterator) return () => [].values();
-    return typeof name === 'symbol' || name === 'then' ? undefined : standIn;
+    return typeof name === 'symbol' || name === 'then' ? undefined : placeholderProxy;
   };
-  const standIn: unknown = new Proxy(() => {}, { get, apply: () => standIn });
-  return standIn;
+  const placeholderProxy: unknown = new Proxy(() => {}, { get, apply: () => placeholderProxy });
+  return placeholderProxy;
 };
 
 const evaluateInitialContext = (machine: AnyStateMachine, hasUnstoredFields: boolean): InitialContext => {
   const context: unknown = originalOf(machine).config.context;
   const isFunction = typeof context === 'function';
-  const unknownContext = {
+  const unevaluatedContext = {
     values: undefined,
     usesArguments: true,
     signature: signatureOf(isFunction ? String(context) : ''),
   };
   // Do not call the function if it sets `durable.except` fields, because it might open real connections with a fake
   // input.
-  if (isFunction && hasUnstoredFields) return unknownContext;
+  if (isFunction && hasUnstoredFields) return unevaluatedContext;
   let readCount = 0;
-  const standIn = createStandIn(() => {
-    if (++readCount > standInReadsMax) throw new RangeError('the context function does not end');
+  const standIn = createPlaceholderProxy(() => {
+    if (++readCount > proxyReadsMax) throw new RangeError('the context function does not end');
   });
   try {
     const values: Fields = { ...(isFunction ? context(standIn) : context) };
-    return { values, usesArguments: readCount > 0, signature: namesSignature(Object.keys(values)) };
+    return { values, usesArguments: readCount > 0, signature: hashFieldNames(Object.keys(values)) };
   } catch {
     // The function has rejected the fake input. `matchContext` then warns that it could not compare the fields.
-    return unknownContext;
+    return unevaluatedContext;
   }
 };
 
-const caches = {
+const initialContextCaches = {
   complete: new WeakMap<AnyStateMachine, InitialContext>(),
   partial: new WeakMap<AnyStateMachine, InitialContext>(),
 };
 
 const initialContextOf = (machine: AnyStateMachine, except: readonly string[]): InitialContext => {
-  const cache = except.length === 0 ? caches.complete : caches.partial;
+  const cache = except.length === 0 ? initialContextCaches.complete : initialContextCaches.partial;
   const original = originalOf(machine);
   const cached = cache.get(original);
   if (cached !== undefined) return cached;
@@ -86,7 +86,7 @@ export const fieldsSignatureOf = (machine: AnyStateMachine, except: readonly str
  * to avoid running a context function that may have side effects.
  */
 export const childFieldsSignatureOf = (machine: AnyStateMachine, context: unknown): string | undefined =>
-  caches.complete.has(originalOf(machine)) || isStorable(context) ? fieldsSignatureOf(machine) : undefined;
+  initialContextCaches.complete.has(originalOf(machine)) || isStorable(context) ? fieldsSignatureOf(machine) : undefined;
 
 /** Matches `name: value` in source text, where the value is a primitive literal or an empty collection. */
 const literalFieldPattern =
@@ -113,22 +113,22 @@ const isInConditionalObject = (source: string, position: number): boolean => {
   return false;
 };
 
-/** Limits the search in `findEarlierNames`. Each further name doubles both its cost and the chance of a false match. */
+/** Limits the search in `findFieldNamesForSignature`. Each further name doubles both its cost and the chance of a false match. */
 const candidateNamesMax = 8;
 
 /**
  * Recovers the field names behind a stored signature, by trying each subset of the candidate names. The stored context
  * does not reveal them, because an actor may lack an optional field, or have gained a field through `assign`.
  */
-const findEarlierNames = (
+const findFieldNamesForSignature = (
   signature: string,
-  certainNames: readonly string[],
+  includedFieldNames: readonly string[],
   [name, ...remainingNames]: readonly string[],
 ): readonly string[] | undefined => {
-  if (name === undefined) return namesSignature(certainNames) === signature ? certainNames : undefined;
+  if (name === undefined) return hashFieldNames(includedFieldNames) === signature ? includedFieldNames : undefined;
   return (
-    findEarlierNames(signature, certainNames, remainingNames) ??
-    findEarlierNames(signature, [...certainNames, name], remainingNames)
+    findFieldNamesForSignature(signature, includedFieldNames, remainingNames) ??
+    findFieldNamesForSignature(signature, [...includedFieldNames, name], remainingNames)
   );
 };
 
@@ -167,12 +167,12 @@ export const matchContext = (
   const names = Object.keys(values);
   const absentNames = names.filter((name) => !Object.hasOwn(context, name) && !except.includes(name));
   if (absentNames.length === 0) return fields === undefined ? {} : { fields: signature };
-  const presentNames = names.filter((name) => !absentNames.includes(name));
+  const storedFieldNames = names.filter((name) => !absentNames.includes(name));
   const extraNames = Object.keys(context).filter((name) => !names.includes(name));
   const candidateNames = [...absentNames, ...extraNames].slice(0, candidateNamesMax);
-  const earlierNames = fields === undefined ? undefined : findEarlierNames(fields, presentNames, candidateNames);
-  const newNames = absentNames.filter((name) => !earlierNames?.includes(name));
-  const removedName = extraNames.find((name) => earlierNames?.includes(name) ?? true);
+  const previousFieldNames = fields === undefined ? undefined : findFieldNamesForSignature(fields, storedFieldNames, candidateNames);
+  const newNames = absentNames.filter((name) => !previousFieldNames?.includes(name));
+  const removedName = extraNames.find((name) => previousFieldNames?.includes(name) ?? true);
   // Evaluate the context again instead of using the cache, because a value such as a random id must differ between
   // actors.
   const initialValues = usesArguments ? values : (evaluateInitialContext(machine, false).values ?? values);

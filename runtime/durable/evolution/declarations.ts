@@ -49,7 +49,7 @@ const collectDeclarations = (node: AnyStateNode): readonly Declaration[] => {
     id,
     source,
     ...createOrigin(signatureOf(source), transitionsSignature(transitionsOn(id))),
-    exitsState: alwaysExits(node, transitionsOn(id)),
+    exitsState: alwaysExitsState(node, transitionsOn(id)),
   }));
   const invokes = node.invoke.map(({ id, src, input, systemId, onSnapshot }) => {
     const source = String(src);
@@ -61,7 +61,7 @@ const collectDeclarations = (node: AnyStateNode): readonly Declaration[] => {
       id,
       source,
       ...createOrigin(inlineLogic === undefined ? signatureOf(source) : logicSignature(inlineLogic), handlers),
-      exitsState: alwaysExits(node, onDone),
+      exitsState: alwaysExitsState(node, onDone),
       systemId,
       syncSnapshot: onSnapshot !== undefined,
     };
@@ -69,7 +69,7 @@ const collectDeclarations = (node: AnyStateNode): readonly Declaration[] => {
   return [...timers, ...invokes];
 };
 
-const alwaysExits = (node: AnyStateNode, branches: readonly AnyTransitionDefinition[]): boolean =>
+const alwaysExitsState = (node: AnyStateNode, branches: readonly AnyTransitionDefinition[]): boolean =>
   branches.some(({ guard }) => guard === undefined) &&
   branches.every(({ target = [] }) => target.some((state) => !stateNodesOf(node).includes(state)));
 

@@ -9,7 +9,7 @@ import { type Batch, eventIdOf } from '../activation/batch.ts';
 import { isResentDeadLetter } from '../activation/outcomes.ts';
 import { signatureOf } from './signature.ts';
 
-export const otherVersionError = 'a process with another version of the machine ignored this event';
+export const versionMismatchMessage = 'a process with another version of the machine ignored this event';
 
 const signatureCache = new WeakMap<AnyStateMachine, ReadonlyMap<string, string>>();
 
@@ -33,7 +33,7 @@ export const handlersSignatureOf = (machine: AnyStateMachine, type: string): str
 };
 
 /** Returns the result that makes an ignored event a dead letter, or undefined if it may be dropped. */
-export const lostEventResult = (machine: AnyStateMachine, batch: Batch, index: number) => {
+export const deadLetterResultIfIgnored = (machine: AnyStateMachine, batch: Batch, index: number) => {
   // An event that is not from an outbox needs no dead letter, because its sender is told that it was refused.
   if (batch.origins?.[index] === undefined) return undefined;
   const { type = '' } = batch.events[index] ?? {};
@@ -45,5 +45,5 @@ export const lostEventResult = (machine: AnyStateMachine, batch: Batch, index: n
     return deadLetterResult('the machine that received this event does not know its type');
   const senderSignature = batch.handlers?.[index];
   const isSameVersion = senderSignature === undefined || senderSignature === handlersSignatureOf(machine, type);
-  return isSameVersion ? undefined : deadLetterResult(otherVersionError);
+  return isSameVersion ? undefined : deadLetterResult(versionMismatchMessage);
 };

@@ -13,6 +13,6 @@ export interface Finding {
 export type ReportFinding = (severity: Finding['severity'], why: string) => void;
 
 /** Returns the finding that keeps the actor from resuming, if there is one. */
-export const findBlocker = (findings: readonly Finding[]): Finding | undefined =>
+export const findBlockingFinding = (findings: readonly Finding[]): Finding | undefined =>
   findings.find(({ severity }) => severity === 'unreadable') ??
   findings.find(({ severity }) => severity === 'ambiguous');

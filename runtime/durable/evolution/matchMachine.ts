@@ -10,7 +10,7 @@
  */
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { hasEventType, isMachine, stateNodesOf } from '../../core/definition/machineNames.ts';
-import type { InvokedWork, PersistedState } from '../../core/machine/persistedState.ts';
+import type { PersistedChild, PersistedState } from '../../core/machine/persistedState.ts';
 import { getStateNodes } from '../../core/machine/xstate.ts';
 import { afterEventPrefix } from '../../core/machine/xstatePrivate.ts';
 import { type ActorPath, moveRefs, pathKey } from '../state/actorRefs.ts';
@@ -27,7 +27,7 @@ import {
 import { type ContextOptions, matchContext } from './contextFields.ts';
 import { type Declaration, declarationsOf } from './declarations.ts';
 import type { ReportFinding } from './findings.ts';
-import { pairWork, type StoredWork } from './pairing.ts';
+import { matchToDeclarations, type StoredTimerOrChild } from './pairing.ts';
 import { logicSignature } from './signature.ts';
 import { type RenamedStates, StateResolver } from './stateNames.ts';
 
@@ -37,13 +37,13 @@ export interface MatchOptions extends ContextOptions {
 }
 
 /** The parts that the stored forms of a root machine and a child machine share. */
-interface MachineParts extends Pick<PersistedState, 'value' | 'history' | 'entryOrder' | 'fields' | 'spent'> {
+interface StoredMachineState extends Pick<PersistedState, 'value' | 'history' | 'entryOrder' | 'fields' | 'spent'> {
   readonly context?: unknown;
-  readonly children: readonly InvokedWork[];
+  readonly children: readonly PersistedChild[];
 }
 
 /** One machine in the tree of actors. */
-interface MachineLevel {
+interface MachineTreeNode {
   readonly machine: AnyStateMachine;
   readonly resolver: StateResolver;
   readonly storedPath: ActorPath;
@@ -78,7 +78,7 @@ class TreeMatcher {
     const { invoked, finished, fields } = this.#state;
     const resolver = new StateResolver(machine, renamed);
     const level = { machine, resolver, storedPath: [], path: [], isLegacy: fields === undefined, report };
-    const { children, ...parts } = this.#matchLevel(level, {
+    const { children, ...parts } = this.#matchTreeNode(level, {
       ...this.#state,
       children: [...invoked, ...(finished ?? [])],
     });
@@ -107,7 +107,7 @@ class TreeMatcher {
     return moveRefs({ ...state, ...(timers && { timers }) }, currentPathOf);
   }
 
-  #matchLevel(level: MachineLevel, stored: MachineParts): MachineParts {
+  #matchTreeNode(level: MachineTreeNode, stored: StoredMachineState): StoredMachineState {
     const { machine, resolver, storedPath, isLegacy, report } = level;
     const isRoot = storedPath.length === 0;
     const value = resolver.resolveValue(stored.value);
@@ -127,26 +127,26 @@ class TreeMatcher {
       history: matchHistory(level, stored.history),
       ...(entryOrder && { entryOrder }),
       ...matchContext(machine, stored, isRoot ? this.#options : {}, report),
-      children: this.#matchWork(level, stored, declarationsOf(machine, states)),
+      children: this.#matchTimersAndChildren(level, stored, declarationsOf(machine, states)),
     };
   }
 
   /** Matches the timers and children of one machine, and returns the children. */
-  #matchWork(level: MachineLevel, stored: MachineParts, declarations: readonly Declaration[]): readonly InvokedWork[] {
+  #matchTimersAndChildren(level: MachineTreeNode, stored: StoredMachineState, declarations: readonly Declaration[]): readonly PersistedChild[] {
     const timers = this.#stateTimersOf(level);
     const children = new Map(stored.children.map((child) => [{ ...child, isPending: !hasFinished(child) }, child]));
-    const spentWork = (stored.spent ?? []).map((work) => ({ ...work, isPending: false }));
-    const spentWithOrigin = spentWork.filter(({ origin }) => origin !== undefined);
-    const pairs = pairWork([...timers, ...children.keys(), ...spentWithOrigin], declarations, level.resolver);
+    const completedWork = (stored.spent ?? []).map((work) => ({ ...work, isPending: false }));
+    const identifiableCompletedWork = completedWork.filter(({ origin }) => origin !== undefined);
+    const pairs = matchToDeclarations([...timers, ...children.keys(), ...identifiableCompletedWork], declarations, level.resolver);
     const pairedIds = new Set([...pairs.values()].map((declaration) => declaration?.id));
     // These ids also count as matched: unpaired children without an origin keep their ids, and a migration can skip a
     // new declaration by listing its id in `spent`.
-    const unchangedIds = [...children.keys(), ...spentWork].flatMap((work) =>
+    const unchangedIds = [...children.keys(), ...completedWork].flatMap((work) =>
       work.origin || pairs.get(work) ? [] : work.id,
     );
-    for (const [work, declaration] of pairs) if (declaration === undefined && work.isPending) reportOrphan(level, work);
+    for (const [work, declaration] of pairs) if (declaration === undefined && work.isPending) reportUndeclaredWork(level, work);
     for (const declaration of declarations)
-      if (!pairedIds.has(declaration.id) && !unchangedIds.includes(declaration.id)) reportUnstarted(level, declaration);
+      if (!pairedIds.has(declaration.id) && !unchangedIds.includes(declaration.id)) reportUnstartedDeclaration(level, declaration);
     for (const timer of timers)
       this.#movedTimers.set(pathKey([...level.path, timer.id]), pairs.get(timer)?.id ?? timer.id);
     return [...children].flatMap(([work, child]) => {
@@ -157,12 +157,12 @@ class TreeMatcher {
       // Rename a removed invoke whose id now belongs to another invoke, so that its result does not reach the wrong
       // handler.
       const id = pairedIds.has(child.id) ? `removed.${child.id}` : child.id;
-      return this.#matchChild(level, withSpawnedSource(level, { ...child, id }), child.id);
+      return this.#matchChild(level, withResolvedLogicName(level, { ...child, id }), child.id);
     });
   }
 
   /** Returns the `after` timers of a machine, and checks that it still handles its other delayed events. */
-  #stateTimersOf({ machine, storedPath, report }: MachineLevel): readonly StoredWork[] {
+  #stateTimersOf({ machine, storedPath, report }: MachineTreeNode): readonly StoredTimerOrChild[] {
     return (this.#timers.get(pathKey(storedPath)) ?? []).flatMap(({ event: { type }, from, origin }) => {
       if (type.startsWith(afterEventPrefix))
         return pathKey(from) === pathKey(storedPath) ? { id: type, origin, isPending: true } : [];
@@ -172,7 +172,7 @@ class TreeMatcher {
     });
   }
 
-  #matchChild(parent: MachineLevel, child: InvokedWork, storedId: string): InvokedWork {
+  #matchChild(parent: MachineTreeNode, child: PersistedChild, storedId: string): PersistedChild {
     const storedPath = [...parent.storedPath, storedId];
     const path = [...parent.path, child.id];
     if (child.id !== storedId) this.#movedChildren.set(pathKey(storedPath), path);
@@ -191,14 +191,14 @@ class TreeMatcher {
       parent.report(severity, `in the child '${child.source}', ${reason}`);
     const level = { machine, resolver, storedPath, path, isLegacy: snapshot.fields === undefined, report };
     const stored = { ...snapshot, history: historyOf(snapshot), children: childrenOf(child) };
-    const { history, children, ...parts } = this.#matchLevel(level, stored);
+    const { history, children, ...parts } = this.#matchTreeNode(level, stored);
     const historyStates = Object.entries(history).map(([state, ids]) => [state, ids.map((id) => ({ id }))]);
     const historyValue = Object.fromEntries(historyStates);
     return { ...child, snapshot: { ...parts, historyValue, children: nestChildren(children) } };
   }
 }
 
-const reportOrphan = ({ isLegacy, report }: MachineLevel, { id, source, origin }: StoredWork): void => {
+const reportUndeclaredWork = ({ isLegacy, report }: MachineTreeNode, { id, source, origin }: StoredTimerOrChild): void => {
   const reason =
     source === undefined
       ? `the pending timer '${id}' matches no \`after\`: change or remove it in \`delayed\``
@@ -207,8 +207,8 @@ const reportOrphan = ({ isLegacy, report }: MachineLevel, { id, source, origin }
   else if (isLegacy) report('warning', reason);
 };
 
-const reportUnstarted = (
-  { isLegacy, report }: MachineLevel,
+const reportUnstartedDeclaration = (
+  { isLegacy, report }: MachineTreeNode,
   { kind, id, source, path, exitsState }: Declaration,
 ): void => {
   if (isLegacy && !exitsState) return;
@@ -221,9 +221,9 @@ const reportUnstarted = (
 };
 
 const applyDeclaration = (
-  child: InvokedWork,
+  child: PersistedChild,
   { id, source, systemId, syncSnapshot = false }: Declaration,
-): InvokedWork => {
+): PersistedChild => {
   const { systemId: _, failure, ...rest } = child;
   if (!hasFinished(child))
     return { ...rest, id, source, syncSnapshot, ...(systemId && { systemId }), ...(failure && { failure }) };
@@ -236,7 +236,7 @@ const applyDeclaration = (
  * Updates the source name of a spawned child with inline logic. That name is a position in the machine, which an edit
  * may shift, so the logic is looked up by its signature.
  */
-const withSpawnedSource = ({ machine }: MachineLevel, child: InvokedWork): InvokedWork => {
+const withResolvedLogicName = ({ machine }: MachineTreeNode, child: PersistedChild): PersistedChild => {
   if (child.logic === undefined) return child;
   const matches = new Map([...logicByName(machine)].filter(([, logic]) => logicSignature(logic) === child.logic));
   const [source = child.source] = matches.keys();
@@ -262,7 +262,7 @@ const matchEntryOrder = (
 };
 
 const matchHistory = (
-  { machine, resolver, isLegacy, report }: MachineLevel,
+  { machine, resolver, isLegacy, report }: MachineTreeNode,
   history: PersistedState['history'],
 ): PersistedState['history'] => {
   // If the machine has no history states any more, nothing can read the stored history, so drop it without a finding.

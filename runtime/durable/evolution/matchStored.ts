@@ -10,11 +10,11 @@ import type { VisibleState } from '../../core/machine/view.ts';
 import type { DurableOptions } from '../state/restore.ts';
 import { decodeState } from '../state/values.ts';
 import { type ContextOptions, matchContext } from './contextFields.ts';
-import { type Finding, findBlocker, type ReportFinding } from './findings.ts';
+import { type Finding, findBlockingFinding, type ReportFinding } from './findings.ts';
 import { matchMachine } from './matchMachine.ts';
 import { migrateState, validateState } from './migration.ts';
 import { StateResolver } from './stateNames.ts';
-import { attachKeys, migrateWithKeys, type TaskKeys } from './taskKeys.ts';
+import { attachIdempotencyKeys, migrateKeepingIdempotencyKeys, type TaskKeys } from './taskKeys.ts';
 
 /** The parts of an actor's definition on which a match depends. */
 export interface MatchedDefinition {
@@ -60,13 +60,13 @@ export const matchStoredState = (
     const decodedState = validateState(decodeState(stored.state));
     const migrate = (oldState: PersistedState): PersistedState => migrateState(durable, version, oldState);
     const migratedState =
-      keys === undefined ? migrate(decodedState) : migrateWithKeys(attachKeys(decodedState, keys), migrate, report);
+      keys === undefined ? migrate(decodedState) : migrateKeepingIdempotencyKeys(attachIdempotencyKeys(decodedState, keys), migrate, report);
     const state = matchMachine(machine, migratedState, {
       ...contextOptionsOf(definition),
       renamed: durable.renamed,
       report,
     });
-    return { state: findBlocker(findings) === undefined ? state : undefined, findings };
+    return { state: findBlockingFinding(findings) === undefined ? state : undefined, findings };
   } catch (error) {
     return { state: undefined, findings: [{ severity: 'unreadable', why: errorText(error) }] };
   }

@@ -1,6 +1,6 @@
 /** Runs a definition's `migrate` function on a stored state. */
 import { errorText } from '../../../protocol/errors.ts';
-import type { DelayedEvent, InvokedWork, PersistedState } from '../../core/machine/persistedState.ts';
+import type { DelayedEvent, PersistedChild, PersistedState } from '../../core/machine/persistedState.ts';
 import { type DurableOptions, findInvalidStateField } from '../state/restore.ts';
 import { collectChildren, collectTimers, mapDescendants, mapTimers } from '../state/storedTree.ts';
 
@@ -11,7 +11,7 @@ export const validateState = (state: unknown): PersistedState => {
   return state as PersistedState;
 };
 
-const identityOf = (work: DelayedEvent | InvokedWork): string =>
+const comparisonKeyOf = (work: DelayedEvent | PersistedChild): string =>
   JSON.stringify([work.id, work.origin, 'event' in work ? work.event.type : work.source]);
 
 /**
@@ -25,11 +25,11 @@ export const migrateState = (options: DurableOptions, version: number, state: Pe
   const versionText = `of version ${version}, not ${targetVersion}`;
   if (migrate === undefined)
     throw new Error(`the stored state is ${versionText}, and the definition has no \`migrate\``);
-  const originalIdentities = new Set([...collectTimers(state), ...collectChildren(state).values()].map(identityOf));
+  const keysBeforeMigration = new Set([...collectTimers(state), ...collectChildren(state).values()].map(comparisonKeyOf));
   // Drop the origin of any timer or child that the migration has changed, so that it is matched by its new id instead.
-  const withCurrentOrigin = <T extends DelayedEvent | InvokedWork>(work: T): T => {
+  const dropOriginIfChanged = <T extends DelayedEvent | PersistedChild>(work: T): T => {
     const { origin: _, ...rest } = work;
-    return originalIdentities.has(identityOf(work)) ? work : (rest as T);
+    return keysBeforeMigration.has(comparisonKeyOf(work)) ? work : (rest as T);
   };
   let migrated: unknown;
   try {
@@ -37,5 +37,5 @@ export const migrateState = (options: DurableOptions, version: number, state: Pe
   } catch (error) {
     throw new Error(`the stored state is ${versionText}, and its migration failed: ${errorText(error)}`);
   }
-  return mapTimers(mapDescendants(validateState(migrated), withCurrentOrigin), withCurrentOrigin);
+  return mapTimers(mapDescendants(validateState(migrated), dropOriginIfChanged), dropOriginIfChanged);
 };

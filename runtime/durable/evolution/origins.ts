@@ -4,7 +4,7 @@
  */
 import type { AnyMachineSnapshot, Snapshot } from 'xstate';
 import { hasEventType } from '../../core/definition/machineNames.ts';
-import type { InvokedWork, PersistedState } from '../../core/machine/persistedState.ts';
+import type { PersistedChild, PersistedState } from '../../core/machine/persistedState.ts';
 import { activeStatesOf, afterEventPrefix } from '../../core/machine/xstatePrivate.ts';
 import { findLogic, isInlineSource } from '../state/actorSources.ts';
 import { type Declaration, declarationsOf } from './declarations.ts';
@@ -23,8 +23,8 @@ export const findTimerOrigin = (receiver: Snapshot<unknown>, type: string): stri
 
 export const findChildOrigin = (
   owner: AnyMachineSnapshot,
-  child: InvokedWork,
-): Pick<InvokedWork, 'origin' | 'logic'> => {
+  child: PersistedChild,
+): Pick<PersistedChild, 'origin' | 'logic'> => {
   const declaration = activeDeclarations(owner).find(({ id, source }) => id === child.id && source === child.source);
   if (declaration !== undefined) return { origin: declaration.origin };
   const logic = isInlineSource(child.source) ? findLogic(owner.machine, child.source) : undefined;
@@ -33,11 +33,11 @@ export const findChildOrigin = (
 
 /**
  * Returns the timers and invokes of the active states that have already ended, meaning that they are in none of
- * `lists`. Returns undefined if there are none.
+ * `pendingWorkLists`. Returns undefined if there are none.
  */
-export const findSpentWork = (
+export const findCompletedWork = (
   snapshot: AnyMachineSnapshot,
-  ...lists: readonly (readonly { readonly id: string }[] | undefined)[]
+  ...pendingWorkLists: readonly (readonly { readonly id: string }[] | undefined)[]
 ): PersistedState['spent'] => {
   const { value, machine } = snapshot;
   // Release 0.5 kept an actor running in a state that an edit had made final. Listing that state as spent keeps the
@@ -46,7 +46,7 @@ export const findSpentWork = (
   let spent: PersistedState['spent'] = isFinal ? [{ id: value }] : undefined;
   for (const { id, origin } of activeDeclarations(snapshot)) {
     const hasId = (work: { readonly id: string }): boolean => work.id === id;
-    if (!lists.some((list) => list?.some(hasId)) && !spent?.some(hasId)) spent = [...(spent ?? []), { id, origin }];
+    if (!pendingWorkLists.some((list) => list?.some(hasId)) && !spent?.some(hasId)) spent = [...(spent ?? []), { id, origin }];
   }
   return spent;
 };

@@ -10,7 +10,7 @@ import { type Declaration, parseOrigin } from './declarations.ts';
 import { signatureOf } from './signature.ts';
 import type { StateResolver } from './stateNames.ts';
 
-export interface StoredWork {
+export interface StoredTimerOrChild {
   readonly id: string;
   /** The name of a child's logic. */
   readonly source?: string | undefined;
@@ -24,7 +24,7 @@ export interface StoredWork {
 }
 
 interface Candidate {
-  readonly work: StoredWork;
+  readonly work: StoredTimerOrChild;
   readonly kind: Declaration['kind'];
   /** The current path of its state, if that state exists. */
   readonly path: string | undefined;
@@ -39,7 +39,7 @@ const generatedIdPattern = /^(\d+)\.(.+)$/s;
 
 /** Prepares stored work for pairing. Returns undefined for a spawned child, which has no declaration. */
 const toCandidate = (
-  work: StoredWork,
+  work: StoredTimerOrChild,
   declared: readonly Declaration[],
   resolver: StateResolver,
 ): Candidate | undefined => {
@@ -87,11 +87,11 @@ const isSameLogic: PairingRule = (stored, declared) =>
   stored.work.source === undefined || isInlineSource(declared.source) || sameName(stored, declared);
 
 /** Returns the declaration of each piece of work, or undefined if it has none. Spawned children are left out. */
-export const pairWork = (
-  work: readonly StoredWork[],
+export const matchToDeclarations = (
+  work: readonly StoredTimerOrChild[],
   declared: readonly Declaration[],
   resolver: StateResolver,
-): ReadonlyMap<StoredWork, Declaration | undefined> => {
+): ReadonlyMap<StoredTimerOrChild, Declaration | undefined> => {
   const candidates = work.flatMap((stored) => toCandidate(stored, declared, resolver) ?? []);
   const pairs = new Map<Candidate, Declaration>();
   const unpairedDeclarations = new Set(declared);
@@ -100,12 +100,12 @@ export const pairWork = (
     const unpairedWork = candidates.filter((stored) => !pairs.has(stored));
     const matches: PairingRule = (stored, target) =>
       isCompatible(stored, target) && rules.every((rule) => rule(stored, target));
-    const edges = unpairedWork.flatMap((stored) =>
+    const candidatePairs = unpairedWork.flatMap((stored) =>
       [...unpairedDeclarations].filter((target) => matches(stored, target)).map((target) => ({ stored, target })),
     );
-    for (const { stored, target } of edges) {
+    for (const { stored, target } of candidatePairs) {
       // Skip an ambiguous match, where another edge shares exactly one end with this edge.
-      if (edges.some((rival) => (rival.stored === stored) !== (rival.target.id === target.id))) continue;
+      if (candidatePairs.some((rival) => (rival.stored === stored) !== (rival.target.id === target.id))) continue;
       pairs.set(stored, target);
       // Several states may declare the same id, but a machine has only one child for it.
       for (const declaration of unpairedDeclarations)
@@ -118,7 +118,7 @@ export const pairWork = (
     storedSiblings(target).every((sibling) =>
       declaredSiblings(stored).some((rival) => samePosition(sibling, rival) && (pairs.get(sibling) ?? rival) === rival),
     );
-  const isOnlyWorkInState: PairingRule = (stored, target) =>
+  const hasNoSiblings: PairingRule = (stored, target) =>
     storedSiblings(target).length === 1 && declaredSiblings(stored).length === 1;
 
   pairBy(sameId, hasNoOrigin, isPending);
@@ -128,7 +128,7 @@ export const pairWork = (
   pairBy(sameState, sameName, isNamed);
   pairBy(sameState, sameHandlers);
   pairBy(sameState, samePosition, isSameLogic, isLayoutUnchanged);
-  pairBy(sameState, isPending, isOnlyWorkInState);
+  pairBy(sameState, isPending, hasNoSiblings);
   // These rules cover a hand-written migration that renamed a state, but not the state's timers and invokes.
   pairBy(isStateMissing, sameName, sameHandlers, samePosition);
   pairBy(isStateMissing, sameName, samePosition);

@@ -1,6 +1,6 @@
 /** Finds the current states for the state values, paths and ids that an earlier version of a machine has stored. */
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
-import { stateNodesOf, withChildMachines } from '../../core/definition/machineNames.ts';
+import { stateNodesOf, collectMachines } from '../../core/definition/machineNames.ts';
 import { DefinitionError } from '../../core/errors.ts';
 
 /** New state paths by old path. For a child machine, the old path begins with the machine's name and a slash. */
@@ -33,7 +33,7 @@ const parseRenames = (renamed: RenamedStates) =>
 /** @throws DefinitionError unless each entry leads from a state that is gone to one that exists */
 export const checkRenamedStates = (actor: string, root: AnyStateMachine, renamed: RenamedStates = {}): void => {
   for (const { key, child, from, to } of parseRenames(renamed)) {
-    const allMachines = [...withChildMachines(root)];
+    const allMachines = [...collectMachines(root)];
     const isNamed = (machine: AnyStateMachine): boolean =>
       machine.id === child || allMachines.some(({ implementations }) => implementations.actors[child] === machine);
     const machines = child === '' ? [root] : allMachines.slice(1).filter(isNamed);
@@ -85,8 +85,8 @@ export class StateResolver {
     const dotIndex = id.startsWith(`${root.id}.`) ? root.id.length : id.indexOf('.');
     if (dotIndex >= 0) return this.findByPath(id.slice(dotIndex + 1));
     // An explicit id often equals its state's name and is renamed with it, so look for a unique rename of that name.
-    const [rename, secondRename] = this.#renames.filter(({ from }) => `.${from}`.endsWith(`.${id}`));
-    return rename === undefined || secondRename !== undefined ? undefined : this.findByPath(rename.to);
+    const [rename, conflictingRename] = this.#renames.filter(({ from }) => `.${from}`.endsWith(`.${id}`));
+    return rename === undefined || conflictingRename !== undefined ? undefined : this.findByPath(rename.to);
   }
 
   /** Returns a complete state value of the machine, or undefined if the stored value corresponds to none. */

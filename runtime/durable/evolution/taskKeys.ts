@@ -11,10 +11,10 @@ export type TaskKeys = Readonly<Record<string, string>>;
 
 export const taskKeysSuffix = '.works';
 
-export const attachKeys = (state: PersistedState, keys: TaskKeys): PersistedState =>
+export const attachIdempotencyKeys = (state: PersistedState, keys: TaskKeys): PersistedState =>
   mapDescendants(state, (task, path) => (Object.hasOwn(keys, path) ? { ...task, idempotencyKey: keys[path] } : task));
 
-const collectKeys = (state: PersistedState): TaskKeys =>
+const collectIdempotencyKeys = (state: PersistedState): TaskKeys =>
   Object.fromEntries(
     [...collectChildren(state)].flatMap(([path, { idempotencyKey }]) =>
       idempotencyKey ? [[path, idempotencyKey]] : [],
@@ -22,26 +22,26 @@ const collectKeys = (state: PersistedState): TaskKeys =>
   );
 
 /** Returns the keys of a matched state. A child machine without a snapshot starts over, and its tasks keep their keys. */
-export const currentKeys = (state: PersistedState, stored: TaskKeys): TaskKeys => {
+export const currentIdempotencyKeys = (state: PersistedState, stored: TaskKeys): TaskKeys => {
   const restartedChildren = [...collectChildren(state)].filter(([, { snapshot }]) => snapshot === undefined);
   const nestedKeys = Object.entries(stored).filter(([task]) =>
     restartedChildren.some(([path]) => task.startsWith(`${path}/`)),
   );
-  return { ...Object.fromEntries(nestedKeys), ...collectKeys(state) };
+  return { ...Object.fromEntries(nestedKeys), ...collectIdempotencyKeys(state) };
 };
 
 /**
  * Runs a migration and preserves the idempotency keys. If the migration rebuilds a task without its key, the new task
  * is identified by its logic or its id, and gets the key back.
  */
-export const migrateWithKeys = (
+export const migrateKeepingIdempotencyKeys = (
   state: PersistedState,
   migrate: (state: PersistedState) => PersistedState,
   report: ReportFinding,
 ): PersistedState => {
   const originalTasks = [...collectChildren(state)].map(([path, task]) => ({ ...task, path }));
   const migrated = migrate(state);
-  const survivingKeys = Object.values(collectKeys(migrated));
+  const survivingKeys = Object.values(collectIdempotencyKeys(migrated));
   const tasksWithLostKeys = originalTasks.filter(
     ({ idempotencyKey }) => idempotencyKey && !survivingKeys.includes(idempotencyKey),
   );
@@ -52,14 +52,14 @@ export const migrateWithKeys = (
     const addedPaths = sameLogicPaths.filter(
       (taskPath) => !originalTasks.some((task) => task.path === taskPath && task.source === source),
     );
-    const staysInPlace =
+    const isPathUnchanged =
       sameLogicPaths.includes(path) ||
       (addedPaths.length === 0 && keylessTasks.some(([taskPath]) => taskPath === path));
-    const [target, secondTarget] = staysInPlace ? [path] : addedPaths;
+    const [target, conflictingTarget] = isPathUnchanged ? [path] : addedPaths;
     if (target === undefined) continue;
-    if (secondTarget !== undefined || Object.hasOwn(recoveredKeys, target))
+    if (conflictingTarget !== undefined || Object.hasOwn(recoveredKeys, target))
       report('ambiguous', `the migration drops the \`idempotencyKey\` of a task '${source}': copy it to the new task`);
     recoveredKeys[target] = idempotencyKey;
   }
-  return attachKeys(migrated, recoveredKeys);
+  return attachIdempotencyKeys(migrated, recoveredKeys);
 };

@@ -13,8 +13,8 @@ const pendingBytesMax = 64_000_000;
  * Actors with short queues accept events up to this multiple of the limits, so that one busy actor cannot starve the
  * rest.
  */
-const shortQueueLoadMax = 2;
-const shortQueueMax = 64;
+const shortQueueLimitMultiplier = 2;
+const shortQueueLengthMax = 64;
 /** A backlog begins at this number or size of pending events. */
 const backlogMin = 1_000;
 const backlogBytesMin = pendingBytesMax / 2;
@@ -42,8 +42,8 @@ export class AdmissionControl {
     if (this.pendingCount >= this.#capacity) return false;
     const load = Math.max((this.pendingCount + 1) / pendingMax, (this.#pendingBytes + bytes) / pendingBytesMax);
     if (load <= 1) return true;
-    const hasShortQueue = queuedCount < shortQueueMax;
-    return hasShortQueue && (load <= shortQueueLoadMax || this.#isBurst);
+    const hasShortQueue = queuedCount < shortQueueLengthMax;
+    return hasShortQueue && (load <= shortQueueLimitMultiplier || this.#isBurst);
   }
 
   add(bytes: number): void {

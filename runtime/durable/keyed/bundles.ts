@@ -65,9 +65,9 @@ export const serveBundle = (
     const timer = clock.after(bundleWaitMs, finish);
     for (const [index, request] of requests.entries())
       serve(request, (reply = new Uint8Array()) => {
-        const fits = replyBytes + reply.length <= bundleReplyBytesMax;
-        replies[index] = fits ? reply : 'large';
-        if (fits) replyBytes += reply.length;
+        const fitsInReply = replyBytes + reply.length <= bundleReplyBytesMax;
+        replies[index] = fitsInReply ? reply : 'large';
+        if (fitsInReply) replyBytes += reply.length;
         if (--pendingCount > 0) return;
         clock.cancel(timer);
         finish();

@@ -24,7 +24,7 @@ export const interruptedReason = 'the task did not finish within the shutdown ti
  * With a virtual clock, `system.stop()` stops waiting for tasks if the test has not advanced the clock for this many
  * real milliseconds.
  */
-export const stalledStopMs = 100;
+export const stalledClockTimeoutMs = 100;
 /** The share of the shutdown time for accepted events and running tasks. The rest is for releasing the actors. */
 const drainFraction = 0.8;
 
@@ -34,9 +34,9 @@ export const taskTimeoutMsOf = (shutdown: Shutdown): number =>
 
 const pollMs = 20;
 /** The longest time for which events are turned away. Senders retry for twice as long, so their events do not fail. */
-const closedPhaseMsMax = 10_000;
+const rejectionPhaseMaxMs = 10_000;
 /** The share of the time limit that is reserved for the last closed phase. */
-const closedPhaseFraction = 0.8;
+const rejectionPhaseFraction = 0.8;
 
 export class TaskDrainer {
   /** Whether events that could start a task are turned away. */
@@ -56,26 +56,26 @@ export class TaskDrainer {
   async run(actors: () => readonly DrainableActor[]): Promise<void> {
     const clock = this.#clock;
     const listBusyActors = () => actors().filter(({ isRunningTask }) => isRunningTask);
-    const lastClosedPhaseMs = Math.min(closedPhaseMsMax, closedPhaseFraction * (this.#deadlineMs - clock.elapsed()));
-    const lastOpenMs = this.#deadlineMs - lastClosedPhaseMs;
+    const finalRejectionPhaseMs = Math.min(rejectionPhaseMaxMs, rejectionPhaseFraction * (this.#deadlineMs - clock.elapsed()));
+    const acceptEventsUntilMs = this.#deadlineMs - finalRejectionPhaseMs;
     do {
       this.isClosed = false;
       const initiallyBusy = listBusyActors();
-      if (initiallyBusy.length > 0) await this.waitForTasks(initiallyBusy, lastOpenMs);
+      if (initiallyBusy.length > 0) await this.waitForTasks(initiallyBusy, acceptEventsUntilMs);
       this.isClosed = true;
-      const untilMs = clock.elapsed() + closedPhaseMsMax;
+      const untilMs = clock.elapsed() + rejectionPhaseMaxMs;
       await Promise.all(actors().flatMap((actor) => actor.whenDispatched() ?? []));
       let busyActors = listBusyActors();
-      while (busyActors.length > 0 && this.#hasTimeUntil(untilMs)) {
+      while (busyActors.length > 0 && this.#isBeforeDeadline(untilMs)) {
         await this.waitForTasks(busyActors, untilMs);
         busyActors = listBusyActors();
       }
-    } while (listBusyActors().length > 0 && this.#hasTimeUntil(this.#deadlineMs));
+    } while (listBusyActors().length > 0 && this.#isBeforeDeadline(this.#deadlineMs));
   }
 
   /** Resolves when each of these actors has been seen without a task, or the time is up. */
   async waitForTasks(actors: readonly DrainableActor[], untilMs = this.#deadlineMs): Promise<void> {
-    for (let remainingActors = actors; this.#hasTimeUntil(untilMs); await delay(this.#clock, pollMs)) {
+    for (let remainingActors = actors; this.#isBeforeDeadline(untilMs); await delay(this.#clock, pollMs)) {
       remainingActors = remainingActors.filter(({ isRunningTask }) => isRunningTask);
       if (remainingActors.length === 0) return;
     }
@@ -86,7 +86,7 @@ export class TaskDrainer {
     this.#deadlineMs = Math.min(this.#deadlineMs, endMs);
   }
 
-  #hasTimeUntil(untilMs: number): boolean {
+  #isBeforeDeadline(untilMs: number): boolean {
     return this.#clock.elapsed() < Math.min(untilMs, this.#deadlineMs);
   }
 }
@@ -100,7 +100,7 @@ export const createTaskStartPredicate = (machine: AnyStateMachine): ((type: stri
   const hasInvoke = (node: AnyStateNode): boolean => node.invoke.length > 0;
   if (!nodes.some(hasInvoke)) return () => false;
   // A nested final state or a history state may lead anywhere, so both are assumed to start a task.
-  const entersTask = (target: AnyStateNode, source: AnyStateNode): boolean =>
+  const entersInvokingState = (target: AnyStateNode, source: AnyStateNode): boolean =>
     target.type === 'final'
       ? target.parent !== machine.root
       : target.type === 'history' || enteredStates(target, source).some(hasInvoke);
@@ -108,13 +108,13 @@ export const createTaskStartPredicate = (machine: AnyStateMachine): ((type: stri
   const types = new Set(
     nodes
       .flatMap(({ transitions }) => [...transitions.values()].flat())
-      .filter(({ source, target = [] }) => target.some((node) => isEventless || entersTask(node, source)))
+      .filter(({ source, target = [] }) => target.some((node) => isEventless || entersInvokingState(node, source)))
       .map(({ eventType }) => String(eventType)),
   );
   // Any event may create an actor, which then enters its initial states.
-  const mayAnyEventStart =
+  const mayAnyEventStartTask =
     initialNodesOf(machine.root).some(hasInvoke) || [...types].some((type) => type.endsWith('*'));
-  return (type) => mayAnyEventStart || types.has(type);
+  return (type) => mayAnyEventStartTask || types.has(type);
 };
 
 const initialNodesOf = (node: AnyStateNode): readonly AnyStateNode[] => {

@@ -111,23 +111,23 @@ class Destination {
   readonly #options: ForwarderOptions;
   readonly #queue = new Fifo<ForwardedRequest>();
   readonly #blockedTokens: Set<string>;
-  readonly #onServed: (route: Route, owner: string) => void;
+  readonly #onOwnerReplied: (route: Route, owner: string) => void;
   #congestionWindow = windowLimits.first;
   #inFlight = 0;
   #windowShrunkAtMs = Number.NEGATIVE_INFINITY;
   /** When the destination last served a request. */
   #lastReplyMs = Number.NEGATIVE_INFINITY;
-  #unbundledUntilMs = Number.NEGATIVE_INFINITY;
+  #bundlingDisabledUntilMs = Number.NEGATIVE_INFINITY;
   #isScheduled = false;
 
   constructor(options: ForwarderOptions, blockedTokens: Set<string>, onServed: (route: Route, owner: string) => void) {
     this.#options = options;
     this.#blockedTokens = blockedTokens;
-    this.#onServed = onServed;
+    this.#onOwnerReplied = onServed;
   }
 
   add(request: ForwardedRequest): void {
-    if (this.#blockedTokens.has(request.token)) void this.#sendAlone(request);
+    if (this.#blockedTokens.has(request.token)) void this.#sendUnbundled(request);
     else {
       this.#queue.put(request);
       this.#schedule();
@@ -144,7 +144,7 @@ class Destination {
   }
 
   #takeNextBundle(): readonly [ForwardedRequest, ...ForwardedRequest[]] {
-    const mayBundle = this.#options.clock.elapsed() >= this.#unbundledUntilMs;
+    const mayBundle = this.#options.clock.elapsed() >= this.#bundlingDisabledUntilMs;
     const limit = mayBundle ? Math.min(bundleRequestsMax, this.#congestionWindow - this.#inFlight) : 1;
     const requests: [ForwardedRequest, ...ForwardedRequest[]] = [this.#queue.take() as ForwardedRequest];
     let bytes = requests[0].data.length;
@@ -160,7 +160,7 @@ class Destination {
     const { clock, id } = this.#options;
     const sentMs = clock.elapsed();
     this.#inFlight += requests.length;
-    const error = await (requests.length === 1 ? this.#sendAlone(requests[0]) : this.#sendBundle(requests));
+    const error = await (requests.length === 1 ? this.#sendUnbundled(requests[0]) : this.#sendBundle(requests));
     this.#inFlight -= requests.length;
     const roundTripMs = clock.elapsed() - sentMs;
     // Messages that were sent before the window last shrank say nothing about its current size.
@@ -174,14 +174,14 @@ class Destination {
       );
     // The owner has been silent for a whole timeout, so fail the queued requests too. Their senders retry them.
     if (error instanceof AskTimeoutError && this.#lastReplyMs <= sentMs) {
-      const silenceError = new UnitStateError(id, 'runs in a process that is not responding');
-      for (const request of this.#queue.takeAll()) this.#fail(request, silenceError);
+      const unresponsiveOwnerError = new UnitStateError(id, 'runs in a process that is not responding');
+      for (const request of this.#queue.takeAll()) this.#fail(request, unresponsiveOwnerError);
     }
     this.#schedule();
   }
 
   /** Settles the request, and resolves with its error, if any. */
-  async #sendAlone(request: ForwardedRequest): Promise<unknown> {
+  async #sendUnbundled(request: ForwardedRequest): Promise<unknown> {
     const { token, data, resolve } = request;
     const lastReplyMs = this.#lastReplyMs;
     try {
@@ -211,21 +211,21 @@ class Destination {
       if (replies.some((reply) => reply !== 'unfinished' && reply.length > 0)) this.#lastReplyMs = clock.elapsed();
       for (const [index, request] of requests.entries()) {
         const reply = replies[index] ?? noReply;
-        if (reply === 'large') void this.#sendAlone(request);
+        if (reply === 'large') void this.#sendUnbundled(request);
         else if (reply === 'unfinished') {
           if (hasProgress) this.#markBlocked(request.token);
           this.#fail(request, new AskTimeoutError(id, 'keyed', bundleWaitMs), lastReplyMs);
         } else if (reply.length === 0) this.#fail(request, new LeaseLostError(id), lastReplyMs);
         else {
           if (owner === undefined) request.route.shared = undefined;
-          else this.#onServed(request.route, owner);
+          else this.#onOwnerReplied(request.route, owner);
           request.resolve(reply);
         }
       }
       return undefined;
     } catch (error) {
       if (error instanceof LeaseLostError || error instanceof PayloadTooLargeError) {
-        this.#unbundledUntilMs = clock.elapsed() + bundlingPauseMs;
+        this.#bundlingDisabledUntilMs = clock.elapsed() + bundlingPauseMs;
         this.#queue.putBack(requests);
       } else for (const request of requests) this.#fail(request, error, lastReplyMs);
       return error;

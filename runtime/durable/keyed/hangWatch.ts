@@ -6,10 +6,10 @@
  * - After `hungAfterMs`, the thread records which event hangs and kills the process. The next owner quarantines that
  *   event without running it.
  *
- * The `StandIn` holds the settings with which the thread acts on behalf of the blocked main thread.
+ * The `WatchdogReportSettings` holds the settings with which the thread acts on behalf of the blocked main thread.
  */
 import type { AnyEventObject } from 'xstate';
-import type { StandIn } from '../../../storage/actorStorage.ts';
+import type { WatchdogReportSettings } from '../../../storage/actorStorage.ts';
 import { source } from '../../../storage/jetstream/standIn.embedded.ts';
 import { enterWatchedDispatch, leaveWatchedDispatch } from '../../core/instance/watchedDispatch.ts';
 import { DispatchBoard } from '../../watchdog/dispatchBoard.ts';
@@ -18,7 +18,7 @@ import { startWatch, type Watch } from '../../watchdog/watches.ts';
 import type { RuntimeWorld } from '../../world/runtimeWorld.ts';
 import type { Log } from '../../world/world.ts';
 
-const dispatchBoard = new DispatchBoard();
+const sharedDispatchState = new DispatchBoard();
 
 type DispatchHooks = NonNullable<RuntimeWorld['holders']>;
 
@@ -30,10 +30,10 @@ export class HangWatchdog {
     this.#childId = unit;
   }
 
-  start(hungAfterMs: number, standIn: StandIn | undefined, log: Log): void {
-    const standInSource = standIn?.kind === 'shared' ? source : '';
-    const settings = { unit: this.#childId, hungAfterMs, standIn, standInSource };
-    this.#watch = startWatch({ kind: 'dispatch', shared: dispatchBoard.shared, ...settings }, log);
+  start(hungAfterMs: number, standIn: WatchdogReportSettings | undefined, log: Log): void {
+    const heartbeatScriptSource = standIn?.kind === 'shared' ? source : '';
+    const settings = { unit: this.#childId, hungAfterMs, standIn, standInSource: heartbeatScriptSource };
+    this.#watch = startWatch({ kind: 'dispatch', shared: sharedDispatchState.shared, ...settings }, log);
   }
 
   stop(): void {
@@ -50,12 +50,12 @@ export class HangWatchdog {
       begins: () => {
         if (enterWatchedDispatch()) {
           const { id = '', event } = currentDispatch() ?? {};
-          dispatchBoard.enter(this.#watch?.number ?? 0, token, id, event?.type ?? '', isInspectorOpen());
+          sharedDispatchState.enter(this.#watch?.number ?? 0, token, id, event?.type ?? '', isInspectorOpen());
         }
         return innerHooks?.begins() ?? 0;
       },
       ends: (...dispatch) => {
-        if (leaveWatchedDispatch()) dispatchBoard.leave();
+        if (leaveWatchedDispatch()) sharedDispatchState.leave();
         innerHooks?.ends(...dispatch);
       },
     };

@@ -6,7 +6,7 @@ import type { AnyEventObject } from 'xstate';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import { eventIdOf } from '../activation/batch.ts';
 import type { DeadLetterStore } from '../activation/deadLetters.ts';
-import { handlersSignatureOf, otherVersionError } from '../evolution/eventHandlers.ts';
+import { handlersSignatureOf, versionMismatchMessage } from '../evolution/eventHandlers.ts';
 import { decodeValue } from '../state/values.ts';
 import type { DeliverBatch } from './router.ts';
 
@@ -27,7 +27,7 @@ export const withDeadLettersForIgnoredEvents =
     const deadLetters = batch.events.flatMap((encodedEvent, index) => {
       if (outcomes[index] !== false || handlers[index] === expectedSignatures[index]) return [];
       const event = decodeValue(encodedEvent) as AnyEventObject;
-      return { event, id: eventIdOf(batch, index), reason: 'invalid' as const, error: otherVersionError };
+      return { event, id: eventIdOf(batch, index), reason: 'invalid' as const, error: versionMismatchMessage };
     });
     await receiver.letters.addOrThrow(batch.token, batch.key, deadLetters);
     return result;

@@ -22,7 +22,7 @@ import { andThen } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
 import type { ActorHistory } from '../activation/history.ts';
 import { isRequest } from '../activation/outcomes.ts';
-import type { PageLoss } from '../activation/requests/requestTable.ts';
+import type { LostDataKind } from '../activation/requests/requestTable.ts';
 import { type PageStorage, pageLossReasons } from '../activation/requests/storedRequests.ts';
 import { handlersSignatureOf } from '../evolution/eventHandlers.ts';
 import {
@@ -38,7 +38,7 @@ import type { DrainableActor } from './draining.ts';
 import { preloadMs } from './dueTimes.ts';
 import { KeyedMachine, type MachineHost } from './keyedMachine.ts';
 import { encodeError } from './pendingReply.ts';
-import { laterVersionText } from './queries/storedActor.ts';
+import { describeNewerVersion } from './queries/storedActor.ts';
 import type { RecordLoader } from './recordLoader.ts';
 import type { BatchResult } from './rpc.ts';
 
@@ -63,7 +63,7 @@ export interface KeyedHost extends MachineHost {
 /** After a failed load or commit, an actor that is due is activated again after this delay. */
 const retryMs = 5_000;
 /** Caps `idleMs` for a finished actor with an expiry time, because its state can expire only after it is passivated. */
-const finishedIdleMaxMs = 30_000;
+const finishedActorIdleMaxMs = 30_000;
 
 const noTraces: readonly string[] = [];
 
@@ -153,7 +153,7 @@ export class KeyedActor implements DrainableActor {
         return { answers: outcomes, results: outcomes.map(() => ({ reply: encodeError(error) })) };
       if (fingerprint !== undefined && machine.record.isRequestIdReused(sender, fingerprint))
         return { answers: outcomes, isReused: true };
-      return { answers: outcomes, results: resultsWithLastView(machine, sender) };
+      return { answers: outcomes, results: lastBatchResults(machine, sender) };
     };
     return this.activation.handle(batch, { reply, waiter });
   }
@@ -239,7 +239,7 @@ export class KeyedActor implements DrainableActor {
     }
     const storedVersion = machine.stored.open(aheadMs);
     if (storedVersion > version && (partition.isShared || !mayDiscard)) {
-      record.unreadableReason = laterVersionText(definition, storedVersion);
+      record.unreadableReason = describeNewerVersion(definition, storedVersion);
       partition.requireVersion(storedVersion);
     }
     // Check the state before the machine starts, because crash recovery would otherwise write its marks to an
@@ -287,7 +287,7 @@ export class KeyedActor implements DrainableActor {
    * Handles a damaged page of the request table. If request ids were lost, retries can no longer be recognised, so the
    * request is refused unless the definition accepts data loss.
    */
-  #onPageLoss(loss: PageLoss): void {
+  #onPageLoss(loss: LostDataKind): void {
     const { definition, world } = this.#host;
     const reason = pageLossReasons[loss];
     if (loss === 'ids' && definition.durable?.unreadable !== 'restart') {
@@ -327,21 +327,21 @@ export class KeyedActor implements DrainableActor {
   }
 
   #checkIdleAfter(delayMs: number): void {
-    const intervalMaxMs = this.#host.keepMs === undefined ? delayMs : finishedIdleMaxMs;
+    const intervalMaxMs = this.#host.keepMs === undefined ? delayMs : finishedActorIdleMaxMs;
     this.#idleTimer.start(Math.min(delayMs, intervalMaxMs), () => this.#checkIdle());
   }
 
   #checkIdle(): void {
     const { runner: machine, isSettled } = this.activation;
-    const expires = machine?.record.finalState?.untilMs !== undefined;
-    const idleMs = expires ? Math.min(this.#host.idleMs, finishedIdleMaxMs) : this.#host.idleMs;
+    const hasExpiryTime = machine?.record.finalState?.untilMs !== undefined;
+    const idleMs = hasExpiryTime ? Math.min(this.#host.idleMs, finishedActorIdleMaxMs) : this.#host.idleMs;
     const { clock } = this.partition;
     const remainingMs = this.#lastUsedMs + idleMs - clock.elapsed();
-    const timerMs = machine?.record.finalState === undefined ? machine?.dueMs : undefined;
-    const untilTimerMs = (timerMs ?? 0) - clock.now();
+    const nextTimerAtMs = machine?.record.finalState === undefined ? machine?.dueMs : undefined;
+    const msUntilNextTimer = (nextTimerAtMs ?? 0) - clock.now();
     // Keep the actor in memory if its timer is due soon, because it would have to be reloaded almost at once.
-    if (untilTimerMs > 0 && untilTimerMs <= 2 * preloadMs)
-      this.#checkIdleAfter(Math.max(remainingMs, untilTimerMs + idleMs));
+    if (msUntilNextTimer > 0 && msUntilNextTimer <= 2 * preloadMs)
+      this.#checkIdleAfter(Math.max(remainingMs, msUntilNextTimer + idleMs));
     else if (remainingMs > 0 || !isSettled || machine?.isIdle === false)
       this.#checkIdleAfter(Math.max(remainingMs, idleMs / 4, 1));
     else if (machine?.record.outbox.isEmpty === false && machine.record.unreadableReason === undefined) {
@@ -352,7 +352,7 @@ export class KeyedActor implements DrainableActor {
       this.#checkIdleAfter(idleMs);
     } else {
       this.activation.passivate();
-      this.#onEnded(timerMs === undefined ? machine && this.#dueMsOf(machine) : timerMs - preloadMs);
+      this.#onEnded(nextTimerAtMs === undefined ? machine && this.#dueMsOf(machine) : nextTimerAtMs - preloadMs);
     }
   }
 
@@ -380,7 +380,7 @@ export class KeyedActor implements DrainableActor {
  * Returns the results of a sender's last batch. Their views are lost in a failover, but if no other batch has followed,
  * the current state serves as the last event's view.
  */
-const resultsWithLastView = (machine: KeyedMachine, sender: string): readonly EventResult[] => {
+const lastBatchResults = (machine: KeyedMachine, sender: string): readonly EventResult[] => {
   const { record } = machine;
   const results = record.findResults(sender);
   const lastResult = results.at(-1);

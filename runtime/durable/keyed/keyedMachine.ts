@@ -26,11 +26,11 @@ import {
   finalStateOf,
   finalViewOf,
   lostOutputEvent,
-  storeFirstStorable,
+  storeWithFallbacks,
   versionOf,
   withoutOutput,
 } from '../state/finished.ts';
-import { decodeValue, encodeValue, stateDepth } from '../state/values.ts';
+import { decodeValue, encodeValue, stateStartDepth } from '../state/values.ts';
 import type { HangWatchdog } from './hangWatch.ts';
 import { PendingReply } from './pendingReply.ts';
 import { planRecovery, type Recovery } from './recovery.ts';
@@ -109,7 +109,7 @@ export class KeyedMachine implements Runner, ChildHooks {
   /** Whether the machine has timers or tasks, but is not running and may start now. */
   get needsStart(): boolean {
     const { exists, finalState } = this.record;
-    if (this.#instance !== undefined || this.#recovery?.isWaitingForWave === true) return false;
+    if (this.#instance !== undefined || this.#recovery?.isWaitingForTrial === true) return false;
     return (exists || this.#consecutiveFailures > 0) && finalState === undefined && this.dueMs !== undefined;
   }
 
@@ -125,7 +125,7 @@ export class KeyedMachine implements Runner, ChildHooks {
       id,
       token,
       startMachine: () => this.#start(),
-      onWaveStarted: () => scheduleStart(0),
+      onTrialStarted: () => scheduleStart(0),
     });
     const hungDispatch = partition.hungDispatch;
     this.#hungAtStart = !this.record.exists && hungDispatch?.token === token && hungDispatch.eventId === '';
@@ -133,8 +133,8 @@ export class KeyedMachine implements Runner, ChildHooks {
 
   /** @throws UnreadableRecordError if this process cannot read the stored state */
   prepare(batch?: Batch): Awaitable<void> {
-    const restartsJob = batch !== undefined && isResentDeadLetter(batch.sender) && this.record.finalState !== undefined;
-    if (restartsJob && this.view().tags.has(restartableTag)) this.delete({ erases: false });
+    const isResendToFinishedActor = batch !== undefined && isResentDeadLetter(batch.sender) && this.record.finalState !== undefined;
+    if (isResendToFinishedActor && this.view().tags.has(restartableTag)) this.delete({ erases: false });
     if (batch !== undefined && (batch.input ?? this.#input) !== undefined) this.#applyInput(batch.input);
     if (this.#recovery !== undefined)
       return this.#recovery.run().finally(() => {
@@ -161,7 +161,7 @@ export class KeyedMachine implements Runner, ChildHooks {
     const reply = new PendingReply(this.#options.host.definition, event);
     const previousVersion = this.record.version;
     const dispatchResult = this.#dispatch(event, id, reply);
-    if (dispatchResult.outcome === 'stopped') this.#refuseAsFinished(reply);
+    if (dispatchResult.outcome === 'stopped') this.#rejectForFinishedActor(reply);
     const outcome = reply.isRefused && dispatchResult.outcome !== 'stopped' ? false : dispatchResult.outcome;
     const isRunning = this.#instance !== undefined || this.record.finalState !== undefined;
     const hasView = isRunning && (outcome === true || this.record.exists);
@@ -169,7 +169,7 @@ export class KeyedMachine implements Runner, ChildHooks {
     return { outcome, error: dispatchResult.error, result: { reply: reply.data, view } };
   }
 
-  #refuseAsFinished(reply: PendingReply): void {
+  #rejectForFinishedActor(reply: PendingReply): void {
     const { host, id } = this.#options;
     try {
       reply.after(this.view(), false);
@@ -192,8 +192,8 @@ export class KeyedMachine implements Runner, ChildHooks {
       (isResentInternalEvent(id) ? instance?.redeliver(event) : instance?.deliver(event, undefined, reply)) === true;
     this.#currentDispatch = undefined;
     this.#reply = undefined;
-    const hasSurvived = instance !== undefined && (this.#instance === instance || record.finalState !== undefined);
-    if (hasSurvived) {
+    const ranWithoutCrash = instance !== undefined && (this.#instance === instance || record.finalState !== undefined);
+    if (ranWithoutCrash) {
       this.#consecutiveFailures = 0;
       return this.#refusalReason === undefined
         ? { outcome: isHandled }
@@ -381,8 +381,8 @@ export class KeyedMachine implements Runner, ChildHooks {
     const atMs = partition.clock.now();
     const retention = retentionOf({ atMs }, host.keepMs, atMs);
     const state = finalStateOf(host.definition, view);
-    const error = storeFirstStorable([state, withoutOutput(state)], (candidate) => {
-      const encoded = encodeValue(candidate, '', stateDepth) as VisibleState;
+    const error = storeWithFallbacks([state, withoutOutput(state)], (candidate) => {
+      const encoded = encodeValue(candidate, '', stateStartDepth) as VisibleState;
       const { length } = encodeCbor(encoded);
       const limit = recordLimitOf(host.world);
       if (length > limit) throw new RecordTooLargeError(this.record.key, length, limit);

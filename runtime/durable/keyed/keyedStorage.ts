@@ -21,7 +21,7 @@ interface StorageSettings {
 }
 
 /** The supervised child that opens the storage. */
-interface StorageUser<T> {
+interface StorageClient<T> {
   readonly id: string;
   readonly world: RuntimeWorld;
   readonly monitor: StorageMonitor;
@@ -33,7 +33,7 @@ interface StorageUser<T> {
   readonly join: (storage: ActorStorage) => Promise<T>;
 }
 
-export const openKeyedStorage = <T>(settings: StorageSettings, user: StorageUser<T>): Promise<T> => {
+export const openKeyedStorage = <T>(settings: StorageSettings, user: StorageClient<T>): Promise<T> => {
   const { id, world, monitor, join } = user;
   if (hasBroker(world)) return withBroker(world, (broker) => openSharedStorage(broker, settings, user));
   const { store, clock, random, log } = world;
@@ -43,7 +43,7 @@ export const openKeyedStorage = <T>(settings: StorageSettings, user: StorageUser
   return join(createLocalActorStorage({ store, clock, random, name: definition.name, historyMs, reporter: monitor }));
 };
 
-const openSharedStorage = async <T>(broker: Broker, settings: StorageSettings, user: StorageUser<T>): Promise<T> => {
+const openSharedStorage = async <T>(broker: Broker, settings: StorageSettings, user: StorageClient<T>): Promise<T> => {
   const { world, monitor, isWanted, join } = user;
   const { clock, random, bus } = world;
   const { historyMs } = settings;
@@ -66,7 +66,7 @@ const openSharedStorage = async <T>(broker: Broker, settings: StorageSettings, u
 const resolveName = async (
   broker: Broker,
   { definition, runsHere }: StorageSettings,
-  { id, world, onCleanup }: StorageUser<unknown>,
+  { id, world, onCleanup }: StorageClient<unknown>,
 ): Promise<string> => {
   const { service, bus, log, clock } = world;
   const { name, machine } = definition;

@@ -24,14 +24,14 @@ import { DeadLetterStore } from '../activation/deadLetters.ts';
 import { missedEventsReason } from '../activation/emittedEvents.ts';
 import { ActorHistory, type SanitizeHistory } from '../activation/history.ts';
 import { fingerprintOf } from '../activation/outcomes.ts';
-import { getProbation } from '../activation/quarantine.ts';
+import { getPoisonMessageIsolator } from '../activation/quarantine.ts';
 import { localScope } from '../activation/requestScopes.ts';
 import { SenderSweep } from '../activation/senderSweep.ts';
 import { TimeSlices } from '../activation/timeSlices.ts';
 import { hasBroker, StorageMonitor } from '../openStorage.ts';
-import { encodeWithin, recordBytesMax, unreadableStatusText } from '../record.ts';
+import { encodeWithSizeLimit, recordBytesMax, unreadableStatusText } from '../record.ts';
 import { decodeValue, encodeValue } from '../state/values.ts';
-import { interruptedReason, stalledStopMs } from './draining.ts';
+import { interruptedReason, stalledClockTimeoutMs } from './draining.ts';
 import { Forwarder, type QueueTime } from './forwarder.ts';
 import { HangWatchdog } from './hangWatch.ts';
 import { withDeadLettersForIgnoredEvents } from './ignoredEvents.ts';
@@ -159,7 +159,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
         world,
         router,
         deadLetters,
-        probation: getProbation(world.clock),
+        probation: getPoisonMessageIsolator(world.clock),
         senderSweep: new SenderSweep(world),
         timeSlices: new TimeSlices(world.clock),
         hangWatch: this.#hangWatch,
@@ -305,15 +305,15 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     const options = traceparent === undefined ? sendOptions : { ...sendOptions, traceparent };
     // Inside a dispatch, send one microtask later. The hang watchdog would otherwise charge the receiver's time to the
     // sender.
-    const precondition = this.#watchers.cursorReady(token) ?? (isInWatchedDispatch() ? Promise.resolve() : undefined);
-    if (precondition === undefined) return this.#router.send(token, key, encoded, options);
-    return precondition.then(() => this.#router.send(token, key, encoded, options));
+    const readyToSend = this.#watchers.cursorReady(token) ?? (isInWatchedDispatch() ? Promise.resolve() : undefined);
+    if (readyToSend === undefined) return this.#router.send(token, key, encoded, options);
+    return readyToSend.then(() => this.#router.send(token, key, encoded, options));
   }
 
   /** Encodes an event, or a value that travels with it. Returns undefined if that is not plain data, or is too large. */
   #encode(event: AnyEventObject, value: unknown = event, name = 'event'): AnyEventObject | undefined {
     try {
-      return encodeWithin(value, name, recordBytesMax) as AnyEventObject;
+      return encodeWithSizeLimit(value, name, recordBytesMax) as AnyEventObject;
     } catch (error) {
       this.#context.world.log.warn('event_unsendable', { unit: this.id, error: errorText(error) });
       this.#hooks.undelivered?.(event, 'unsendable');
@@ -380,24 +380,24 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     const { drainMs, tasksMs } = this.#settings;
     const startedAtMs = clock.elapsed();
     const clockStalled = deferred<void>();
-    const waitWithin = async (limitMs: number | undefined, work: Promise<unknown> | undefined): Promise<void> => {
+    const waitWithTimeout = async (limitMs: number | undefined, work: Promise<unknown> | undefined): Promise<void> => {
       if (work === undefined) return;
-      const workOrStall = Promise.race([work, clockStalled.promise]);
+      const finishedOrStalled = Promise.race([work, clockStalled.promise]);
       await (limitMs === undefined
-        ? workOrStall
-        : settlesWithin(clock, Math.max(0, startedAtMs + limitMs - clock.elapsed()), workOrStall));
+        ? finishedOrStalled
+        : settlesWithin(clock, Math.max(0, startedAtMs + limitMs - clock.elapsed()), finishedOrStalled));
     };
-    const stopWatching = whenStalled(clock, stalledStopMs, () => {
+    const stopWatching = whenStalled(clock, stalledClockTimeoutMs, () => {
       actors.setStopDeadline(startedAtMs);
       clockStalled.resolve();
     });
     actors.setStopDeadline(startedAtMs + tasksMs);
-    await waitWithin(drainMs, this.#router.whenDrained());
-    await waitWithin(drainMs, placement.handOver?.() ?? actors.finishAllTasks());
+    await waitWithTimeout(drainMs, this.#router.whenDrained());
+    await waitWithTimeout(drainMs, placement.handOver?.() ?? actors.finishAllTasks());
     // Wait for the events sent during the handover. A local store has no handover, and no other process that could
     // serve them.
-    if (placement.handOver !== undefined) await waitWithin(drainMs, this.#router.whenDrained());
-    await waitWithin(drainMs, this.#waitingRequests.size === 0 ? undefined : Promise.allSettled(this.#waitingRequests));
+    if (placement.handOver !== undefined) await waitWithTimeout(drainMs, this.#router.whenDrained());
+    await waitWithTimeout(drainMs, this.#waitingRequests.size === 0 ? undefined : Promise.allSettled(this.#waitingRequests));
     stopWatching();
   }
 

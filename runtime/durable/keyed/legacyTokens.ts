@@ -9,7 +9,7 @@ import { recordPrefix } from '../../../storage/embedded/partition.ts';
 import { decodeEntry, encodeEntry } from '../../../storage/entries.ts';
 import type { Store, StoreValue } from '../../../storage/store.ts';
 import { duePrefix } from '../../../storage/store.ts';
-import { splitWithToken } from '../../../storage/tokens.ts';
+import { splitKeepingTokenIntact } from '../../../storage/tokens.ts';
 import { decodeRecord, encodeRecord, hashPrefix, resolveIdPart } from '../record.ts';
 
 export const migrateLegacyTokens = (store: Store, actor: string): void => {
@@ -27,7 +27,7 @@ const moveActor = (store: Store, actor: string, oldToken: string, newToken: stri
   const segmentPrefix = `${historyPrefix}${actor}.${oldToken}.`;
   const keys = [
     ...store.keys(segmentPrefix).filter((key) => !key.includes('.', segmentPrefix.length)),
-    ...store.keys(`${deadLetterPrefix}${actor}.`).filter((key) => splitWithToken(key).at(-1) === oldToken),
+    ...store.keys(`${deadLetterPrefix}${actor}.`).filter((key) => splitKeepingTokenIntact(key).at(-1) === oldToken),
     `${duePrefix}${actor}.${oldToken}`,
     recordKey,
   ];

@@ -91,8 +91,8 @@ export class LocalActors implements PlacementListener {
       return;
     }
     // The reply to a bundle waits for the commits, because replying early would cost an acknowledgement for each actor.
-    const runToCommit = (request: Request) => run(request);
-    const serve: BundledRequestHandler = (requestData, reply) => void serveForwarded(requestData, reply, runToCommit);
+    const runAndAwaitCommit = (request: Request) => run(request);
+    const serve: BundledRequestHandler = (requestData, reply) => void serveForwarded(requestData, reply, runAndAwaitCommit);
     void serveBundle(bundledRequests, owner.processId, this.#host.world.clock, serve).then(respond);
   }
 

@@ -9,7 +9,7 @@ import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { Replying, RequestError } from '../../core/definition/replies.ts';
 import type { DeliveryListener } from '../../core/instance/instance.ts';
 import type { MachineView } from '../../core/machine/view.ts';
-import { failsAllGuardsIn } from '../../core/machine/xstatePrivate.ts';
+import { isRejectedByGuards } from '../../core/machine/xstatePrivate.ts';
 import { warnOnce } from '../../options/warnings.ts';
 import { repliesBytesMax } from '../activation/outcomes.ts';
 import { valueToBytes } from '../state/valueBytes.ts';
@@ -59,7 +59,7 @@ export class PendingReply implements DeliveryListener {
   }
 
   #warnIfGuardsFailed(unchangedView: MachineView): void {
-    if (!failsAllGuardsIn(unchangedView as AnyMachineSnapshot, this.#event)) return;
+    if (!isRejectedByGuards(unchangedView as AnyMachineSnapshot, this.#event)) return;
     warnOnce(
       'ISOCHRON_GUARDS_FAILED',
       `A request to '${this.#definition.name}'`,

@@ -10,32 +10,32 @@ import type { Ownership } from '../../../storage/actorStorage.ts';
 import { deferred } from '../../../timing/promises.ts';
 import { delay, pollUntil } from '../../../timing/waiting.ts';
 import type { Activation, Runner } from '../activation/activation.ts';
-import { markedCrashesMax, type Probation } from '../activation/quarantine.ts';
+import { recordedCrashesMax, type PoisonMessageIsolator } from '../activation/quarantine.ts';
 import { taskEventPrefix } from '../state/storedTree.ts';
 import type { StoredMachine } from './storedMachine.ts';
 
 /** How long to wait after starting a machine, so that its overdue timers have fired. */
 const overdueTimersWaitMs = 5;
 /** A suspect task is cleared once it has run for this long without crashing the process. */
-const probationMs = 3_000;
+const trialDurationMs = 3_000;
 const pollMs = 100;
 /**
  * A suspect that did not run alone is quarantined after this many crashes. This is only a backstop, because the waves
  * isolate one culprit among 65,000 suspects in fewer crashes.
  */
-const sharedCrashesMax = 10;
+const groupTrialCrashesMax = 10;
 
 export interface RecoveryOptions<R extends Runner> {
   readonly activation: Activation<R>;
   readonly runner: R;
   readonly stored: StoredMachine;
   readonly ownership: Ownership;
-  readonly probation: Probation;
+  readonly probation: PoisonMessageIsolator;
   readonly id: string;
   readonly token: string;
   readonly startMachine: () => void;
   /** Called when the suspect's wave begins. */
-  readonly onWaveStarted: () => void;
+  readonly onTrialStarted: () => void;
 }
 
 /**
@@ -48,7 +48,7 @@ export const planRecovery = <R extends Runner>(options: RecoveryOptions<R>): Rec
   let isHung = ownership.hungDispatch?.token === token && ownership.hungDispatch.eventId === '';
   for (let event = stored.dueEvent; event !== undefined; event = stored.dueEvent) {
     const { crashes, wasAlone } = crashMarks.crashHistoryOf(event);
-    if (!isHung && crashes < (wasAlone ? markedCrashesMax : sharedCrashesMax))
+    if (!isHung && crashes < (wasAlone ? recordedCrashesMax : groupTrialCrashesMax))
       return new Recovery(options, event, crashes);
     const reason = isHung ? 'hung' : 'deadly';
     const error = event.type.startsWith(taskEventPrefix) ? 'every process that ran this task has died' : undefined;
@@ -65,24 +65,24 @@ export const planRecovery = <R extends Runner>(options: RecoveryOptions<R>): Rec
 
 export class Recovery<R extends Runner> {
   /** Whether the suspect's wave has not begun, so that only an incoming request may start the machine. */
-  isWaitingForWave: boolean;
+  isWaitingForTrial: boolean;
   readonly #options: RecoveryOptions<R>;
   readonly #event: AnyEventObject;
   readonly #crashCount: number;
   /** Resolves when the suspect's wave begins, with true if the wave contains no other suspect. */
-  readonly #waveStarted = deferred<boolean>();
+  readonly #trialStarted = deferred<boolean>();
   readonly #trialFinished = deferred<void>();
 
   constructor(options: RecoveryOptions<R>, event: AnyEventObject, crashes: number) {
     this.#options = options;
     this.#event = event;
     this.#crashCount = crashes;
-    this.isWaitingForWave = crashes > 0;
-    if (!this.isWaitingForWave) return;
+    this.isWaitingForTrial = crashes > 0;
+    if (!this.isWaitingForTrial) return;
     options.probation.scheduleTrial((isAlone) => {
-      this.isWaitingForWave = false;
-      this.#waveStarted.resolve(isAlone);
-      options.onWaveStarted();
+      this.isWaitingForTrial = false;
+      this.#trialStarted.resolve(isAlone);
+      options.onTrialStarted();
       return this.#trialFinished.promise;
     });
   }
@@ -93,24 +93,24 @@ export class Recovery<R extends Runner> {
    */
   async run(): Promise<void> {
     const { activation, runner, ownership, startMachine } = this.#options;
-    const skipsProbation = this.#crashCount === 0 || (this.isWaitingForWave && this.#crashCount < markedCrashesMax);
-    const isAlone = !skipsProbation && (await this.#waveStarted.promise);
+    const skipsTrial = this.#crashCount === 0 || (this.isWaitingForTrial && this.#crashCount < recordedCrashesMax);
+    const isAlone = !skipsTrial && (await this.#trialStarted.promise);
     const checkpoint = activation.checkpoint(runner);
     runner.record.crashMarks.add(this.#event, isAlone);
     try {
-      await activation.commitMarks(runner.record, checkpoint);
+      await activation.commitCrashMarks(runner.record, checkpoint);
       startMachine();
       await delay(ownership.clock, overdueTimersWaitMs);
     } finally {
-      void this.#awaitProbation();
+      void this.#awaitTrialEnd();
     }
   }
 
-  async #awaitProbation(): Promise<void> {
+  async #awaitTrialEnd(): Promise<void> {
     const { activation, runner, stored, ownership } = this.#options;
     const { crashMarks } = runner.record;
     const hasTaskEnded = (): boolean => activation.hasEnded || stored.taskEvent?.type !== this.#event.type;
-    if (!hasTaskEnded()) await pollUntil(ownership.clock, hasTaskEnded, { intervalMs: pollMs, timeoutMs: probationMs });
+    if (!hasTaskEnded()) await pollUntil(ownership.clock, hasTaskEnded, { intervalMs: pollMs, timeoutMs: trialDurationMs });
     crashMarks.remove(this.#event);
     // Wait until the mark's removal is committed. A rejection means that the activation has ended, and the next wave
     // must start anyway.
@@ -119,7 +119,7 @@ export class Recovery<R extends Runner> {
   }
 
   cancel(): void {
-    this.#waveStarted.resolve(false);
+    this.#trialStarted.resolve(false);
     this.#trialFinished.resolve();
   }
 }

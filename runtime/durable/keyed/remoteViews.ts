@@ -1,24 +1,24 @@
 /**
  * Encodes and decodes a keyed actor's view (its state as callers see it), so that it can be sent to another process.
  */
-import { decodeCborExactly, encodeCbor } from '../../../bus/codec.ts';
+import { decodeCborKeepingBigints, encodeCbor } from '../../../bus/codec.ts';
 import { CborItem } from '../../../storage/cborItem.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { MachineView } from '../../core/machine/view.ts';
 import { recordBytesMax } from '../record.ts';
 import { withoutLiveRefs } from '../state/actorRefs.ts';
 import { valueFromBytes } from '../state/valueBytes.ts';
-import { decodeValue, encodeValue, isStorable, stateDepth } from '../state/values.ts';
+import { decodeValue, encodeValue, isStorable, stateStartDepth } from '../state/values.ts';
 
 const encodeViewFields = ({ status, value, context, tags, output }: MachineView, version: number): unknown => {
   const state = { status, value, context, tags: [...tags], version };
   const view = output === undefined ? state : { ...state, output };
   try {
-    return encodeValue(view, 'state', stateDepth);
+    return encodeValue(view, 'state', stateStartDepth);
   } catch {
     // The state may contain actor refs, so retry without them. Refs are rare, and searching for them first would be
     // slower.
-    return encodeValue(withoutLiveRefs(view), 'state', stateDepth);
+    return encodeValue(withoutLiveRefs(view), 'state', stateStartDepth);
   }
 };
 
@@ -53,7 +53,7 @@ export const withoutUnstoredFields = (view: MachineView, { durable }: AnyDefinit
 
 /** @param encoded the result of `encodeView`, or its CBOR bytes */
 export const decodeView = (encoded: unknown): MachineView => {
-  const view = decodeValue(encoded instanceof Uint8Array ? decodeCborExactly(encoded) : encoded) as MachineView;
+  const view = decodeValue(encoded instanceof Uint8Array ? decodeCborKeepingBigints(encoded) : encoded) as MachineView;
   const context = view.context instanceof CborItem ? valueFromBytes(view.context.encoded) : view.context;
   return { ...view, context, tags: new Set(view.tags), error: undefined };
 };

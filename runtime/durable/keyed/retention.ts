@@ -3,7 +3,7 @@
  * record. That suffices if `keepMs` has grown, because the actor is activated at its old expiry time. If `keepMs` has
  * shrunk, a background scan finds the actors that now expire sooner. Once a scan finds none, later starts skip it.
  */
-import type { AppliedRetention, RecordSource } from '../../../storage/actorStorage.ts';
+import type { RetentionMarker, RecordSource } from '../../../storage/actorStorage.ts';
 import { CborItem } from '../../../storage/cborItem.ts';
 import type { FailureReporter } from '../../../storage/retry.ts';
 import { isPageToken } from '../../../storage/tokens.ts';
@@ -47,7 +47,7 @@ export interface SweepOptions {
   /**
    * Returns the stored marker that says whether `keepMs` has been applied to the partitions that this process now owns.
    */
-  readonly getRetention?: () => AppliedRetention | undefined;
+  readonly getRetention?: () => RetentionMarker | undefined;
   readonly scan: RecordSource['scanOnce'];
   /** Receives each finished actor that must be activated before its stored expiry. */
   readonly onDue: (token: string, dueMs: number) => void;
@@ -60,7 +60,7 @@ export class RetentionSweep {
   #isActive = false;
   #isScanning = false;
   /** Whether the running scan covers all owned partitions, and has found no expiry to shorten. */
-  #isScanClean = false;
+  #isRetentionUpToDate = false;
 
   constructor(options: SweepOptions) {
     this.#options = options;
@@ -69,7 +69,7 @@ export class RetentionSweep {
 
   scheduleScan(): void {
     this.#isActive = true;
-    this.#isScanClean = false;
+    this.#isRetentionUpToDate = false;
     if (!this.#nextScan.isPending)
       this.#nextScan.start(backoffMs(this.#scanCount, scanBackoff), () => void this.#run());
   }
@@ -87,10 +87,10 @@ export class RetentionSweep {
     const retention = getRetention?.();
     if (retention?.isApplied === true) return;
     this.#isScanning = true;
-    this.#isScanClean = true;
+    this.#isRetentionUpToDate = true;
     try {
       await scan({ set: (token, data) => this.#checkRecord(token, data), remove: () => {} });
-      if (this.#isScanClean && this.#isActive) retention?.markApplied();
+      if (this.#isRetentionUpToDate && this.#isActive) retention?.markApplied();
     } catch (error) {
       if (!this.#isActive) return;
       this.#options.reporter.failed('scan', error);
@@ -105,7 +105,7 @@ export class RetentionSweep {
     const stored = isPageToken(token) ? undefined : readRetention(data);
     const untilMs = stored && retentionOf(stored, keepMs, clock.now()).untilMs;
     if (untilMs === undefined || untilMs >= (stored?.untilMs ?? Number.POSITIVE_INFINITY)) return;
-    this.#isScanClean = false;
+    this.#isRetentionUpToDate = false;
     // If the finishing time is only an estimate, activate the actor now to store it. Otherwise, every restart would
     // postpone the expiry.
     onDue(token, stored?.atMs === undefined ? 0 : untilMs);

@@ -65,7 +65,7 @@ interface Call extends Pick<Batch, 'fingerprint' | 'input'> {
  * Limits how many actors can have their first batch in flight, because a queued event needs only a fifth of the memory
  * of a sent one. A batch that is being retried frees its slot, so that an unreachable partition blocks no others.
  */
-const startingActorsMax = 2_048;
+const firstBatchesInFlightMax = 2_048;
 /**
  * The maximum number of events in a batch. A batch is dispatched without yielding, so a larger one would delay other
  * actors.
@@ -81,11 +81,11 @@ const requestsInFlightMax = 256;
 /** The retry interval for outbox events once the usual timeout has passed. */
 const slowRetryMs = 5_000;
 /**
- * While at most `quickActorsMax` actors have queued events, this many retries use the shortest delay instead of a
+ * While at most `fastRetryActorsMax` actors have queued events, this many retries use the shortest delay instead of a
  * growing backoff.
  */
-const quickAttempts = 30;
-const quickActorsMax = 32;
+const fastRetryAttempts = 30;
+const fastRetryActorsMax = 32;
 /**
  * Acknowledgements are remembered for this many receivers, so that their deduplication entries can be released later.
  */
@@ -99,8 +99,8 @@ export class KeyedRouter {
   readonly #onUndelivered: (event: AnyEventObject, reason: DeadLetterReason) => void;
   /** The queued events, by the token of their receiver. */
   readonly #queues = new Map<string, Fifo<QueuedEvent>>();
-  /** The tokens of the actors that count towards `startingActorsMax`. */
-  readonly #startingTokens = new Set<string>();
+  /** The tokens of the actors that count towards `firstBatchesInFlightMax`. */
+  readonly #tokensSendingFirstBatch = new Set<string>();
   readonly #waitingActors = new Fifo<{ token: string; key: string; queue: Fifo<QueuedEvent> }>();
   /**
    * The last acknowledged event of each outbox, by receiver. Once the outbox has committed that acknowledgement, the
@@ -168,7 +168,7 @@ export class KeyedRouter {
       });
       if (existingQueue !== undefined) return;
       this.#queues.set(token, queue);
-      if (this.#startingTokens.size < startingActorsMax || this.#isClosed) void this.#sendAll(token, key, queue);
+      if (this.#tokensSendingFirstBatch.size < firstBatchesInFlightMax || this.#isClosed) void this.#sendAll(token, key, queue);
       else this.#waitingActors.put({ token, key, queue });
     });
   }
@@ -188,7 +188,7 @@ export class KeyedRouter {
   }
 
   async #sendAll(token: string, key: string, queue: Fifo<QueuedEvent>): Promise<void> {
-    if (!this.#isClosed) this.#startingTokens.add(token);
+    if (!this.#isClosed) this.#tokensSendingFirstBatch.add(token);
     while (queue.first !== undefined) {
       const startedAtMs = this.#clock.elapsed();
       const queued = takeBatch(queue);
@@ -209,10 +209,10 @@ export class KeyedRouter {
   }
 
   /**
-   * Frees this actor's slot under `startingActorsMax`, if it holds one, and starts sending to the next waiting actor.
+   * Frees this actor's slot under `firstBatchesInFlightMax`, if it holds one, and starts sending to the next waiting actor.
    */
-  #releaseStartSlot(token: string): void {
-    const next = this.#startingTokens.delete(token) ? this.#waitingActors.take() : undefined;
+  #releaseFirstBatchSlot(token: string): void {
+    const next = this.#tokensSendingFirstBatch.delete(token) ? this.#waitingActors.take() : undefined;
     if (next !== undefined) void this.#sendAll(next.token, next.key, next.queue);
   }
 
@@ -240,7 +240,7 @@ export class KeyedRouter {
     const stored =
       queued[0]?.stored === undefined ? noStoredEvents : queued.flatMap((queuedEvent) => queuedEvent.stored ?? []);
     const result = await this.#sendWithRetries(batch, stored, startedAtMs);
-    this.#releaseStartSlot(token);
+    this.#releaseFirstBatchSlot(token);
     if (typeof result !== 'string') {
       if (stored.length > 0) this.#recordAcknowledged(token, stored, batch.settled ?? []);
       queued.forEach((queuedEvent, index) => {
@@ -335,7 +335,7 @@ export class KeyedRouter {
         if (error instanceof AskTimeoutError) request = { ...batch, isRepeated: true };
         // Free the slot asynchronously. If deliveries fail synchronously, starting the next actor here would recurse
         // through all waiting actors.
-        this.#clock.soon(() => this.#releaseStartSlot(batch.token));
+        this.#clock.soon(() => this.#releaseFirstBatchSlot(batch.token));
         await this.#backOff(isWithinBudget ? this.#retryDelayMs(error, attempt) : slowRetryMs);
       }
     }
@@ -348,7 +348,7 @@ export class KeyedRouter {
    */
   #retryDelayMs(error: unknown, attempt: number): number {
     const isQuick =
-      isBrokerFailure(error, 'unavailable') && attempt < quickAttempts && this.#queues.size <= quickActorsMax;
+      isBrokerFailure(error, 'unavailable') && attempt < fastRetryAttempts && this.#queues.size <= fastRetryActorsMax;
     return retryDelayMs(isQuick ? 0 : attempt);
   }
 

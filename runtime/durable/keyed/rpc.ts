@@ -6,7 +6,7 @@
  */
 import type { AnyEventObject } from 'xstate';
 import { z } from 'zod';
-import { decodeCborExactly } from '../../../bus/codec.ts';
+import { decodeCborKeepingBigints } from '../../../bus/codec.ts';
 import type { CommitWaiter, Placement } from '../../../storage/actorStorage.ts';
 import { encodePlain } from '../../../storage/cborWriter.ts';
 import { MachineStartError } from '../../core/errors.ts';
@@ -112,7 +112,7 @@ export const forwardRequest = async (
   queueing?: QueueTime,
 ): Promise<unknown> => {
   const data = encodePlain({ takesReasons: true, hearer: placement.processId, ...request });
-  const reply = decodeCborExactly(await forwarder.forward(request.token, data, queueing)) as Reply;
+  const reply = decodeCborKeepingBigints(await forwarder.forward(request.token, data, queueing)) as Reply;
   if ('waits' in reply) throw new UnreadableRecordError(id, reply.waits, { isTemporary: true });
   if ('startFailure' in reply) throw new MachineStartError(id, reply.startFailure);
   if ('bytes' in reply) throw new RecordTooLargeError(request.key, reply.bytes);
@@ -142,7 +142,7 @@ export const serveForwarded = async (
   let receivedRequest: (Request & CallerCapabilities) | undefined;
   let hasReplied = false;
   try {
-    receivedRequest = decodeCborExactly(data) as Request & CallerCapabilities;
+    receivedRequest = decodeCborKeepingBigints(data) as Request & CallerCapabilities;
     const { hearer: processId } = receivedRequest;
     const waiter: WaiterFactory = (batchResult) => ({
       processId: processId ?? '',

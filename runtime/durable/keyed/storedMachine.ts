@@ -3,19 +3,19 @@
  * when it is due, and which tasks were running. It also corrects the stored timers when the clock has jumped.
  */
 import type { AnyEventObject } from 'xstate';
-import { decodeCborExactly, encodeCbor } from '../../../bus/codec.ts';
+import { decodeCborKeepingBigints, encodeCbor } from '../../../bus/codec.ts';
 import { CborItem } from '../../../storage/cborItem.ts';
 import { checksumBytes } from '../../../storage/entries.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
-import type { InvokedWork, PersistedState } from '../../core/machine/persistedState.ts';
+import type { PersistedChild, PersistedState } from '../../core/machine/persistedState.ts';
 import type { ActorRecord } from '../activation/actorRecord.ts';
-import { findBlocker } from '../evolution/findings.ts';
+import { findBlockingFinding } from '../evolution/findings.ts';
 import { matchStoredState, type StateEntry } from '../evolution/matchStored.ts';
 import { taskKeysSuffix } from '../evolution/taskKeys.ts';
-import { triedByKey } from '../record.ts';
-import { dueScheduledEvent, nextScheduledMs, skipScheduledEvent, type Times } from '../schedules.ts';
+import { attemptingProcessesKey } from '../record.ts';
+import { dueScheduledEvent, nextScheduledMs, skipScheduledEvent, type EventSchedules } from '../schedules.ts';
 import type { StagingStore } from '../state/durable.ts';
 import {
   collectTimers,
@@ -100,7 +100,7 @@ export class StoredMachine {
   get mismatchReason(): string | undefined {
     const entry = this.#stateEntry;
     if (entry.state === undefined || this.#record.finalState !== undefined) return undefined;
-    return findBlocker(matchStoredState(this.#definition, entry, this.idempotencyKeys).findings)?.why;
+    return findBlockingFinding(matchStoredState(this.#definition, entry, this.idempotencyKeys).findings)?.why;
   }
 
   #put(key: string, value: StoreValue, bytesMax: number | undefined): void {
@@ -159,7 +159,7 @@ export class StoredMachine {
     const { finalState } = this.#record;
     if (finalState !== undefined) return finalState.untilMs;
     const { every } = this.#definition;
-    const scheduledMs = every && nextScheduledMs(every as Times, this.store, this.#id, this.#clock.now());
+    const scheduledMs = every && nextScheduledMs(every as EventSchedules, this.store, this.#id, this.#clock.now());
     return scheduledMs ? Math.min(scheduledMs, this.#stateDueMs ?? scheduledMs) : this.#stateDueMs;
   }
 
@@ -178,7 +178,7 @@ export class StoredMachine {
     this.#adjustForClockJump();
     const { every } = this.#definition;
     const nowMs = this.#clock.now();
-    const scheduledEvent = every && dueScheduledEvent(every as Times, this.store, this.#id, nowMs);
+    const scheduledEvent = every && dueScheduledEvent(every as EventSchedules, this.store, this.#id, nowMs);
     const { state } = this.#stateEntry;
     const timer = state && collectTimers(state).find(({ dueMs }) => dueMs <= nowMs);
     return scheduledEvent ?? (decodeValue(timer?.event) as AnyEventObject | undefined) ?? this.taskEvent;
@@ -189,7 +189,7 @@ export class StoredMachine {
    * own attempts.
    */
   get taskEvent(): AnyEventObject | undefined {
-    if (this.store.get(triedByKey) !== undefined) return undefined;
+    if (this.store.get(attemptingProcessesKey) !== undefined) return undefined;
     const names = this.#tasks.filter(this.#isRestartable).map(({ source }) => source);
     return names.length === 0 ? undefined : { type: `${taskEventPrefix}${names.join('+')}` };
   }
@@ -224,7 +224,7 @@ export class StoredMachine {
   /** The encoded input of the request that created the actor. */
   get input(): unknown {
     const data = this.store.get(this.#record.stateKey + inputSuffix);
-    return data && decodeCborExactly(data as Uint8Array);
+    return data && decodeCborKeepingBigints(data as Uint8Array);
   }
 
   /** The input is stored only if the definition needs it again when the actor is restored. */
@@ -238,12 +238,12 @@ export class StoredMachine {
     return (this.#record.store.get(this.#record.stateKey) ?? {}) as Partial<StateEntry>;
   }
 
-  get #tasks(): readonly InvokedWork[] {
+  get #tasks(): readonly PersistedChild[] {
     const { state } = this.#stateEntry;
     return state === undefined ? [] : runningTasksOf(state);
   }
 
-  #isIdempotent({ source }: InvokedWork): boolean {
+  #isIdempotent({ source }: PersistedChild): boolean {
     const { idempotent = [] } = this.#definition.restore ?? {};
     return idempotent === true || idempotent.includes(source);
   }
@@ -251,7 +251,7 @@ export class StoredMachine {
   /**
    * Whether a task runs again when the machine starts. A stored snapshot implies this, because only such tasks get one.
    */
-  readonly #isRestartable = (task: InvokedWork): boolean =>
+  readonly #isRestartable = (task: PersistedChild): boolean =>
     task.hasFailed !== true && (task.snapshot !== undefined || this.#isIdempotent(task));
 }
 

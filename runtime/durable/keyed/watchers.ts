@@ -4,7 +4,7 @@ import type { FailureReporter } from '../../../storage/retry.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { Observer } from '../../world/runtimeWorld.ts';
-import { EmittedEventCursor, emittedSuffix } from '../activation/emittedEvents.ts';
+import { EmittedEventCursor, emittedEventsKeySuffix } from '../activation/emittedEvents.ts';
 import { decodeRecord, type KeyedRecord } from '../record.ts';
 import { readRecordEntry, storedView } from './queries/storedActor.ts';
 
@@ -105,7 +105,7 @@ export class Watchers {
   }
 
   #emittedLogOf(token: string, record: KeyedRecord): StoreValue | undefined {
-    return readRecordEntry(this.#options.definition, token, record, emittedSuffix);
+    return readRecordEntry(this.#options.definition, token, record, emittedEventsKeySuffix);
   }
 
   close(): void {

@@ -3,7 +3,7 @@
 import type { SingletonRecord } from '../../../storage/distributed/singleton/singletonRecord.ts';
 import { decodeEntry, encodeEntry } from '../../../storage/entries.ts';
 import type { EventOrigin } from '../../core/messaging/recipient.ts';
-import { originsSuffix } from '../activation/actorRecord.ts';
+import { deduplicationKeySuffix } from '../activation/actorRecord.ts';
 import type { KeyedRecord } from '../record.ts';
 import { RecordTooLargeError } from '../record.ts';
 import { withoutFailures } from './inboxResults.ts';
@@ -15,7 +15,7 @@ export const inboxSender = 'inbox';
 /** The stored name of the deduplication table. */
 const originsKey = 'singleton.heard';
 /** Releases up to 0.4 counted attempts in this entry, which the crash marks replace. */
-const legacyTrialKey = 'singleton.trial';
+const legacyAttemptCountKey = 'singleton.trial';
 /** The size limit of a singleton's entries: the NATS message limit of 1 MiB, less 1 KiB for entry names and headers. */
 export const singletonBytesMax = 1_047_552;
 
@@ -38,9 +38,9 @@ const withRenamedEntry = (entries: KeyedRecord['entries'], from: string, to: str
 };
 
 export const toActorRecord = (name: string, { handled, entries: stored }: SingletonRecord): KeyedRecord => {
-  const { [legacyTrialKey]: _, ...entries } = withoutFailures(stored);
+  const { [legacyAttemptCountKey]: _, ...entries } = withoutFailures(stored);
   const senders = { [inboxSender]: { number: handled, atMs: 0, answer: [true] } };
-  return { key: name, senders, entries: withRenamedEntry(entries, originsKey, `actor.${name}${originsSuffix}`) };
+  return { key: name, senders, entries: withRenamedEntry(entries, originsKey, `actor.${name}${deduplicationKeySuffix}`) };
 };
 
 /** @throws RecordTooLargeError */
@@ -53,6 +53,6 @@ export const toSingletonRecord = (
   if (bytes > limit) throw new RecordTooLargeError(name, bytes, limit);
   return {
     handled: senders[inboxSender]?.number ?? 0,
-    entries: withRenamedEntry(entries, `actor.${name}${originsSuffix}`, originsKey),
+    entries: withRenamedEntry(entries, `actor.${name}${deduplicationKeySuffix}`, originsKey),
   };
 };

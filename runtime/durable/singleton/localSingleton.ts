@@ -97,7 +97,7 @@ export class LocalSingleton implements ChildHandle {
       this.deadLetters.letters.close();
       if (this.#uncommittedEvents.length > 0)
         hooks.returned?.(this.#uncommittedEvents.splice(0).map(({ event }) => event));
-      if (this.#actor.hasDeclined && hooks.ignored !== undefined) hooks.ignored();
+      if (this.#actor.hasDeclinedToStart && hooks.ignored !== undefined) hooks.ignored();
       else hooks.exited(reason ?? { type: 'killed', signal: 'SIGKILL' });
     });
     this.#actor.start();
@@ -142,14 +142,14 @@ export class LocalSingleton implements ChildHandle {
     const actor = this.#actor;
     const pendingEvent = { event };
     actor.lastOutcome = undefined;
-    const handling = actor.handle(this.#createBatch(event));
+    const pendingOutcome = actor.handle(this.#createBatch(event));
     if (actor.lastOutcome !== undefined && !this.#store.isFailing) {
       // A failure after the dispatch ends the activation, and is reported as its exit.
-      handling.catch(() => undefined);
+      pendingOutcome.catch(() => undefined);
       return actor.lastOutcome === true;
     }
     this.#uncommittedEvents.push(pendingEvent);
-    handling.then(
+    pendingOutcome.then(
       () => {
         this.#uncommittedEvents.splice(this.#uncommittedEvents.indexOf(pendingEvent), 1);
         this.#settings.hooks.handled?.();

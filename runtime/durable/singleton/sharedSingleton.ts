@@ -21,7 +21,7 @@ import { deferred } from '../../../timing/promises.ts';
 import { deadline } from '../../../timing/waiting.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
 import type { PersistedState } from '../../core/machine/persistedState.ts';
-import { type MachineView, viewOfStored } from '../../core/machine/view.ts';
+import { type MachineView, storedStateToView } from '../../core/machine/view.ts';
 import type { DeadLetterSource, EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
 import type { StoredEvent } from '../../core/messaging/recipient.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
@@ -31,7 +31,7 @@ import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import { hungAfterMsDefault } from '../../watchdog/activityBoard.ts';
 import type { Observer } from '../../world/runtimeWorld.ts';
 import { DeadLetterStore } from '../activation/deadLetters.ts';
-import { EmittedEventCursor, emittedSuffix, missedEventsReason } from '../activation/emittedEvents.ts';
+import { EmittedEventCursor, emittedEventsKeySuffix, missedEventsReason } from '../activation/emittedEvents.ts';
 import { handlersSignatureOf } from '../evolution/eventHandlers.ts';
 import { HangWatchdog } from '../keyed/hangWatch.ts';
 import { StorageMonitor, withBroker } from '../openStorage.ts';
@@ -52,7 +52,7 @@ import { InboxResults, withFailures } from './inboxResults.ts';
 import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
 
 /** The maximum number of settled origins that are reported in the headers of one inbox event. */
-const settlementsMax = 16;
+const settledIdsPerEventMax = 16;
 /**
  * This many settled senders stay in the deduplication table, because a timed-out duplicate may still reach the inbox
  * late.
@@ -325,7 +325,7 @@ export class SharedSingleton implements ChildHandle {
     for (const origin of this.#receivedOrigins.values()) {
       if (!origin.isSettled) continue;
       this.#receivedOrigins.delete(origin.from);
-      if (settled.push(origin) === settlementsMax) break;
+      if (settled.push(origin) === settledIdsPerEventMax) break;
     }
     return settled;
   }
@@ -411,14 +411,14 @@ export class SharedSingleton implements ChildHandle {
     const { state } = (store.get(`actor.${name}`) ?? {}) as { readonly state?: PersistedState };
     const view =
       readFinalView(store, name, definition) ??
-      (state && viewOfStored(definition.machine, decodeState(state), 'active'));
+      (state && storedStateToView(definition.machine, decodeState(state), 'active'));
     if (view === undefined) return;
     this.storedState = state;
     this.#committedView = view;
     this.#firstView.resolve(view);
     this.#results.onCommitted(record, view);
     this.#observer?.({ type: 'stored' }, view, []);
-    const { events, missed } = this.#emittedCursor.advance(store.get(`actor.${name}${emittedSuffix}`));
+    const { events, missed } = this.#emittedCursor.advance(store.get(`actor.${name}${emittedEventsKeySuffix}`));
     if (this.#observer === undefined) return;
     if (missed > 0)
       this.#context.world.log.warn('events_missed', { unit: this.id, count: missed, reason: missedEventsReason });

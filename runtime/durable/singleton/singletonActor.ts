@@ -19,7 +19,7 @@ import type { AnyDefinition } from '../../core/definition/define.ts';
 import { StartDeclinedError, toExitReason, UnitStateError } from '../../core/errors.ts';
 import { Instance } from '../../core/instance/instance.ts';
 import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
-import { type ActorIncarnationOptions, createActorIncarnation, IsolatedUnit } from '../../isolation/isolatedUnit.ts';
+import { type ActorIncarnationOptions, createActorIncarnation, IsolatedChild } from '../../isolation/isolatedUnit.ts';
 import { type ExitReason, isAbnormal } from '../../supervisor/model.ts';
 import type { ChildHandle, ChildHooks, ProgramContext } from '../../supervisor/tree.ts';
 import type { DeadLetterReason } from '../../system/deadLetters.ts';
@@ -30,9 +30,9 @@ import type { Awaitable } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
 import type { DeadLetterStore } from '../activation/deadLetters.ts';
 import { isResentInternalEvent } from '../activation/outcomes.ts';
-import { getProbation } from '../activation/quarantine.ts';
+import { getPoisonMessageIsolator } from '../activation/quarantine.ts';
 import { SenderSweep } from '../activation/senderSweep.ts';
-import { interruptedReason, stalledStopMs } from '../keyed/draining.ts';
+import { interruptedReason, stalledClockTimeoutMs } from '../keyed/draining.ts';
 import type { HangWatchdog } from '../keyed/hangWatch.ts';
 import { type KeyedRecord, RecordTooLargeError, toKeyedRecord } from '../record.ts';
 
@@ -89,7 +89,7 @@ export class SingletonActor implements Runner, ChildHooks {
   /** The outcome of the most recent dispatch. */
   lastOutcome: EventOutcome | undefined;
   /** Whether the machine has declined to start. */
-  hasDeclined = false;
+  hasDeclinedToStart = false;
   readonly #options: SingletonActorOptions;
   readonly #activation: Activation<SingletonActor>;
   readonly #ended = deferred<ExitReason | undefined>();
@@ -115,7 +115,7 @@ export class SingletonActor implements Runner, ChildHooks {
       reportUndelivered,
       definition,
       name: definition.name,
-      probation: getProbation(world.clock),
+      probation: getPoisonMessageIsolator(world.clock),
       senderSweep: new SenderSweep(world),
     };
     const onFailure = (error: unknown): void =>
@@ -189,7 +189,7 @@ export class SingletonActor implements Runner, ChildHooks {
    * by an action.
    */
   get #runningEffect(): string | undefined {
-    return this.machine instanceof Instance || this.machine instanceof IsolatedUnit ? this.machine.effect : undefined;
+    return this.machine instanceof Instance || this.machine instanceof IsolatedChild ? this.machine.effect : undefined;
   }
 
   /** Handles one event, and resolves once its effect is committed. @throws if the event must be delivered again */
@@ -220,7 +220,7 @@ export class SingletonActor implements Runner, ChildHooks {
     const { promise, resolve } = this.#tasksFinished;
     const timeout = new Timeout(clock);
     if (Number.isFinite(tasksMs)) timeout.start(tasksMs, resolve);
-    const stopWatching = whenStalled(clock, stalledStopMs, resolve);
+    const stopWatching = whenStalled(clock, stalledClockTimeoutMs, resolve);
     await Promise.race([promise, this.ended]);
     timeout.cancel();
     stopWatching();
@@ -298,7 +298,7 @@ export class SingletonActor implements Runner, ChildHooks {
   }
 
   ignored(): void {
-    this.hasDeclined = true;
+    this.hasDeclinedToStart = true;
     this.exited({ type: 'normal' });
   }
 
@@ -375,8 +375,8 @@ export class SingletonActor implements Runner, ChildHooks {
     const activation = this.#activation;
     const { clock } = this.#options.ownership;
     // Wait for the outbox to drain, because no later activation will deliver the last events of a finished workflow.
-    const staysFinished = reason.type === 'normal' && this.#options.context.completion !== 'repeat';
-    while (staysFinished && !this.record.outbox.isEmpty && !this.#isStopping && !activation.hasEnded)
+    const isPermanentlyFinished = reason.type === 'normal' && this.#options.context.completion !== 'repeat';
+    while (isPermanentlyFinished && !this.record.outbox.isEmpty && !this.#isStopping && !activation.hasEnded)
       await delay(clock, outboxPollMs);
     const wasAborted = activation.hasEnded;
     await activation.drain();

@@ -43,8 +43,8 @@ export const isIdempotent = (
   if (idempotent === true) return true;
   for (let ancestor: CapturedChild | undefined = child; ancestor !== undefined; ancestor = ancestor.parent) {
     const owner = (ancestor.parent ?? captured).snapshot as AnyMachineSnapshot;
-    const coversChild = ancestor === child || isInvokedChild(owner, ancestor.actor.id);
-    if (coversChild && idempotent.includes(sourceOfChild(owner.machine, ancestor.actor))) return true;
+    const appliesToChild = ancestor === child || isInvokedChild(owner, ancestor.actor.id);
+    if (appliesToChild && idempotent.includes(sourceOfChild(owner.machine, ancestor.actor))) return true;
   }
   return false;
 };

@@ -29,7 +29,7 @@ export interface Crash {
   readonly nowMs: number;
 }
 
-export interface CrashVerdict {
+export interface CrashRecoveryPlan {
   /** The last good state, without a timer that has become a dead letter. */
   readonly captured: CapturedState;
   readonly deadLetter?: AnyEventObject;
@@ -50,12 +50,12 @@ const timerAttemptsMax = 8;
  * Finds the timer or task that caused a crash, and records in `state` whether it is retried or abandoned. Returns
  * undefined if an external event is to blame, because such an event is not repeated.
  */
-export const assignBlame = (
+export const planCrashRecovery = (
   state: MachineState,
   captured: CapturedState,
   crash: Crash,
   { idempotent = [], attempts = defaultTaskAttempts, backoff }: RestoreOptions = {},
-): CrashVerdict | undefined => {
+): CrashRecoveryPlan | undefined => {
   const { cause, isUnstorable, nowMs } = crash;
   const timer = captured.delayed.find(({ send }) => send.event === cause.event && send.source === cause.source);
   if (timer !== undefined) {

@@ -19,9 +19,9 @@ import { deepCopy } from '../../core/machine/deepCopy.ts';
 import type { PersistedState } from '../../core/machine/persistedState.ts';
 import type { VisibleState } from '../../core/machine/view.ts';
 import type { World } from '../../world/world.ts';
-import { type Finding, findBlocker } from '../evolution/findings.ts';
+import { type Finding, findBlockingFinding } from '../evolution/findings.ts';
 import { matchStoredState, type StateEntry, type StateMatch } from '../evolution/matchStored.ts';
-import { currentKeys, type TaskKeys, taskKeysSuffix } from '../evolution/taskKeys.ts';
+import { currentIdempotencyKeys, type TaskKeys, taskKeysSuffix } from '../evolution/taskKeys.ts';
 import { finishedKey, versionOf } from './finished.ts';
 import { type DurableOptions, findInvalidStateField } from './restore.ts';
 import { isRecoverable, readSetAside, type SetAsideState, setAsideEntries } from './setAside.ts';
@@ -92,9 +92,9 @@ export class DurableState {
   readonly #world: DurableWorld;
   #isStoreFailing = false;
   /** The idempotency keys under the current ids of their tasks, to write together with the next state. */
-  #stagedKeys: TaskKeys | undefined;
+  #stagedIdempotencyKeys: TaskKeys | undefined;
   /** The deferred events to write together with the next state. */
-  #stagedDeferred: readonly StoreValue[] | undefined;
+  #stagedDeferredEvents: readonly StoreValue[] | undefined;
 
   constructor(definition: AnyDefinition, id: string, options: DurableOptions, world: DurableWorld) {
     this.#definition = definition;
@@ -108,11 +108,11 @@ export class DurableState {
     const { log, store } = this.#world;
     const keys = store.get(this.#key + taskKeysSuffix) as TaskKeys | undefined;
     const { state, findings } = this.#read(keys);
-    const blocker = findBlocker(findings);
+    const blocker = findBlockingFinding(findings);
     if (blocker !== undefined) return this.#replaceIncompatibleState(blocker);
     for (const { why: reason } of findings)
       if (isFirstReport(this.#definition, reason)) log.warn('state_mismatch', { why: reason });
-    if (state !== undefined && keys !== undefined) this.#stagedKeys = currentKeys(state, keys);
+    if (state !== undefined && keys !== undefined) this.#stagedIdempotencyKeys = currentIdempotencyKeys(state, keys);
     return this.#recoverRejectedState(state) ?? state;
   }
 
@@ -183,14 +183,14 @@ export class DurableState {
     const { version } = this.#options;
     const stored = store.get(this.#key) ?? null;
     const isLaterVersion = storedVersionOf(stored) > version;
-    const isFromScratch = replacement?.entry.isOriginal === true;
+    const wasStartedFromScratch = replacement?.entry.isOriginal === true;
     const isRecoverable = mayRecover && !isLaterVersion;
     const newestState = {
       why: reason,
       atMs: clock.now(),
       stored,
       isRecoverable,
-      isOriginal: isRecoverable && !isFromScratch,
+      isOriginal: isRecoverable && !wasStartedFromScratch,
     };
     // Clear `isOriginal` on the states that are newer than the recovered one, or the next start would roll back to
     // them.
@@ -202,7 +202,7 @@ export class DurableState {
       ...(isLaterVersion && {
         [this.#versionedKey(storedVersionOf(stored))]: {
           ...(stored as object),
-          ...(isFromScratch && { isFromScratch }),
+          ...(wasStartedFromScratch && { isFromScratch: wasStartedFromScratch }),
         },
       }),
       ...(replacement && { [this.#key]: { version, state: this.#copyState(replacement.state).value } }),
@@ -217,14 +217,14 @@ export class DurableState {
     const retainedState = except.length === 0 ? state : { ...state, context: omitFields(state.context, except) };
     const { store } = this.#world;
     const isStored =
-      this.#stagedDeferred === undefined && isStaging(store) && store.putPlainState({ version, state: retainedState });
+      this.#stagedDeferredEvents === undefined && isStaging(store) && store.putPlainState({ version, state: retainedState });
     if (!isStored) {
       const { value, bytesMax } = this.#copyState(retainedState);
       this.#put(this.#key, { version, state: value }, bytesMax + envelopeBytesMax);
     }
-    if (this.#stagedKeys === undefined) return;
-    this.#put(this.#key + taskKeysSuffix, this.#stagedKeys);
-    this.#stagedKeys = undefined;
+    if (this.#stagedIdempotencyKeys === undefined) return;
+    this.#put(this.#key + taskKeysSuffix, this.#stagedIdempotencyKeys);
+    this.#stagedIdempotencyKeys = undefined;
   }
 
   /**
@@ -248,30 +248,30 @@ export class DurableState {
 
   /** Returns false, and stores nothing, if the events are too large. */
   saveDeferred(events: readonly StoreValue[]): boolean {
-    const previousEvents = this.#stagedDeferred;
+    const previousEvents = this.#stagedDeferredEvents;
     try {
       this.stageDeferred(events);
       this.flushDeferred();
       return true;
     } catch (error) {
       if (!(error instanceof DefinitionError)) throw error;
-      this.#stagedDeferred = previousEvents;
+      this.#stagedDeferredEvents = previousEvents;
       return false;
     }
   }
 
   /** Makes the next write include these events, so that an event's removal and its effect are stored atomically. */
   stageDeferred(events: readonly StoreValue[]): void {
-    this.#stagedDeferred = events;
+    this.#stagedDeferredEvents = events;
   }
 
   /** Writes the staged events, unless a state has already included them. */
   flushDeferred(): void {
-    if (this.#stagedDeferred !== undefined) this.#put(this.#deferredKey, this.#stagedDeferred);
+    if (this.#stagedDeferredEvents !== undefined) this.#put(this.#deferredKey, this.#stagedDeferredEvents);
   }
 
   forgetDeferred(): void {
-    this.#stagedDeferred = undefined;
+    this.#stagedDeferredEvents = undefined;
     this.#tryWrite(() => this.#world.store.delete(this.#deferredKey));
   }
 
@@ -282,10 +282,10 @@ export class DurableState {
   #put(key: string, entry: StoreValue, bytesMax = Number.POSITIVE_INFINITY): void {
     const { store } = this.#world;
     try {
-      if (this.#stagedDeferred !== undefined) store.putAll({ [this.#deferredKey]: this.#stagedDeferred, [key]: entry });
+      if (this.#stagedDeferredEvents !== undefined) store.putAll({ [this.#deferredKey]: this.#stagedDeferredEvents, [key]: entry });
       else if (isStaging(store)) store.stage(key, entry, bytesMax);
       else store.put(key, entry);
-      this.#stagedDeferred = undefined;
+      this.#stagedDeferredEvents = undefined;
     } catch (error) {
       if (error instanceof StoreError && error.code === 'STORE_INVALID')
         throw this.#unstorableError(error.message.split(`${key}: `).at(-1));
@@ -349,12 +349,12 @@ export class DurableState {
     const entry = store.get(key) as Readonly<Record<string, StoreValue>> | undefined;
     if (entry === undefined) return undefined;
     const { isFromScratch, ...retainedState } = entry;
-    const interimState = store.get(this.#key) ?? null;
+    const stateWrittenAfterRollback = store.get(this.#key) ?? null;
     const isMigrated =
       isFromScratch === true &&
-      matchStoredState(this.#definition, deepCopy(interimState) as Partial<StateEntry>).state !== undefined;
-    const resumedState = isMigrated ? interimState : retainedState;
-    const stored = isMigrated ? retainedState : interimState;
+      matchStoredState(this.#definition, deepCopy(stateWrittenAfterRollback) as Partial<StateEntry>).state !== undefined;
+    const resumedState = isMigrated ? stateWrittenAfterRollback : retainedState;
+    const stored = isMigrated ? retainedState : stateWrittenAfterRollback;
     const isOriginal = isFromScratch === true && !isMigrated;
     const newestState = {
       why: 'an earlier version ran',

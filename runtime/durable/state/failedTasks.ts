@@ -62,9 +62,9 @@ export const planRepair = (event: AnyEventObject, options: RepairOptions): Repai
   const [task] = tasks;
   // The event is either the task's own result, or that of the root's child that contains the task. Rebuild its type
   // from the current id, which a migration may have changed.
-  const isOwnResult = outcome === 'done' && storedId.split('/').length === task?.path.join('/').split('/').length;
-  const target = (isOwnResult && task.parent?.actor) || root;
-  const actorId = task?.path.at(isOwnResult ? -1 : 0) ?? storedId;
+  const isResultOfTask = outcome === 'done' && storedId.split('/').length === task?.path.join('/').split('/').length;
+  const target = (isResultOfTask && task.parent?.actor) || root;
+  const actorId = task?.path.at(isResultOfTask ? -1 : 0) ?? storedId;
   const currentEvent = { ...event, type: `xstate.${outcome}.actor.${actorId}`, actorId };
   if (outcome === 'error' && !handlesErrorEvent(captured.snapshot, currentEvent))
     return planRerun(tasks, captured, options, 1);
@@ -72,7 +72,7 @@ export const planRepair = (event: AnyEventObject, options: RepairOptions): Repai
   // result.
   const isSuperseded = task === undefined && captured.snapshot.children[actorId]?.getSnapshot().status === 'active';
   if (isSuperseded || !hasActiveTransition(target.getSnapshot(), currentEvent.type)) return undefined;
-  return { target, event: currentEvent, completedTask: isOwnResult ? task.actor : undefined };
+  return { target, event: currentEvent, completedTask: isResultOfTask ? task.actor : undefined };
 };
 
 /**
@@ -80,12 +80,12 @@ export const planRepair = (event: AnyEventObject, options: RepairOptions): Repai
  * otherwise the only child machine that does.
  */
 const planDelivery = (event: AnyEventObject, captured: CapturedState, root: AnyActorRef): Repair | undefined => {
-  const isPendingIn = (actor: AnyActorRef): boolean =>
+  const hasPendingTimer = (actor: AnyActorRef): boolean =>
     event.type.startsWith(afterEventPrefix) &&
     captured.delayed.some(({ send }) => send.source === actor && send.event.type === event.type);
   const machines = captured.children.filter((child) => isActive(child) && isMachine(logicOf(child.actor)));
   const [target, secondTarget] = [root, ...machines.map(({ actor }) => actor)].filter(
-    (actor) => hasActiveTransition(actor.getSnapshot(), event.type) && !isPendingIn(actor),
+    (actor) => hasActiveTransition(actor.getSnapshot(), event.type) && !hasPendingTimer(actor),
   );
   return target === root || (target !== undefined && secondTarget === undefined) ? { target, event } : undefined;
 };

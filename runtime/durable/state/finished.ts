@@ -8,7 +8,7 @@
 import type { Store } from '../../../storage/store.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { CompletionPolicy } from '../../core/machine/persistedState.ts';
-import { type MachineView, type VisibleState, viewOfStored } from '../../core/machine/view.ts';
+import { type MachineView, type VisibleState, storedStateToView } from '../../core/machine/view.ts';
 import type { ChildHandle, ChildHooks } from '../../supervisor/tree.ts';
 import { fieldsSignatureOf } from '../evolution/contextFields.ts';
 import { matchFinalState, type StoredFinalState } from '../evolution/matchStored.ts';
@@ -32,7 +32,7 @@ export const versionOf = ({ machine, durable }: AnyDefinition): Pick<StoredFinal
 
 /** @param stored a decoded `StoredFinalState` */
 export const finalViewOf = (definition: AnyDefinition, stored: unknown): MachineView =>
-  viewOfStored(definition.machine, matchFinalState(definition, stored as StoredFinalState).state, 'done');
+  storedStateToView(definition.machine, matchFinalState(definition, stored as StoredFinalState).state, 'done');
 
 export const withoutOutput = ({ value, context }: VisibleState): VisibleState => ({ value, context });
 
@@ -40,7 +40,7 @@ export const withoutOutput = ({ value, context }: VisibleState): VisibleState =>
  * Stores the first candidate that can be stored, and returns the error of the first candidate, if any.
  * @throws the last error
  */
-export const storeFirstStorable = (
+export const storeWithFallbacks = (
   [state, ...fallbacks]: readonly VisibleState[],
   store: (state: VisibleState) => void,
 ): unknown => {
@@ -49,7 +49,7 @@ export const storeFirstStorable = (
     return undefined;
   } catch (error) {
     if (fallbacks.length === 0) throw error;
-    storeFirstStorable(fallbacks, store);
+    storeWithFallbacks(fallbacks, store);
     return error;
   }
 };

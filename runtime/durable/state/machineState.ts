@@ -5,7 +5,7 @@
 import type { AnyActor, AnyActorRef, AnyEventObject, AnyMachineSnapshot } from 'xstate';
 import type { Clock } from '../../../timing/clock.ts';
 import { isMachine } from '../../core/definition/machineNames.ts';
-import type { InvokedWork, PersistedState, RetryState, TaskFailure } from '../../core/machine/persistedState.ts';
+import type { PersistedChild, PersistedState, RetryState, TaskFailure } from '../../core/machine/persistedState.ts';
 import {
   type DelayedSend,
   delayedSendsOf,
@@ -29,7 +29,7 @@ export class MachineState {
    * These four tables are created lazily, because most actors need none, and weak maps slow down the garbage collector.
    */
   #fullDelays: WeakMap<AnyEventObject, number> | undefined;
-  #records: WeakMap<AnyActorRef, InvokedWork> | undefined;
+  #records: WeakMap<AnyActorRef, PersistedChild> | undefined;
   #failures: WeakMap<AnyActorRef, TaskFailure> | undefined;
   #retries: WeakMap<AnyActorRef | AnyEventObject, RetryState> | undefined;
   readonly #root: AnyActor;
@@ -52,7 +52,7 @@ export class MachineState {
   }
 
   /** What to store for the children whose live snapshot is unusable, such as placeholders and failed tasks. */
-  get records(): WeakMap<AnyActorRef, InvokedWork> {
+  get records(): WeakMap<AnyActorRef, PersistedChild> {
     this.#records ??= new WeakMap();
     return this.#records;
   }

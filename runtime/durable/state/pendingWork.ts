@@ -1,6 +1,6 @@
 /** Describes for operators what a stored actor is waiting for. It includes no contexts, inputs or event payloads. */
 import type { PendingWork } from '../../../protocol/supervisor/verbs.ts';
-import type { InvokedWork, PersistedState } from '../../core/machine/persistedState.ts';
+import type { PersistedChild, PersistedState } from '../../core/machine/persistedState.ts';
 import { collectChildren, collectTimers, hasFinished, machineSnapshotOf } from './storedTree.ts';
 
 /**
@@ -9,7 +9,7 @@ import { collectChildren, collectTimers, hasFinished, machineSnapshotOf } from '
  */
 const itemsMax = 100;
 
-const statusOf = (child: InvokedWork): string => {
+const statusOf = (child: PersistedChild): string => {
   const { status } = (child.snapshot ?? {}) as { readonly status?: string };
   if (child.hasFailed === true || status === 'error') return 'failed';
   if (hasFinished(child)) return 'done';

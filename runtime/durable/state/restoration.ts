@@ -20,7 +20,7 @@ import { errorText } from '../../../protocol/errors.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import { isMachine } from '../../core/definition/machineNames.ts';
 import { InterruptedError } from '../../core/errors.ts';
-import type { InvokedWork, PersistedState } from '../../core/machine/persistedState.ts';
+import type { PersistedChild, PersistedState } from '../../core/machine/persistedState.ts';
 import { isTaskLogic } from '../../core/machine/taskLogic.ts';
 import { createActor, getInitialSnapshot } from '../../core/machine/xstate.ts';
 import {
@@ -76,7 +76,7 @@ export interface RestorationHost {
 }
 
 interface RestoredChild {
-  readonly stored: InvokedWork;
+  readonly stored: PersistedChild;
   readonly actor: AnyActorRef;
   readonly owner: AnyActorRef;
   readonly parent: RestoredChild | undefined;
@@ -120,7 +120,7 @@ export class Restoration {
     }
   }
 
-  #createChild(stored: InvokedWork, parent: RestoredChild | undefined): void {
+  #createChild(stored: PersistedChild, parent: RestoredChild | undefined): void {
     const owner = parent?.actor ?? this.#root;
     const path = [...(parent?.path ?? []), stored.id];
     const restorableChild = resolveRestorableChild(snapshotOf(owner).machine, stored);
@@ -289,14 +289,14 @@ export class Restoration {
   }
 }
 
-const interruptedEventOf = ({ id, source }: InvokedWork) => createErrorEvent(id, new InterruptedError(id, source));
+const interruptedEventOf = ({ id, source }: PersistedChild) => createErrorEvent(id, new InterruptedError(id, source));
 
 /**
  * Returns the logic of a stored child and its initial snapshot, or undefined if it cannot start from what is stored.
  */
 const resolveRestorableChild = (
   machine: AnyStateMachine,
-  stored: InvokedWork,
+  stored: PersistedChild,
 ): { readonly logic: AnyActorLogic; readonly snapshot: object } | undefined => {
   const logic = findLogic(machine, stored.source);
   if (logic === undefined || stored.snapshot === undefined || stored.hasFailed === true) return undefined;

@@ -4,7 +4,7 @@
  */
 import type { AnyStateMachine, MachineContext } from 'xstate';
 import { backoffMs } from '../../../timing/backoff.ts';
-import { eventTypesOf, stateNodesOf, withChildMachines } from '../../core/definition/machineNames.ts';
+import { eventTypesOf, stateNodesOf, collectMachines } from '../../core/definition/machineNames.ts';
 import { DefinitionError } from '../../core/errors.ts';
 import type { DelayedEvent, PersistedState, RetryState } from '../../core/machine/persistedState.ts';
 import type { RenamedStates } from '../evolution/stateNames.ts';
@@ -99,7 +99,7 @@ export const checkRestoreOptions = (
   if (restore === undefined) return;
   const { delays = {}, idempotent = [] } = restore;
   const optionError = (field: string, message: string) => new DefinitionError(actor, `restore.${field}`, message);
-  const machines = [...withChildMachines(machine)];
+  const machines = [...collectMachines(machine)];
   const delayNames = machines.flatMap((candidateMachine) => [
     ...Object.keys(candidateMachine.implementations.delays),
     ...stateNodesOf(candidateMachine.root).flatMap(({ config }) => Object.keys(config.after ?? {})),

@@ -24,7 +24,7 @@ const interruptedPattern = /was interrupted when its actor ended/;
  * The size limit for the older states. A singleton writes all its entries in each commit, which must fit into one
  * message.
  */
-const earlierBytesMax = 256_000;
+const olderStatesBytesMax = 256_000;
 const earlierStatesMax = 8;
 
 export const isRecoverable = (state: SetAsideState): boolean =>
@@ -42,6 +42,6 @@ export const setAsideEntries = (
 ): Record<string, StoreValue> => {
   const retainedStates = earlier.filter(isRecoverable).slice(-earlierStatesMax);
   // Estimate the size with V8's serialiser, because isolated actors do not load the CBOR library.
-  while (serialize(retainedStates).length > earlierBytesMax) retainedStates.shift();
+  while (serialize(retainedStates).length > olderStatesBytesMax) retainedStates.shift();
   return { [`${key}.rejected`]: newest, [`${key}.rejected.earlier`]: retainedStates };
 };

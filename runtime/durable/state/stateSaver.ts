@@ -10,7 +10,7 @@ import type { Engine } from '../../core/machine/engine.ts';
 import type { PersistedState } from '../../core/machine/persistedState.ts';
 import type { ActorPath } from './actorRefs.ts';
 import { type CapturedState, differOnlyIn } from './capturedState.ts';
-import { assignBlame, type CrashVerdict } from './crashRecovery.ts';
+import { planCrashRecovery, type CrashRecoveryPlan } from './crashRecovery.ts';
 import { DurableState, type DurableWorld } from './durable.ts';
 import type { StateToRestore } from './restoration.ts';
 import { type IdempotentTasks, policiesOf, usesRemainingPolicy } from './restore.ts';
@@ -18,7 +18,7 @@ import type { PersistOptions } from './stateWriter.ts';
 import { isStorable } from './values.ts';
 
 /** In a stored state, each level of children nests a snapshot this many levels deeper. */
-const levelsPerChild = 3;
+const nestingDepthPerChild = 3;
 const noFields: readonly string[] = [];
 
 export class StateSaver {
@@ -95,12 +95,12 @@ export class StateSaver {
    * Amends the last good state after a crash, so that the next incarnation does not simply repeat what caused it. It returns
    * undefined if there is nothing to amend.
    */
-  onCrashed(engine: Engine, error: unknown, handling: AnyEventObject | undefined): CrashVerdict | undefined {
+  onCrashed(engine: Engine, error: unknown, handling: AnyEventObject | undefined): CrashRecoveryPlan | undefined {
     const { cause } = engine;
     if (cause === undefined || this.#lastGoodState === undefined) return undefined;
     const isUnstorable = error !== undefined && error === this.#unstorableError;
     const crash = { error, handling, cause, isUnstorable, nowMs: this.#world.clock.now() };
-    const verdict = assignBlame(engine.state, this.#lastGoodState, crash, this.#definition.restore);
+    const verdict = planCrashRecovery(engine.state, this.#lastGoodState, crash, this.#definition.restore);
     if (verdict === undefined) return undefined;
     this.#lastGoodState = verdict.captured;
     this.#save(engine, verdict.captured);
@@ -130,7 +130,7 @@ export class StateSaver {
     let firstError: unknown;
     for (const snapshotFilter of snapshotFilterFallbacks) {
       const omittedChildren: string[] = [];
-      const recordingFilter: PersistOptions['canStore'] =
+      const trackingSnapshotFilter: PersistOptions['canStore'] =
         snapshotFilter &&
         ((snapshot, path) => {
           const isIncluded = snapshotFilter(snapshot, path);
@@ -141,7 +141,7 @@ export class StateSaver {
         const state = engine.state.toPersistedState(captured, {
           except: this.#unstoredFields,
           idempotent: this.#idempotent,
-          canStore: recordingFilter,
+          canStore: trackingSnapshotFilter,
         });
         if (!isAlreadyStored) this.durable?.save(state);
         this.#notifySupervisor?.(state);
@@ -165,6 +165,6 @@ export class StateSaver {
 
 const snapshotFilterFallbacks: readonly PersistOptions['canStore'][] = [
   undefined,
-  (snapshot: object, path: ActorPath) => isStorable(snapshot, levelsPerChild * path.length),
+  (snapshot: object, path: ActorPath) => isStorable(snapshot, nestingDepthPerChild * path.length),
   () => false,
 ];

@@ -7,7 +7,7 @@ import type { Clock } from '../../../timing/clock.ts';
 import { hasEventlessTransitions, isMachine } from '../../core/definition/machineNames.ts';
 import type {
   DelayedEvent,
-  InvokedWork,
+  PersistedChild,
   PersistedState,
   RetryState,
   TaskFailure,
@@ -21,7 +21,7 @@ import {
   syncsSnapshots,
 } from '../../core/machine/xstatePrivate.ts';
 import { childFieldsSignatureOf, fieldsSignatureOf, type StoredContext } from '../evolution/contextFields.ts';
-import { findChildOrigin, findSpentWork, findTimerOrigin } from '../evolution/origins.ts';
+import { findChildOrigin, findCompletedWork, findTimerOrigin } from '../evolution/origins.ts';
 import { type ActorPath, type StoredRef, serializeRefs, toStoredRef } from './actorRefs.ts';
 import { sourceOfChild, unnamedSource } from './actorSources.ts';
 import { type CapturedChild, type CapturedState, isActive, isIdempotent } from './capturedState.ts';
@@ -43,7 +43,7 @@ export interface PersistOptions {
 }
 
 interface WriterOptions extends PersistOptions {
-  readonly records: WeakMap<AnyActorRef, InvokedWork> | undefined;
+  readonly records: WeakMap<AnyActorRef, PersistedChild> | undefined;
   readonly failures: WeakMap<AnyActorRef, TaskFailure> | undefined;
   readonly retries: WeakMap<AnyActorRef | AnyEventObject, RetryState> | undefined;
   readonly hasRefs: boolean;
@@ -116,10 +116,10 @@ export class StateWriter {
     });
   }
 
-  #serializeChildren(parent: CapturedChild | undefined): Record<'running' | 'finished', readonly InvokedWork[]> {
+  #serializeChildren(parent: CapturedChild | undefined): Record<'running' | 'finished', readonly PersistedChild[]> {
     const children = this.#captured.children.filter((child) => child.parent === parent);
     const activeChildren = children.filter(isActive).map((child) => ({
-      ...this.#withOriginAndFailure(child, this.#serializeRunningChild(child)),
+      ...this.#addChildMetadata(child, this.#serializeRunningChild(child)),
       ...this.#retryField(child.actor),
     }));
     // Select the finished children only now, because serialising the running children has revealed which siblings they
@@ -133,7 +133,7 @@ export class StateWriter {
     return {
       running: activeChildren.filter((child) => !hasFinished(child)),
       finished: [
-        ...finished.map((child) => this.#withOriginAndFailure(child, this.#serializeFinishedChild(child))),
+        ...finished.map((child) => this.#addChildMetadata(child, this.#serializeFinishedChild(child))),
         ...activeChildren.filter(hasFinished),
       ],
     };
@@ -147,7 +147,7 @@ export class StateWriter {
    * Adds the child's current origin and failure, replacing any restored values. The idempotency key is dropped, because
    * it is stored separately.
    */
-  #withOriginAndFailure(child: CapturedChild, stored: InvokedWork): InvokedWork {
+  #addChildMetadata(child: CapturedChild, stored: PersistedChild): PersistedChild {
     const { origin: _origin, failure: _failure, idempotencyKey: _key, ...rest } = stored;
     const work = { ...rest, ...findChildOrigin(this.#parentSnapshotOf(child), stored) };
     const failure = this.#withStoredRefs(this.#options.failures?.get(child.actor));
@@ -156,7 +156,7 @@ export class StateWriter {
     return { ...work, failure: isStorable ? failure : { ...failure, hasInput: false, input: undefined } };
   }
 
-  #serializeRunningChild(child: CapturedChild): InvokedWork {
+  #serializeRunningChild(child: CapturedChild): PersistedChild {
     const { actor, path } = child;
     const record = this.#options.records?.get(actor);
     if (record !== undefined) return record;
@@ -186,7 +186,7 @@ export class StateWriter {
     const { running, finished } = this.#serializeChildren(child);
     const children = [...running, ...finished];
     const timers = this.#captured.delayed.flatMap(({ send }) => (send.source === actor ? send : []));
-    const spent = findSpentWork(child.snapshot as AnyMachineSnapshot, timers, children);
+    const spent = findCompletedWork(child.snapshot as AnyMachineSnapshot, timers, children);
     const fields = this.#options.except && childFieldsSignatureOf(logic, (snapshot as StoredContext).context);
     return {
       ...identity,
@@ -195,7 +195,7 @@ export class StateWriter {
   }
 
   /** The result of a finished child is stored only if the machine can still reach it through a ref. */
-  #serializeFinishedChild(child: CapturedChild): InvokedWork {
+  #serializeFinishedChild(child: CapturedChild): PersistedChild {
     const { actor, path } = child;
     const identity = { id: actor.id, source: sourceOfChild(this.#parentSnapshotOf(child).machine, actor) };
     const snapshot = this.#referencedChildren.has(child) ? this.#snapshotOf(child) : undefined;
@@ -263,7 +263,7 @@ export const rootStateOf = (
     invoked,
   };
   if (except !== undefined) state.fields = fieldsSignatureOf(snapshot.machine, except);
-  const spent = findSpentWork(snapshot, delayed, invoked, finished);
+  const spent = findCompletedWork(snapshot, delayed, invoked, finished);
   if (spent !== undefined) state.spent = spent;
   return hasEventlessTransitions(snapshot.machine) ? { ...state, ...entryOrderField(snapshot) } : state;
 };

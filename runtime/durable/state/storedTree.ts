@@ -4,7 +4,7 @@
  * A child is either *state* or *work*. A child machine and a `fromTransition` actor are state: they continue from their
  * snapshot. A promise, a callback, an observable, a task and an activity are work: a restart interrupts them.
  */
-import type { DelayedEvent, InvokedWork, PersistedState } from '../../core/machine/persistedState.ts';
+import type { DelayedEvent, PersistedChild, PersistedState } from '../../core/machine/persistedState.ts';
 
 /** The snapshot of a child machine, in XState's persisted format. */
 export interface ChildMachineSnapshot extends Pick<PersistedState, 'fields' | 'spent'> {
@@ -17,9 +17,9 @@ export interface ChildMachineSnapshot extends Pick<PersistedState, 'fields' | 's
   readonly children: Readonly<Record<string, NestedChild>>;
 }
 
-type NestedChild = Omit<InvokedWork, 'id' | 'source'> & { readonly src: string };
+type NestedChild = Omit<PersistedChild, 'id' | 'source'> & { readonly src: string };
 
-export const machineSnapshotOf = ({ snapshot }: InvokedWork): ChildMachineSnapshot | undefined =>
+export const machineSnapshotOf = ({ snapshot }: PersistedChild): ChildMachineSnapshot | undefined =>
   typeof snapshot === 'object' && snapshot !== null && 'children' in snapshot && 'value' in snapshot
     ? (snapshot as ChildMachineSnapshot)
     : undefined;
@@ -28,35 +28,35 @@ export const machineSnapshotOf = ({ snapshot }: InvokedWork): ChildMachineSnapsh
 export const historyOf = ({ historyValue = {} }: ChildMachineSnapshot): PersistedState['history'] =>
   Object.fromEntries(Object.entries(historyValue).map(([id, nodes]) => [id, nodes.map((node) => node.id)]));
 
-export const nestChildren = (children: readonly InvokedWork[]): ChildMachineSnapshot['children'] =>
+export const nestChildren = (children: readonly PersistedChild[]): ChildMachineSnapshot['children'] =>
   Object.fromEntries(children.map(({ id, source, ...rest }) => [id, { src: source, ...rest }]));
 
-export const childrenOf = (child: InvokedWork): readonly InvokedWork[] =>
+export const childrenOf = (child: PersistedChild): readonly PersistedChild[] =>
   Object.entries(machineSnapshotOf(child)?.children ?? {}).map(([id, { src, ...rest }]) => ({
     ...rest,
     id,
     source: typeof src === 'string' ? src : '',
   }));
 
-export const hasFinished = ({ snapshot }: InvokedWork): boolean =>
+export const hasFinished = ({ snapshot }: PersistedChild): boolean =>
   ((snapshot as { readonly status?: string } | undefined)?.status ?? 'active') !== 'active';
 
 /**
  * Whether a stored child is unfinished work. That includes any child without a snapshot, which can only start from
  * scratch.
  */
-export const isRunningTask = (child: InvokedWork): boolean =>
+export const isRunningTask = (child: PersistedChild): boolean =>
   !hasFinished(child) && child.isPassive !== true && machineSnapshotOf(child) === undefined;
 
-const collectRunningTasks = (children: readonly InvokedWork[]): readonly InvokedWork[] =>
+const collectRunningTasks = (children: readonly PersistedChild[]): readonly PersistedChild[] =>
   children.flatMap((child) => (isRunningTask(child) ? [child] : collectRunningTasks(childrenOf(child))));
 
 /** The work that was running, at any depth. */
-export const runningTasksOf = ({ invoked }: PersistedState): readonly InvokedWork[] => collectRunningTasks(invoked);
+export const runningTasksOf = ({ invoked }: PersistedState): readonly PersistedChild[] => collectRunningTasks(invoked);
 
 /** Returns all descendants, running or finished, by their ids joined with slashes. A parent precedes its children. */
-export const collectChildren = ({ invoked, finished = [] }: PersistedState): ReadonlyMap<string, InvokedWork> => {
-  const visitChildren = (children: readonly InvokedWork[], prefix: string): (readonly [string, InvokedWork])[] =>
+export const collectChildren = ({ invoked, finished = [] }: PersistedState): ReadonlyMap<string, PersistedChild> => {
+  const visitChildren = (children: readonly PersistedChild[], prefix: string): (readonly [string, PersistedChild])[] =>
     children.flatMap((child) => [
       [prefix + child.id, child] as const,
       ...visitChildren(childrenOf(child), `${prefix}${child.id}/`),
@@ -67,9 +67,9 @@ export const collectChildren = ({ invoked, finished = [] }: PersistedState): Rea
 /** Changes each descendant. `path` is its key in `collectChildren`. */
 export const mapDescendants = (
   state: PersistedState,
-  change: (child: InvokedWork, path: string) => InvokedWork,
+  change: (child: PersistedChild, path: string) => PersistedChild,
 ): PersistedState => {
-  const visitChildren = (children: readonly InvokedWork[], prefix: string): readonly InvokedWork[] =>
+  const visitChildren = (children: readonly PersistedChild[], prefix: string): readonly PersistedChild[] =>
     children.map((stored) => {
       const child = change(stored, prefix + stored.id);
       const machine = machineSnapshotOf(child);
@@ -90,7 +90,7 @@ export const taskEventPrefix = 'invoke.';
 /** Marks the chosen work as failed, so that it runs again only if the dead letter of the type `letter` is resent. */
 export const withTasksMarkedFailed = (
   state: PersistedState,
-  predicate: (work: InvokedWork) => boolean,
+  predicate: (work: PersistedChild) => boolean,
   letter: string,
 ): PersistedState =>
   mapDescendants(state, (child) => {
@@ -111,16 +111,16 @@ export const withTasksMarkedFailed = (
  */
 export const withoutTimers = (state: PersistedState, predicate: (timer: DelayedEvent) => boolean): PersistedState => {
   const removedTimers = collectTimers(state).filter(predicate);
-  const withSpent = <T extends Pick<PersistedState, 'spent'>>(machine: T, path: string): T => {
+  const markTimersCompleted = <T extends Pick<PersistedState, 'spent'>>(machine: T, path: string): T => {
     const ownTimers = removedTimers.flatMap(({ id, origin, from }) =>
       origin && from.join('/') === path ? { id, origin } : [],
     );
     return ownTimers.length === 0 ? machine : { ...machine, spent: [...(machine.spent ?? []), ...ownTimers] };
   };
   const remaining = mapTimers(state, (timer) => (predicate(timer) ? undefined : timer));
-  return mapDescendants(withSpent(remaining, ''), (child, path) => {
+  return mapDescendants(markTimersCompleted(remaining, ''), (child, path) => {
     const machine = machineSnapshotOf(child);
-    return machine === undefined ? child : { ...child, snapshot: withSpent(machine, path) };
+    return machine === undefined ? child : { ...child, snapshot: markTimersCompleted(machine, path) };
   });
 };
 
@@ -142,13 +142,13 @@ export const mapTimers = (
   state: PersistedState,
   change: <T extends DelayedEvent>(timer: T, from: readonly string[]) => T | undefined,
 ): PersistedState => {
-  const changeAll = <T extends DelayedEvent>(timers: readonly T[], from: readonly string[]): T[] =>
+  const mapTimerList = <T extends DelayedEvent>(timers: readonly T[], from: readonly string[]): T[] =>
     timers.flatMap((timer) => change(timer, from) ?? []);
   return {
     ...state,
-    delayed: changeAll(state.delayed, []),
+    delayed: mapTimerList(state.delayed, []),
     invoked: state.invoked.map((child) =>
-      child.delayed ? { ...child, delayed: changeAll(child.delayed, [child.id]) } : child,
+      child.delayed ? { ...child, delayed: mapTimerList(child.delayed, [child.id]) } : child,
     ),
     ...(state.timers && { timers: state.timers.flatMap((timer) => change(timer, timer.from) ?? []) }),
   };

@@ -2,7 +2,7 @@
  * Serialises values to CBOR and back. It is separate from values.ts, so that isolated actors need not load the CBOR
  * library.
  */
-import { decodeCborExactly, encodeCbor } from '../../../bus/codec.ts';
+import { decodeCborKeepingBigints, encodeCbor } from '../../../bus/codec.ts';
 import { RecordTooLargeError } from '../record.ts';
 import { decodeValue, encodeValue } from './values.ts';
 
@@ -17,4 +17,4 @@ export const valueToBytes = (value: unknown, name: string, bytesMax: number): Ui
 };
 
 /** Decodes a value from a copy of `data`, so that mutating the result cannot corrupt bytes that may be stored again. */
-export const valueFromBytes = (data: Uint8Array): unknown => decodeValue(decodeCborExactly(new Uint8Array(data)));
+export const valueFromBytes = (data: Uint8Array): unknown => decodeValue(decodeCborKeepingBigints(new Uint8Array(data)));

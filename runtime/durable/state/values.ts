@@ -26,7 +26,7 @@ export const undefinedField = '$undefined';
 /** The maximum nesting depth, which is slightly below the store's own limit. It also stops circular values. */
 const depthMax = 28;
 /** The starting depth for a whole state, so that the context inside it can use the full nesting limit. */
-export const stateDepth = -1;
+export const stateStartDepth = -1;
 /**
  * At most this many `undefined` fields are recorded. Any others are restored as missing fields, which also read as
  * `undefined`.
@@ -71,9 +71,9 @@ const isWellFormed = (text: string): boolean => (text as string & { isWellFormed
 
 const withoutLoneSurrogates = (text: string): string => text.replace(loneSurrogatePattern, '\ufffd');
 
-const createRefinement = (as: string, value: unknown): Fields => ({ [typeField]: 'Object', as, value });
+const wrapWithExactType = (as: string, value: unknown): Fields => ({ [typeField]: 'Object', as, value });
 
-export const isRefinement = (value: object): boolean => (value as Fields)[typeField] === 'Object' && 'as' in value;
+export const isExactTypeWrapper = (value: object): boolean => (value as Fields)[typeField] === 'Object' && 'as' in value;
 
 /**
  * Copies a value to plain data. The fast path `encodeIfPlain` (storage/cborWriter.ts) must refuse every value that this
@@ -107,7 +107,7 @@ class Encoder {
     if (Array.isArray(value)) return this.#encodeList(value, depth);
     if (typeof value === 'object' && isPlainObject(value)) {
       const names = Object.keys(value);
-      if (!needsTag(value as Fields, names)) return this.#encodeFields(value, names, depth);
+      if (!needsEscaping(value as Fields, names)) return this.#encodeFields(value, names, depth);
     }
     return this.#encodeSpecial(value, depth);
   }
@@ -115,21 +115,21 @@ class Encoder {
   #encodeIllFormedText(text: string): Fields {
     this.bytesMax = Number.POSITIVE_INFINITY;
     const units = [...text.matchAll(loneSurrogatePattern)].flatMap(({ index }) => [index, text.charCodeAt(index)]);
-    return { ...createRefinement('String', withoutLoneSurrogates(text)), units };
+    return { ...wrapWithExactType('String', withoutLoneSurrogates(text)), units };
   }
 
   /** The bytes are copied, so that a sender and its receivers never share them. */
   #encodeBytes(bytes: Uint8Array): unknown {
     this.bytesMax += bytes.length;
     const copy = new Uint8Array(bytes);
-    return Buffer.isBuffer(bytes) ? createRefinement('Buffer', copy) : copy;
+    return Buffer.isBuffer(bytes) ? wrapWithExactType('Buffer', copy) : copy;
   }
 
   #encodeSpecial(value: unknown, depth: number): unknown {
     this.bytesMax += tagBytesMax;
     if (value === undefined) return encodedUndefined;
     if (typeof value === 'function' || typeof value === 'symbol') throw this.#unstorableError(`is a ${typeof value}`);
-    if (Object.is(value, -0)) return createRefinement('-0', 0);
+    if (Object.is(value, -0)) return wrapWithExactType('-0', 0);
     if (value instanceof Uint8Array) return this.#encodeBytes(value);
     // A bigint can have any size.
     if (typeof value === 'bigint') this.bytesMax = Number.POSITIVE_INFINITY;
@@ -236,7 +236,7 @@ class Encoder {
 }
 
 /** Whether a plain object could be mistaken for a tag, or has a field name or an event type that CBOR would change. */
-const needsTag = ({ type }: Fields, names: readonly string[]): boolean =>
+const needsEscaping = ({ type }: Fields, names: readonly string[]): boolean =>
   names.some((name) => name === typeField || !isWellFormed(name)) || (typeof type === 'string' && !isWellFormed(type));
 
 const unknownActorMessage =
@@ -257,7 +257,7 @@ export interface StateCopy {
 }
 
 /** Like `encodeValue`, with an upper bound of the copy's size in CBOR. @throws UnstorableError */
-export const encodeMeasured = (
+export const encodeWithSizeEstimate = (
   value: unknown,
   name: string,
 ): { readonly value: unknown; readonly bytesMax: number } => {
@@ -272,7 +272,7 @@ export const encodeMeasured = (
 export const copyState = (state: object): StateCopy => {
   const paths: Path[] = [];
   const encoder = new Encoder([], paths);
-  const value = encoder.encode(state, stateDepth) as Record<string, StoreValue>;
+  const value = encoder.encode(state, stateStartDepth) as Record<string, StoreValue>;
   if (paths.length > 0) value[undefinedField] = encoder.encode(paths, 0) as StoreValue;
   return { value, bytesMax: encoder.bytesMax + tagBytesMax };
 };
@@ -335,7 +335,7 @@ const decodeTagged = (tagged: Fields): unknown => {
 const decodeTaggedObject = ({ as, value, units, entries }: Fields): unknown => {
   if (as === 'Buffer') return Buffer.from(value as Uint8Array);
   if (as === '-0') return -0;
-  if (as === 'String') return withCodeUnits(value as string, units as readonly number[]);
+  if (as === 'String') return restoreLoneSurrogates(value as string, units as readonly number[]);
   const fields = mapChildren(value as object, decodeValue);
   return entries === undefined
     ? fields
@@ -343,7 +343,7 @@ const decodeTaggedObject = ({ as, value, units, entries }: Fields): unknown => {
 };
 
 /** @param units each index in the text, followed by the code unit that belongs there */
-const withCodeUnits = (text: string, units: readonly number[]): string => {
+const restoreLoneSurrogates = (text: string, units: readonly number[]): string => {
   const characters = text.split('');
   for (let i = 0; i < units.length; i += 2) characters[units[i] ?? 0] = String.fromCharCode(units[i + 1] ?? 0);
   return characters.join('');

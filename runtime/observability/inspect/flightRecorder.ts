@@ -19,7 +19,7 @@ import { toBoundedPlainData } from '../plain.ts';
 /** The number of steps kept per actor, enough for a complete election or sync. */
 export const recordedStepsMax = 50;
 /** Maximum number of older steps that are kept because their transition has not occurred again. */
-const rareStepsMax = 25;
+const archivedStepsMax = 25;
 /** Size limits for the copies, which keep the full buffers of one actor under about 400 kB. */
 const eventBytesMax = 1_024;
 const contextBytesMax = 4_096;
@@ -27,7 +27,7 @@ const contextBytesMax = 4_096;
 const copyIntervalMs = 100;
 const copyBurstMs = recordedStepsMax * copyIntervalMs;
 /** Measuring a huge context is slow, so an oversized one is skipped for this long. */
-const oversizedRetryMs = 60_000;
+const oversizedContextCooldownMs = 60_000;
 
 /** One entry of the buffer. It is plain data, so it can be sent from a thread or process. */
 export interface RecordedStep {
@@ -58,20 +58,20 @@ export const stepWithoutPayload = (
 /** Builds steps with a copy of the event payload and the context, as far as the limits allow. */
 export class StepCopier {
   /** The state of the token bucket, as the time until which its tokens have been spent. */
-  #usedUntilMs = 0;
-  #oversizedAtMs = Number.NEGATIVE_INFINITY;
+  #budgetSpentUntilMs = 0;
+  #lastOversizedContextAtMs = Number.NEGATIVE_INFINITY;
 
   copy(atMs: number, state: string, event: AnyEventObject | undefined, view: MachineView): RecordedStep {
     const step = stepWithoutPayload(atMs, state, event, view);
     // Token bucket: each copy spends `copyIntervalMs` of elapsed time, and at most `copyBurstMs` can be saved up.
     // Capping at `atMs` keeps copying from stalling if the system clock is set back.
-    const budgetStartMs = Math.min(atMs, Math.max(this.#usedUntilMs, atMs - copyBurstMs));
+    const budgetStartMs = Math.min(atMs, Math.max(this.#budgetSpentUntilMs, atMs - copyBurstMs));
     const usedUntilMs = budgetStartMs + copyIntervalMs;
     if (usedUntilMs > atMs) {
-      this.#usedUntilMs = Math.min(this.#usedUntilMs, atMs);
+      this.#budgetSpentUntilMs = Math.min(this.#budgetSpentUntilMs, atMs);
       return step;
     }
-    this.#usedUntilMs = usedUntilMs;
+    this.#budgetSpentUntilMs = usedUntilMs;
     const payload = toBoundedPlainData(step.type === undefined ? {} : event, eventBytesMax);
     const details = {
       event: { ...(payload.value as object), ...(payload.isCut && { cut: true }) },
@@ -82,10 +82,10 @@ export class StepCopier {
   }
 
   #copyContext({ context }: MachineView, atMs: number): { readonly context?: unknown } {
-    if (Math.abs(atMs - this.#oversizedAtMs) < oversizedRetryMs) return {};
+    if (Math.abs(atMs - this.#lastOversizedContextAtMs) < oversizedContextCooldownMs) return {};
     const { value, isCut } = toBoundedPlainData(context, contextBytesMax);
     if (!isCut) return { context: value };
-    this.#oversizedAtMs = atMs;
+    this.#lastOversizedContextAtMs = atMs;
     return {};
   }
 }
@@ -105,7 +105,7 @@ const isSameTransition = (a: Entry, b: Entry): boolean =>
 
 export class FlightRecorder {
   #ring: Entry[] = [];
-  #rareEntries: Entry[] | undefined;
+  #archivedEntries: Entry[] | undefined;
   #lastEntry: Entry | undefined;
 
   add(step: RecordedStep): void {
@@ -119,8 +119,8 @@ export class FlightRecorder {
     else this.#ring[count % recordedStepsMax] = entry;
     if (evictedEntry === undefined || this.#ring.some((laterEntry) => isSameTransition(laterEntry, evictedEntry)))
       return;
-    this.#rareEntries ??= [];
-    if (this.#rareEntries.push(evictedEntry) > rareStepsMax) this.#rareEntries.shift();
+    this.#archivedEntries ??= [];
+    if (this.#archivedEntries.push(evictedEntry) > archivedStepsMax) this.#archivedEntries.shift();
   }
 
   /** Records the end of an incarnation. @param killedBy who requested the kill, if it was deliberate */
@@ -139,7 +139,7 @@ export class FlightRecorder {
 
   /** Returns the recorded steps, oldest first, in the format of `actor.history`. Their numbers can have gaps. */
   history({ before = Number.POSITIVE_INFINITY, limit = Number.POSITIVE_INFINITY }: HistoryRange = {}): HistoryStep[] {
-    return [...(this.#rareEntries ?? []), ...this.#ring]
+    return [...(this.#archivedEntries ?? []), ...this.#ring]
       .filter(({ number }) => number < before)
       .sort((a, b) => a.number - b.number)
       .slice(-limit)

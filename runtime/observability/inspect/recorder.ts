@@ -24,7 +24,7 @@ const actorsMax = 10_000;
 /** The maximum number of steps per report. Beyond it, only the resulting states are reported. */
 const stepsMax = 1_000;
 /** The maximum number of current-state envelopes per report. */
-const currentStatesMax = 500;
+const snapshotsPerReportMax = 500;
 
 /** The `source` of events that are sent from the web UI. */
 export const webUiSource = 'page';
@@ -105,7 +105,7 @@ export class Recorder {
     this.#steps = [];
     for (const trackedActor of new Set([...steps.map((step) => step.trackedActor), ...this.#unreportedActors]))
       this.#recordCrash(trackedActor, steps);
-    const actorsToReport = [...this.#unreportedActors].slice(0, currentStatesMax);
+    const actorsToReport = [...this.#unreportedActors].slice(0, snapshotsPerReportMax);
     for (const trackedActor of actorsToReport) this.#unreportedActors.delete(trackedActor);
     for (const { trackedActor } of steps) trackedActor.isReported = true;
     for (const trackedActor of actorsToReport) trackedActor.isReported = true;

@@ -75,9 +75,9 @@ export class ReportWriter {
    * a new machine for every actor.
    */
   #definitionKeys = new WeakMap<object, string>();
-  #lastKey = 0;
+  #lastDefinitionKey = 0;
   /** The actors whose latest context was omitted. */
-  #staleContexts = new Set<TrackedActor>();
+  #actorsWithStaleContext = new Set<TrackedActor>();
   #definitions: Record<string, unknown> = {};
   #remainingBytes = 0;
 
@@ -87,7 +87,7 @@ export class ReportWriter {
   }
 
   get hasStaleContexts(): boolean {
-    return this.#staleContexts.size > 0;
+    return this.#actorsWithStaleContext.size > 0;
   }
 
   serializeError(error: unknown): unknown {
@@ -97,13 +97,13 @@ export class ReportWriter {
   /** Resets the writer for a new listener. */
   begin(): void {
     this.#definitionKeys = new WeakMap();
-    this.#staleContexts.clear();
+    this.#actorsWithStaleContext.clear();
   }
 
   write(unreportedActors: readonly TrackedActor[], steps: readonly InspectedStep[]): ReportPart | undefined {
     const changedActors = new Set(steps.map(({ trackedActor }) => trackedActor));
-    const staleActors = [...this.#staleContexts].filter((trackedActor) => !changedActors.has(trackedActor));
-    this.#staleContexts.clear();
+    const staleActors = [...this.#actorsWithStaleContext].filter((trackedActor) => !changedActors.has(trackedActor));
+    this.#actorsWithStaleContext.clear();
     this.#remainingBytes = reportBytesMax;
     this.#definitions = {};
     const currentStates = [...unreportedActors, ...staleActors].map((trackedActor) =>
@@ -166,7 +166,7 @@ export class ReportWriter {
   #registerDefinition(machine: AnyStateMachine): string {
     const existingKey = this.#definitionKeys.get(machine.config);
     if (existingKey !== undefined) return existingKey;
-    const key = `${this.#options.program}/machine-${++this.#lastKey}`;
+    const key = `${this.#options.program}/machine-${++this.#lastDefinitionKey}`;
     this.#definitionKeys.set(machine.config, key);
     this.#definitions[key] = toPlainDefinition(machine.config);
     return key;
@@ -194,7 +194,7 @@ export class ReportWriter {
     };
     if (!('context' in snapshot)) return state;
     if (this.#remainingBytes <= 0) {
-      if (isLatest) this.#staleContexts.add(trackedActor);
+      if (isLatest) this.#actorsWithStaleContext.add(trackedActor);
       return { ...state, cut: true };
     }
     const { value: context, isCut } = this.#serializeWithinBudget(snapshot.context, 'context', contextBytesMax);

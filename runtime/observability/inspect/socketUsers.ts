@@ -21,7 +21,7 @@ const userIdColumn = 7;
 const lookupAttemptsMax = 3;
 
 /** Linux lists its sockets here. */
-export const socketFiles = ['/proc/self/net/tcp', '/proc/self/net/tcp6'];
+export const socketTablePaths = ['/proc/self/net/tcp', '/proc/self/net/tcp6'];
 
 /**
  * Whether every socket with these ports belongs to this user or to root. Resolves with undefined if there is no such
@@ -31,7 +31,7 @@ export const isOwnSocket = async (readText: ReadText, socket: LocalSocket): Prom
   for (let attempt = 0; attempt < lookupAttemptsMax; attempt++) {
     // A table that cannot be read counts as empty, because it is missing on other systems or without IPv6.
     const isOwn = isOwnSocketInTables(
-      await Promise.all(socketFiles.map((file) => readText(file, 'utf8').catch(() => ''))),
+      await Promise.all(socketTablePaths.map((file) => readText(file, 'utf8').catch(() => ''))),
       socket,
     );
     if (isOwn !== undefined) return isOwn;

@@ -16,7 +16,7 @@ const burstsMax = 256;
 const windowsPerReport = 60;
 
 /** The reason used for bursts beyond `burstsMax`. */
-const otherReason = 'other';
+const overflowReason = 'other';
 
 /** The fields of an event that may occur in bursts. Each `reason` has its own burst. */
 export type BurstFields = LogFields & { readonly reason: string };
@@ -35,19 +35,19 @@ class Burst {
   repeated = 0;
   lastReportMs: number;
   lastEventMs: number;
-  readonly endCheck: Timeout;
+  readonly expiryTimer: Timeout;
 
   constructor(action: string, reason: string, clock: Clock) {
     this.action = action;
     this.reason = reason;
     this.lastReportMs = clock.elapsed();
     this.lastEventMs = this.lastReportMs;
-    this.endCheck = new Timeout(clock);
+    this.expiryTimer = new Timeout(clock);
   }
 }
 
 /** A remaining window shorter than this counts as expired. */
-const remainingMsMin = 1;
+const timerDelayMinMs = 1;
 
 class BurstLimitedLog implements BurstLog {
   readonly #log: Log;
@@ -63,7 +63,7 @@ class BurstLimitedLog implements BurstLog {
 
   warn(action: string, fields: BurstFields): void {
     const isFull = this.#bursts.size >= burstsMax;
-    const overflowBurst = isFull ? this.#bursts.get(burstKey(action, otherReason)) : undefined;
+    const overflowBurst = isFull ? this.#bursts.get(burstKey(action, overflowReason)) : undefined;
     const burst = this.#bursts.get(burstKey(action, fields.reason)) ?? overflowBurst;
     if (burst) this.#extendBurst(burst);
     else this.#startBurst(action, fields);
@@ -71,14 +71,14 @@ class BurstLimitedLog implements BurstLog {
 
   end(): void {
     for (const burst of this.#bursts.values()) {
-      burst.endCheck.cancel();
+      burst.expiryTimer.cancel();
       this.#report(burst);
     }
     this.#bursts.clear();
   }
 
   #startBurst(action: string, fields: BurstFields): void {
-    const reason = this.#bursts.size < burstsMax ? fields.reason : otherReason;
+    const reason = this.#bursts.size < burstsMax ? fields.reason : overflowReason;
     const burst = new Burst(action, reason, this.#clock);
     this.#bursts.set(burstKey(action, reason), burst);
     this.#log.warn(action, fields);
@@ -93,11 +93,11 @@ class BurstLimitedLog implements BurstLog {
 
   /** Schedules the check for the end of a burst. There is one timer per burst rather than one per event. */
   #scheduleEndCheck(burst: Burst, delayMs: number): void {
-    burst.endCheck.start(delayMs, () => {
+    burst.expiryTimer.start(delayMs, () => {
       const remainingMs = this.#windowMs - (this.#clock.elapsed() - burst.lastEventMs);
       // The clock may read slightly less than the timer's delay, so without a minimum this would set tiny timers
       // forever.
-      if (remainingMs >= remainingMsMin) this.#scheduleEndCheck(burst, remainingMs);
+      if (remainingMs >= timerDelayMinMs) this.#scheduleEndCheck(burst, remainingMs);
       else this.#endBurst(burst);
     });
   }

@@ -9,8 +9,8 @@ import { errorText } from '../../../protocol/errors.ts';
  * Matches the suffix of secret field names, such as `admin_secret`, `secret_key` and `apiToken`, but not `publicKey` or
  * `natsKey`.
  */
-const secretSuffixSource = '(?:[sS]ecret|[pP]assword|[pP]assphrase|[tT]oken|(?:[pP]rivate|[sS]ecret)_?[kK]ey)';
-const quotedTextSource = '(?:[^"\\\\\\n]|\\\\.)*';
+const secretSuffixPattern = '(?:[sS]ecret|[pP]assword|[pP]assphrase|[tT]oken|(?:[pP]rivate|[sS]ecret)_?[kK]ey)';
+const quotedTextPattern = '(?:[^"\\\\\\n]|\\\\.)*';
 
 /** Matches secrets. Captured groups are kept in the output, to show what was removed. */
 const secretsPattern = new RegExp(
@@ -23,19 +23,19 @@ const secretsPattern = new RegExp(
     // Credentials in a URL. A NATS URL has no path, so everything up to the last @ counts as credentials.
     '((?:nats|route|tls|wss?)://)[^\\s"\'\\\\]+(?=@)',
     '(://)[^\\s/?#"\'\\\\]+(?=@)',
-    `(Bearer |${secretSuffixSource}=)[^\\s&"'\\\\]+`,
+    `(Bearer |${secretSuffixPattern}=)[^\\s&"'\\\\]+`,
     // A field in JSON, in JSON embedded in a string, or in an object as Node prints it.
-    `((?:[sS]eed|${secretSuffixSource})\\\\*["']?: ?\\\\*")${quotedTextSource}`,
-    `((?:[sS]eed|${secretSuffixSource}): ')[^'\\n]*`,
+    `((?:[sS]eed|${secretSuffixPattern})\\\\*["']?: ?\\\\*")${quotedTextPattern}`,
+    `((?:[sS]eed|${secretSuffixPattern}): ')[^'\\n]*`,
     // A `key` field is secret, unless it is the key of a store entry, such as `election.term`.
-    `("key":")(?![a-z][A-Za-z]*\\.)${quotedTextSource}`,
+    `("key":")(?![a-z][A-Za-z]*\\.)${quotedTextPattern}`,
   ].join('|'),
   'g',
 );
 
 export const withoutSecrets = (text: string): string => text.replace(secretsPattern, '$1$2$3$4$5$6[redacted]');
 
-const secretNamePattern = new RegExp(`(?:seed|passwd|authorization|api[_-]?key|${secretSuffixSource})$`, 'i');
+const secretNamePattern = new RegExp(`(?:seed|passwd|authorization|api[_-]?key|${secretSuffixPattern})$`, 'i');
 
 /** Returns whether a field with this name holds a secret. */
 export const isSecretName = (field: string): boolean => secretNamePattern.test(field);

@@ -19,7 +19,7 @@ export const labelValuesMax = 64;
 export const seriesMax = 1_024;
 
 /** Replaces label values beyond the limit. */
-export const otherLabel = 'other';
+export const overflowLabel = 'other';
 
 const namePattern = /^[a-z][a-z0-9_]{0,99}$/;
 
@@ -104,7 +104,7 @@ class Metric<S extends ScalarSeries | BucketSeries> {
     if (labels === undefined) return this.#getOrCreate('', {});
     const pairs = Object.entries(labels);
     if (pairs.length > 1) pairs.sort(([a], [b]) => (a < b ? -1 : 1));
-    return this.#series.get(labelsKey(pairs)) ?? this.#getWithinLimits(pairs);
+    return this.#series.get(labelsKey(pairs)) ?? this.#getSeriesWithinLimits(pairs);
   }
 
   /** Removes all series and label values. */
@@ -113,12 +113,12 @@ class Metric<S extends ScalarSeries | BucketSeries> {
     this.#labelValues.clear();
   }
 
-  #getWithinLimits(pairs: readonly [string, string][]): S {
+  #getSeriesWithinLimits(pairs: readonly [string, string][]): S {
     const isFull = this.#series.size >= seriesMax;
-    const boundedPairs = pairs.map(
-      ([label, value]) => [label, isFull ? otherLabel : this.#limitLabelValue(label, value)] as const,
+    const boundedLabels = pairs.map(
+      ([label, value]) => [label, isFull ? overflowLabel : this.#limitLabelValue(label, value)] as const,
     );
-    return this.#getOrCreate(labelsKey(boundedPairs), Object.fromEntries(boundedPairs));
+    return this.#getOrCreate(labelsKey(boundedLabels), Object.fromEntries(boundedLabels));
   }
 
   #getOrCreate(key: string, labels: Labels): S {
@@ -132,7 +132,7 @@ class Metric<S extends ScalarSeries | BucketSeries> {
   #limitLabelValue(label: string, value: string): string {
     const values = this.#labelValues.get(label) ?? new Set();
     this.#labelValues.set(label, values);
-    if (!values.has(value) && values.size >= labelValuesMax) return otherLabel;
+    if (!values.has(value) && values.size >= labelValuesMax) return overflowLabel;
     values.add(value);
     return value;
   }

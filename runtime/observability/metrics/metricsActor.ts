@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../../timing/clock.ts';
 import type { Counter, Histogram, Metrics, Sample } from '../../world/world.ts';
-import { labelValuesMax, otherLabel } from './metrics.ts';
+import { labelValuesMax, overflowLabel } from './metrics.ts';
 
 /**
  * One in this many dispatches is timed, because two clock reads add 10 % to a small dispatch. It must be a power of
@@ -63,7 +63,7 @@ export const actorMeters = (metrics: Metrics, clock: Clock, actor: string): Acto
   const metersByActor = metersCache.get(metrics) ?? new Map<string, ActorMeters>();
   metersCache.set(metrics, metersByActor);
   // Bound the map for applications that generate names at run time. The label would become `other` anyway.
-  const name = metersByActor.has(actor) || metersByActor.size < labelValuesMax ? actor : otherLabel;
+  const name = metersByActor.has(actor) || metersByActor.size < labelValuesMax ? actor : overflowLabel;
   const meters = metersByActor.get(name) ?? new ActorMeters(metrics, clock, name);
   metersByActor.set(name, meters);
   return meters;
@@ -83,7 +83,7 @@ export const countRestart = (metrics: Metrics, unit: string): void => metrics.co
 export const topChildrenMax = 20;
 
 /** The current metric values of one child. */
-export interface ChildReading {
+export interface ChildMetrics {
   readonly id: string;
   readonly status: string;
   readonly restarts: number;
@@ -98,10 +98,10 @@ export interface ChildReading {
 type Gauge = Omit<Sample, 'name'>;
 
 /** Updates the per-child gauges from `readings` on every read. Returns a function that unregisters them. */
-export const registerChildGauges = (metrics: Metrics, readings: () => Iterable<ChildReading>): (() => void) =>
+export const registerChildGauges = (metrics: Metrics, readings: () => Iterable<ChildMetrics>): (() => void) =>
   metrics.beforeRead(() => {
     const children = [...readings()];
-    const topValues = (aggregate: Aggregate, value: (child: ChildReading) => number) =>
+    const topValues = (aggregate: Aggregate, value: (child: ChildMetrics) => number) =>
       topGauges(children, aggregate, value);
     metrics.gauges(
       'unit_mailbox_depth',
@@ -127,9 +127,9 @@ type Aggregate = (a: number, b: number) => number;
 const add: Aggregate = (a, b) => a + b;
 
 const topGauges = (
-  children: readonly ChildReading[],
+  children: readonly ChildMetrics[],
   aggregate: Aggregate,
-  value: (child: ChildReading) => number,
+  value: (child: ChildMetrics) => number,
 ): Gauge[] => {
   // Zeros are omitted. Ties are sorted by id, so that the order is stable between readings.
   const ranking = children
@@ -140,10 +140,10 @@ const topGauges = (
     .slice(0, topChildrenMax)
     .map((entry) => ({ labels: { unit: entry.id }, value: entry.value }));
   const remainder = ranking.slice(topChildrenMax).reduce((sum, entry) => aggregate(sum, entry.value), 0);
-  return [...individualGauges, { labels: { unit: otherLabel }, value: remainder }];
+  return [...individualGauges, { labels: { unit: overflowLabel }, value: remainder }];
 };
 
-const countByStatus = (children: readonly ChildReading[]): Gauge[] => {
+const countByStatus = (children: readonly ChildMetrics[]): Gauge[] => {
   const counts = new Map<string, number>();
   for (const { status } of children) counts.set(status, (counts.get(status) ?? 0) + 1);
   return [...counts].map(([status, value]) => ({ labels: { status }, value }));

@@ -8,39 +8,39 @@
  */
 import { writeFileSync } from 'node:fs';
 import { errorText } from '../../../protocol/errors.ts';
-import type { HungDispatch, SharedStandIn } from '../../../storage/actorStorage.ts';
+import type { HungDispatch, BrokerWatchdogSettings } from '../../../storage/actorStorage.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { deadline, every } from '../../../timing/waiting.ts';
 import { HangDetector } from '../activityBoard.ts';
 import { DispatchBoard } from '../dispatchBoard.ts';
-import type { DispatchWatch, FromWatchdog } from '../messages.ts';
+import type { DispatchWatch, MessageFromWatchdog } from '../messages.ts';
 import { killProcess, stderr, write } from './process.ts';
-import { StandInLink } from './standInLink.ts';
+import { WatchdogNatsLink } from './standInLink.ts';
 
 const tickMs = 100;
 /** While dispatches are slow, the watchdog sends a heartbeat for the main thread once per this many ticks. */
 const ticksPerHeartbeat = 3;
 /** Dispatches count as slow if one is running and fewer than this many have started since the last tick. */
-const slowDispatchesPerTick = 20;
+const healthyDispatchesPerTickMin = 20;
 const recordTimeoutMs = 3_000;
 
 interface RunningWatch extends Pick<DispatchWatch, 'unit' | 'hungAfterMs' | 'standIn'> {
   readonly detector: HangDetector;
-  readonly link: StandInLink | undefined;
+  readonly link: WatchdogNatsLink | undefined;
 }
 
 export class DispatchMonitor {
   readonly #board: DispatchBoard;
   readonly #clock: Clock;
-  readonly #report: (message: FromWatchdog) => void;
+  readonly #report: (message: MessageFromWatchdog) => void;
   readonly #watches = new Map<number, RunningWatch>();
   /** The watches with the same credentials share a connection. */
-  readonly #links = new Map<string, StandInLink>();
+  readonly #links = new Map<string, WatchdogNatsLink>();
   #tickController = new AbortController();
   #lastDispatchCount = 0;
   #busyTicks = 0;
 
-  constructor(sharedMemory: SharedArrayBuffer, clock: Clock, report: (message: FromWatchdog) => void) {
+  constructor(sharedMemory: SharedArrayBuffer, clock: Clock, report: (message: MessageFromWatchdog) => void) {
     this.#board = new DispatchBoard(sharedMemory);
     this.#clock = clock;
     this.#report = report;
@@ -62,30 +62,30 @@ export class DispatchMonitor {
     this.#watches.delete(watchId);
     if (this.#watches.size === 0) this.#tickController.abort();
     for (const [credentialsKey, link] of this.#links) {
-      if (this.#findWatchUsing(link) !== undefined) continue;
+      if (this.#findWatchIdByLink(link) !== undefined) continue;
       link.close();
       this.#links.delete(credentialsKey);
     }
   }
 
-  #findWatchUsing(link: StandInLink): number | undefined {
+  #findWatchIdByLink(link: WatchdogNatsLink): number | undefined {
     return [...this.#watches].find(([, watch]) => watch.link === link)?.[0];
   }
 
-  #getOrOpenLink({ credentials }: SharedStandIn, source: string): StandInLink {
+  #getOrOpenLink({ credentials }: BrokerWatchdogSettings, source: string): WatchdogNatsLink {
     const credentialsKey = JSON.stringify(credentials);
     // The report is deferred, because the first failure may occur before `add` has registered the watch.
     const onFailure = (error: string): void =>
-      this.#clock.soon(() => this.#report({ number: this.#findWatchUsing(link) ?? 0, error }));
+      this.#clock.soon(() => this.#report({ number: this.#findWatchIdByLink(link) ?? 0, error }));
     const link =
-      this.#links.get(credentialsKey) ?? new StandInLink({ source, credentials, clock: this.#clock, onFailure });
+      this.#links.get(credentialsKey) ?? new WatchdogNatsLink({ source, credentials, clock: this.#clock, onFailure });
     this.#links.set(credentialsKey, link);
     return link;
   }
 
   #tick(): void {
     const { watch: activeWatchId, count: dispatchCount, isDebugged } = this.#board;
-    const isBusy = this.#watches.has(activeWatchId) && dispatchCount - this.#lastDispatchCount < slowDispatchesPerTick;
+    const isBusy = this.#watches.has(activeWatchId) && dispatchCount - this.#lastDispatchCount < healthyDispatchesPerTickMin;
     this.#busyTicks = isBusy ? this.#busyTicks + 1 : 0;
     this.#lastDispatchCount = dispatchCount;
     for (const [watchId, watch] of this.#watches) {

@@ -6,7 +6,7 @@
 import { createRequire } from 'node:module';
 import { compileFunction } from 'node:vm';
 import { errorText } from '../../../protocol/errors.ts';
-import type { connectStandIn, StandInConnection } from '../../../storage/jetstream/standIn.ts';
+import type { connectStandIn, WatchdogConnection } from '../../../storage/jetstream/standIn.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { every } from '../../../timing/waiting.ts';
 
@@ -29,21 +29,21 @@ interface LinkOptions {
   readonly onFailure: (error: string) => void;
 }
 
-export class StandInLink {
+export class WatchdogNatsLink {
   readonly #options: LinkOptions;
   readonly #closeController = new AbortController();
-  #connectionPromise: Promise<StandInConnection> | undefined;
+  #connectionPromise: Promise<WatchdogConnection> | undefined;
   #isFailing = false;
 
   constructor(options: LinkOptions) {
     this.#options = options;
-    const keepOpen = (): void => void this.use(() => {});
-    keepOpen();
-    every(options.clock, reconnectMs, keepOpen, this.#closeController.signal);
+    const ensureConnected = (): void => void this.use(() => {});
+    ensureConnected();
+    every(options.clock, reconnectMs, ensureConnected, this.#closeController.signal);
   }
 
   /** Calls `operation` with the connection. Resolves with false after a failure, which has then been reported. */
-  async use(operation: (connection: StandInConnection) => unknown): Promise<boolean> {
+  async use(operation: (connection: WatchdogConnection) => unknown): Promise<boolean> {
     try {
       this.#connectionPromise ??= this.#connect();
       await operation(await this.#connectionPromise);
@@ -61,7 +61,7 @@ export class StandInLink {
     if (this.#connectionPromise !== undefined) void this.use((connection) => connection.close());
   }
 
-  #connect(): Promise<StandInConnection> {
+  #connect(): Promise<WatchdogConnection> {
     connect ??= loadConnector(this.#options.source);
     const connectionPromise = connect(this.#options.credentials);
     const discard = (): void => {

@@ -21,7 +21,7 @@ interface HeartbeatParticipant {
   readonly receive: (heartbeat: string) => void;
 }
 
-export const subscribeToCombined = (
+export const subscribeToCombinedHeartbeats = (
   broker: Broker,
   address: ActorAddress,
   receive: (name: string, heartbeat: string) => void,
@@ -48,7 +48,7 @@ class CombinedHeartbeats {
 
   add(member: HeartbeatParticipant): () => void {
     this.#members.add(member);
-    this.#subscription ??= subscribeToCombined(this.#broker, this.#address, (definition, heartbeat) => {
+    this.#subscription ??= subscribeToCombinedHeartbeats(this.#broker, this.#address, (definition, heartbeat) => {
       for (const { name, receive } of this.#members) if (name === definition) receive(heartbeat);
     });
     if (!this.#timeout.isPending) this.#timeout.start(heartbeatMs, () => this.#tick());

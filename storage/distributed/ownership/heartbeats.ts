@@ -195,7 +195,7 @@ export class Heartbeats {
    * Returns whether a shard may be taken from an owner that has not released it. Taking it too early is safe because of
    * fencing, but it discards the work of a slow handler, which then runs again.
    */
-  mayTakeFrom(ownerId: string, isConnected: boolean): boolean {
+  mayTakeOverFrom(ownerId: string, isConnected: boolean): boolean {
     const peer = this.#peers.get(ownerId);
     if (peer !== undefined) return peer.responsiveMs >= handoverGraceMs;
     // An unknown but connected owner may be blocked, so give its watchdog time to send a heartbeat after this process

@@ -72,7 +72,7 @@ interface Term {
 
 const defaultRenewalMs = 500;
 /** A lease is valid for this many renewal intervals. Other processes wait one interval longer before they take over. */
-const validIntervals = 4;
+const leaseDurationIntervals = 4;
 const takeoverIntervals = 5;
 /** How long successor keys are retained. After a day, no process can still be competing for the same term. */
 const successorRetentionMs = 86_400_000;
@@ -288,7 +288,7 @@ export class Lease {
   #startOrExtendTerm({ fence, sentMs }: Claim): void {
     const { clock, onHeld } = this.#options;
     const previous = this.#term;
-    const untilMs = sentMs + validIntervals * this.#renewalMs;
+    const untilMs = sentMs + leaseDurationIntervals * this.#renewalMs;
     this.#termExpiry.start(Math.max(0, untilMs - clock.elapsed()), () => this.#endTerm());
     this.#term = { fence, untilMs };
     if (previous === undefined) onHeld?.(fence);

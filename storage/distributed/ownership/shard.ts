@@ -14,7 +14,7 @@ import {
 } from '../../actorStorage.ts';
 import { type Broker, isBrokerFailure } from '../../broker.ts';
 import { type FailureReporter, retry } from '../../retry.ts';
-import { withPages } from '../../tokens.ts';
+import { expandPageChanges } from '../../tokens.ts';
 import type { AckReceiver } from '../acks.ts';
 import { type ActorAddress, requestSubject, slotsPerShard } from '../layout.ts';
 import type { Layout, ShardStore } from '../shardStore.ts';
@@ -73,7 +73,7 @@ export class Shard implements Partition {
    */
   #owner: string;
   #isPreviousOwnerConnected = false;
-  #pendingConfirmation: Promise<void> | undefined;
+  #pendingOwnershipCheck: Promise<void> | undefined;
 
   private constructor(claim: ClaimOptions, store: ShardStore) {
     const { number, clock, processId } = claim;
@@ -176,12 +176,12 @@ export class Shard implements Partition {
 
   confirmed(): Promise<void> | undefined {
     if (this.clock.elapsed() < this.confirmedMs + readLeaseMs) return undefined;
-    this.#pendingConfirmation ??= this.probe()
+    this.#pendingOwnershipCheck ??= this.probe()
       .then(() => undefined)
       .finally(() => {
-        this.#pendingConfirmation = undefined;
+        this.#pendingOwnershipCheck = undefined;
       });
-    return this.#pendingConfirmation;
+    return this.#pendingOwnershipCheck;
   }
 
   /** Confirms the claim, and measures the server's clock again. */
@@ -237,7 +237,7 @@ export class Shard implements Partition {
     return changes.map((change) => {
       const { data, erases } = change;
       const commit = () => this.#options.layout.hold.run(() => this.#store.commit(change));
-      const bytes = withPages(change).reduce((sum, row) => sum + (row.data?.length ?? 0), 0);
+      const bytes = expandPageChanges(change).reduce((sum, row) => sum + (row.data?.length ?? 0), 0);
       const isDeletion = data === undefined || erases;
       return this.#trackWrite(
         isDeletion ? getBallast(this.#options).writeUsingReserve(commit) : this.#store.reserve.admit(bytes, commit),

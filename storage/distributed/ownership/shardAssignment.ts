@@ -43,13 +43,13 @@ export const assignEvenly = (inputs: AssignmentInputs): ReadonlyMap<number, stri
   const { shards, versions } = inputs;
   const candidates = shards.flatMap((shard) => rankCandidates(shard, inputs)).sort(highestHashFirst);
   const owners = new Map<number, string>();
-  const loads = new Map<string, number>();
-  for (let loadMax = Math.floor(shards.length / versions.size); loadMax <= shards.length; loadMax++)
+  const shardCountByProcess = new Map<string, number>();
+  for (let shardsPerProcessMax = Math.floor(shards.length / versions.size); shardsPerProcessMax <= shards.length; shardsPerProcessMax++)
     for (const { shard, processId } of candidates) {
-      const load = loads.get(processId) ?? 0;
-      if (owners.has(shard) || load >= loadMax) continue;
+      const load = shardCountByProcess.get(processId) ?? 0;
+      if (owners.has(shard) || load >= shardsPerProcessMax) continue;
       owners.set(shard, processId);
-      loads.set(processId, load + 1);
+      shardCountByProcess.set(processId, load + 1);
     }
   return owners;
 };

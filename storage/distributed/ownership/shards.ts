@@ -16,12 +16,12 @@ import { randomId } from '../../../protocol/bytes.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { settlesWithin } from '../../../timing/waiting.ts';
 import type {
-  AppliedRetention,
+  RetentionMarker,
   JoinOptions,
   PartitionOwner,
   Placement,
   RecordSource,
-  StandIn,
+  WatchdogReportSettings,
   StorageObserver,
 } from '../../actorStorage.ts';
 import { type Broker, type IncomingMessage, isBrokerFailure, type Subscription } from '../../broker.ts';
@@ -129,14 +129,14 @@ export class Shards implements Placement {
     return new Shards(options, watermarks, layout, serverClock);
   }
 
-  get standIn(): StandIn | undefined {
+  get standIn(): WatchdogReportSettings | undefined {
     const { broker, address, version } = this.#options;
     const { credentials } = broker;
     const { hungSubjects } = this.#layout;
     return credentials && { kind: 'shared', credentials, ...address, processId: this.processId, version, hungSubjects };
   }
 
-  get retention(): AppliedRetention {
+  get retention(): RetentionMarker {
     const shards = Array.from(this.#ownedShards.values(), ({ shard }) => shard);
     return {
       isApplied: shards.every(({ isRetentionApplied }) => isRetentionApplied),
@@ -331,7 +331,7 @@ export class Shards implements Placement {
         layout: this.#layout,
         reporter: observer,
         hasDied: (processId) => this.hasDied(processId),
-        mayTakeFrom: (ownerId, isConnected) => this.#heartbeats.mayTakeFrom(ownerId, isConnected),
+        mayTakeFrom: (ownerId, isConnected) => this.#heartbeats.mayTakeOverFrom(ownerId, isConnected),
         isConfirmed: () =>
           this.#heartbeats.isValid && (ownedShard?.phase === 'active' || ownedShard?.phase === 'releasing'),
         mayWrite: () => this.#mayWrite(number, ownedShard),

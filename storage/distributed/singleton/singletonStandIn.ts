@@ -7,7 +7,7 @@
  * hung.
  */
 import { fromUtf8 } from '../../../protocol/bytes.ts';
-import type { HungDispatch, StandIn } from '../../actorStorage.ts';
+import type { HungDispatch, WatchdogReportSettings } from '../../actorStorage.ts';
 import type { Broker, Subscription } from '../../broker.ts';
 import { Bucket, escapeKeyPart } from '../bucket.ts';
 import { type ActorAddress, actorsBucket, hashSlots, heartbeatSubject } from '../layout.ts';
@@ -15,9 +15,9 @@ import type { Lease } from '../ownership/lease.ts';
 
 export class SingletonStandIn {
   /** The settings for the watchdog thread, or undefined if another thread cannot connect to the broker. */
-  readonly settings: StandIn | undefined;
+  readonly settings: WatchdogReportSettings | undefined;
   readonly #bucket: Bucket;
-  readonly #hungKey: string;
+  readonly #hangReportKey: string;
   readonly #heartbeats: Subscription;
 
   constructor(broker: Broker, { cluster, name }: ActorAddress, lease: Lease) {
@@ -25,8 +25,8 @@ export class SingletonStandIn {
     // The suffix gives these heartbeats their own subject, apart from those of keyed actors with the same name.
     const address = { cluster, name: `${name}.lease` };
     this.#bucket = new Bucket(broker, actorsBucket(cluster));
-    this.#hungKey = `${escapeKeyPart(name)}.hung`;
-    const hungSubjects = hashSlots.map(() => this.#bucket.subjectOf(this.#hungKey));
+    this.#hangReportKey = `${escapeKeyPart(name)}.hung`;
+    const hungSubjects = hashSlots.map(() => this.#bucket.subjectOf(this.#hangReportKey));
     this.settings = credentials && {
       kind: 'shared',
       credentials,
@@ -43,7 +43,7 @@ export class SingletonStandIn {
 
   /** Returns the last dispatch that hung. Event ids are unique, so an outdated report cannot affect a later event. */
   async readHungDispatch(): Promise<HungDispatch | undefined> {
-    const { value } = (await this.#bucket.get(this.#hungKey)) ?? {};
+    const { value } = (await this.#bucket.get(this.#hangReportKey)) ?? {};
     const [, token = '', eventId = ''] = value === undefined ? [] : fromUtf8(value).split(' ');
     return eventId === '' ? undefined : { token, eventId };
   }

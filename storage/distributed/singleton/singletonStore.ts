@@ -401,7 +401,7 @@ export class SingletonStore {
   /** Reads the record from the bucket's leader, and reports it if it is new. @throws StorageLostError, BrokerError */
   async refresh(): Promise<void> {
     const { address, clock } = this.#options;
-    const loss = this.#watermarks.knownLoss(this.#watermarkSources.record);
+    const loss = this.#watermarks.knownDataLoss(this.#watermarkSources.record);
     if (loss !== undefined) throw loss;
     const read = () => this.#bucket.getCurrent(stateKey(address), clock).catch(undefinedIfMissing);
     this.#watcher.report(

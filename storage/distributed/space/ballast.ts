@@ -21,11 +21,11 @@ export interface BallastContext {
 }
 
 /** The ballast's size as a fraction of the account's storage limit, or of its usage if there is no limit. */
-const accountFraction = 1 / 64;
+const ballastStorageFraction = 1 / 64;
 const pieceCount = { min: 8, max: 96 };
 const pieceBytesMax = 16_000;
 /** Maximum size of one ballast message as a fraction of the storage limit, which matters only in tiny accounts. */
-const pieceFractionMax = 1 / 256;
+const ballastMessageFractionMax = 1 / 256;
 /** A process refills the ballast each time it has written this many bytes, so a nearly empty store has no ballast. */
 const refillAfterBytes = { first: 16_000, later: 1_000_000 };
 /** Writes wait this long for the first ballast, because a burst could otherwise fill the store first. */
@@ -39,7 +39,7 @@ export class Ballast {
   readonly #context: BallastContext;
   readonly #bucket: Bucket;
   /** The server's last "store full" error. Ordinary writes fail with it until the ballast has been refilled. */
-  #fullError: BrokerError | undefined;
+  #storeFullError: BrokerError | undefined;
   #refillAtMs = 0;
   #bytesUntilRefill = refillAfterBytes.first;
   #hasStartedRefill = false;
@@ -64,14 +64,14 @@ export class Ballast {
    * @throws BrokerError `full`
    */
   async admit<T>(bytes: number, write: () => Promise<T>): Promise<T> {
-    if (this.#fullError !== undefined) await this.#refillOrThrow();
+    if (this.#storeFullError !== undefined) await this.#refillOrThrow();
     this.#bytesUntilRefill -= bytes;
     if (this.#bytesUntilRefill <= 0) this.#startRefill();
     if (this.#firstRefill !== undefined) await this.#firstRefill;
     try {
       return await write();
     } catch (error) {
-      if (isBrokerFailure(error, 'full')) this.#fullError = error;
+      if (isBrokerFailure(error, 'full')) this.#storeFullError = error;
       throw error;
     }
   }
@@ -84,9 +84,9 @@ export class Ballast {
         return await write();
       } catch (error) {
         if (!isBrokerFailure(error, 'full') || attempt === pieceCount.max) throw error;
-        this.#fullError = error;
+        this.#storeFullError = error;
         // Retry after this or a concurrent write has removed a piece. If none can be removed, throw the original error.
-        if (releaseCount === this.#releaseCount && !(await this.#releasePiece().catch(() => false))) throw error;
+        if (releaseCount === this.#releaseCount && !(await this.#removeBallastMessage().catch(() => false))) throw error;
       }
     }
   }
@@ -97,7 +97,7 @@ export class Ballast {
    */
   runWithHalfReserve(fullError: BrokerError, work: () => Promise<void>): Promise<void> {
     return this.#runExclusively(async () => {
-      this.#fullError = fullError;
+      this.#storeFullError = fullError;
       await this.#resize(1 / 2);
       await work();
     });
@@ -131,13 +131,13 @@ export class Ballast {
 
   readonly #refillOrThrow = coalesced(async (): Promise<void> => {
     const { clock } = this.#context;
-    const fullError = this.#fullError;
+    const fullError = this.#storeFullError;
     if (fullError === undefined) return;
     if (clock.elapsed() < this.#refillAtMs) throw fullError;
     await this.#runExclusively(async () => {
       try {
         await this.#resize(1);
-        this.#fullError = undefined;
+        this.#storeFullError = undefined;
       } catch {
         // Whatever has prevented the refill, the store still counts as full.
         this.#refillAtMs = clock.elapsed() + refillIntervalMs;
@@ -165,12 +165,12 @@ export class Ballast {
     const { bytes, maxBytes } = await broker.accountUsage();
     // A piece must fit into one message together with its headers.
     const data = new Uint8Array(
-      Math.min(pieceBytesMax, Math.floor(broker.maxPayload / 2), Math.ceil(maxBytes * pieceFractionMax)),
+      Math.min(pieceBytesMax, Math.floor(broker.maxPayload / 2), Math.ceil(maxBytes * ballastMessageFractionMax)),
     );
-    const proportionalCount = ((Number.isFinite(maxBytes) ? maxBytes : bytes) * accountFraction) / data.length;
-    const targetCount = Math.floor(fraction * Math.min(pieceCount.max, Math.max(pieceCount.min, proportionalCount)));
+    const unclampedCount = ((Number.isFinite(maxBytes) ? maxBytes : bytes) * ballastStorageFraction) / data.length;
+    const targetCount = Math.floor(fraction * Math.min(pieceCount.max, Math.max(pieceCount.min, unclampedCount)));
     const storedSubjects = Object.keys(state.subjects);
-    for (let count = storedSubjects.length; count > targetCount; count--) await this.#releasePiece();
+    for (let count = storedSubjects.length; count > targetCount; count--) await this.#removeBallastMessage();
     const subjects = Array.from({ length: targetCount }, (_, number) => this.#subjectOf(String(number)));
     const missingSubjects = subjects
       .filter((subject) => !storedSubjects.includes(subject))
@@ -184,7 +184,7 @@ export class Ballast {
   }
 
   /** Removes one ballast message, or resolves with false if none is left. Concurrent calls share one removal. */
-  #releasePiece(): Promise<boolean> {
+  #removeBallastMessage(): Promise<boolean> {
     const release = async (): Promise<boolean> => {
       const piece = await this.#bucket.stream.next(0, this.#subjectOf('*'));
       if (piece === undefined) return false;
@@ -204,11 +204,11 @@ export class Ballast {
   }
 }
 
-const ballasts = new WeakMap<Broker, Ballast>();
+const ballastByBroker = new WeakMap<Broker, Ballast>();
 
 /** All definitions on a connection share one ballast, so that they notice a full store together. */
 export const getBallast = (context: BallastContext): Ballast => {
-  const ballast = ballasts.get(context.broker) ?? new Ballast(context);
-  ballasts.set(context.broker, ballast);
+  const ballast = ballastByBroker.get(context.broker) ?? new Ballast(context);
+  ballastByBroker.set(context.broker, ballast);
   return ballast;
 };

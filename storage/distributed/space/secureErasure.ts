@@ -43,7 +43,7 @@ const erasureWaitMs = 1_500;
 export const originalStoredMs = (message: Pick<StoredMessage, 'header' | 'storedMs'>): number =>
   message.header(copyHeader) === undefined ? message.storedMs : Number(message.header(originalTimeHeader));
 
-export const toMarkedCopy = (message: StoredMessage): NewMessage => {
+export const withCopyHeaders = (message: StoredMessage): NewMessage => {
   const headers = Object.fromEntries(Object.entries(message.headers()).filter(([name]) => !name.startsWith('Nats-')));
   const copyHeaders = { [originalTimeHeader]: String(originalStoredMs(message)), [copyHeader]: 'true' };
   return { subject: message.subject, data: message.data, headers: { ...headers, ...copyHeaders } };
@@ -53,7 +53,7 @@ export const toMarkedCopy = (message: StoredMessage): NewMessage => {
  * Ignores that a full store has refused the marker of a pending erasure. The deletion must proceed because it frees
  * space, and the marker matters only if this process dies before the erasure.
  */
-export const skipMarkerIfFull = (error: unknown): void => {
+export const ignoreStoreFullError = (error: unknown): void => {
   if (!isBrokerFailure(error, 'full')) throw error;
 };
 
@@ -84,11 +84,11 @@ export const writeFiller = async (
   // Use small messages if the store has been full: the server lets one message exceed its limit, and removing ballast
   // must be enough to get below the limit again.
   const bytesMax = getBallast(context).hasReleasedSpace ? fillerMessageBytes.nearLimit : fillerMessageBytes.max;
-  const proportionalBytes = Math.ceil((await fetchCapacityBytes(broker, stream)) * fillerMessageFraction);
+  const unclampedBytes = Math.ceil((await fetchCapacityBytes(broker, stream)) * fillerMessageFraction);
   let data = new Uint8Array(
     Math.min(
-      proportionalBytes,
-      broker.fileBytes ?? proportionalBytes,
+      unclampedBytes,
+      broker.fileBytes ?? unclampedBytes,
       Math.min(broker.maxPayload, bytesMax) - headerBytes,
     ),
   );
@@ -103,11 +103,11 @@ export const writeFiller = async (
       if (!isBrokerFailure(error, 'full')) throw error;
       // Remove all filler, including that of crashed processes, so that it does not keep the store full.
       for (
-        let leftover = await stream.next(0, subject);
-        leftover !== undefined;
-        leftover = await stream.next(leftover.seq, subject)
+        let leftoverFiller = await stream.next(0, subject);
+        leftoverFiller !== undefined;
+        leftoverFiller = await stream.next(leftoverFiller.seq, subject)
       )
-        await stream.remove(leftover.seq);
+        await stream.remove(leftoverFiller.seq);
       if (data.length <= fillerMessageBytes.min) throw error;
       data = data.subarray(0, data.length >> 2);
     }
@@ -118,7 +118,7 @@ export const writeFiller = async (
  * Visits all messages before the end of the filler. A stale replica may end early but never skips a message, so the
  * walk throws unless it reaches that end.
  */
-export const visitBeforeFillerEnd = async (
+export const visitMessagesInOldFiles = async (
   stream: Stream,
   { endSeq }: Filler,
   visit: (message: StoredMessage) => Promise<unknown>,

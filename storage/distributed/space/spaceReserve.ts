@@ -13,7 +13,7 @@ import { getBallast } from './ballast.ts';
  * Between two measurements, a writer may use only this fraction of the free space, because others write to the stream
  * too.
  */
-const allowanceFraction = 1 / 8;
+const freeSpaceFractionPerWriter = 1 / 8;
 /** The estimated size per message of the subject, the headers and the server's framing. */
 const overheadBytes = 250;
 const measureIntervalMs = { limited: 1_000, unlimited: 30_000 };
@@ -66,7 +66,7 @@ export class SpaceReserve {
   #fits(bytes: number): boolean {
     const freeBytes = this.#freeBytes ?? 0;
     // A single write may use all of the free space, or a large record could never be admitted.
-    const allowedBytes = this.#admittedBytes === 0 ? freeBytes : freeBytes * allowanceFraction;
+    const allowedBytes = this.#admittedBytes === 0 ? freeBytes : freeBytes * freeSpaceFractionPerWriter;
     return this.#admittedBytes + bytes <= allowedBytes;
   }
 

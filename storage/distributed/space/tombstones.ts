@@ -7,9 +7,9 @@
  * server delete the older files, with the tombstones and all that they hide.
  */
 import { type Broker, BrokerError, type StoredMessage, type Stream } from '../../broker.ts';
-import { splitWithToken } from '../../tokens.ts';
+import { splitKeepingTokenIntact } from '../../tokens.ts';
 import { removeAll } from '../readAll.ts';
-import { type Filler, fetchCapacityBytes, visitBeforeFillerEnd } from './secureErasure.ts';
+import { type Filler, fetchCapacityBytes, visitMessagesInOldFiles } from './secureErasure.ts';
 
 /** This header marks a tombstone, so that a scan can count tombstones without reading message bodies. */
 export const tombstoneHeader = 'Isochron-Deleted';
@@ -20,7 +20,7 @@ export const tombstoneHeaders = { [tombstoneHeader]: 'true' };
  * began.
  */
 export const isObsoleteTombstone = ({ subject, data, seq }: StoredMessage, { firstSeq }: Filler): boolean =>
-  data.length === 0 && splitWithToken(subject).at(-2) === 'of' && seq < firstSeq;
+  data.length === 0 && splitKeepingTokenIntact(subject).at(-2) === 'of' && seq < firstSeq;
 
 /**
  * Ends a compaction by deleting the tombstones, after checking that every live message has been copied to a new file.
@@ -32,7 +32,7 @@ export const dropTombstones = async (
   filler: Filler,
   copies: readonly number[] = [],
 ): Promise<void> => {
-  await visitBeforeFillerEnd(stream, filler, async (message) => {
+  await visitMessagesInOldFiles(stream, filler, async (message) => {
     if (!fencesSubjects || !isObsoleteTombstone(message, filler))
       throw new BrokerError('unavailable', 'the compaction has not moved all older messages');
   });
@@ -87,8 +87,8 @@ export class TombstoneCounter {
 
   async #computeThreshold(): Promise<number> {
     const { messages } = await this.#stream.state();
-    const affordableCount =
+    const tombstonesMax =
       ((await fetchCapacityBytes(this.#broker, this.#stream)) * tombstoneFractionMax) / tombstoneBytes;
-    return Math.min(Math.max(tombstonesMin, messages - this.#count), affordableCount);
+    return Math.min(Math.max(tombstonesMin, messages - this.#count), tombstonesMax);
   }
 }

@@ -6,13 +6,13 @@ import { handlers } from '../../../actors/delivery/service.ts';
 import { restoreDeliveries } from '../../../actors/delivery/storage/backups.ts';
 import { readDeliveryEvents } from '../../../cluster/delivery/events.ts';
 import { fromBase64, toBase64, toHex, utf8 } from '../../../protocol/bytes.ts';
-import { createAgreer } from '../../../protocol/crypto.ts';
+import { createKeyAgreement } from '../../../protocol/crypto.ts';
 import { openCurve } from '../../../protocol/delivery/curve.ts';
-import { approvalBytes } from '../../../protocol/delivery/seal.ts';
+import { approvalSigningInput } from '../../../protocol/delivery/seal.ts';
 import { generateNkey } from '../../../protocol/identity/identity.ts';
 import { nkeySigner } from '../../../protocol/nkeys.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
-import { validatorIn } from '../../support/delivery/deliveryDisk.ts';
+import { createDiskValidator } from '../../support/delivery/deliveryDisk.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const random = createRandom();
@@ -20,7 +20,7 @@ const newKey = () => openCurve().publicKey(random.bytes(32));
 
 /** A validator whose administrator can be changed. */
 const site = () => {
-  const one = validatorIn(temporaryDirectory());
+  const one = createDiskValidator(temporaryDirectory());
   const { facts } = one.world;
   const newAdmin = () => generateNkey((length) => random.bytes(length));
   let [admin, generation] = [newAdmin(), 0];
@@ -35,7 +35,7 @@ const site = () => {
   const sign = async (name: string, key: Uint8Array, replace = false) => {
     const desk = await one.desk();
     const { client } = await handlers['delivery.list'](desk, { client_id: name });
-    const signed = approvalBytes('lab', name, key, fromBase64(client?.public_key ?? ''), fromBase64(client!.challenge));
+    const signed = approvalSigningInput('lab', name, key, fromBase64(client?.public_key ?? ''), fromBase64(client!.challenge));
     const approval = { signature: toBase64(nkeySigner(admin.seed).sign(signed)) };
     return registerClient(desk, { client_id: name, public_key: toBase64(key), approval, replace, by: 'ada' });
   };
@@ -73,7 +73,7 @@ test('the disk key is rotated when a validator leaves, and older backups can sti
   const { daily, desk, kexSecret, secretOf, shareAsBefore, sign, tables } = site();
   for (const name of ['alice', 'bob']) await sign(name, newKey());
   const id = await shareAsBefore('secret');
-  const [own, other] = [kexSecret, random.bytes(32)].map((secret) => ({ kexKey: createAgreer(secret).publicKey }));
+  const [own, other] = [kexSecret, random.bytes(32)].map((secret) => ({ kexKey: createKeyAgreement(secret).publicKey }));
   await (await desk()).keys.shareDiskKey([own!, other!]);
   const backup = await daily();
   const { keys, records } = await desk();
@@ -129,12 +129,12 @@ test('the audit log survives a restore, and its oldest events are trimmed at the
 });
 
 test('a validator with a new kex.key decrypts its data with the old one and re-encrypts it', async () => {
-  const before = validatorIn(temporaryDirectory());
+  const before = createDiskValidator(temporaryDirectory());
   for (const name of ['alice', 'bob']) await before.keep(name);
   const id = await before.shareAsBefore('secret');
   const { shareUnderDiskKey } = (await before.desk()).records.list({ backupId: id }, 1)[0]!;
   before.tables.close();
-  const after = validatorIn(before.dir, undefined, before.store);
+  const after = createDiskValidator(before.dir, undefined, before.store);
   await expect(after.desk()).rejects.toMatchObject({ code: 'KEY_MISMATCH' });
   await after.world.backups!.write('former-20260101T000000Z.key', pieces(toHex(before.kexSecret)));
   expect(await after.secretOf(id)).toBe('secret');

@@ -20,8 +20,8 @@ import { findFreePorts } from '../../../cluster/host/servers/ports.ts';
 import { fromBase64, toBase64 } from '../../../protocol/bytes.ts';
 import { openCurve } from '../../../protocol/delivery/curve.ts';
 import type { Share } from '../../../protocol/delivery/limits.ts';
-import { grpcHealth, grpcHealthDescriptor, grpcHealthService } from '../../../protocol/delivery/proto.ts';
-import { requestBytes, type SignedKind } from '../../../protocol/delivery/seal.ts';
+import { grpcServingStatus, grpcHealthDescriptor, grpcHealthService } from '../../../protocol/delivery/proto.ts';
+import { requestSigningInput, type SignedRequestKind } from '../../../protocol/delivery/seal.ts';
 import { combineShares } from '../../../protocol/delivery/share.ts';
 import type { IsochronError } from '../../../protocol/errors.ts';
 import { nkeyOf } from '../../../protocol/identity/identity.ts';
@@ -85,9 +85,9 @@ afterAll(async () => {
 const keyOf = (name: string): DeliveryKey => keys.get(name)!;
 
 /** Builds the signed fields of a request, optionally with one field changed. */
-const signed = (key: DeliveryKey, kind: SignedKind, about: readonly (string | Uint8Array)[], change = {}) => {
+const signed = (key: DeliveryKey, kind: SignedRequestKind, about: readonly (string | Uint8Array)[], change = {}) => {
   const fields = { client_id: key.clientId, nonce: toBase64(random.bytes(16)), timestamp: Date.now(), ...change };
-  return { ...fields, signature: toBase64(curve.sign(key.secret, requestBytes(key.cluster, kind, fields, about))) };
+  return { ...fields, signature: toBase64(curve.sign(key.secret, requestSigningInput(key.cluster, kind, fields, about))) };
 };
 const requestOf = (key: DeliveryKey, backup: string, change = {}) => {
   const publicKey = curve.publicKey(key.secret);
@@ -241,12 +241,12 @@ test('the HTTP and gRPC health checks report a draining server', async () => {
   const { Watch } = health;
   const watching = grpc.makeServerStreamRequest(Watch!.path, requestSerialize, responseDeserialize, { service: '' });
   watching.on('data', ({ status }) => watched.push(status)).on('error', () => undefined);
-  expect(await checkHealth()).toEqual([200, grpcHealth.SERVING]);
+  expect(await checkHealth()).toEqual([200, grpcServingStatus.SERVING]);
   await cli.call('--dir', dir, 'send', 'validator-1/deliveries', 'operator.drain');
-  expect(await checkHealth()).toEqual([503, grpcHealth.NOT_SERVING]);
+  expect(await checkHealth()).toEqual([503, grpcServingStatus.NOT_SERVING]);
   await cli.call('--dir', dir, 'send', 'validator-1/deliveries', 'operator.resume');
-  expect(await checkHealth()).toEqual([200, grpcHealth.SERVING]);
-  expect(watched).toEqual([grpcHealth.SERVING, grpcHealth.NOT_SERVING, grpcHealth.SERVING]);
+  expect(await checkHealth()).toEqual([200, grpcServingStatus.SERVING]);
+  expect(watched).toEqual([grpcServingStatus.SERVING, grpcServingStatus.NOT_SERVING, grpcServingStatus.SERVING]);
   watching.cancel();
   grpc.close();
 });

@@ -14,7 +14,7 @@ import type { DeliveryTransport } from '../../../client/delivery/transport.ts';
 import { toBase64, toHex, utf8 } from '../../../protocol/bytes.ts';
 import { openCurve } from '../../../protocol/delivery/curve.ts';
 import { type Share, ShareError, secretBytesMax } from '../../../protocol/delivery/limits.ts';
-import { requestBytes } from '../../../protocol/delivery/seal.ts';
+import { requestSigningInput } from '../../../protocol/delivery/seal.ts';
 import { combineShares } from '../../../protocol/delivery/share.ts';
 import type { ShareReply, ShareRequest } from '../../../protocol/delivery/verbs.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
@@ -227,7 +227,7 @@ test("correcting the server's clock rejects no valid request and accepts no repl
     const signers = new RequestVerifier({ cluster: 'sim', curve, clock, findClient: () => client });
     const check = (timestamp: number, nonce = String(timestamp)) => {
       const fields = { client_id: 'alice', nonce, timestamp };
-      const signature = toBase64(curve.sign(secret, requestBytes('sim', 'request', fields, [])));
+      const signature = toBase64(curve.sign(secret, requestSigningInput('sim', 'request', fields, [])));
       return () => signers.authenticate('request', { ...fields, signature }, []);
     };
     elapsed += 10_000;

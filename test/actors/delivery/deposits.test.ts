@@ -10,7 +10,7 @@ import { secretBytesMax } from '../../../protocol/delivery/limits.ts';
 import { nkeySigner } from '../../../protocol/nkeys.ts';
 import type { VerbRequest } from '../../../protocol/verbs.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
-import { validatorIn } from '../../support/delivery/deliveryDisk.ts';
+import { createDiskValidator } from '../../support/delivery/deliveryDisk.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const random = createRandom();
@@ -18,7 +18,7 @@ type Deposit = VerbRequest<'delivery.deposit'>;
 
 /** A validator with holders, and an administrator whose parts can be modified in transit. */
 const start = async (holders: number) => {
-  const validator = validatorIn(temporaryDirectory());
+  const validator = createDiskValidator(temporaryDirectory());
   const names = Array.from({ length: holders }, (_, at) => `holder-${at}`);
   for (const name of names) await validator.approve(name, openCurve().publicKey(random.bytes(32)));
   const desk = await validator.desk();

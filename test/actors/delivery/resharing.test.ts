@@ -21,7 +21,7 @@ import {
   splitShare,
   verifyShareValue,
 } from '../../../protocol/delivery/reshare.ts';
-import { requestBytes, sealShare } from '../../../protocol/delivery/seal.ts';
+import { requestSigningInput, sealShare } from '../../../protocol/delivery/seal.ts';
 import {
   combineShares,
   readShare,
@@ -34,7 +34,7 @@ import { signDocument } from '../../../protocol/delivery/signed.ts';
 import type { Contribution, ContributionReply } from '../../../protocol/delivery/verbs.ts';
 import { nkeySigner } from '../../../protocol/nkeys.ts';
 import { DeliveryCluster } from '../../support/delivery/deliveries.ts';
-import { validatorIn } from '../../support/delivery/deliveryDisk.ts';
+import { createDiskValidator } from '../../support/delivery/deliveryDisk.ts';
 import { wrongClock } from '../../support/faults/clocks.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
@@ -150,7 +150,7 @@ test('a holder takes no system key from forged parts, and is warned about an uns
 });
 
 test('a former administrator cannot sign a holder set after a handover', async () => {
-  const { admin, desk, proof } = validatorIn(temporaryDirectory());
+  const { admin, desk, proof } = createDiskValidator(temporaryDirectory());
   const { approvals, world } = await desk();
   const document = {
     cluster: 'lab',
@@ -240,7 +240,7 @@ test("a contribution that does not match the holder's share is rejected and repo
     timestamp,
   }: Contribution): Promise<ContributionReply> => {
     const about = [reshare_id, points, ...parts.map((part) => fromBase64(part))];
-    const bytes = requestBytes('sim', 'contribute', { client_id, nonce, timestamp }, about);
+    const bytes = requestSigningInput('sim', 'contribute', { client_id, nonce, timestamp }, about);
     const signature = toBase64(openCurve().sign(carol.secret, bytes));
     const message = { client_id, nonce, timestamp, signature, reshare_id, points: toBase64(points), parts };
     return transport.contribute!(message, { timeoutMs: 1_000 });

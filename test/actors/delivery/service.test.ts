@@ -6,9 +6,9 @@ import { expect, test } from 'vitest';
 import { handlers, runMaintenance } from '../../../actors/delivery/service.ts';
 import { publicKeyFromLine } from '../../../client/delivery/key.ts';
 import { utf8 } from '../../../protocol/bytes.ts';
-import { deliveryVerbs } from '../../../protocol/delivery/verbs.ts';
+import { deliveryMethods } from '../../../protocol/delivery/verbs.ts';
 import { createCli } from '../../support/cli.ts';
-import { validatorIn } from '../../support/delivery/deliveryDisk.ts';
+import { createDiskValidator } from '../../support/delivery/deliveryDisk.ts';
 import { serve } from '../../support/delivery/deliveryPorts.ts';
 import { serveMaliciously } from '../../support/delivery/maliciousServer.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -19,11 +19,11 @@ type Person = (typeof people)[number];
 
 /** A server with its own disk and port, and a CLI for each holder that runs in the holder's own folder. */
 const start = async () => {
-  const validator = validatorIn(temporaryDirectory());
+  const validator = createDiskValidator(temporaryDirectory());
   const desk = await validator.desk();
   const { rest } = await serve(async (verb, message) => {
     const name = verb as keyof typeof handlers;
-    return handlers[name](desk, deliveryVerbs[name].request.parse(message) as never);
+    return handlers[name](desk, deliveryMethods[name].request.parse(message) as never);
   });
   const cli = createCli();
   const fileOf = (person: Person, name: string): string => join(cli.root, person, name);

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { RequestVerifier, requestsPerWindowMax } from '../../../actors/delivery/signers.ts';
 import { toBase64 } from '../../../protocol/bytes.ts';
 import { openCurve } from '../../../protocol/delivery/curve.ts';
-import { requestBytes } from '../../../protocol/delivery/seal.ts';
+import { requestSigningInput } from '../../../protocol/delivery/seal.ts';
 import { signAdminProof } from '../../../protocol/membership/sign.ts';
 import { encodeNkeyPublic } from '../../../protocol/nkeys.ts';
 import { nowMs, ns, proofFields, stranger, system } from '../../support/cluster/membership.ts';
@@ -19,7 +19,7 @@ describe('requests', () => {
   }));
   const sign = ({ client_id = 'alice', signer = 'alice', cluster = 'lab', nonce = 'n', timestamp = 100_000 } = {}) => {
     const fields = { client_id, nonce, timestamp };
-    const signature = curve.sign(secretKeyOf(signer), requestBytes(cluster, 'status', fields, ['id']));
+    const signature = curve.sign(secretKeyOf(signer), requestSigningInput(cluster, 'status', fields, ['id']));
     return { ...fields, signature: toBase64(signature) };
   };
   const startVerifier = (startMs = 0, usedCurve = curve) => {

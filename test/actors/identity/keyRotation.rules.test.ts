@@ -1,7 +1,7 @@
 /** Tests who may obtain a device's keys, how a device verifies them, and when they are erased. */
 
 import { describe, expect, test } from 'vitest';
-import { resyncFact } from '../../../actors/facts.ts';
+import { isResyncForcedFact } from '../../../actors/facts.ts';
 import { deriveDeviceKeys } from '../../../actors/identity/deviceKeys.ts';
 import { findEnrolled } from '../../../actors/identity/enrolled.ts';
 import { linkSecret } from '../../../actors/identity/fleet.ts';
@@ -15,7 +15,7 @@ import { toBase64, toHex } from '../../../protocol/bytes.ts';
 import { x25519Public } from '../../../protocol/crypto.ts';
 import { DecryptionError } from '../../../protocol/cryptoTypes.ts';
 import { sealKeys } from '../../../protocol/identity/seal.ts';
-import { memberNamed, withoutMember, withUpdatedMember } from '../../../protocol/membership/successor.ts';
+import { getMemberByName, withoutMember, withUpdatedMember } from '../../../protocol/membership/successor.ts';
 import type { Verb } from '../../../protocol/verbs.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 import { filled, firstSnapshot, macOf, startMs, TestNode } from '../../support/cluster/testNode.ts';
@@ -38,7 +38,7 @@ describe.each(['keys.get', 'keys.derive', 'keys.agree', 'keys.confirm'] as const
   });
 
   test('is denied to a device that was removed or became a client', async () => {
-    const client = { ...memberNamed(firstSnapshot, 'device-1'), role: 'client' } as const;
+    const client = { ...getMemberByName(firstSnapshot, 'device-1'), role: 'client' } as const;
     for (const change of [withoutMember(firstSnapshot, 'device-1'), withUpdatedMember(firstSnapshot, client)]) {
       const node = new TestNode();
       node.setMembers(change);
@@ -97,7 +97,7 @@ test.each<Verb>(['keys.derive', 'keys.agree'])(
 
 test('the link secret changes when a member gets a new key', () => {
   const { world } = new TestNode();
-  const device = memberNamed(firstSnapshot, 'device-1');
+  const device = getMemberByName(firstSnapshot, 'device-1');
   expect(linkSecret(world, device)).not.toEqual(linkSecret(world, { ...device, kexKey: x25519Public(filled(32, 1)) }));
 });
 
@@ -108,7 +108,7 @@ test.each(['epoch', 'digest', 'featureKey', 'sessionKey'] as const)(
     const reply = await load().request('device-1', 'keys.derive', wanted);
     const wrongKeys = { ...unsealOwnKeys(device.world, reply.sealed), [field]: filled(32, 0) };
     const sealed = toBase64(
-      sealKeys(memberNamed(firstSnapshot, 'device-1').kexKey, wrongKeys, (length) => filled(length, 1)),
+      sealKeys(getMemberByName(firstSnapshot, 'device-1').kexKey, wrongKeys, (length) => filled(length, 1)),
     );
     const changes = {
       epoch: { epoch: 11 },
@@ -169,7 +169,7 @@ describe('erasure', () => {
   test('removes all keys after a holdover, but retains the derivation counter', () => {
     const { node, received, remaining } = withKeys();
     const actor = load(node);
-    expect(actor.eventForFact(resyncFact, true)).toEqual({ type: 'resync.forced' });
+    expect(actor.eventForFact(isResyncForcedFact, true)).toEqual({ type: 'resync.forced' });
     actor.effects.clearKeys(undefined);
     expect(remaining()).toEqual({ inMemory: 0, onDisk: 0 });
     const reloaded = new Keyring(node.store);
@@ -184,7 +184,7 @@ describe('erasure', () => {
     const node = new TestNode();
     const machine = drive(resyncMachine, node.load(resync).snapshot.context);
     machine.send({ type: 'time.lost', epochs });
-    expect(node.load(resync, { value: machine.state() }).published(resyncFact)).toBe(isForced);
+    expect(node.load(resync, { value: machine.state() }).published(isResyncForcedFact)).toBe(isForced);
   });
 });
 

@@ -1,6 +1,6 @@
 /** Epoch keys in a simulated cluster: pseudonyms, key material and rotation. */
 import { expect, test } from 'vitest';
-import { clockFact, resyncFact } from '../../../actors/facts.ts';
+import { clockFact, isResyncForcedFact } from '../../../actors/facts.ts';
 import { enrol } from '../../../actors/identity/enrolled.ts';
 import { type KeyMaterial, keyring, storedEpochs } from '../../../actors/identity/keyring.ts';
 import { testChannel } from '../../../actors/radio/links.ts';
@@ -229,7 +229,7 @@ test('a forced resync clears all keys, and new keys in the same epoch use the ne
   const clock = facts.get(clockFact);
   if (clock === undefined) throw new Error('no clock');
   facts.state(clockFact, { ...clock, synchronized: false });
-  facts.state(resyncFact, true);
+  facts.state(isResyncForcedFact, true);
   await cluster.clock.advance(1);
   expect(keysOf(cluster, 'validator-2', epoch, before.pseudonym)).toBeUndefined();
   expect(await ask(cluster, 'device-1', 'validator-2', 'keys.get', { deviceMac, epoch })).toBe('NOT_SYNCHRONIZED');

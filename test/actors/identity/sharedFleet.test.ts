@@ -8,7 +8,7 @@ import { fromBase64, fromHex, toBase64, toHex } from '../../../protocol/bytes.ts
 import { createSigner, x25519Agree, x25519Public } from '../../../protocol/crypto.ts';
 import { inverseSecret } from '../../../protocol/identity/inverseSecret.ts';
 import type { KeyMaterialReply } from '../../../protocol/identity/verbs.ts';
-import { decodeMat } from '../../../protocol/tokens/mats.ts';
+import { decodeToken } from '../../../protocol/tokens/mats.ts';
 import { signMessage } from '../../../protocol/wire.ts';
 import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
@@ -118,7 +118,7 @@ test('a validator with a new disk accepts tokens signed with the previous key as
   store.put('mat.groupKeys', { ...known, before });
   await restart(cluster, 'validator-1', false);
   await restart(cluster, 'validator-2');
-  const fields = decodeMat(fromBase64(token));
+  const fields = decodeToken(fromBase64(token));
   if (fields === undefined) throw new Error('no token');
   const issuedAtMs = cluster.clock.now();
   const epoch = cluster.epochNow('validator-1');

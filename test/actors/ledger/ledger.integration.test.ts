@@ -6,13 +6,13 @@ import { askVerb } from '../../../bus/requester.ts';
 import type { LedgerStatus } from '../../../protocol/ledger/verbs.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { connectAsOperator, createCli } from '../../support/cli.ts';
-import { killOften } from '../../support/cluster/ledgerKills.ts';
+import { killRepeatedly } from '../../support/cluster/ledgerKills.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { until } from '../../support/until.ts';
 
 it('a node that is killed while catching up has no gap or wrong block, and finishes the sync', async () => {
   const random = createSeededRandom(1);
-  const { finished } = await killOften(temporaryDirectory(), 4, () => random.fraction());
+  const { finished } = await killRepeatedly(temporaryDirectory(), 4, () => random.fraction());
   expect(finished).toBeGreaterThan(0);
 });
 

@@ -1,7 +1,7 @@
 /** The locking rule of the ledger's rounds, against a malicious leader and a malicious voter. */
 import { expect, test } from 'vitest';
 import { Proposer } from '../../../actors/ledger/rounds.ts';
-import { applyAnnounced } from '../../../actors/ledger/sync/apply.ts';
+import { applyAnnouncedBlock } from '../../../actors/ledger/sync/apply.ts';
 import { createContext } from '../../../actors/ledger/sync/context.ts';
 import { Voter } from '../../../actors/ledger/voter.ts';
 import { toHex, utf8 } from '../../../protocol/bytes.ts';
@@ -66,7 +66,7 @@ const validatorOf = (signer: Signer, acceptable: Set<string>) => {
   ];
   const proven = { header: first.header, proof: { kind: 'double', prepared, committed } } as const;
   context.sets.learn(chain, { proven, set: sets[1] });
-  applyAnnounced(context, { block: encodeBlock(first), proof: encodeProven(proven) });
+  applyAnnouncedBlock(context, { block: encodeBlock(first), proof: encodeProven(proven) });
   const voter = new Voter({
     chain,
     store,
@@ -75,7 +75,7 @@ const validatorOf = (signer: Signer, acceptable: Set<string>) => {
     sign: signer.sign,
     isLeader: () => true,
     validate: ({ payload }) => (acceptable.has(Buffer.from(payload).toString()) ? undefined : 'unacceptable'),
-    applyDecided: (decided) => applyAnnounced(context, decided),
+    applyDecided: (decided) => applyAnnouncedBlock(context, decided),
     onFellBehind: () => {},
   });
   voter.isVoting = true;

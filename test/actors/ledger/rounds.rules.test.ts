@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { Proposer } from '../../../actors/ledger/rounds.ts';
-import { applyAnnounced } from '../../../actors/ledger/sync/apply.ts';
+import { applyAnnouncedBlock } from '../../../actors/ledger/sync/apply.ts';
 import { createContext, dropLedger } from '../../../actors/ledger/sync/context.ts';
 import { Voter } from '../../../actors/ledger/voter.ts';
 import { createSigner, sha256 } from '../../../protocol/crypto.ts';
@@ -67,7 +67,7 @@ const createVoter = (index = 0, node = new TestNode()) => {
     sign: signers[index]!.sign,
     isLeader: (from) => from === 'leader',
     validate: () => undefined,
-    applyDecided: (decided) => applyAnnounced(context, decided),
+    applyDecided: (decided) => applyAnnouncedBlock(context, decided),
     onFellBehind: () => {},
   });
   voter.isVoting = true;

@@ -10,7 +10,7 @@ import {
   tryResume,
 } from '../../../actors/membership/duplicateNodes.ts';
 import type { Bus } from '../../../bus/bus.ts';
-import { memberNamed, withUpdatedMember } from '../../../protocol/membership/successor.ts';
+import { getMemberByName, withUpdatedMember } from '../../../protocol/membership/successor.ts';
 import type { DuplicateMachine } from '../../../protocol/membership/verbs.ts';
 import { firstSnapshot, material, nextMembership, TestNode } from '../../support/cluster/testNode.ts';
 import { settled } from '../../support/cluster/tokens.ts';
@@ -63,7 +63,7 @@ test.each<[Partial<DuplicateMachine>, boolean]>([
 
 test('a machine whose key was replaced yields to a later one', () => {
   const { world, stopsAfter } = createDevice();
-  const rekeyed = { ...memberNamed(firstSnapshot, 'device-1'), peerId: material.admin.publicKey };
+  const rekeyed = { ...getMemberByName(firstSnapshot, 'device-1'), peerId: material.admin.publicKey };
   adoptSnapshot(world, nextMembership(withUpdatedMember(firstSnapshot, rekeyed)), 'admin');
   expect(stopsAfter(validators, { ...rival, upMs: 0, start: '3' })).toBe(true);
 });

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { loadSnapshot } from '../../../actors/membership/currentSnapshot.ts';
 import { membership } from '../../../actors/membership/membership.ts';
-import { memberNamed, withRevokedMember, withUpdatedMember } from '../../../protocol/membership/successor.ts';
+import { getMemberByName, withRevokedMember, withUpdatedMember } from '../../../protocol/membership/successor.ts';
 import { firstSnapshot, identityOf, material, nextMembership, TestNode } from '../../support/cluster/testNode.ts';
 import { verdictOf } from '../../support/verdict.ts';
 
@@ -25,7 +25,7 @@ test.each([
 ])('a node checks whether it is still a member when its name is listed with %s key', async (_, peerId, isMember) => {
   const node = new TestNode('device-1');
   const envelope = nextMembership(
-    withUpdatedMember(firstSnapshot, { ...memberNamed(firstSnapshot, 'device-1'), peerId }),
+    withUpdatedMember(firstSnapshot, { ...getMemberByName(firstSnapshot, 'device-1'), peerId }),
   );
   await node.load(membership).request('operator', 'membership.push', { envelope });
   expect(node.events).toMatchObject([{ isMember }]);

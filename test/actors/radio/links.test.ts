@@ -1,6 +1,6 @@
 /** Keys that also depend on a measured radio channel, in a simulated cluster (docs/hardware.md). */
 import { expect, test } from 'vitest';
-import { configFact, featuresFact } from '../../../actors/facts.ts';
+import { configFact, channelMeasurementsFact } from '../../../actors/facts.ts';
 import { keyring } from '../../../actors/identity/keyring.ts';
 import type { KeyRotationContext } from '../../../machines/keyRotation.ts';
 import { fromHex, toHex } from '../../../protocol/bytes.ts';
@@ -9,9 +9,9 @@ import type { KeyMaterialReply } from '../../../protocol/identity/verbs.ts';
 import {
   agreementToJson,
   agreeReplySchema,
-  answerFromJson,
-  offerPlaces,
-  sketchBits,
+  replyFromJson,
+  createSubcarrierOffer,
+  createSketchMessage,
 } from '../../../protocol/radio/agreement.ts';
 import { LinkHistory } from '../../../protocol/radio/history.ts';
 import type { Verb } from '../../../protocol/verbs.ts';
@@ -141,13 +141,13 @@ const impersonateDevice = async (cluster: SimulatedCluster) => {
   if (!plan) throw new Error('no cluster');
   await cluster.clock.advance(3_000);
   const history = new LinkHistory('device');
-  cluster.facts('device-1').hear(featuresFact, (measured) => {
+  cluster.facts('device-1').hear(channelMeasurementsFact, (measured) => {
     const window = measured[toHex(validator.mac)];
     if (window !== undefined) history.add(window, plan.sampleCount);
   });
   await cluster.clock.advance(3_000);
   const epoch = cluster.epochNow('device-1');
-  const windows = history.unspent(epoch);
+  const windows = history.unusedWindows(epoch);
   const terms = { domain: 'sim', epoch, deviceMac: device.mac, validatorMac: validator.mac, planDigest: plan.digest };
   const linkSecret = x25519Agree(fromHex(device.kex.secret), fromHex(validator.kex.publicKey));
   const endWith = (fill: number) => ({
@@ -163,10 +163,10 @@ const impersonateDevice = async (cluster: SimulatedCluster) => {
     planDigest: toHex(plan.digest),
   });
   const agree = async (end: ReturnType<typeof endWith>) => {
-    const offer = offerPlaces(end);
+    const offer = createSubcarrierOffer(end);
     const first = { ...termsOf(end), ...agreementToJson(offer) };
-    const answer = answerFromJson(agreeReplySchema.parse(await ask(cluster, 'validator-2', 'keys.agree', first)));
-    const { sketch } = sketchBits(end, offer, answer, (length) => new Uint8Array(length));
+    const answer = replyFromJson(agreeReplySchema.parse(await ask(cluster, 'validator-2', 'keys.agree', first)));
+    const { sketch } = createSketchMessage(end, offer, answer, (length) => new Uint8Array(length));
     return { first, second: { ...termsOf(end), ...agreementToJson(sketch) } };
   };
   return { epoch, endWith, agree };
@@ -206,7 +206,7 @@ test('requesting the mask of a window again with other subcarriers reveals nothi
   const right = await agree(endWith(1));
   const end = endWith(2);
   const windows = end.windows.map((one) => ({ ...one, usable: one.usable.map((bit, at) => (at % 8 === 0 ? 0 : bit)) }));
-  const offer = offerPlaces({ ...end, windows });
+  const offer = createSubcarrierOffer({ ...end, windows });
   const asked = { ...right.first, nonce: toHex(end.terms.nonce), ...agreementToJson(offer) };
   expect(await ask(cluster, 'validator-2', 'keys.agree', asked)).toBe('WINDOW_UNKNOWN');
   expect(await ask(cluster, 'validator-2', 'keys.confirm', right.second)).toMatchObject({ channel: 'sampler' });

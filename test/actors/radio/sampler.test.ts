@@ -1,7 +1,7 @@
 /** The sampler on simulated nodes, with every radio fault injected at the device interface (docs/hardware.md). */
 // @module-tag slow
 import { describe, expect, test } from 'vitest';
-import { featuresFact } from '../../../actors/facts.ts';
+import { channelMeasurementsFact } from '../../../actors/facts.ts';
 import { defineSampler } from '../../../actors/radio/sampler.ts';
 import { estimateChannel } from '../../../actors/radio/window.ts';
 import { createChannel } from '../../../hardware/channel.ts';
@@ -31,8 +31,8 @@ const statusOf = (cluster: SimulatedCluster) => ask<HardwareStatus>(cluster, 'ha
 
 test('both ends of a link measure the same channel in the same window', async () => {
   const cluster = await startSimulatedCluster({ radio: () => 'sim:?seed=5&snr=40' }, settledMs);
-  const device = cluster.facts('device-1').get(featuresFact)?.[macOf(cluster, 'validator-2')];
-  const validator = cluster.facts('validator-2').get(featuresFact)?.[macOf(cluster, 'device-1')];
+  const device = cluster.facts('device-1').get(channelMeasurementsFact)?.[macOf(cluster, 'validator-2')];
+  const validator = cluster.facts('validator-2').get(channelMeasurementsFact)?.[macOf(cluster, 'device-1')];
   expect(device).toMatchObject({ receivers: 1, transmitters: 2, snrDb: 40 });
   expect(validator).toMatchObject({ receivers: 2, transmitters: 1, epoch: device?.epoch, window: device?.window });
   expect(device?.frames).toHaveLength(cluster.parameters.sampleCount);

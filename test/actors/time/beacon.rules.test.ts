@@ -1,7 +1,7 @@
 /** Tests that a leader's beacons never go back in sequence number, epoch or configuration. */
 
 import { expect, test } from 'vitest';
-import { ownBeaconFact } from '../../../actors/facts.ts';
+import { lastSentBeaconFact } from '../../../actors/facts.ts';
 import { beacon } from '../../../actors/time/beacon.ts';
 import { recordConfig } from '../../../actors/time/featureConfig.ts';
 import { toHex } from '../../../protocol/bytes.ts';
@@ -19,7 +19,7 @@ test.each([
   [3, 1],
 ])('after beacon 6 of round 2, a restarted actor begins round %i with number %i', (round, beaconSeq) => {
   const node = new TestNode('validator-3');
-  node.facts.state(ownBeaconFact, beaconOf());
+  node.facts.state(lastSentBeaconFact, beaconOf());
   expect(nextBeacon(node, termOf(round, 3))).toMatchObject({ beaconSeq });
 });
 

@@ -6,7 +6,7 @@ import { election, hasHigherPriority } from '../../../actors/time/election.ts';
 import { epoch } from '../../../actors/time/epoch.ts';
 import { knownTerm } from '../../../actors/time/terms.ts';
 import type { ElectionContext, PollResult } from '../../../machines/election.ts';
-import { memberNamed } from '../../../protocol/membership/successor.ts';
+import { getMemberByName } from '../../../protocol/membership/successor.ts';
 import { Members } from '../../../protocol/membership/types.ts';
 import { termOf } from '../../../protocol/messages.ts';
 import { type ElectionFactor, labParameters } from '../../../protocol/parameters.ts';
@@ -159,7 +159,7 @@ test('a poll without replies reports isolation, unless there is no other validat
   const node = new TestNode();
   const poll = () => settled(node, node.load(election).effects.pollValidators(following, signal));
   expect(await poll()).toMatchObject({ isIsolated: true });
-  node.setMembers({ members: [memberNamed(firstSnapshot, 'validator-2')] });
+  node.setMembers({ members: [getMemberByName(firstSnapshot, 'validator-2')] });
   expect(await poll()).toMatchObject({ isIsolated: false });
 });
 

@@ -1,6 +1,6 @@
 // @module-tag slow
 import { describe, expect, test } from 'vitest';
-import { clockFact, clusterNow, holdoverEpochsFact, resyncFact, timeRequestFact } from '../../../actors/facts.ts';
+import { clockFact, clusterNow, holdoverEpochsFact, isResyncForcedFact, timeRequestFact } from '../../../actors/facts.ts';
 import { epoch } from '../../../actors/time/epoch.ts';
 import { type AnyDefinition, anyDefinition, type EffectsOf } from '../../../runtime/core/definition/define.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
@@ -26,11 +26,11 @@ describe('a device in holdover', () => {
     const { cluster, heal, facts } = await cutOff((epochMs) => 5 * epochMs);
     expect(facts.get(clockFact)?.synchronized).toBe(false);
     expect(facts.get(holdoverEpochsFact)).toBe(5);
-    expect(facts.get(resyncFact)).toBe(false);
+    expect(facts.get(isResyncForcedFact)).toBe(false);
     expect(cluster.epochNow(nodeName)).toBe(cluster.epochNow('validator-3'));
 
     await cluster.clock.advance(2 * cluster.parameters.epochDurationMs);
-    expect(facts.get(resyncFact)).toBe(true);
+    expect(facts.get(isResyncForcedFact)).toBe(true);
     const asked = new Set<string>();
     cluster.listen(({ subject, to }) => void (subject.endsWith('.resync.request') && asked.add(to)));
     await cluster.clock.advance(30_000);
@@ -39,7 +39,7 @@ describe('a device in holdover', () => {
     heal();
     await cluster.clock.advance(cluster.parameters.beaconIntervalMs);
     expect(facts.get(clockFact)?.synchronized).toBe(true);
-    expect(facts.get(resyncFact)).toBe(false);
+    expect(facts.get(isResyncForcedFact)).toBe(false);
     expect(facts.get(timeRequestFact)).toBe(0);
   });
 
@@ -49,7 +49,7 @@ describe('a device in holdover', () => {
     cluster.network.partition([nodeName], validators);
     const asked: string[] = [];
     cluster.listen(({ from, subject, to }) => {
-      const isForced = cluster.facts(nodeName).get(resyncFact) === true;
+      const isForced = cluster.facts(nodeName).get(isResyncForcedFact) === true;
       if (isForced && from === nodeName && subject.endsWith('.resync.request') && asked.at(-1) !== to) asked.push(to);
     });
     await cluster.clock.advance(50_000);
@@ -62,7 +62,7 @@ describe('a device in holdover', () => {
     await cluster.clock.advance(4 * cluster.parameters.epochDurationMs);
     expect(await killed).toBe(true);
     expect(facts.get(holdoverEpochsFact)).toBe(7);
-    expect(facts.get(resyncFact)).toBe(true);
+    expect(facts.get(isResyncForcedFact)).toBe(true);
     expect(cluster.epochNow(nodeName)).toBe(cluster.epochNow('validator-3'));
   });
 });

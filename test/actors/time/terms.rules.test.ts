@@ -1,7 +1,7 @@
 /** Tests the persistence of terms and the exact limit on their growth. */
 
 import { expect, test } from 'vitest';
-import { checkClaimedTerm, claimTerm, knownTerm, mayClaimAfter, recordTerm } from '../../../actors/time/terms.ts';
+import { checkClaimedTerm, claimTerm, knownTerm, canClaimNextTerm, recordTerm } from '../../../actors/time/terms.ts';
 import { termOf } from '../../../protocol/messages.ts';
 import { labParameters } from '../../../protocol/parameters.ts';
 import { startMs, TestNode } from '../../support/cluster/testNode.ts';
@@ -33,7 +33,7 @@ test.each([
 
 test('a reported term must leave two rounds of credit', () => {
   const { world } = createNode();
-  expect([13, 14].map((round) => mayClaimAfter(world, termOf(round, 3)))).toEqual([true, false]);
+  expect([13, 14].map((round) => canClaimNextTerm(world, termOf(round, 3)))).toEqual([true, false]);
 });
 
 test.each([
@@ -58,7 +58,7 @@ test('the credit exceeds its cap only after a rejected leader, and never for rep
   expect(check(node, beyondCap)).toBe('implausible_term');
   node.clock.advanceSync(10 * roundMs);
   expect(check(node, beyondCap)).toBeUndefined();
-  expect(mayClaimAfter(node.world, termOf(beyondCap, 3))).toBe(false);
+  expect(canClaimNextTerm(node.world, termOf(beyondCap, 3))).toBe(false);
 });
 
 test('a follower with a full disk remembers a term and stores it later', () => {

@@ -3,11 +3,11 @@
 import { describe, expect, test } from 'vitest';
 import { clockFact, membersFact, revocationsStaleFact } from '../../../actors/facts.ts';
 import { gossip } from '../../../actors/tokens/gossip.ts';
-import { recordIssued } from '../../../actors/tokens/issuedTokens.ts';
+import { recordIssuedToken } from '../../../actors/tokens/issuedTokens.ts';
 import { mat } from '../../../actors/tokens/mat.ts';
 import { revocations } from '../../../actors/tokens/revocations.ts';
 import { toHex } from '../../../protocol/bytes.ts';
-import { memberNamed, withoutMember } from '../../../protocol/membership/successor.ts';
+import { getMemberByName, withoutMember } from '../../../protocol/membership/successor.ts';
 import { Members } from '../../../protocol/membership/types.ts';
 import type { Gossip, Revocation } from '../../../protocol/messages.ts';
 import { revocationsHash } from '../../../protocol/tokens/mats.ts';
@@ -161,7 +161,7 @@ test.each([{ device: 'device-1' }, { device: toHex(macOf('device-1')) }, { devic
       issuedAtMs: startMs,
       revoked: false,
     });
-    recordIssued(node.world, tokenOf(1, 1, 9));
+    recordIssuedToken(node.world, tokenOf(1, 1, 9));
     const listing = { tokens: [tokenOf(2, 1, 11), tokenOf(3, 2, 10)], last: 2, more: false, pseudonyms: [] };
     for (const name of ['validator-1', 'validator-3']) node.connect(name).answer('mat.list', () => listing);
     await requestRevocation(node, target);
@@ -180,7 +180,7 @@ test.each([
 test('only a sole validator skips the confirmation of its revocations', () => {
   const { eventForFact } = new TestNode().load(gossip);
   expect(eventForFact(membersFact, new Members(firstSnapshot))).toBeUndefined();
-  expect(eventForFact(membersFact, new Members({ members: [memberNamed(firstSnapshot, 'validator-2')] }))).toEqual({
+  expect(eventForFact(membersFact, new Members({ members: [getMemberByName(firstSnapshot, 'validator-2')] }))).toEqual({
     type: 'peers.none',
   });
 });

@@ -6,7 +6,7 @@ import type { NodeConfig } from '../../../actors/world.ts';
 import { fromHex } from '../../../protocol/bytes.ts';
 import { labParameters } from '../../../protocol/parameters.ts';
 import { revocationsMax } from '../../../protocol/tokens/mats.ts';
-import { type MatReply, tokensPerReplyMax } from '../../../protocol/tokens/verbs.ts';
+import { type TokenReply, tokensPerReplyMax } from '../../../protocol/tokens/verbs.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import { signMessage } from '../../../protocol/wire.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
@@ -126,7 +126,7 @@ describe('issued tokens', () => {
     const { mac } = cluster.member('device-1');
     const keys = { ...keysOf(cluster.epochNow(node), fill), deviceMac: mac };
     installKeys(keys, cluster.world(node));
-    return settled<MatReply>(cluster, cluster.connect('device-1').ask(node, 'mat.issue', claimOf(keys)));
+    return settled<TokenReply>(cluster, cluster.connect('device-1').ask(node, 'mat.issue', claimOf(keys)));
   };
 
   test('are listed by every validator until they expire, even after the issuer has died', async () => {

@@ -14,7 +14,7 @@ import {
   readNkey,
 } from '../../../cluster/files/clusterFiles.ts';
 import { type CreatedCluster, makeCluster } from '../../../cluster/files/makeCluster.ts';
-import { membershipDrafts, updatedServerFile } from '../../../cluster/files/membershipFiles.ts';
+import { prepareMembershipFiles, updatedServerFile } from '../../../cluster/files/membershipFiles.ts';
 import { redealCluster, signNextMembership } from '../../../cluster/files/nextMembership.ts';
 import { nodePaths, readNodeFiles } from '../../../cluster/files/nodeFiles.ts';
 import { loadCluster } from '../../../cluster/files/readCluster.ts';
@@ -41,9 +41,9 @@ const nats = { url: 'nats://127.0.0.1:4999', websocketPort: 5999 };
 const redeal = async (dir: string, threshold?: number, nowMs = clock.now()) => {
   const files = readClusterFiles(dir);
   const present = readClusterMembership(files);
-  const { next, redealt } = await redealCluster({ files, present, nowMs, threshold }, random);
+  const { next, result: redealt } = await redealCluster({ files, present, nowMs, threshold }, random);
   const { drafts, envelope, routeSecret, snapshot } = next;
-  writeFilesAtomic(files.dir, [...drafts, ...membershipDrafts(files.dir, snapshot, envelope, drafts, routeSecret)]);
+  writeFilesAtomic(files.dir, [...drafts, ...prepareMembershipFiles(files.dir, snapshot, envelope, drafts, routeSecret)]);
   return redealt;
 };
 const shareIn = async (dir: string, node: string) =>
@@ -110,7 +110,7 @@ describe('mat redeal', () => {
     const admin = readNkey(clusterPaths(made.dir).key('admin'));
     const change = withoutMember(present.snapshot, 'validator-3');
     const { envelope, snapshot } = signNextMembership({ files, present, admin, nowMs: clock.now() }, change);
-    writeFilesAtomic(files.dir, membershipDrafts(files.dir, snapshot, envelope));
+    writeFilesAtomic(files.dir, prepareMembershipFiles(files.dir, snapshot, envelope));
     const check = async () =>
       (await directoryChecks(made.dir, undefined, clock)).find(({ name }) => name === 'validator-3');
     expect(await check()).toMatchObject({

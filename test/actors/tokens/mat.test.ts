@@ -3,10 +3,10 @@ import { describe, expect, test, vi } from 'vitest';
 import { keyring } from '../../../actors/identity/keyring.ts';
 import { fromBase64, fromHex, toHex } from '../../../protocol/bytes.ts';
 import { x25519Agree } from '../../../protocol/crypto.ts';
-import { matProof } from '../../../protocol/identity/featureKeys.ts';
+import { computeTokenRequestProof } from '../../../protocol/identity/featureKeys.ts';
 import { openKeys } from '../../../protocol/identity/seal.ts';
 import type { KeyMaterialReply } from '../../../protocol/identity/verbs.ts';
-import type { MatReply } from '../../../protocol/tokens/verbs.ts';
+import type { TokenReply } from '../../../protocol/tokens/verbs.ts';
 import type { AnyDefinition } from '../../../runtime/core/definition/define.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
 import type { SimulatedCluster } from '../../../simulation/cluster.ts';
@@ -30,8 +30,8 @@ const shared = (validators = 2): Promise<SimulatedCluster> => {
   return cluster;
 };
 
-const askAsDevice = (cluster: SimulatedCluster, claim: object, node: string = first): Promise<MatReply> =>
-  settled<MatReply>(cluster, cluster.connect(device).ask(node, 'mat.issue', claim));
+const askAsDevice = (cluster: SimulatedCluster, claim: object, node: string = first): Promise<TokenReply> =>
+  settled<TokenReply>(cluster, cluster.connect(device).ask(node, 'mat.issue', claim));
 /** Derives keys with a validator, and returns the device's token request for them. */
 const derivedWith = async (cluster: SimulatedCluster, validator: string) => {
   const { mac, kex } = cluster.member(device);
@@ -47,7 +47,7 @@ const derivedWith = async (cluster: SimulatedCluster, validator: string) => {
     agree: (key: Uint8Array) => x25519Agree(fromHex(kex.secret), key),
   };
   const { featureKey } = openKeys(fromBase64(sealed), opener);
-  const proof = toHex(matProof(featureKey, epoch, fromHex(pseudonym)));
+  const proof = toHex(computeTokenRequestProof(featureKey, epoch, fromHex(pseudonym)));
   return { devicePseudonym: pseudonym, epoch, proof };
 };
 const exclusions = (cluster: SimulatedCluster, node: string) =>
@@ -250,7 +250,7 @@ describe('validators with threshold signing', () => {
     const asked = Array.from({ length: 8 }, (_, n) =>
       cluster.ask(first, 'mat.grant', { devicePseudonym: n.toString(16).padStart(24, '0'), epoch }),
     );
-    const replies = await settled<readonly MatReply[]>(cluster, Promise.all(asked));
+    const replies = await settled<readonly TokenReply[]>(cluster, Promise.all(asked));
     expect(new Set(replies.map(({ mat }) => mat.devicePseudonym)).size).toBe(8);
     expect(fromBase64(replies[0]?.token ?? '').length).toBeGreaterThan(64);
   });

@@ -6,7 +6,7 @@ import { mat } from '../../../actors/tokens/mat.ts';
 import { verifyToken } from '../../../actors/tokens/verify.ts';
 import { fromBase64, toHex } from '../../../protocol/bytes.ts';
 import { cutoffId, Revocations } from '../../../protocol/tokens/mats.ts';
-import type { MatReply } from '../../../protocol/tokens/verbs.ts';
+import type { TokenReply } from '../../../protocol/tokens/verbs.ts';
 import { localApiOf } from '../../../simulation/invariants/keys.ts';
 import { treeOf } from '../../support/cluster/clusterViews.ts';
 import { requestRevocation } from '../../support/cluster/revocation.ts';
@@ -18,7 +18,7 @@ const emptyList = { tokens: [], last: 0, more: false };
 const grant = (node: TestNode, devicePseudonym: string) =>
   node.start(mat).request('operator', 'mat.grant', { devicePseudonym, epoch: 10 });
 const revoke = (node: TestNode) => requestRevocation(node, { device: 'device-1' });
-const verify = (node: TestNode, { token }: MatReply) => verifyToken(node.world, fromBase64(token));
+const verify = (node: TestNode, { token }: TokenReply) => verifyToken(node.world, fromBase64(token));
 
 test('tokens from before a restart are revoked, but later tokens and those of other devices are not', async () => {
   const before = new TestNode();
@@ -132,7 +132,7 @@ test('without the mat actor, an incomplete revocation is still reported', async 
 
 test.each(['mat', 'identity'])('an operator who has stopped %s can still revoke', { tags: 'slow' }, async (name) => {
   const cluster = await startSimulatedCluster({}, 10_500);
-  const reply = await ask<MatReply>(cluster, 'validator-1', 'mat.grant', {
+  const reply = await ask<TokenReply>(cluster, 'validator-1', 'mat.grant', {
     devicePseudonym: '01'.repeat(12),
     epoch: 3,
   });

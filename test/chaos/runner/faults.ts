@@ -7,7 +7,7 @@ import { delay } from '../../../timing/waiting.ts';
 import type { EndFault } from '../../support/faults/lift.ts';
 import { freeze } from '../../support/faults/processes.ts';
 import { type ChaosCluster, findNodeProcess, findServerProcess, type Process } from './cluster.ts';
-import { type ChaosFault, type ChaosPlan, endOf } from './plan.ts';
+import { type ChaosFault, type ChaosPlan, faultEndMs } from './plan.ts';
 
 export interface FaultEvent {
   readonly fault: ChaosFault;
@@ -42,7 +42,7 @@ export class ChaosFaults {
     const steps = faults
       .flatMap((fault) => [
         { atMs: fault.atMs, run: () => void this.#begin(fault) },
-        { atMs: endOf(fault), run: () => this.#end(fault) },
+        { atMs: faultEndMs(fault), run: () => this.#end(fault) },
       ])
       .sort((a, b) => a.atMs - b.atMs);
     try {

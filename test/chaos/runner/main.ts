@@ -14,7 +14,7 @@ import { createRandom } from '../../../runtime/world/random.ts';
 import type { Violation } from '../../../simulation/watch.ts';
 import { ChaosError } from './cluster.ts';
 import { chaosInvariants } from './invariants.ts';
-import { type ChaosFault, type ChaosPlan, describeFault, generatePlan, hashOf, type PlanOptions } from './plan.ts';
+import { type ChaosFault, type ChaosPlan, describeFault, generatePlan, hashPlan, type PlanOptions } from './plan.ts';
 import { type ChaosEvent, type ChaosResult, runChaos } from './run.ts';
 
 const usage =
@@ -97,7 +97,7 @@ const runChaosCommand = async (argv: readonly string[]): Promise<ExitCode> => {
       return (await runOutages(output, createClock(), stop.signal)) === 0 ? exitCodes.ok : exitCodes.failure;
     }
     const plan = generatePlan(parsePlanOptions(values));
-    showPlan(output, plan, hashOf(plan));
+    showPlan(output, plan, hashPlan(plan));
     const onEvent = showEvent(output, plan);
     const result = await runChaos(plan, { clock: createClock(), signal: stop.signal, onEvent, keep: values.keep });
     showResult(output, result, values.keep);

@@ -15,7 +15,7 @@ import { fillDisk } from '../../support/faults/disks.ts';
 import type { EndFault } from '../../support/faults/lift.ts';
 import { firingAlerts } from './alerts.ts';
 import { ChaosError } from './cluster.ts';
-import { type NodeName, Site, serverOf } from './site.ts';
+import { type NodeName, Site, serverUrl } from './site.ts';
 
 interface Outage {
   readonly what: string;
@@ -125,7 +125,7 @@ const outages: readonly Outage[] = [
 
 const blackholeRouteCommands = (change: 'add' | 'del'): string =>
   ([second, third] as const)
-    .map((name) => `ip route ${change} blackhole ${new URL(serverOf(name)).hostname}`)
+    .map((name) => `ip route ${change} blackhole ${new URL(serverUrl(name)).hostname}`)
     .join(';');
 
 // ── Reading the indicators ──────────────────────────────────────────────────

@@ -123,7 +123,7 @@ class Planner {
     const faults: ChaosFault[] = [];
     for (let atMs = this.#nextGapMs(kinds.length); atMs < durationMs; atMs += this.#nextGapMs(kinds.length)) {
       const fault = this.#createFault(kindSequence.next().value, atMs);
-      if (fault !== undefined && endOf(fault) <= durationMs) faults.push(fault);
+      if (fault !== undefined && faultEndMs(fault) <= durationMs) faults.push(fault);
     }
     return faults;
   }
@@ -218,12 +218,12 @@ class Planner {
 
 const scaled = ([min, max]: Range, scale: number): Range => [min * scale, max * scale];
 
-export const endOf = (fault: ChaosFault): number => fault.atMs + ('forMs' in fault ? fault.forMs : 0);
+export const faultEndMs = (fault: ChaosFault): number => fault.atMs + ('forMs' in fault ? fault.forMs : 0);
 
 export const generatePlan = (options: PlanOptions): ChaosPlan => ({ ...options, faults: new Planner(options).draw() });
 
 /** Hashes a plan. Runs with the same hash had the same faults at the same times. */
-export const hashOf = (plan: ChaosPlan): string => toHex(sha256(utf8(JSON.stringify(plan))));
+export const hashPlan = (plan: ChaosPlan): string => toHex(sha256(utf8(JSON.stringify(plan))));
 
 const formatSeconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`;
 

@@ -17,7 +17,7 @@ import { delay, every } from '../../../timing/waiting.ts';
 import { type ChaosCluster, startChaosCluster } from './cluster.ts';
 import { ChaosFaults, type FaultEvent } from './faults.ts';
 import { type ChaosView, type ChaosWatcher, chaosInvariants, verifyBroadcast } from './invariants.ts';
-import { type ChaosPlan, hashOf } from './plan.ts';
+import { type ChaosPlan, hashPlan } from './plan.ts';
 
 export type ChaosEvent =
   | { readonly type: 'started'; readonly dir: string }
@@ -158,7 +158,7 @@ class ChaosRun {
     const { violations, seen } = this.#monitor;
     return {
       plan: this.#plan,
-      planHash: hashOf(this.#plan),
+      planHash: hashPlan(this.#plan),
       violations,
       dir: this.#cluster.dir,
       backAfterMs: recoveredAfterMs,

@@ -33,7 +33,7 @@ export type NodeName = Exclude<HostName, 'safe'>;
 
 const hostNames = Object.keys(addresses) as readonly HostName[];
 export const nodeNames = hostNames.filter((name): name is NodeName => name !== 'safe');
-export const serverOf = (name: HostName): string => `tls://${addresses[name]}:4222`;
+export const serverUrl = (name: HostName): string => `tls://${addresses[name]}:4222`;
 
 const healthPort = 9_464;
 /** Just enough space for a validator's store, log and server. */
@@ -60,7 +60,7 @@ export class Site {
       this.#switch.connect(host, name, undefined, `${addresses[name]}/24`);
       this.plug('near', name);
     }
-    const urls = nodeNames.filter((name) => name.startsWith('validator')).map(serverOf);
+    const urls = nodeNames.filter((name) => name.startsWith('validator')).map(serverUrl);
     await this.isochron(`init ${this.dir} --validators 3 --devices 1 --nats ${urls.join()}`);
     for (const name of nodeNames) {
       if (name === 'validator-3') {

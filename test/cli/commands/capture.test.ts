@@ -11,7 +11,7 @@ import { run } from '../../../cli/commands/capture.ts';
 import { pilotSamples } from '../../../hardware/iq/preamble.ts';
 import type { CsiFrame } from '../../../hardware/ports.ts';
 import { argumentsOf, type CommandOptions, commandContext } from '../../support/commandContext.ts';
-import { nexmonDatagram, packet, pcapOf } from '../../support/hardware/captures.ts';
+import { nexmonDatagram, packet, buildPcap } from '../../support/hardware/captures.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { until } from '../../support/until.ts';
 
@@ -176,7 +176,7 @@ describe('isochron capture', () => {
       datagram[12] = (i % 2) << 3;
       return packet(datagram);
     });
-    writeFileSync(file, pcapOf(streams));
+    writeFileSync(file, buildPcap(streams));
     const { text } = await runCapture({ source: file, plot: true, out });
     expect(text).toContain('amplitude by tone');
     const windows = itemsOf(out).slice(1) as { core: number; stream: number }[];

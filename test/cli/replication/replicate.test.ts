@@ -3,14 +3,14 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { run } from '../../../cli/replication/replicate.ts';
-import { ensureRegionFile } from '../../../replication/process/regionFile.ts';
+import { ensureReplicaConfig } from '../../../replication/process/regionFile.ts';
 import { argumentsOf, commandContext } from '../../support/commandContext.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 test('a declined replicate remove exits 1', async () => {
   const cwd = temporaryDirectory();
   const { context, messages, stdin } = commandContext({ cwd });
-  ensureRegionFile(cwd, { region: 'eu', share: undefined, isEncrypted: false, nats: undefined }, context.random);
+  ensureReplicaConfig(cwd, { region: 'eu', share: undefined, isEncrypted: false, nats: undefined }, context.random);
   stdin.end('n\n');
   expect(await run(context, argumentsOf('replicate', { folder: 'remove', region: 'us' }))).toBe(1);
   expect(messages).toEqual(['cancelled; nothing was changed\n']);

@@ -13,7 +13,7 @@ import { grpcTarget, overGrpc, overRest, pinOf } from '../../../client/delivery/
 import type { DeliveryTransport } from '../../../client/delivery/transport.ts';
 import { nodeConfigSchema } from '../../../cluster/files/configSchema.ts';
 import { DeliveryError } from '../../../protocol/delivery/limits.ts';
-import { grpcHealth, grpcHealthDescriptor, grpcHealthService } from '../../../protocol/delivery/proto.ts';
+import { grpcServingStatus, grpcHealthDescriptor, grpcHealthService } from '../../../protocol/delivery/proto.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { writeCertificate } from '../../support/cluster/certificate.ts';
 import { serve } from '../../support/delivery/deliveryPorts.ts';
@@ -228,7 +228,7 @@ test('the gRPC health service knows only the delivery service', async () => {
         resolve(error?.code ?? (reply as { status: number }).status),
       );
     });
-  expect(await check('BackupDeliveryService')).toBe(grpcHealth.SERVING);
+  expect(await check('BackupDeliveryService')).toBe(grpcServingStatus.SERVING);
   expect(await check('another')).toBe(status.NOT_FOUND);
 });
 

@@ -9,7 +9,7 @@ import {
   readClusterMembership,
   readNkey,
 } from '../../../cluster/files/clusterFiles.ts';
-import { membershipDrafts } from '../../../cluster/files/membershipFiles.ts';
+import { prepareMembershipFiles } from '../../../cluster/files/membershipFiles.ts';
 import { signNextMembership } from '../../../cluster/files/nextMembership.ts';
 import { writeFilesAtomic } from '../../../cluster/files/write.ts';
 import { encodeNkeyPublic } from '../../../protocol/nkeys.ts';
@@ -32,7 +32,7 @@ test('doctor warns well before the revocation list is full, and a hand-over free
     while (revoked.length < count) revoked.push(encodeNkeyPublic(random.bytes(32)));
     const admin = readNkey(clusterPaths(dir).key('admin'));
     const { envelope } = signNextMembership({ files, present, admin, nowMs: clock.now() }, { revoked });
-    writeFilesAtomic(dir, membershipDrafts(dir, present.snapshot, envelope));
+    writeFilesAtomic(dir, prepareMembershipFiles(dir, present.snapshot, envelope));
   };
   const warnings = async () =>
     (await directoryChecks(dir, undefined, clock)).filter(({ name }) => name === 'revoked keys');

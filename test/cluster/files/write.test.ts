@@ -6,7 +6,7 @@ import type * as fs from 'node:fs';
 import { mkdirSync, readdirSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeEach, describe, expect, it, vi } from 'vitest';
-import type { FileDraft } from '../../../cluster/files/write.ts';
+import type { PendingFile } from '../../../cluster/files/write.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 /** The power fails once `callsLeft` reaches zero. Every later call throws, and unsynced data is lost. */
@@ -42,14 +42,14 @@ const {
 afterAll(() => vi.resetModules());
 
 let dir: string;
-const draftOf = (name: string, content: string, isShared = false): FileDraft => ({
+const draftOf = (name: string, content: string, isShared = false): PendingFile => ({
   file: join(dir, name),
   content,
   mode: 0o644,
   isShared,
 });
 const names = ['keys/admin.nk', 'membership.json', 'nodes/a/membership.json', 'nodes/b/membership.json'];
-const change = (content: string): readonly FileDraft[] => names.map((name, at) => draftOf(name, content, at > 0));
+const change = (content: string): readonly PendingFile[] => names.map((name, at) => draftOf(name, content, at > 0));
 const contents = (): readonly string[] => names.map((name) => readFileSync(join(dir, name), 'utf8'));
 
 /** Runs `work` and returns whether the power failed during it. */

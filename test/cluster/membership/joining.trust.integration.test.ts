@@ -6,7 +6,7 @@ import { beforeAll, expect, test } from 'vitest';
 import { connectNats } from '../../../bus/nats/transport.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
 import { joinCluster } from '../../../cluster/membership/joining.ts';
-import { memberNamed, withUpdatedMember } from '../../../protocol/membership/successor.ts';
+import { getMemberByName, withUpdatedMember } from '../../../protocol/membership/successor.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
@@ -37,7 +37,7 @@ beforeAll(async () => {
 });
 
 const withKeyAs = (name: string) =>
-  nextMembership(withUpdatedMember(firstSnapshot, { ...memberNamed(firstSnapshot, name), natsKey: device.natsKey }));
+  nextMembership(withUpdatedMember(firstSnapshot, { ...getMemberByName(firstSnapshot, name), natsKey: device.natsKey }));
 const valid = withKeyAs('device-1');
 
 test.each([

@@ -15,7 +15,7 @@ import type { ServersView } from '../../../cluster/status/servers.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { type Cli, createCli, epochOf, unitOf } from '../../support/cli.ts';
-import { connectAs, peersAre } from '../../support/servers/jetStreamPeers.ts';
+import { connectAs, waitForPeers } from '../../support/servers/jetStreamPeers.ts';
 import { requireNatsServer } from '../../support/servers/natsServer.ts';
 import { until } from '../../support/until.ts';
 
@@ -150,14 +150,14 @@ it('standalone nodes run their own servers, survive the loss of one, and get new
     deriveSystemAccountKey(readNkey(join(dir, 'nodes/validator-1/nats.nk')).seed).seed,
   );
   // A validator that was only temporarily down is still a peer.
-  await peersAre(system, 'validator-1', 'validator-2', 'validator-3');
+  await waitForPeers(system, 'validator-1', 'validator-2', 'validator-3');
   await change('remove', 'validator-3');
   await until('the new share', () => share() !== shared || undefined);
   await until('a token of the new key', async () => {
     const { code } = await cli.call('mat', 'grant', '9f3c51d07a2be84466d1c0aa', '--dir', dir);
     return code === 0 || undefined;
   });
-  await peersAre(system, 'validator-1', 'validator-2', 'validator-1-spare-6');
+  await waitForPeers(system, 'validator-1', 'validator-2', 'validator-1-spare-6');
 });
 
 const isStarted = ({ action }: Record<string, unknown>): boolean => action === 'started';

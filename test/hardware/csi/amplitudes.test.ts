@@ -8,7 +8,7 @@ import {
   expectedCsi,
   nexmonDatagram,
   packet,
-  pcapOf,
+  buildPcap,
   repeated,
   toolLine,
 } from '../../support/hardware/captures.ts';
@@ -128,7 +128,7 @@ describe('amplitudes', () => {
   });
 
   it('do not depend on how the capture is chunked', async () => {
-    const pcap = pcapOf([packet(nexmonDatagram({ chip: 0x65, tones: 64 }))]);
+    const pcap = buildPcap([packet(nexmonDatagram({ chip: 0x65, tones: 64 }))]);
     const [once, twice] = [await readAll(piecesOf(pcap)), await readAll(piecesOf(pcap, 100))];
     expect(amplitudesOf(once.frames[0]!)).toEqual(amplitudesOf(twice.frames[0]!));
   });

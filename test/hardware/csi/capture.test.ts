@@ -15,8 +15,8 @@ import {
   nexmonDatagram,
   packet,
   pcapngBlock,
-  pcapngOf,
-  pcapOf,
+  buildPcapng,
+  buildPcap,
   picoFrame,
   plusDatagram,
   repeated,
@@ -82,26 +82,26 @@ const tagged = (frame: Uint8Array): Buffer =>
 
 /** One capture per format variant, with the expected frame shape. */
 const variants: readonly (readonly [string, Uint8Array | string, Shape, tones: readonly number[]])[] = [
-  ['pcap, big-endian', pcapOf([nexmon(0x65, 256)], { isLittle: false }), shape(1, 1, 256), [0, 1]],
-  ['pcap, nanoseconds', pcapOf([nexmon(0x65, 128)], { isNano: true }), shape(1, 1, 128), [0, 1]],
-  ['pcap, big-endian nanoseconds', pcapOf([nexmon(1, 64)], { isLittle: false, isNano: true }), shape(1, 1, 64), [0, 1]],
+  ['pcap, big-endian', buildPcap([nexmon(0x65, 256)], { isLittle: false }), shape(1, 1, 256), [0, 1]],
+  ['pcap, nanoseconds', buildPcap([nexmon(0x65, 128)], { isNano: true }), shape(1, 1, 128), [0, 1]],
+  ['pcap, big-endian nanoseconds', buildPcap([nexmon(1, 64)], { isLittle: false, isNano: true }), shape(1, 1, 64), [0, 1]],
   [
     'pcap of the "any" device',
-    pcapOf([packet(nexmonDatagram({ chip: 1, tones: 64 }), 113)], { linkType: 113 }),
+    buildPcap([packet(nexmonDatagram({ chip: 1, tones: 64 }), 113)], { linkType: 113 }),
     shape(1, 1, 64),
     [0],
   ],
   ...[
-    ['VLAN tags', pcapOf([tagged(nexmon(1, 64))])],
-    ['raw IPv4', pcapOf([packet(nexmonDatagram({ chip: 1, tones: 64 }), 228)], { linkType: 228 })],
-    ['loopback of OpenBSD', pcapOf([packet(nexmonDatagram({ chip: 1, tones: 64 }), 108)], { linkType: 108 })],
-    ['the header of the "-plus" firmware', pcapOf([packet(plusDatagram(64))])],
+    ['VLAN tags', buildPcap([tagged(nexmon(1, 64))])],
+    ['raw IPv4', buildPcap([packet(nexmonDatagram({ chip: 1, tones: 64 }), 228)], { linkType: 228 })],
+    ['loopback of OpenBSD', buildPcap([packet(nexmonDatagram({ chip: 1, tones: 64 }), 108)], { linkType: 108 })],
+    ['the header of the "-plus" firmware', buildPcap([packet(plusDatagram(64))])],
   ].map(([name, capture]) => [`Nexmon, ${name}`, capture as Uint8Array, shape(1, 1, 64), [0, 1]] as const),
-  ['pcapng', pcapngOf([nexmon(0x65, 256)]), shape(1, 1, 256), [0, 1]],
-  ['pcapng, big-endian', pcapngOf([nexmon(0x65, 256)], false), shape(1, 1, 256), [0, 1]],
-  ['Nexmon, trailing bytes', pcapOf([nexmon(0x65, 256, { trailing: 4 })]), shape(1, 1, 256), [0, 1]],
-  ['Nexmon, older header', pcapOf([nexmon(0x65, 256, { isOld: true })]), shape(1, 1, 256), [0, 1]],
-  ['Nexmon, a chip that is not known', pcapOf([nexmon(0x77, 256)]), shape(1, 1, 256), [0, 1]],
+  ['pcapng', buildPcapng([nexmon(0x65, 256)]), shape(1, 1, 256), [0, 1]],
+  ['pcapng, big-endian', buildPcapng([nexmon(0x65, 256)], false), shape(1, 1, 256), [0, 1]],
+  ['Nexmon, trailing bytes', buildPcap([nexmon(0x65, 256, { trailing: 4 })]), shape(1, 1, 256), [0, 1]],
+  ['Nexmon, older header', buildPcap([nexmon(0x65, 256, { isOld: true })]), shape(1, 1, 256), [0, 1]],
+  ['Nexmon, a chip that is not known', buildPcap([nexmon(0x77, 256)]), shape(1, 1, 256), [0, 1]],
   ['Intel, one antenna', intelRecord(shape(1, 1, 30), [0]), shape(1, 1, 30), [-28, -26]],
   ['Intel, 40 MHz', intelRecord(shape(3, 3, 30), [0, 2, 1], 0x900), shape(3, 3, 30), [-58, -54]],
   ['ESP32-CSI-Tool, 20 MHz above', toolLine({ pairs: 64, secondary: 1 }), shape(1, 1, 64), [-64, -63]],
@@ -147,7 +147,7 @@ describe('every variant', () => {
     const part = (value: number): number => (value < 0 ? 2 ** (mantissaBits - 1) - value : value);
     const word = (index: number): number =>
       part(index - 128) * 2 ** (mantissaBits + exponentBits) + part(128 - index) * 2 ** exponentBits + 3;
-    const { frames } = await readAll(piecesOf(pcapOf([nexmon(id, 256, { word, isOld: true })])));
+    const { frames } = await readAll(piecesOf(buildPcap([nexmon(id, 256, { word, isOld: true })])));
     expect(frames[0]?.details.chip).toBe(chip);
     expect(complex(frames[0]!, 0, 2)).toEqual(['-1024+1024j', '-1016+1016j']);
     expect(complex(frames[0]!, 255, 1)).toEqual(['1016-1016j']);
@@ -165,7 +165,7 @@ describe('every variant', () => {
     /** A state word with the largest possible exponent. */
     const loud = 2 ** (exponentBits - 1) - 1 + 2 ** exponentBits;
     const word = (index: number): number => (isState(index) ? loud : value * 2 ** (mantissaBits + exponentBits));
-    const { frames } = await readAll(piecesOf(pcapOf([nexmon(chip, tones, { word })])));
+    const { frames } = await readAll(piecesOf(buildPcap([nexmon(chip, tones, { word })])));
     expect(complex(frames[0]!, 0, tones)).toEqual(
       Array.from({ length: tones }, (_, index) => (isState(index) ? '0+0j' : '1024+0j')),
     );
@@ -197,8 +197,8 @@ describe('every variant', () => {
 describe('remarks about phase conventions', () => {
   it.each([
     ['FeitCSI', feitRecord(shape(2, 1, 242)), [/swap the real and imaginary parts/]],
-    ['an older header of Nexmon', pcapOf([nexmon(0x65, 64, { isOld: true })]), [/may be inverted/]],
-    ['the current Nexmon header', pcapOf([nexmon(0x65, 64)]), []],
+    ['an older header of Nexmon', buildPcap([nexmon(0x65, 64, { isOld: true })]), [/may be inverted/]],
+    ['the current Nexmon header', buildPcap([nexmon(0x65, 64)]), []],
   ])('%s', async (_, capture, remarks) => {
     const source = await openCapture(piecesOf(capture));
     for await (const _frame of source.frames(new AbortController().signal));
@@ -221,7 +221,7 @@ describe('an unmeasured noise floor', () => {
 
 describe('pcapng', () => {
   const words = (...all: readonly number[]) => Buffer.from(Uint32Array.from(all).buffer);
-  const [section, ethernet] = [pcapngOf([]).subarray(0, 28), words(1, 0)];
+  const [section, ethernet] = [buildPcapng([]).subarray(0, 28), words(1, 0)];
   const one = nexmon(0x65, 64);
 
   it('reads all three packet block types and skips other blocks', async () => {
@@ -332,7 +332,7 @@ describe('damaged input', () => {
 
   it.each([0, 1, 30])('a pcap whose record %i claims 4 GB loses only that frame', async (broken) => {
     const packets = Array.from({ length: 60 }, () => nexmon(0x65, 256));
-    const file = Buffer.from(pcapOf(packets));
+    const file = Buffer.from(buildPcap(packets));
     const recordBytes = (file.length - 24) / packets.length;
     file.writeUInt32LE(0xffff_ffff, 24 + broken * recordBytes + 8);
     file.writeUInt32LE(0xffff_ffff, 24 + broken * recordBytes + 12);
@@ -340,8 +340,8 @@ describe('damaged input', () => {
   });
 
   it('a packet with a wrong timestamp does not affect other packets', async () => {
-    const whole = pcapOf([nexmon(0x65, 64)]);
-    const stray = Buffer.from(pcapOf([packet(Buffer.alloc(100))])).subarray(24);
+    const whole = buildPcap([nexmon(0x65, 64)]);
+    const stray = Buffer.from(buildPcap([packet(Buffer.alloc(100))])).subarray(24);
     stray.writeUInt32LE(0x7fffffff);
     const [head, record] = [whole.subarray(0, 24), whole.subarray(24)];
     const { counts } = await readAll(
@@ -364,20 +364,20 @@ describe('damaged input', () => {
       nexmon(0x65, 64),
       packet(nexmonDatagram({ chip: 1, tones: 64 }), 1, 53),
     ];
-    const { counts } = await readAll(piecesOf(pcapOf(packets)));
+    const { counts } = await readAll(piecesOf(buildPcap(packets)));
     expect(counts).toMatchObject({ frames: 1, others: 2, damaged: {} });
   });
 
   it('a datagram with an unknown header is counted under that reason', async () => {
     const unknown = nexmonDatagram({ chip: 0x77, tones: 64, isOld: true });
-    const { counts } = await readAll(piecesOf(pcapOf([packet(unknown)])));
+    const { counts } = await readAll(piecesOf(buildPcap([packet(unknown)])));
     expect(counts).toMatchObject({ frames: 0, damaged: { 'unknown header of Nexmon': 1 } });
   });
 
   it('a datagram from modified firmware is not mistaken for CSI', async () => {
     const changed = nexmonDatagram({ chip: 0x65, tones: 256 });
     changed.writeUInt16LE(0xcce1, 14);
-    const { counts } = await readAll(piecesOf(pcapOf([packet(changed)])));
+    const { counts } = await readAll(piecesOf(buildPcap([packet(changed)])));
     expect(counts).toMatchObject({ frames: 0, damaged: { 'unknown channel width': 1 } });
   });
 

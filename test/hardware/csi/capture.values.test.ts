@@ -10,7 +10,7 @@ import {
   intelRecord,
   nexmonDatagram,
   packet,
-  pcapOf,
+  buildPcap,
   picoFrame,
   type Shape,
   toolLine,
@@ -34,7 +34,7 @@ describe('a Nexmon header shared by two kinds of firmware', () => {
     ['real part', (index: number) => packed(valueAt(index)[0], valueAt(index)[1])],
   ])('the phase slope shows that the %s comes first', async (_, word) => {
     const packets = Array.from({ length: 9 }, () => nexmon(0x65, 64, { word, isOld: true }));
-    const { frames } = await readAll(piecesOf(pcapOf(packets), 300));
+    const { frames } = await readAll(piecesOf(buildPcap(packets), 300));
     expect(frames).toHaveLength(9);
     for (const { csi } of frames) expect([...csi.subarray(2, 4)]).toEqual(valueAt(1));
   });
@@ -67,10 +67,10 @@ describe('unmeasured tones', () => {
     return [...frames[0]!.tones].filter((_, index) => measuredTones(frames[0]!)[index] === 0).sort((a, b) => a - b);
   };
   it.each([
-    ['the state of a Nexmon receiver', pcapOf([nexmon(0x65, 64)]), [-32, -31, -30, -29, 0, 28, 29, 30, 31]],
+    ['the state of a Nexmon receiver', buildPcap([nexmon(0x65, 64)]), [-32, -31, -30, -29, 0, 28, 29, 30, 31]],
     [
       'the receiver state and band edges at 80 MHz',
-      pcapOf([nexmon(0x65, 256)]),
+      buildPcap([nexmon(0x65, 256)]),
       [...span(-128, -123), -1, 0, 1, 2, ...span(123, 127)],
     ],
     ['pilots of an AX210', picoFrame(0x2100, shape(2, 1, 56)), [-21, -7, 7, 21]],

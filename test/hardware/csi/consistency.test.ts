@@ -7,7 +7,7 @@ import {
   intelRecord,
   nexmonDatagram,
   packet,
-  pcapOf,
+  buildPcap,
   picoFrame,
   segment,
   toolLine,
@@ -21,7 +21,7 @@ describe('a Nexmon capture', () => {
   /** A word of the 4366c0: two 12-bit mantissas and an exponent. */
   const float12 = (place: number): number => (((1_000 + place) << 18) | ((1_500 - place) << 6) | 0x37) >>> 0;
   const router = (chip: number) => nexmonDatagram({ chip, tones: 64, word: float12 });
-  const capture = (datagrams: readonly Buffer[]) => read(pcapOf(datagrams.map((one) => packet(one))));
+  const capture = (datagrams: readonly Buffer[]) => read(buildPcap(datagrams.map((one) => packet(one))));
 
   it.each([0, 1, 3, 0x64, 0x6a])('with a counter from %i in the chip ID yields no wrong frame', async (first) => {
     const [right] = (await capture([router(0x6a)])).frames;

@@ -1,6 +1,6 @@
 /** Tests the explanations for files that are almost captures. */
 import { expect, test } from 'vitest';
-import { explainNonCapture } from '../../../hardware/csi/firstBytes.ts';
+import { describeUnsupportedFile } from '../../../hardware/csi/firstBytes.ts';
 
 test('an Intel 5300 log with little-endian lengths is named', () => {
   const csiBytes = 72;
@@ -10,13 +10,13 @@ test('an Intel 5300 log with little-endian lengths is named', () => {
   // One receiver and one transmitter.
   record.set([1, 1], 11);
   record.writeUInt16LE(csiBytes, 19);
-  expect(explainNonCapture(record)).toContain('little-endian record lengths');
+  expect(describeUnsupportedFile(record)).toContain('little-endian record lengths');
 });
 
 test('a table of complex values is said to lack other columns only if it does', () => {
   const values = Array.from({ length: 64 }, () => '(3-4j)').join();
-  expect(explainNonCapture(Buffer.from(`mac,time\n02005e100001,1.5,${values}\n`))).toContain(
+  expect(describeUnsupportedFile(Buffer.from(`mac,time\n02005e100001,1.5,${values}\n`))).toContain(
     'exported by another tool',
   );
-  expect(explainNonCapture(Buffer.from(`${values}\n`))).toContain('without the other columns');
+  expect(describeUnsupportedFile(Buffer.from(`${values}\n`))).toContain('without the other columns');
 });

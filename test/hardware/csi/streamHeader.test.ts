@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { openCapture } from '../../../hardware/csi/capture.ts';
 import type { HeaderStore } from '../../../hardware/csi/streamHeader.ts';
 import type { CsiFrame } from '../../../hardware/ports.ts';
-import { nexmonDatagram, packet, pcapngOf, pcapOf, toolLine } from '../../support/hardware/captures.ts';
+import { nexmonDatagram, packet, buildPcapng, buildPcap, toolLine } from '../../support/hardware/captures.ts';
 import { piecesOf } from '../../support/hardware/reading.ts';
 
 const nativeLine = toolLine({ pairs: 64 });
@@ -11,8 +11,8 @@ const customLine = `CSI_DATA,02:ff:00:00:00:01,-50,128,${nativeLine.slice(native
 const packets = Array.from({ length: 9 }, () => packet(nexmonDatagram({ chip: 0x65, tones: 64 })));
 const streams = {
   CSV: Buffer.from(`type,mac,rssi,len,data\n${customLine.repeat(9)}`),
-  pcap: pcapOf(packets),
-  pcapng: pcapngOf(packets),
+  pcap: buildPcap(packets),
+  pcapng: buildPcapng(packets),
 };
 
 /** Returns a function that reads streams one after another, with one header store. */

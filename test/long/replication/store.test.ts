@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { hashOf, pieceBytes } from '../../../replication/messages/content.ts';
-import { type RunningRegion, startRegion } from '../../../replication/process/region.ts';
+import { type RunningReplica, startReplica } from '../../../replication/process/region.ts';
 import { natsCoordinator } from '../../../replication/server/natsCoordinator.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
@@ -25,8 +25,8 @@ const { server, folderOf } = await replicatedFolders(storeMb);
 const access: JetStreamAccess = { replicas: 1, open: () => connectJetStream({ servers: server.url, node: 'test' }) };
 
 /** Starts an in-process replica that collects garbage as often as possible. */
-const startHere = (region: string, share: string, awayMs: number): Promise<RunningRegion> =>
-  startRegion({
+const startHere = (region: string, share: string, awayMs: number): Promise<RunningReplica> =>
+  startReplica({
     folder: folderOf(`${share}/${region}`),
     region,
     share,

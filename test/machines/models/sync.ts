@@ -1,12 +1,12 @@
 /** Model of the sync statechart: the choice of a strategy, backoff after failures, and the two pauses. */
-import { type SyncMachineContext, syncMachine, type TipPoll } from '../../../machines/sync.ts';
+import { type SyncMachineContext, syncMachine, type ChainTipPollResult } from '../../../machines/sync.ts';
 import { model, type Step } from './model.ts';
 import { matchesPrediction, type Prediction } from './predictions.ts';
 
 type Expected = Prediction<SyncMachineContext>;
 
 const input = { pollIntervalMs: 5_000, retryMs: 100, defaultStrategy: 'fast' } as const;
-const farBehind: TipPoll = { height: 0, targetHeight: 9, isCertain: true, isNearTip: false, needsSnapshot: false };
+const farBehind: ChainTipPollResult = { height: 0, targetHeight: 9, isCertain: true, isNearTip: false, needsSnapshot: false };
 const errorCodes = ['NO_SYNC_PEER', 'LEDGER_CONFLICT'];
 const cleared = { requestedHeight: null, requestedStrategy: null, failures: 0, reason: null };
 const startsPolling = { state: 'looking', effects: ['pollPeers'] };
@@ -20,13 +20,13 @@ const afterFailure = ({ failures }: SyncMachineContext, reason: string, changeFo
   return { state: 'waiting', effects: ['pauseConsensus'], delayMs, context: { ...context, ...changeForRetry } };
 };
 
-const automaticStrategy = ({ hasSnapshot }: SyncMachineContext, { needsSnapshot, isNearTip }: TipPoll) => {
+const automaticStrategy = ({ hasSnapshot }: SyncMachineContext, { needsSnapshot, isNearTip }: ChainTipPollResult) => {
   if (needsSnapshot) return 'fast';
   if (isNearTip) return 'incremental';
   return hasSnapshot ? 'parallel' : input.defaultStrategy;
 };
 
-const afterPoll = (context: SyncMachineContext, poll: TipPoll): Expected => {
+const afterPoll = (context: SyncMachineContext, poll: ChainTipPollResult): Expected => {
   const { height, targetHeight, isCertain } = poll;
   if (height < targetHeight) {
     const activeStrategy = context.requestedStrategy ?? automaticStrategy(context, poll);

@@ -7,7 +7,7 @@ import { encodeNkeyPublic } from '../../../protocol/nkeys.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { holder, laterProof, successor } from '../../support/cluster/heldMembership.ts';
 import { envelopeOf, members, nowMs, ns, refusal, stranger, verify } from '../../support/cluster/membership.ts';
-import { offerChanged } from '../../support/durable/changedSnapshots.ts';
+import { offerMutatedSnapshots } from '../../support/durable/changedSnapshots.ts';
 import { failDisk } from '../../support/faults/disks.ts';
 
 const [first, second, device] = members;
@@ -103,7 +103,7 @@ it('nodes that have seen the same snapshots agree, in whatever order they arrive
 });
 
 it('a tampered snapshot is never accepted, even if it is signed again', () => {
-  const refused = offerChanged(600, 16);
+  const refused = offerMutatedSnapshots(600, 16);
   expect(refused.MEMBERSHIP_SIGNATURE_INVALID).toBeGreaterThan(300);
   expect(refused.ADMIN_PROOF_REVOKED).toBeGreaterThan(15);
 });

@@ -5,13 +5,13 @@ import { createChannel } from '../../../hardware/channel.ts';
 import {
   type AgreementContext,
   type AgreementParty,
-  answerPlaces,
-  offerPlaces,
+  replyToSubcarrierOffer,
+  createSubcarrierOffer,
   recoverBits,
-  sketchBits,
+  createSketchMessage,
 } from '../../../protocol/radio/agreement.ts';
 import type { LinkVector } from '../../../protocol/radio/history.ts';
-import { agree, codeOf, endOf, guessOf, linkSecret, listen, terms, windowsOf } from '../../support/servers/link.ts';
+import { agree, codeOf, endOf, fabricateMeasurements, linkSecret, listen, terms, windowsOf } from '../../support/servers/link.ts';
 
 const random = (length: number): Uint8Array => new Uint8Array(length).fill(3);
 
@@ -130,9 +130,9 @@ describe('a distant attacker who has the link secret', () => {
       const right = Array.from({ length: guesses }, (_, guess) => {
         const all = [0, 1, 2].map((window) => windowsOf(channel, (3 * guess + window) * 1_000, window));
         const [device, validator] = [endOf(all.map((one) => one.device)), endOf(all.map((one) => one.validator))];
-        const offer = offerPlaces(device);
-        const answer = answerPlaces(validator, offer);
-        return codeOf(() => recoverBits(validator, sketchBits(guessOf(device, answer), offer, answer, random).sketch));
+        const offer = createSubcarrierOffer(device);
+        const answer = replyToSubcarrierOffer(validator, offer);
+        return codeOf(() => recoverBits(validator, createSketchMessage(fabricateMeasurements(device, answer), offer, answer, random).sketch));
       }).filter((code) => code === undefined).length;
       expect(right / guesses).toBeLessThan(share);
     },
@@ -141,9 +141,9 @@ describe('a distant attacker who has the link secret', () => {
 
 describe('an agreement message', () => {
   const { device, validator } = four();
-  const offer = offerPlaces(device);
-  const answer = answerPlaces(validator, offer);
-  const { sketch } = sketchBits(device, offer, answer, random);
+  const offer = createSubcarrierOffer(device);
+  const answer = replyToSubcarrierOffer(validator, offer);
+  const { sketch } = createSketchMessage(device, offer, answer, random);
 
   /** Yields a copy of the message for each possible single-bit flip. */
   const flipped = function* <M extends object>(message: M): Generator<M> {
@@ -163,8 +163,8 @@ describe('an agreement message', () => {
       tried++;
       if (codeOf(run) !== 'HELPER_FORGED') throw new Error(`a turned bit passed: ${tried}`);
     };
-    for (const one of flipped(offer)) refuses(() => answerPlaces(validator, one));
-    for (const one of flipped(answer)) refuses(() => sketchBits(device, offer, one, random));
+    for (const one of flipped(offer)) refuses(() => replyToSubcarrierOffer(validator, one));
+    for (const one of flipped(answer)) refuses(() => createSketchMessage(device, offer, one, random));
     for (const one of flipped(sketch)) refuses(() => recoverBits(validator, one));
     expect(tried).toBeGreaterThan(1_900);
     const other = { ...sketch, windows: sketch.windows.map(({ epoch, window }) => ({ epoch, window: window + 1 })) };
@@ -185,10 +185,10 @@ describe('an agreement message', () => {
     ];
     for (const change of ends) {
       const end = endOf(validator.windows, change);
-      expect(codeOf(() => answerPlaces(end, offer))).toBe('HELPER_FORGED');
+      expect(codeOf(() => replyToSubcarrierOffer(end, offer))).toBe('HELPER_FORGED');
       expect(codeOf(() => recoverBits(end, sketch))).toBe('HELPER_FORGED');
     }
-    expect(codeOf(() => sketchBits(device, { ...offer, mac: random(32) }, answer, random))).toBe('HELPER_FORGED');
+    expect(codeOf(() => createSketchMessage(device, { ...offer, mac: random(32) }, answer, random))).toBe('HELPER_FORGED');
   });
 
   it('with arbitrary content causes an agreement error', () => {
@@ -199,8 +199,8 @@ describe('an agreement message', () => {
         fc.record({ windows, usable: bytes, mask: bytes, helper: bytes, proof: bytes, mac: bytes }),
         (any) => {
           expect(codeOf(() => recoverBits(validator, any))).toBeDefined();
-          expect(codeOf(() => answerPlaces(validator, any))).toBeDefined();
-          expect(codeOf(() => sketchBits(device, offer, any, random))).toBeDefined();
+          expect(codeOf(() => replyToSubcarrierOffer(validator, any))).toBeDefined();
+          expect(codeOf(() => createSketchMessage(device, offer, any, random))).toBeDefined();
         },
       ),
     );

@@ -1,7 +1,7 @@
 /** Tests the secure sketch that corrects a single-bit error. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { leakedBitCount, makeSketch, openSketch, sketchBitsMax } from '../../../protocol/radio/bch.ts';
+import { leakedBitCount, makeSketch, recoverFromSketch, sketchBitsMax } from '../../../protocol/radio/bch.ts';
 
 /** `npm run test:long` raises this to thousands of runs. */
 const numRuns = Number(process.env.RUNS ?? 200);
@@ -22,8 +22,8 @@ test('the bits are recovered if at most one differs', { tags: 'slow' }, () => {
   fc.assert(
     fc.property(words, ({ bits, seed, place }) => {
       const sketch = makeSketch(bits, (length) => seed.slice(0, length));
-      expect(openSketch(sketch, bits)).toEqual(bits);
-      expect(openSketch(sketch, flipped(bits, place))).toEqual(bits);
+      expect(recoverFromSketch(sketch, bits)).toEqual(bits);
+      expect(recoverFromSketch(sketch, flipped(bits, place))).toEqual(bits);
     }),
     { numRuns },
   );
@@ -34,7 +34,7 @@ test('the bits are never recovered if two differ', { tags: 'slow' }, () => {
     fc.property(words, ({ bits, seed, place, other }) => {
       const sketch = makeSketch(bits, (length) => seed.slice(0, length));
       const received = flipped(flipped(bits, place), (place + other) % bits.length);
-      expect(openSketch(sketch, received)).not.toEqual(bits);
+      expect(recoverFromSketch(sketch, received)).not.toEqual(bits);
     }),
     { numRuns },
   );

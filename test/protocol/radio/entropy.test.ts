@@ -3,8 +3,8 @@ import { describe, expect, it } from 'vitest';
 import { createChannel, type SimulatedChannel } from '../../../hardware/channel.ts';
 import {
   estimateEntropy,
-  freshBitsMin,
-  mostCommonValueBits,
+  entropyBitsMin,
+  mostCommonValueEntropy,
   summariseEntropy,
 } from '../../../protocol/radio/entropy.ts';
 import { LinkHistory, type MeasuredWindow } from '../../../protocol/radio/history.ts';
@@ -22,9 +22,9 @@ const historyOf = (channel: SimulatedChannel, windows: number, timeOf = (window:
 describe('the most common value estimate', () => {
   it('matches SP 800-90B, including its 99% bound', () => {
     // This is the worked example in §6.3.1: 20 samples, of which the most common occurs eight times.
-    expect(mostCommonValueBits(8, 20)).toBeCloseTo(0.5363, 4);
-    expect(mostCommonValueBits(10, 10)).toBe(0);
-    expect(mostCommonValueBits(1, 1)).toBe(0);
+    expect(mostCommonValueEntropy(8, 20)).toBeCloseTo(0.5363, 4);
+    expect(mostCommonValueEntropy(10, 10)).toBe(0);
+    expect(mostCommonValueEntropy(1, 1)).toBe(0);
   });
 });
 
@@ -32,7 +32,7 @@ describe('a channel', () => {
   it('with movement has a few bits per window, and more with a longer history', { tags: 'slow' }, () => {
     const channel = createChannel({ seed: 1 });
     const [few, many] = [historyOf(channel, 8), historyOf(channel, 128)].map((one) => one.estimate(config, usable));
-    expect(few?.freshBits).toBeGreaterThan(freshBitsMin);
+    expect(few?.freshBits).toBeGreaterThan(entropyBitsMin);
     expect(many?.freshBits).toBeGreaterThan(3);
     expect(many?.freshBits).toBeLessThan(Math.log2(128 / 3.5));
     expect(many?.nearBits, 'for a nearby attacker').toBeLessThan(0.2);
@@ -42,13 +42,13 @@ describe('a channel', () => {
     for (const snrDb of [5, 10, 20, 30]) {
       const history = historyOf(createChannel({ seed: 2, dopplerHz: 0, snrDb }), 100);
       expect(history.estimate(config, usable).freshBits, `${snrDb} dB`).toBeLessThan(0.2);
-      expect(codeOf(() => history.requireFresh(config, new Uint8Array(13).fill(255)))).toBe('STATIC_CHANNEL');
+      expect(codeOf(() => history.requireMinEntropy(config, new Uint8Array(13).fill(255)))).toBe('STATIC_CHANNEL');
     }
   });
 
   it('is not declared static until enough windows have been measured', () => {
     const fresh = (windows: number) => () =>
-      historyOf(createChannel({ seed: 1 }), windows).requireFresh(config, new Uint8Array(13).fill(255));
+      historyOf(createChannel({ seed: 1 }), windows).requireMinEntropy(config, new Uint8Array(13).fill(255));
     expect([0, 1, 6, 7].map((windows) => codeOf(fresh(windows)))).toEqual([
       'TOO_FEW_WINDOWS',
       'TOO_FEW_WINDOWS',
@@ -60,7 +60,7 @@ describe('a channel', () => {
   it('that cycles through a few states has little entropy', () => {
     const channel = createChannel({ seed: 3 });
     const history = historyOf(channel, 100, (window) => (window % 3) * 10_000);
-    expect(history.estimate(config, usable).freshBits).toBeLessThan(freshBitsMin);
+    expect(history.estimate(config, usable).freshBits).toBeLessThan(entropyBitsMin);
   });
 
   it('yields no secret bits on its own once the leak is subtracted', () => {
@@ -82,16 +82,16 @@ describe('a window', () => {
     epoch,
   });
   const ids = (history: LinkHistory, epoch: number) =>
-    history.unspent(epoch).map((window) => `${window.epoch}.${window.window}`);
+    history.unusedWindows(epoch).map((window) => `${window.epoch}.${window.window}`);
 
   it('can be used once, in its own epoch or the next', () => {
     const history = new LinkHistory('validator');
     for (const window of [at(1, 0), at(1, 4), at(2, 0), at(2, 1), at(2, 1)]) history.add(window, 6);
     expect(ids(history, 2)).toEqual(['2.1', '2.0', '1.4', '1.0']);
-    history.spend([{ epoch: 2, window: 0 }]);
+    history.markUsed([{ epoch: 2, window: 0 }]);
     expect(ids(history, 2)).toEqual(['2.1', '1.4', '1.0']);
     expect(ids(history, 3)).toEqual(['2.1']);
-    expect(codeOf(() => history.unspent(4))).toBe('NO_WINDOW');
+    expect(codeOf(() => history.unusedWindows(4))).toBe('NO_WINDOW');
     history.add(at(2, 0), 6);
     expect(ids(history, 2), 'after adding it again').toEqual(['2.1', '1.4', '1.0']);
   });
@@ -101,21 +101,21 @@ describe('a window', () => {
     const windows = [at(2, 0), at(2, 1), at(2, 2), at(2, 3)];
     for (const window of windows) history.add(window, 6);
     const [some, others] = [new Uint8Array(13).fill(255), new Uint8Array(13).fill(254)];
-    expect(codeOf(() => history.revealOnce(windows.slice(0, 2), some))).toBe('TOO_FEW_WINDOWS');
-    history.revealOnce(windows.slice(0, 3), some);
-    history.revealOnce(windows, some);
-    expect(codeOf(() => history.revealOnce(windows.slice(1), others))).toBe('WINDOW_UNKNOWN');
+    expect(codeOf(() => history.recordMaskDisclosure(windows.slice(0, 2), some))).toBe('TOO_FEW_WINDOWS');
+    history.recordMaskDisclosure(windows.slice(0, 3), some);
+    history.recordMaskDisclosure(windows, some);
+    expect(codeOf(() => history.recordMaskDisclosure(windows.slice(1), others))).toBe('WINDOW_UNKNOWN');
   });
 
   it('is discarded if it repeats another window or consists of duplicate frames', () => {
     const history = new LinkHistory('validator');
     const first = at(1, 0);
     history.add(first, 6);
-    history.spend([first]);
+    history.markUsed([first]);
     history.add({ ...first, window: 1 }, 6);
-    expect(codeOf(() => history.unspent(1))).toBe('WINDOW_REPEATED');
+    expect(codeOf(() => history.unusedWindows(1))).toBe('WINDOW_REPEATED');
     const [frame = new Float64Array()] = first.frames;
     history.add({ ...at(1, 2), frames: first.frames.map(() => frame.slice()) }, 6);
-    expect(codeOf(() => history.unspent(1))).toBe('TOO_FEW_FRAMES');
+    expect(codeOf(() => history.unusedWindows(1))).toBe('TOO_FEW_FRAMES');
   });
 });

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { BytesTextError } from '../../../protocol/bytes.ts';
 import { fieldParameters } from '../../../protocol/parameters.ts';
-import { selectPlaces } from '../../../protocol/radio/quantise.ts';
+import { selectUsableSubcarriers } from '../../../protocol/radio/quantise.ts';
 import {
   FeatureConfigError,
   featureConfigFromJson,
@@ -126,7 +126,7 @@ describe('selected subcarriers', () => {
     const config = { subcarrierSeed: new Uint8Array(8), subcarrierCount: 64, quantizationAlpha: 1 };
     const all = Array.from({ length: 52 }, (_, i) => i);
     expect(selectSubcarriers(config, 52)).toEqual(all);
-    expect(selectPlaces(config, new Uint8Array(52).fill(1))).toEqual(all);
+    expect(selectUsableSubcarriers(config, new Uint8Array(52).fill(1))).toEqual(all);
   });
 
   it('are rejected if the total is too small or too large', () => {

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { toHex } from '../../../protocol/bytes.ts';
 import { DecryptionError } from '../../../protocol/cryptoTypes.ts';
-import { memberNamed } from '../../../protocol/membership/successor.ts';
+import { getMemberByName } from '../../../protocol/membership/successor.ts';
 import {
   adjustThreshold,
   dealTokenKey,
@@ -51,7 +51,7 @@ test('dealt secrets are absent from the public template, and open only for their
     routeSecret,
   );
   const openerOf = (name: string) => ({
-    publicKey: memberNamed(firstSnapshot, name).kexKey,
+    publicKey: getMemberByName(firstSnapshot, name).kexKey,
     agree: identityOf(name).agree,
   });
   const share = shares.get('validator-1')!;

@@ -5,11 +5,11 @@ import { createSigner } from '../../../protocol/crypto.ts';
 import type { Members } from '../../../protocol/membership/types.ts';
 import type { MatFields } from '../../../protocol/messages.ts';
 import {
-  decodeMat,
-  generateMatId,
+  decodeToken,
+  generateTokenId,
   type MatReason,
-  type MatVerifierState,
-  validateMat,
+  type TokenVerifierState,
+  validateToken,
 } from '../../../protocol/tokens/mats.ts';
 import { signMessage } from '../../../protocol/wire.ts';
 
@@ -26,8 +26,8 @@ const members = {
 
 const nowMs = 1_763_541_040_000;
 const genesisMs = 1_763_541_030_000;
-const idIn = (cluster: Partial<Pick<MatVerifierState, 'clusterId' | 'genesisMs'>>): Uint8Array =>
-  generateMatId({ clusterId: 'lab', genesisMs, ...cluster }, (length) => new Uint8Array(length).fill(0x90));
+const idIn = (cluster: Partial<Pick<TokenVerifierState, 'clusterId' | 'genesisMs'>>): Uint8Array =>
+  generateTokenId({ clusterId: 'lab', genesisMs, ...cluster }, (length) => new Uint8Array(length).fill(0x90));
 const fields: MatFields = {
   type: 'mat',
   issuers: [mac(1)],
@@ -38,7 +38,7 @@ const fields: MatFields = {
   matId: idIn({}),
   issuedAtMs: nowMs - 1_000,
 };
-const view: MatVerifierState = {
+const view: TokenVerifierState = {
   clusterId: 'lab',
   genesisMs,
   members,
@@ -51,8 +51,8 @@ const view: MatVerifierState = {
   isStale: false,
 };
 
-const resultOf = (change: Partial<MatFields>, seen: Partial<MatVerifierState> = {}, signer = group): MatReason =>
-  validateMat(decodeMat(signMessage({ ...fields, ...change }, 'lab', signer.sign)), { ...view, ...seen });
+const resultOf = (change: Partial<MatFields>, seen: Partial<TokenVerifierState> = {}, signer = group): MatReason =>
+  validateToken(decodeToken(signMessage({ ...fields, ...change }, 'lab', signer.sign)), { ...view, ...seen });
 
 describe('a token', () => {
   it('is accepted if it is signed with the current or the previous group key', () => {
@@ -61,7 +61,7 @@ describe('a token', () => {
     expect(resultOf({ issuers: [mac(1), mac(2)] }, { threshold: 2 })).toBe('ok');
   });
 
-  it.each<readonly [MatReason, Partial<MatFields>, Partial<MatVerifierState>]>([
+  it.each<readonly [MatReason, Partial<MatFields>, Partial<TokenVerifierState>]>([
     ['wrong_cluster', { matId: idIn({ clusterId: 'field' }) }, { groupKeys: [before.publicKey] }],
     ['wrong_cluster', { matId: idIn({ genesisMs: genesisMs - 1 }) }, { groupKeys: [before.publicKey] }],
     ['unknown_issuer', { issuers: [mac(9)] }, {}],
@@ -89,10 +89,10 @@ describe('a token', () => {
 
   it('is malformed if its bytes do not encode a token', () => {
     const token = signMessage(fields, 'lab', group.sign);
-    expect(validateMat(decodeMat(token.subarray(1)), view)).toBe('malformed');
-    expect(validateMat(decodeMat(new Uint8Array()), view)).toBe('malformed');
+    expect(validateToken(decodeToken(token.subarray(1)), view)).toBe('malformed');
+    expect(validateToken(decodeToken(new Uint8Array()), view)).toBe('malformed');
     const other = { type: 'coordinator', clusterHead: mac(1), term: 1 } as const;
-    expect(validateMat(decodeMat(signMessage(other, 'lab', group.sign)), view)).toBe('malformed');
+    expect(validateToken(decodeToken(signMessage(other, 'lab', group.sign)), view)).toBe('malformed');
   });
 
   it('is rejected if any bit is changed', () => {
@@ -100,7 +100,7 @@ describe('a token', () => {
     for (let bit = 0; bit < token.length * 8; bit++) {
       const damaged = token.slice();
       damaged[bit >> 3] = (damaged[bit >> 3] ?? 0) ^ (1 << (bit & 7));
-      expect(validateMat(decodeMat(damaged), view)).not.toBe('ok');
+      expect(validateToken(decodeToken(damaged), view)).not.toBe('ok');
     }
   });
 });

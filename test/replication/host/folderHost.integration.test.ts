@@ -9,7 +9,7 @@ import { FolderHost } from '../../../replication/host/folderHost.ts';
 import { readHostFile } from '../../../replication/host/hostFile.ts';
 import { callReplica } from '../../../replication/process/controlApi.ts';
 import { createJetStreamAccess } from '../../../replication/process/credentials.ts';
-import { readRegionFile } from '../../../replication/process/regionFile.ts';
+import { readReplicaConfig } from '../../../replication/process/regionFile.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { createSharedCli, linesOf, type RunningCommand } from '../../support/cli.ts';
@@ -40,7 +40,7 @@ const arrives = (...path: readonly string[]): Promise<string> =>
 /** Opens a raw NATS connection with a folder's credentials. */
 const rawConnectionOf = async (folder: string): Promise<NatsConnection> => {
   const globals = { dir: undefined, nats: undefined, yes: false };
-  const connection = await createJetStreamAccess({ cwd: '/', env: {}, globals }, readRegionFile(pathOf(folder))).open();
+  const connection = await createJetStreamAccess({ cwd: '/', env: {}, globals }, readReplicaConfig(pathOf(folder))).open();
   onTestFinished(() => connection.close());
   return connection;
 };

@@ -7,8 +7,8 @@ import { expect, it, onTestFinished } from 'vitest';
 import { createProgramHub } from '../../../cluster/webUi/programs.ts';
 import { serveWebUi } from '../../../cluster/webUi/server.ts';
 import { callReplica, serveControlApi } from '../../../replication/process/controlApi.ts';
-import { databasePathIn, ensureRegionFile } from '../../../replication/process/regionFile.ts';
-import { createFolderHub } from '../../../replication/process/webBackend.ts';
+import { databasePathIn, ensureReplicaConfig } from '../../../replication/process/regionFile.ts';
+import { createFolderApiBackend } from '../../../replication/process/webBackend.ts';
 import { openReplica } from '../../../replication/replica/replica.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
@@ -19,7 +19,7 @@ const clock = createClock();
 
 /** Opens a replica's database and serves the control API, as a running process does. */
 const startControlApi = (folder: string) => {
-  ensureRegionFile(folder, { region: 'eu', share: 'files' }, createSeededRandom(1));
+  ensureReplicaConfig(folder, { region: 'eu', share: 'files' }, createSeededRandom(1));
   const tables = new NodeTables(databasePathIn(folder), clock);
   const replica = openReplica('eu', tables.open, clock);
   const ended = new AbortController();
@@ -56,7 +56,7 @@ it.each(['short', longName])(
 
 it('an offline read request does not modify the folder or need its lock', async () => {
   const folder = temporaryDirectory();
-  ensureRegionFile(folder, { region: 'eu', share: 'files' }, createSeededRandom(1));
+  ensureReplicaConfig(folder, { region: 'eu', share: 'files' }, createSeededRandom(1));
   // Another process holds the database but is not listening yet. The files are as after a kill.
   const tables = new NodeTables(databasePathIn(folder), clock);
   onTestFinished(() => tables.close());
@@ -85,7 +85,7 @@ it.each(['viewer', 'operator'] as const)(
   async (as) => {
     const folder = temporaryDirectory();
     await startControlApi(folder).answering;
-    const folders = createFolderHub({ folders: [folder], as, clock, random: createSeededRandom(2) });
+    const folders = createFolderApiBackend({ folders: [folder], as, clock, random: createSeededRandom(2) });
     const about = { clock, cluster: undefined, programs: createProgramHub({ clock }), folders, port: 0 };
     const { close, url } = await serveWebUi(about);
     onTestFinished(close);

@@ -14,7 +14,7 @@ import { createInvitation, parseInvitation } from '../../../replication/process/
 import { prepareJoin } from '../../../replication/process/joining.ts';
 import { fetchMembers, removeRegion } from '../../../replication/process/members.ts';
 import { checkFolder } from '../../../replication/process/region.ts';
-import { type RegionFile, resolveHostedServers } from '../../../replication/process/regionFile.ts';
+import { type ReplicaConfig, resolveHostedServers } from '../../../replication/process/regionFile.ts';
 import { createIdentity } from '../../../runtime/world/identity.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { clock, createMember, createMemoryServer, exchange, type Member } from '../../support/replication/members.ts';
@@ -27,7 +27,7 @@ const bytes = (length: number): Uint8Array => random.bytes(length);
 const pieces = 'film '.repeat(4_000);
 
 interface Person extends Member {
-  readonly about: RegionFile;
+  readonly about: ReplicaConfig;
   readonly folder: string;
 }
 
@@ -35,7 +35,7 @@ interface Person extends Member {
 const personOf = (
   meeting: MemoryServer,
   region: string,
-  keys: Partial<RegionFile> = { shareKey: '07'.repeat(32) },
+  keys: Partial<ReplicaConfig> = { shareKey: '07'.repeat(32) },
 ): Person => {
   const folder = temporaryDirectory();
   const seed = sha256(utf8(region));

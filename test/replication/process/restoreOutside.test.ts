@@ -3,7 +3,7 @@ import { readdirSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { pieceBytes } from '../../../replication/messages/content.ts';
-import { previewOutside, restoreOutside } from '../../../replication/process/restoreOutside.ts';
+import { previewExternalRestore, restoreToExternalPath } from '../../../replication/process/restoreOutside.ts';
 import type { FolderContext } from '../../../replication/replica/context.ts';
 import { restoreVersions } from '../../../replication/replica/history/restoring.ts';
 import { clock, createPair } from '../../support/replication/members.ts';
@@ -33,9 +33,9 @@ it('a folder is restored outside the share, from this disk and the server, and t
   const { site, atMs, before, here } = await edited();
   const [to, now] = [join(temporaryDirectory(), 'trial'), treeOf(here)];
   const request = { path: '', atMs, to };
-  const { elsewhere, missing } = await previewOutside(site, request, context);
+  const { elsewhere, missing } = await previewExternalRestore(site, request, context);
   expect([missing.length, elsewhere]).toEqual([3, 1]);
-  expect(await restoreOutside(site, request, context)).toMatchObject({ restored: missing, failed: [] });
+  expect(await restoreToExternalPath(site, request, context)).toMatchObject({ restored: missing, failed: [] });
   expect(treeOf(to)).toEqual(before);
   expect(readdirSync(to)).toEqual(['large', 'small', 'unchanged']);
   expect(statSync(join(to, 'small')).mode & 0o777).toBe(0o700);
@@ -48,7 +48,7 @@ it('nothing outside the share is overwritten', async () => {
   writeFileSync(join(to, 'small'), 'mine');
   writeFileSync(join(to, 'unchanged'), 'unchanged');
   const failed = [{ path: join(to, 'small'), reason: expect.stringContaining('another file exists there') }];
-  expect(await restoreOutside(site, { path: '', atMs, to }, context)).toMatchObject({ failed, same: 1 });
+  expect(await restoreToExternalPath(site, { path: '', atMs, to }, context)).toMatchObject({ failed, same: 1 });
   expect(treeOf(to).small).toBe('mine');
 });
 

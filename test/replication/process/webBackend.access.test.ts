@@ -2,7 +2,7 @@
 
 import { createServer } from 'node:http';
 import { expect, test } from 'vitest';
-import { createFolderHub } from '../../../replication/process/webBackend.ts';
+import { createFolderApiBackend } from '../../../replication/process/webBackend.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { httpVerdict, listenDuringTest } from '../../support/web/requests.ts';
@@ -11,7 +11,7 @@ import { httpVerdict, listenDuringTest } from '../../support/web/requests.ts';
 const allowed = 'NOT_FOUND';
 
 const ask = async (as: 'viewer' | 'operator', question: object | undefined, headers = {}) => {
-  const hub = createFolderHub({ as, folders: [], clock: createClock(), random: createSeededRandom(1) });
+  const hub = createFolderApiBackend({ as, folders: [], clock: createClock(), random: createSeededRandom(1) });
   const url = await listenDuringTest(createServer((request, response) => void hub.handle(request, response)));
   const authorization = `Bearer ${hub.login.split('=')[1]}`;
   return httpVerdict(url, '/folders', { authorization, ...headers }, question && { folder: 0, question });

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { DiskLockFiles } from '../../../replication/disk/lockFiles.ts';
 import { isLockForDocument, parseLockOwner } from '../../../replication/messages/lockFiles.ts';
-import { buildRegionStatus } from '../../../replication/replica/status.ts';
+import { buildReplicaStatus } from '../../../replication/replica/status.ts';
 import { clock, createPair, exchange, type Member } from '../../support/replication/members.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
@@ -50,7 +50,7 @@ it.each([
 ])('whether %s belongs to %s: %s', (lock, document, isIt) => expect(isLockForDocument(lock, document)).toBe(isIt));
 
 const openIn = ({ site }: Member) =>
-  buildRegionStatus(site, clock.now()).open.map(({ by, region, state }) => [region, by, state]);
+  buildReplicaStatus(site, clock.now()).open.map(({ by, region, state }) => [region, by, state]);
 
 it('an open document is shown on the other replica, which also gets its lock file', { tags: 'slow' }, async () => {
   const { here, there, eu, us, exchangeAll } = createPair();

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { fromWire } from '../../../replication/messages/change.ts';
 import { VersionHistory } from '../../../replication/replica/history/history.ts';
-import { ReplicaRecords, regionSchema } from '../../../replication/replica/records.ts';
+import { ReplicaRecords, replicaMigrations } from '../../../replication/replica/records.ts';
 import { openReplica } from '../../../replication/replica/replica.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
@@ -22,7 +22,7 @@ it.each([
 });
 
 it('queries for pending writes, conflicts and directories use indexes', () => {
-  const tables = openTables(':memory:', { clock: createVirtualClock({ startMs: 0 }), schema: regionSchema });
+  const tables = openTables(':memory:', { clock: createVirtualClock({ startMs: 0 }), schema: replicaMigrations });
   const plans: string[] = [];
   const explain = (sql: string, ...cells: Parameters<Tables['rows']>[1][]): readonly Row[] => {
     plans.push(...tables.rows(`EXPLAIN QUERY PLAN ${sql}`, ...cells).map((row) => String(row[3])));
@@ -60,14 +60,14 @@ it('queries for pending writes, conflicts and directories use indexes', () => {
 it('a version 0.2 database opens completely and keeps its schema version', async () => {
   const file = join(temporaryDirectory(), 'replication.sqlite');
   const clock = createClock();
-  const old = openTables(file, { clock, schema: regionSchema });
+  const old = openTables(file, { clock, schema: replicaMigrations });
   await old.write(() => old.change("INSERT INTO file VALUES ('a', x'80', 1, 0, 0, NULL, NULL, 'stamp')"));
   old.close();
-  const replica = openReplica('eu', () => openTables(file, { clock, schema: regionSchema }), clock);
+  const replica = openReplica('eu', () => openTables(file, { clock, schema: replicaMigrations }), clock);
   expect(replica.records.lastSeenStamp('a')).toBe('stamp');
   expect(replica.history.totals()).toEqual({ count: 0, bytes: 0 });
   replica.tables.close();
-  const again = openTables(file, { clock, schema: regionSchema });
+  const again = openTables(file, { clock, schema: replicaMigrations });
   expect(again.rows('PRAGMA user_version')).toEqual([[1]]);
   again.close();
 });

@@ -3,13 +3,13 @@ import { expect, test } from 'vitest';
 import { utf8 } from '../../../protocol/bytes.ts';
 import { type ChangeEvent, toWire } from '../../../replication/messages/change.ts';
 import { addVersion } from '../../../replication/messages/versions.ts';
-import { regionSchema } from '../../../replication/replica/records.ts';
+import { replicaMigrations } from '../../../replication/replica/records.ts';
 import { Replica, validateReceivedChange } from '../../../replication/replica/replica.ts';
 import { memoryTables } from '../../support/memoryTables.ts';
 import { changeOf, fileOf } from '../../support/replication/changes.ts';
 import { verdictOf } from '../../support/verdict.ts';
 
-const open = (nowMs = 5_000, tables = memoryTables(regionSchema)) => {
+const open = (nowMs = 5_000, tables = memoryTables(replicaMigrations)) => {
   const replica = new Replica('eu', tables, { now: () => nowMs }, true);
   const edit = async (text: string, modifiedMs = nowMs) =>
     (await replica.recordLocalChanges([{ file: { ...fileOf(text), modifiedMs }, stamp: text }]))[0]!;

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { statusLines } from '../../../cli/replication/statusText.ts';
 import type { TransferProgress } from '../../../replication/replica/context.ts';
 import { openReplica } from '../../../replication/replica/replica.ts';
-import { buildRegionStatus, trackProgress } from '../../../replication/replica/status.ts';
+import { buildReplicaStatus, trackProgress } from '../../../replication/replica/status.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { tablesIn } from '../../support/replication/members.ts';
 import { unpainted } from '../../support/terminal.ts';
@@ -24,7 +24,7 @@ const siteOf = (others: readonly string[]) => {
 it('shows a replica that has been offline for minutes, and why this one is not syncing', async () => {
   const site = siteOf(['us']);
   const lines = (width?: number) =>
-    statusLines(buildRegionStatus(site, clock.now()), { paint: unpainted, width, folder: '/work', nowMs: clock.now() });
+    statusLines(buildReplicaStatus(site, clock.now()), { paint: unpainted, width, folder: '/work', nowMs: clock.now() });
   expect(lines()[2]).toMatch(/^us +connected +- {2}2 files, 3 to send$/);
   await clock.advance(7_500_000);
   expect(lines()).toEqual([
@@ -52,7 +52,7 @@ it('lists transfers, old versions and problems with suggested fixes', async () =
   // The second transfer was abandoned because its file was deleted.
   for (const path of ['film.mp4', 'gone.mp4'])
     trackProgress(site, { doing: 'sending', path, bytes: 4_500_000, of: 9_000_000 });
-  const lines = statusLines(buildRegionStatus(site, clock.now()), {
+  const lines = statusLines(buildReplicaStatus(site, clock.now()), {
     paint: unpainted,
     folder: '/my work',
     nowMs: clock.now(),
@@ -68,6 +68,6 @@ it('lists transfers, old versions and problems with suggested fixes', async () =
 
 it('shows a replica without a process as not running', () => {
   const { replica, share } = siteOf([]);
-  const status = buildRegionStatus({ replica, share }, clock.now());
+  const status = buildReplicaStatus({ replica, share }, clock.now());
   expect(statusLines(status, { paint: unpainted, folder: '/work', nowMs: clock.now() })[1]).toMatch(/^eu +not running/);
 });

@@ -8,7 +8,7 @@ import { TimeoutError } from 'nats';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { utf8 } from '../../../protocol/bytes.ts';
 import { hashOf } from '../../../replication/messages/content.ts';
-import { startRegion } from '../../../replication/process/region.ts';
+import { startReplica } from '../../../replication/process/region.ts';
 import type { Coordinator } from '../../../replication/server/coordinator.ts';
 import { rethrowWithAdvice } from '../../../replication/server/explain.ts';
 import { natsCoordinator } from '../../../replication/server/natsCoordinator.ts';
@@ -232,7 +232,7 @@ test('parts left by a killed upload are collected, unless the upload completes i
   expect(await loaded(share, hash)).toBe(hash);
 
   await js.publish('$O.replication-killed.C.killed', content);
-  const region = await startRegion({
+  const region = await startReplica({
     folder: folderOf('killed/eu'),
     region: 'eu',
     share: 'killed',

@@ -15,7 +15,7 @@ import {
   parseInvitation,
 } from '../../../replication/process/invitation.ts';
 import { prepareJoin } from '../../../replication/process/joining.ts';
-import { ensureRegionFile } from '../../../replication/process/regionFile.ts';
+import { ensureReplicaConfig } from '../../../replication/process/regionFile.ts';
 import { collectGarbage } from '../../../replication/replica/transfer/garbageCollection.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import {
@@ -171,8 +171,8 @@ it('a folder from version 0.1 is opened unchanged', () => {
   mkdirSync(join(folder, '.isochron'));
   writeFileSync(file, text);
   const names = { region: undefined, share: undefined, nats: 'nats://127.0.0.1' };
-  expect(ensureRegionFile(folder, names, random)).toEqual(JSON.parse(text));
-  expect(() => ensureRegionFile(folder, { ...names, isEncrypted: true }, random)).toThrow(
+  expect(ensureReplicaConfig(folder, names, random)).toEqual(JSON.parse(text));
+  expect(() => ensureReplicaConfig(folder, { ...names, isEncrypted: true }, random)).toThrow(
     'was created without encryption',
   );
   expect(readFileSync(file, 'utf8')).toBe(text);

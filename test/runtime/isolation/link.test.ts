@@ -7,7 +7,7 @@ import { resolveCompiledModule } from '../../../runtime/isolation/builtModule.ts
 import { guestProcessExitReason, guestThreadExitReason } from '../../../runtime/isolation/childProcess.ts';
 import { findDefinition } from '../../../runtime/isolation/guest.ts';
 import { inheritedOptions } from '../../../runtime/isolation/link.ts';
-import type { ToGuest, ToHost } from '../../../runtime/isolation/messages.ts';
+import type { MessageToGuest, MessageToHost } from '../../../runtime/isolation/messages.ts';
 import {
   deserializeError,
   prepareReceivedMessage,
@@ -120,7 +120,7 @@ describe('module resolution', () => {
 // ── Values that cannot be cloned ────────────────────────────────────────────
 
 /** Returns a message as it arrives on the other side. */
-const carried = <T extends ToGuest | ToHost>(message: T): T => {
+const carried = <T extends MessageToGuest | MessageToHost>(message: T): T => {
   let arrived: T | undefined;
   sendMessage(message, (one) => {
     arrived = prepareReceivedMessage(structuredClone(one));

@@ -3,14 +3,14 @@
 import { inspect } from 'node:util';
 import { expect, test } from 'vitest';
 import { DefinitionError } from '../../../runtime/core/errors.ts';
-import { combinationsOf, defineSubject, factorsOf, kinds } from '../../support/matrix/matrix.ts';
+import { generateCombinations, defineSubject, listFactors, kinds } from '../../support/matrix/matrix.ts';
 import { checkGuarantees, combinationTitle } from '../../support/matrix/scenario.ts';
 import { valuesOf } from '../../support/matrix/subjects.mjs';
 import { captureWarnings } from '../../support/runtime/warnings.ts';
 
 test.each(kinds)('%s: each value is accepted, warned about once, or refused by name', (kind) => {
   const warnings = captureWarnings();
-  for (const { group, path, row } of factorsOf(kind))
+  for (const { group, path, row } of listFactors(kind))
     for (const [index, value] of valuesOf(row).entries()) {
       const define = () =>
         defineSubject({ kind, isolation: 'inline', fields: {}, options: {}, [group]: { [path]: index } });
@@ -23,7 +23,7 @@ test.each(kinds)('%s: each value is accepted, warned about once, or refused by n
     }
 });
 
-test.each(kinds.flatMap((kind) => combinationsOf(kind, ['inline'], ['store', 'interruption'])))(
+test.each(kinds.flatMap((kind) => generateCombinations(kind, ['inline'], ['store', 'interruption'])))(
   combinationTitle,
   checkGuarantees,
 );

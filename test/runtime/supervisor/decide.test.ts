@@ -21,7 +21,7 @@ import type {
 import { cloneState, initialState, type SupervisorState } from '../../../runtime/supervisor/state.ts';
 import { countChildren } from '../../../runtime/supervisor/views.ts';
 import { child } from '../../support/runtime/decisions.ts';
-import { type Fates, SupervisorModel } from '../../support/runtime/supervisorModel.ts';
+import { type ChildOutcomes, SupervisorModel } from '../../support/runtime/supervisorModel.ts';
 
 /** `npm run test:long` runs thousands of scripts. */
 const numRuns = Number(process.env.RUNS ?? 200);
@@ -40,7 +40,7 @@ const reasons: readonly ExitReason[] = [
   { type: 'error', code: 'B', message: 'boom', at: at('leading', 'tock') },
 ];
 /** Most starts succeed, because otherwise few scripts would get past the startup. */
-const startFates: readonly ReturnType<Fates['start']>[] = [
+const startFates: readonly ReturnType<ChildOutcomes['start']>[] = [
   ...Array<'up'>(22).fill('up'),
   'ignore',
   { type: 'shutdown' },
@@ -120,7 +120,7 @@ type Step = typeof step extends fc.Arbitrary<infer T> ? T : never;
 // ── Running both ────────────────────────────────────────────────────────────
 
 /** Gives each incarnation of a child the same outcome in both implementations. */
-const fatesOf = (starts: readonly number[], stops: readonly number[]): Fates => {
+const fatesOf = (starts: readonly number[], stops: readonly number[]): ChildOutcomes => {
   const pick = <T>(list: readonly T[], from: readonly number[], name: string, incarnation: number): T =>
     list[from[(name.charCodeAt(0) * 7 + incarnation * 3) % from.length]! % list.length]!;
   return {
@@ -134,10 +134,10 @@ class Decided {
   readonly state: SupervisorState;
   nowMs = 0;
   readonly fraction: number;
-  readonly fates: Fates;
+  readonly fates: ChildOutcomes;
   readonly log: string[] = [];
 
-  constructor(rules: SupervisorRules, fates: Fates, fraction: number) {
+  constructor(rules: SupervisorRules, fates: ChildOutcomes, fraction: number) {
     this.state = initialState(rules);
     this.fates = fates;
     this.fraction = fraction;

@@ -13,7 +13,7 @@ import { silentLog } from '../../../runtime/observability/log/log.ts';
 import { Child, Incarnation } from '../../../runtime/supervisor/child.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
 import { Directory } from '../../../runtime/supervisor/directory.ts';
-import { SupervisorUnit } from '../../../runtime/supervisor/supervisor.ts';
+import { RunningSupervisor } from '../../../runtime/supervisor/supervisor.ts';
 import { actor } from '../../../runtime/supervisor/tree.ts';
 import { countChildren } from '../../../runtime/supervisor/views.ts';
 import { ActivityBoard, board, stringsMax } from '../../../runtime/watchdog/activityBoard.ts';
@@ -65,7 +65,7 @@ test('4,000 dynamic children that crash or stop leak nothing', {
   };
   const directory = new Directory<Child>(runtime, (name) => `node-1/${name}`);
   const tree = defineSupervisor({ name: 'pool', strategy: 'dynamic' });
-  const pool = new SupervisorUnit(tree, 'pool', runtime, { started() {}, exited() {} }, directory);
+  const pool = new RunningSupervisor(tree, 'pool', runtime, { started() {}, exited() {} }, directory);
   pool.start();
   const churn = (definition: AnyDefinition, from: number, to: number): void => {
     for (let n = from; n < to; n++) {

@@ -5,7 +5,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { CommandRefusedError } from '../../../runtime/core/errors.ts';
-import type { SupervisorUnit } from '../../../runtime/supervisor/supervisor.ts';
+import type { RunningSupervisor } from '../../../runtime/supervisor/supervisor.ts';
 import {
   type ChildDefinition,
   type ChildHooks,
@@ -125,8 +125,8 @@ const obeyOrRefuse = (command: () => void): void => {
 };
 
 /** Returns the supervisor of the child with this name. */
-const parentOf = (unit: SupervisorUnit, name: string): SupervisorUnit | undefined => {
-  const inner = unit.childUnit('inner') as SupervisorUnit | undefined;
+const parentOf = (unit: RunningSupervisor, name: string): RunningSupervisor | undefined => {
+  const inner = unit.childHandle('inner') as RunningSupervisor | undefined;
   if (unit.childSpec(name) !== undefined) return unit;
   return inner?.childSpec(name) === undefined ? undefined : inner;
 };
@@ -158,7 +158,7 @@ test('a tree never runs two incarnations of a child, exits once, and leaks no pr
         else if (kind === 'manner') processes.manners.set(name, next);
         else if (kind === 'kill') parent?.killChild(name);
         else if (kind === 'killGroup') unit.killChild('inner');
-        else if (kind === 'crashGroup') (unit.childUnit('inner') as SupervisorUnit | undefined)?.crash(crash);
+        else if (kind === 'crashGroup') (unit.childHandle('inner') as RunningSupervisor | undefined)?.crash(crash);
         else if (kind === 'killTree') unit.kill();
         else obeyOrRefuse(() => parent?.command(`command.${kind}`, name));
         expect(exits.length).toBeLessThanOrEqual(1);

@@ -138,7 +138,7 @@ test('exited incarnations are garbage collected', { tags: 'slow' }, async () => 
   unit.start();
   // Use a separate function, so that no stack frame retains the instance.
   const breakAt = (place: Place): WeakRef<object> => {
-    const instance = unit.childUnit('troubled') as Instance;
+    const instance = unit.childHandle('troubled') as Instance;
     instance.deliver({ type: 'break', place });
     return new WeakRef(instance);
   };

@@ -13,7 +13,7 @@ import { actor, type ChildDefinition, type ChildHooks, program, supervisor } fro
 import { createSystem } from '../../../runtime/system/createSystem.ts';
 import { ProcessLifetime } from '../../../runtime/system/processExit.ts';
 import { createActorRef } from '../../../runtime/system/ref.ts';
-import { attributeStrayErrors } from '../../../runtime/system/strayErrors.ts';
+import { attributeUncaughtErrors } from '../../../runtime/system/strayErrors.ts';
 import type { System } from '../../../runtime/system/system.ts';
 import { createVirtualWorld } from '../../../runtime/world/libraryWorld.ts';
 import { openStore } from '../../../storage/sqlite/store.ts';
@@ -298,9 +298,9 @@ test('systems in one process share the error listeners, and the last one removes
   const events = ['uncaughtExceptionMonitor', 'unhandledRejection', 'newListener', 'removeListener'];
   const listening = () => events.map((event) => process.listenerCount(event));
   const before = listening();
-  const first = attributeStrayErrors();
+  const first = attributeUncaughtErrors();
   const one = listening();
-  const second = attributeStrayErrors();
+  const second = attributeUncaughtErrors();
   expect(listening()).toEqual(one);
   first();
   first();

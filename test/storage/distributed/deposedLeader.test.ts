@@ -2,7 +2,7 @@
 import { expect, test, vi } from 'vitest';
 import { readHead } from '../../../storage/commitLog/logTail.ts';
 import { shardNames } from '../../../storage/commitLog/names.ts';
-import { deposedMaxMs } from '../../../storage/distributed/deposedLeader.ts';
+import { staleLeaderMaxMs } from '../../../storage/distributed/deposedLeader.ts';
 import { shardOf } from '../../../storage/distributed/layout.ts';
 import { inboxStream } from '../../../storage/distributed/singleton/singletonRecord.ts';
 import { SingletonStore } from '../../../storage/distributed/singleton/singletonStore.ts';
@@ -80,7 +80,7 @@ it('the log is trimmed even if a replica never returns', async (network) => {
     const { savedIndex, changedIndex } = await readHead(network.connect().stream(logs.name), log);
     return savedIndex < changedIndex;
   };
-  expect([await isLogged(deposedMaxMs), await isLogged(checkpointedMs)]).toEqual([true, false]);
+  expect([await isLogged(staleLeaderMaxMs), await isLogged(checkpointedMs)]).toEqual([true, false]);
 });
 
 it('a subscription does not go back to an earlier state', async (network) => {

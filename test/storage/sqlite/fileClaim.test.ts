@@ -7,7 +7,7 @@ import { checkTree } from '../../../runtime/observability/health.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
 import { createSystem } from '../../../runtime/system/createSystem.ts';
 import { pauseRequestPath } from '../../../storage/sqlite/checkpointPause.ts';
-import { findAnyFileLoss, hasLiveOwner } from '../../../storage/sqlite/fileClaim.ts';
+import { findAnyFileOwnershipError, hasLiveOwner } from '../../../storage/sqlite/fileClaim.ts';
 import { openStore } from '../../../storage/sqlite/store.ts';
 import { openTables } from '../../../storage/sqlite/tables.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -63,7 +63,7 @@ test('deleted tables fail the health check and refuse writes', async () => {
   const tables = openTables(file, { clock: createClock(), schema: ['CREATE TABLE item (id)'] });
   onTestFinished(() => tables.close());
   rmSync(file);
-  expect(findAnyFileLoss()).toMatchObject({ code: 'STORE_FAILED' });
+  expect(findAnyFileOwnershipError()).toMatchObject({ code: 'STORE_FAILED' });
   await expect(tables.write(() => tables.change('INSERT INTO item VALUES (1)'))).rejects.toThrow('deleted');
 });
 

@@ -108,7 +108,7 @@ export class MemoryStream implements Stream {
     return this.#read((log) => log.last(subject));
   }
 
-  async lastOfEach(subjects: readonly string[]): Promise<ReplicaView | undefined> {
+  async lastPerSubject(subjects: readonly string[]): Promise<ReplicaView | undefined> {
     if (!this.#broker.provesReads) return undefined;
     return this.#read((log) => {
       const lastMessages = subjects.flatMap((subject) => log.last(subject) ?? []);

@@ -1,5 +1,5 @@
 /** Forges beacons and other messages in the name of a simulated cluster member. */
-import { ownBeaconFact } from '../../../actors/facts.ts';
+import { lastSentBeaconFact } from '../../../actors/facts.ts';
 import { createSigner } from '../../../protocol/crypto.ts';
 import type { Beacon, FeatureConfig, UnsignedMessage } from '../../../protocol/messages.ts';
 import { decodeNkeySeed } from '../../../protocol/nkeys.ts';
@@ -15,7 +15,7 @@ export const signedBy = (cluster: SimulatedCluster, name: string, message: Unsig
 
 /** Builds a leader's next beacon with a different feature configuration. */
 export const beaconWith = (cluster: SimulatedCluster, leader: string, featureConfig: FeatureConfig): Uint8Array => {
-  const { signature, bytes, ...last } = cluster.facts(leader).get(ownBeaconFact) as Beacon;
+  const { signature, bytes, ...last } = cluster.facts(leader).get(lastSentBeaconFact) as Beacon;
   const timestampMs = Math.floor(cluster.clock.now());
   return signedBy(cluster, leader, { ...last, timestampMs, beaconSeq: last.beaconSeq + 1, featureConfig });
 };

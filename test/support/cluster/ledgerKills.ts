@@ -39,14 +39,14 @@ const verifyStore = (file: string, chain: TestChain): number => {
   }
 };
 
-export interface Killed {
+export interface KillRunResult {
   readonly kills: number;
   /** How many times the sync reached the end of the chain. */
   readonly finished: number;
 }
 
 /** Resumes from disk after each kill, and starts from scratch once the whole chain has been synced. */
-export const killOften = async (directory: string, kills: number, random: () => number): Promise<Killed> => {
+export const killRepeatedly = async (directory: string, kills: number, random: () => number): Promise<KillRunResult> => {
   const chain = new TestChain().extend(chainLength, (height) =>
     encodeDelta(new Map([[`key-${height % 40}`, Uint8Array.of(...filler, height >> 8, height & 0xff)]])),
   );

@@ -6,7 +6,7 @@
 
 import { KeyValueMachine } from '../../../actors/ledger/keyValue.ts';
 import { Proposer } from '../../../actors/ledger/rounds.ts';
-import { applyAnnounced } from '../../../actors/ledger/sync/apply.ts';
+import { applyAnnouncedBlock } from '../../../actors/ledger/sync/apply.ts';
 import type { SyncContext } from '../../../actors/ledger/sync/context.ts';
 import { createContext } from '../../../actors/ledger/sync/context.ts';
 import { fetchFromPeers } from '../../../actors/ledger/sync/fetch.ts';
@@ -113,7 +113,7 @@ class Validator {
       isLeader: (from, view) => this.head?.name === from && this.head.term === termOfView(view),
       // As in the cluster's ledger, the content of a block is outdated once the term has changed.
       validate: ({ header }) => (termOfView(header.view) === this.head?.term ? undefined : 'other_head'),
-      applyDecided: (decided) => applyAnnounced(context, decided),
+      applyDecided: (decided) => applyAnnouncedBlock(context, decided),
       onFellBehind: () => {
         this.voter.isVoting = false;
       },

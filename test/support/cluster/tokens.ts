@@ -4,9 +4,9 @@
  */
 import { type KeyMaterial, keyring } from '../../../actors/identity/keyring.ts';
 import { toHex } from '../../../protocol/bytes.ts';
-import { matProof, pseudonymOf } from '../../../protocol/identity/featureKeys.ts';
+import { computeTokenRequestProof, pseudonymOf } from '../../../protocol/identity/featureKeys.ts';
 import type { MatReason } from '../../../protocol/tokens/mats.ts';
-import type { MatReply } from '../../../protocol/tokens/verbs.ts';
+import type { TokenReply } from '../../../protocol/tokens/verbs.ts';
 import type { Verb } from '../../../protocol/verbs.ts';
 import { SimulatedCluster, type SimulationOptions } from '../../../simulation/cluster.ts';
 import { watchThreadPool } from '../threadPool.ts';
@@ -56,7 +56,7 @@ export const settled = async <T>(
 export const ask = <T>(cluster: SimulatedCluster, node: string, verb: Verb, payload: object): Promise<T> =>
   settled<T>(cluster, cluster.ask(node, verb, payload));
 
-export const grant = (cluster: SimulatedCluster, node: string, epoch = cluster.epochNow(node)): Promise<MatReply> =>
+export const grant = (cluster: SimulatedCluster, node: string, epoch = cluster.epochNow(node)): Promise<TokenReply> =>
   ask(cluster, node, 'mat.grant', { devicePseudonym: 'ab'.repeat(12), epoch });
 
 export const verdict = async (cluster: SimulatedCluster, node: string, token: string): Promise<MatReason> =>
@@ -89,5 +89,5 @@ export const installKeys = (keys: KeyMaterial, ...worlds: readonly ReturnType<Si
 export const claimOf = ({ epoch, featureKey, pseudonym }: KeyMaterial) => ({
   devicePseudonym: toHex(pseudonym),
   epoch,
-  proof: toHex(matProof(featureKey, epoch, pseudonym)),
+  proof: toHex(computeTokenRequestProof(featureKey, epoch, pseudonym)),
 });

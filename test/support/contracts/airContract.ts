@@ -7,11 +7,11 @@ import type { DatagramTransport } from '../../../bus/udp.ts';
 import { until } from '../until.ts';
 
 /** Opens another node's endpoint on the same broadcast medium. */
-export type OpenAir = () => Promise<DatagramTransport>;
+export type OpenDatagramTransport = () => Promise<DatagramTransport>;
 
 const datagramBytesMax = 65_507;
 
-export const airContract = (name: string, open: OpenAir): void => {
+export const datagramTransportContract = (name: string, open: OpenDatagramTransport): void => {
   describe(`${name} as a broadcast transport`, () => {
     let radios: DatagramTransport[];
     let received: Uint8Array[][];

@@ -78,7 +78,7 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
       async ({ name, broker, stream, appendAll }) => {
         await appendAll('a', 'b', 'a', 'c');
         const read = async (...keys: string[]) => {
-          const view = await stream.lastOfEach(keys.map((key) => `${name}.${key}`));
+          const view = await stream.lastPerSubject(keys.map((key) => `${name}.${key}`));
           return view && [view.lastSeq, ...keys.map((key) => view.messages.get(`${name}.${key}`)?.seq)];
         };
         expect(await read('a', 'b', 'z')).toEqual(broker.provesReads ? [4, 3, 2, undefined] : undefined);

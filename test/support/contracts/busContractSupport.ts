@@ -3,7 +3,7 @@ import { expect } from 'vitest';
 import { z } from 'zod';
 import type { Bus, BusStatus, Frame, HeaderList } from '../../../bus/bus.ts';
 import type { BusOptions } from '../../../bus/core.ts';
-import type { VerbSpec, Verbs } from '../../../protocol/declaration.ts';
+import type { RpcMethodSpec, RpcMethodTable } from '../../../protocol/declaration.ts';
 import { type Role, roles } from '../../../protocol/roles.ts';
 
 /** A client that publishes and subscribes to raw subjects, without a `Bus`. */
@@ -27,7 +27,7 @@ export interface BusUnderTest {
   readonly maxPayload: number;
 }
 
-const verb = (spec: Partial<VerbSpec> = {}): VerbSpec => ({
+const verb = (spec: Partial<RpcMethodSpec> = {}): RpcMethodSpec => ({
   summary: 'For tests.',
   request: z.looseObject({}),
   reply: z.unknown(),
@@ -38,7 +38,7 @@ const verb = (spec: Partial<VerbSpec> = {}): VerbSpec => ({
 });
 
 /** The verbs that the contract tests use. The NATS server's permissions are generated from the same table. */
-export const contractVerbs: Verbs = {
+export const contractVerbs: RpcMethodTable = {
   'test.echo': verb({ any: true }),
   'test.add': verb({ request: z.object({ a: z.int(), terms: z.array(z.int()) }) }),
   'test.other': verb(),

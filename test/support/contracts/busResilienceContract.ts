@@ -4,7 +4,7 @@
  */
 import { expect, it } from 'vitest';
 import type { BusMessage, BusRefusal, BusStatus, Frame } from '../../../bus/bus.ts';
-import { type BusOptions, outboxMessagesMax } from '../../../bus/core.ts';
+import { type BusOptions, offlineMessagesMax } from '../../../bus/core.ts';
 import { timerLagMaxMs } from '../../../bus/inbound.ts';
 import type { Role } from '../../../protocol/roles.ts';
 import {
@@ -134,7 +134,7 @@ export const busResilienceContract = (fixture: () => BusUnderTest): void => {
     const disconnected = waitForStatus(bus, 'reconnecting');
     await cut();
     await disconnected;
-    for (let n = 0; n < outboxMessagesMax; n++) bus.say('test.news', { n }, { offline: 'keep' });
+    for (let n = 0; n < offlineMessagesMax; n++) bus.say('test.news', { n }, { offline: 'keep' });
     expect(refusals.seen).toEqual([]);
     bus.say('test.news', {}, { offline: 'keep' });
     expect(await refusals.next()).toMatchObject({ reason: 'outboxFull' });

@@ -9,7 +9,7 @@ import { createBusTransport, type DeliveryTransport } from '../../../client/deli
 import { extractAdminProof } from '../../../cluster/files/nextMembership.ts';
 import { fromBase64, toBase64, utf8 } from '../../../protocol/bytes.ts';
 import { openCurve } from '../../../protocol/delivery/curve.ts';
-import { approvalBytes, backupInfo } from '../../../protocol/delivery/seal.ts';
+import { approvalSigningInput, backupHpkeInfo } from '../../../protocol/delivery/seal.ts';
 import type { Approval } from '../../../protocol/delivery/verbs.ts';
 import { sealFor } from '../../../protocol/identity/seal.ts';
 import { verifyAdminProof, verifySnapshot } from '../../../protocol/membership/verify.ts';
@@ -110,7 +110,7 @@ export class DeliveryCluster {
     const { client } = await this.ask('delivery.list', { client_id: clientId });
     const replaced = fromBase64(client?.public_key ?? '');
     const challenge = fromBase64(client?.challenge ?? '');
-    const signed = approvalBytes('sim', clientId, openCurve().publicKey(secret), replaced!, challenge!);
+    const signed = approvalSigningInput('sim', clientId, openCurve().publicKey(secret), replaced!, challenge!);
     return { signature: toBase64(nkeySigner(admin).sign(signed)) };
   }
 
@@ -123,7 +123,7 @@ export class DeliveryCluster {
   }
 
   share(secret: string, threshold: number, to: string[], approved = false): Promise<VerbReply<'delivery.create'>> {
-    const sealed = sealFor(this.server.kexKey, utf8(secret), { info: backupInfo }, (length) => random.bytes(length));
+    const sealed = sealFor(this.server.kexKey, utf8(secret), { info: backupHpkeInfo }, (length) => random.bytes(length));
     return this.ask('delivery.create', { threshold, to, secret: toBase64(sealed), approved });
   }
 

@@ -12,10 +12,10 @@ import { createNodeIdentity } from '../../../actors/world.ts';
 import { Dealer, type DealerOptions } from '../../../client/delivery/dealer.ts';
 import { Dealings } from '../../../client/delivery/dealings.ts';
 import { fromBase64, toBase64, toHex, utf8 } from '../../../protocol/bytes.ts';
-import { createAgreer } from '../../../protocol/crypto.ts';
+import { createKeyAgreement } from '../../../protocol/crypto.ts';
 import { openCurve } from '../../../protocol/delivery/curve.ts';
 import { sealSecret } from '../../../protocol/delivery/reshare.ts';
-import { approvalBytes, backupInfo, openShare } from '../../../protocol/delivery/seal.ts';
+import { approvalSigningInput, backupHpkeInfo, openShare } from '../../../protocol/delivery/seal.ts';
 import { combineShares, readShare, splitSecret } from '../../../protocol/delivery/share.ts';
 import { nkeyOf } from '../../../protocol/identity/identity.ts';
 import { sealFor } from '../../../protocol/identity/seal.ts';
@@ -46,9 +46,9 @@ const random = createRandom();
 const curve = openCurve();
 
 /** Creates a validator in the given directory. Tests can change its wall clock. */
-export const validatorIn = (dir: string, kexSecret = random.bytes(32), store = createMemoryStore()) => {
+export const createDiskValidator = (dir: string, kexSecret = random.bytes(32), store = createMemoryStore()) => {
   const clock = wrongClock(createClock(), 0);
-  const { publicKey: kexKey } = createAgreer(kexSecret);
+  const { publicKey: kexKey } = createKeyAgreement(kexSecret);
   const memberSeed = nkeyOf(random.bytes(32)).seed;
   const identityFields = {
     name: 'validator-1',
@@ -101,7 +101,7 @@ export const validatorIn = (dir: string, kexSecret = random.bytes(32), store = c
   const approve = async (clientId: string, publicKey: Uint8Array): Promise<void> => {
     const server = await openServer();
     const replaced = server.records.findClient(clientId)?.publicKey ?? new Uint8Array();
-    const signed = approvalBytes('lab', clientId, publicKey, replaced, fromBase64(server.approvals.challenge));
+    const signed = approvalSigningInput('lab', clientId, publicKey, replaced, fromBase64(server.approvals.challenge));
     const approval = { signature: toBase64(nkeySigner(admin.seed).sign(signed)), admin_proof: proof };
     await registerClient(server, { client_id: clientId, public_key: toBase64(publicKey), replace: true, approval });
   };
@@ -118,7 +118,7 @@ export const validatorIn = (dir: string, kexSecret = random.bytes(32), store = c
       dealings: new Dealings(directory, decodeNkeySeed(admin.seed), random),
     });
   const share = async (secret: string, to = ['alice', 'bob'], threshold = 2): Promise<string> => {
-    const sealed = toBase64(sealFor(kexKey, utf8(secret), { info: backupInfo }, (length) => random.bytes(length)));
+    const sealed = toBase64(sealFor(kexKey, utf8(secret), { info: backupHpkeInfo }, (length) => random.bytes(length)));
     return (await createBackup(await openServer(), { threshold, to, secret: sealed })).backup_id;
   };
   /** Stores a backup in the legacy format, in which each share is encrypted with a key that the validator holds. */

@@ -1,6 +1,6 @@
 /** Serves a validator's REST and gRPC delivery ports without running the validator. */
 import { onTestFinished } from 'vitest';
-import { deliveringFact } from '../../../actors/facts.ts';
+import { isDeliveringSharesFact } from '../../../actors/facts.ts';
 import { type DeliveryPortOptions, serveDelivery } from '../../../cluster/delivery/serve.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createMetrics } from '../../../runtime/observability/metrics/metrics.ts';
@@ -25,7 +25,7 @@ export const serve = async (
     listener();
     return () => undefined;
   };
-  const facts = Object.assign(new Map([[deliveringFact, true]]), { hear });
+  const facts = Object.assign(new Map([[isDeliveringSharesFact, true]]), { hear });
   const options = {
     ports,
     askOwn,

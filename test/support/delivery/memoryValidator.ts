@@ -9,9 +9,9 @@ import { DeliveryClient, type DeliveryClientOptions } from '../../../client/deli
 import { Dealer, type DealerOptions } from '../../../client/delivery/dealer.ts';
 import { createBusTransport } from '../../../client/delivery/transport.ts';
 import { fromBase64, toBase64, toHex, utf8 } from '../../../protocol/bytes.ts';
-import { createAgreer, sha256 } from '../../../protocol/crypto.ts';
+import { createKeyAgreement, sha256 } from '../../../protocol/crypto.ts';
 import { openCurve } from '../../../protocol/delivery/curve.ts';
-import { approvalBytes } from '../../../protocol/delivery/seal.ts';
+import { approvalSigningInput } from '../../../protocol/delivery/seal.ts';
 import { nkeyOf } from '../../../protocol/identity/identity.ts';
 import type { GivenRequest, VerbReply } from '../../../protocol/verbs.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
@@ -28,7 +28,7 @@ export const secretKeyOf = (name: string): Uint8Array => sha256(utf8(name));
 export const publicKeyOf = (name: string): Uint8Array => openCurve().publicKey(secretKeyOf(name));
 
 const kexSecret = secretKeyOf('key exchange');
-const kexKey = createAgreer(kexSecret).publicKey;
+const kexKey = createKeyAgreement(kexSecret).publicKey;
 const identity = createNodeIdentity({
   name: 'validator-1',
   cluster: 'lab',
@@ -78,7 +78,7 @@ export const startValidator = async () => {
 
   const approvalOf = (name: string, key: Uint8Array) => {
     const replaced = server.records.findClient(name)?.publicKey ?? new Uint8Array();
-    const signed = approvalBytes('lab', name, key, replaced, fromBase64(server.approvals.challenge));
+    const signed = approvalSigningInput('lab', name, key, replaced, fromBase64(server.approvals.challenge));
     return { signature: toBase64(admin.sign(signed)), admin_proof: proof };
   };
   const register = (name: string, { key = publicKeyOf(name), isApproved = true, replace = false } = {}) =>

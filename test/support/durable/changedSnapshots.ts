@@ -49,7 +49,7 @@ const mutateEnvelope = (valid: Envelope, random: SeededRandom, isSigned: boolean
  * Offers mutated snapshots to a node whose administrators have changed.
  * @returns the number of rejections by error code
  */
-export const offerChanged = (count: number, seed: number): Readonly<Record<string, number>> => {
+export const offerMutatedSnapshots = (count: number, seed: number): Readonly<Record<string, number>> => {
   const random = createSeededRandom(seed);
   const old = verify(envelopeOf());
   const node = holder(successor(old, {}, { adminProof: laterProof(), atMs: nowMs + 1_000 }));

@@ -4,7 +4,7 @@
  */
 import { expect } from 'vitest';
 import type { AnyMachineSnapshot } from 'xstate';
-import { stateNodesOf, withChildMachines } from '../../../runtime/core/definition/machineNames.ts';
+import { stateNodesOf, collectMachines } from '../../../runtime/core/definition/machineNames.ts';
 import { activeStatesOf } from '../../../runtime/core/machine/xstatePrivate.ts';
 import { checkStoredActors } from '../../../runtime/durable/admin/checkStored.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
@@ -16,8 +16,8 @@ import {
   type Edit,
   edits,
   makeRealistic,
-  type Site,
-  sitesOf,
+  type EditSite,
+  listEditSites,
   withGeneratedIds,
   withSwitchableDelays,
 } from './machineEdits.ts';
@@ -65,10 +65,10 @@ const activeStateIds = (snapshot: AnyMachineSnapshot): readonly string[] => {
 const chooseEdit = (seed: number, activeIds: readonly string[]) => {
   const random = createSeededRandom(seed + 2);
   const pick = <T>(choices: readonly T[]): T => choices[Math.floor(random.fraction() * choices.length)] as T;
-  const allSites: Site[] = [];
+  const allSites: EditSite[] = [];
   randomMachine(seed, { work: new Map(), effects: [] }, (draft) => {
     makeRealistic(draft);
-    allSites.push(...sitesOf(draft));
+    allSites.push(...listEditSites(draft));
   });
   const sites = random.fraction() < 0.85 ? allSites.filter(({ name }) => activeIds.includes(name)) : allSites;
   const sitesFor = ({ appliesTo = () => true }: Edit) => sites.filter(appliesTo);
@@ -76,11 +76,11 @@ const chooseEdit = (seed: number, activeIds: readonly string[]) => {
   return { name, edit, site: pick(sitesFor(edit)) };
 };
 
-const buildRelease = (edit: Edit = {}, site?: Site): Release => ({
+const buildRelease = (edit: Edit = {}, site?: EditSite): Release => ({
   durable: { unreadable: 'refuse', ...(site && edit.durable?.(site)) },
   revise: (draft) => {
     makeRealistic(draft);
-    const edited = sitesOf(draft).find(({ name }) => name === site?.name);
+    const edited = listEditSites(draft).find(({ name }) => name === site?.name);
     if (edited !== undefined) applyEdit(edit, edited);
     withGeneratedIds(draft);
   },
@@ -130,7 +130,7 @@ const compareAcrossEdit = async (seed: number): Promise<EditResult | undefined> 
   expect(refusal, label).toEqual(stuckReason && expect.stringMatching(/its state: /));
   if (stuckReason === undefined) {
     deployed.set(site.name, edit);
-    const states = [...withChildMachines(snapshot.machine)].flatMap(({ root }) => stateNodesOf(root));
+    const states = [...collectMachines(snapshot.machine)].flatMap(({ root }) => stateNodesOf(root));
     edit.invokes?.(states.find(({ id }) => id === site.name)?.invoke ?? []);
   } else expect(readRecords(store), label).toEqual(before);
   // This is either the rollback, or a restart from the state that the edited machine has carried over.

@@ -7,7 +7,7 @@ import type { DurableOptions } from '../../../runtime/durable/state/restore.ts';
 import { type Draft, tickMs, type Untyped } from './randomMachines.ts';
 
 /** A state of a draft. Its name is unique among all machines of one seed. */
-export interface Site {
+export interface EditSite {
   readonly draft: Draft;
   readonly name: string;
   readonly path: readonly string[];
@@ -15,12 +15,12 @@ export interface Site {
   readonly parent: Untyped;
 }
 
-export const sitesOf = (draft: Draft, state = draft.config, path: string[] = [], parent?: Untyped): Site[] => [
+export const listEditSites = (draft: Draft, state = draft.config, path: string[] = [], parent?: Untyped): EditSite[] => [
   { draft, name: state.id, path, state, parent },
-  ...Object.entries(state.states ?? {}).flatMap(([key, child]) => sitesOf(draft, child, [...path, key], state)),
+  ...Object.entries(state.states ?? {}).flatMap(([key, child]) => listEditSites(draft, child, [...path, key], state)),
 ];
 
-const listDelays = ({ state }: Site): number[] => Object.keys(state.after ?? {}).map(Number);
+const listDelays = ({ state }: EditSite): number[] => Object.keys(state.after ?? {}).map(Number);
 const extractNumber = (name: string): number => Number(name.replace(/\D/g, ''));
 
 const listTransitions = ({ on = {}, after = {}, always, onDone, invoke = [] }: Untyped): Untyped[] =>
@@ -34,7 +34,7 @@ const listTransitions = ({ on = {}, after = {}, always, onDone, invoke = [] }: U
 
 /** Makes a draft resemble hand-written code: several timers in a state, invokes without ids, and distinct actions. */
 export const makeRealistic = (draft: Draft): void => {
-  for (const site of sitesOf(draft)) {
+  for (const site of listEditSites(draft)) {
     const { state, name } = site;
     const [delay] = listDelays(site);
     if (delay !== undefined && extractNumber(name) % 2 === 0)
@@ -48,7 +48,7 @@ export const makeRealistic = (draft: Draft): void => {
 
 /** Replaces most explicit state ids with generated ones, which change with the state's name and the machine's id. */
 export const withGeneratedIds = (draft: Draft): void => {
-  const sites = sitesOf(draft);
+  const sites = listEditSites(draft);
   const generated = sites.filter(({ name, parent }) => parent !== undefined && extractNumber(name) % 4 !== 0);
   const targets = new Map(generated.map(({ name, path }) => [`#${name}`, `#${[draft.config.id, ...path].join('.')}`]));
   for (const transition of sites.flatMap(({ state }) => listTransitions(state)))
@@ -57,9 +57,9 @@ export const withGeneratedIds = (draft: Draft): void => {
 };
 
 export interface Edit {
-  readonly appliesTo?: (site: Site) => boolean;
-  readonly apply?: (site: Site) => void;
-  readonly durable?: (site: Site) => Partial<DurableOptions>;
+  readonly appliesTo?: (site: EditSite) => boolean;
+  readonly apply?: (site: EditSite) => void;
+  readonly durable?: (site: EditSite) => Partial<DurableOptions>;
   /** The state's new delays, in the order of the old ones. */
   readonly delays?: (old: number[]) => number[];
   /** Changes the state's list of invokes in place. */
@@ -71,19 +71,19 @@ export interface Edit {
 /** A delay so long that its timer never fires during a test, which emulates removing the timer. */
 const neverMs = 1_000 * tickMs;
 const newName = (name: string): string => `${name}New`;
-const hasTimers = (count: number) => (site: Site) => listDelays(site).length >= count;
-const hasInvokes = (count: number) => (site: Site) => site.state.invoke?.length >= count;
-const isRoot = ({ parent }: Site): boolean => parent === undefined;
-const isSubstate = (site: Site): boolean => !isRoot(site);
-const misrouted = ({ draft }: Site) => ({ actions: [() => draft.outside.effects.push('misrouted')] });
+const hasTimers = (count: number) => (site: EditSite) => listDelays(site).length >= count;
+const hasInvokes = (count: number) => (site: EditSite) => site.state.invoke?.length >= count;
+const isRoot = ({ parent }: EditSite): boolean => parent === undefined;
+const isSubstate = (site: EditSite): boolean => !isRoot(site);
+const misrouted = ({ draft }: EditSite) => ({ actions: [() => draft.outside.effects.push('misrouted')] });
 
-const rename = ({ parent, name }: Site): void => {
+const rename = ({ parent, name }: EditSite): void => {
   const states = Object.entries(parent.states).map(([key, state]) => [key === name ? newName(name) : key, state]);
   parent.states = Object.fromEntries(states);
   if (parent.initial === name) parent.initial = newName(name);
 };
 
-const renamedOption = ({ draft, path }: Site) => {
+const renamedOption = ({ draft, path }: EditSite) => {
   const child = draft.level === 0 ? '' : `${draft.config.id}/`;
   return { renamed: { [child + path.join('.')]: newName(path.join('.')) } };
 };
@@ -101,7 +101,7 @@ const mapStored = (value: Untyped, mapText: (text: string) => string, dropped: r
 };
 
 /** Renames a state in the four fields that the manual of release 0.5 lists. */
-const renameByHand = ({ name }: Site): Partial<DurableOptions> => ({
+const renameByHand = ({ name }: EditSite): Partial<DurableOptions> => ({
   version: 2,
   migrate: (old) => {
     const { value, history, delayed, invoked } = old;
@@ -110,7 +110,7 @@ const renameByHand = ({ name }: Site): Partial<DurableOptions> => ({
   },
 });
 
-const insertInvoke = (site: Site, src: unknown): void => {
+const insertInvoke = (site: EditSite, src: unknown): void => {
   site.state.invoke.unshift({ src, onDone: misrouted(site) });
 };
 const endless = () => fromPromise(() => new Promise(() => {}));
@@ -123,7 +123,7 @@ export const edits: Readonly<Record<string, Edit>> = {
   },
   'edit every action': {
     apply: ({ draft }) => {
-      for (const { state } of sitesOf(draft)) for (const { actions } of listTransitions(state)) actions.push('audit');
+      for (const { state } of listEditSites(draft)) for (const { actions } of listTransitions(state)) actions.push('audit');
     },
     expected: 'continues',
   },
@@ -195,7 +195,7 @@ export const edits: Readonly<Record<string, Edit>> = {
       const { context } = state;
       state.context = (args: Untyped) => ({ ...context(args), credit: 7 });
       const verify = (args: Untyped) => args.context.credit === 7 || draft.outside.effects.push('no credit');
-      for (const site of sitesOf(draft)) for (const { actions } of listTransitions(site.state)) actions.push(verify);
+      for (const site of listEditSites(draft)) for (const { actions } of listTransitions(site.state)) actions.push(verify);
     },
     expected: 'continues',
   },
@@ -210,7 +210,7 @@ export const edits: Readonly<Record<string, Edit>> = {
   'raise the version without `migrate`': { durable: () => ({ version: 2 }), expected: 'reported' },
 };
 
-export const applyEdit = ({ apply, delays, invokes }: Edit, site: Site): void => {
+export const applyEdit = ({ apply, delays, invokes }: Edit, site: EditSite): void => {
   const { state } = site;
   apply?.(site);
   invokes?.(state.invoke);
@@ -222,7 +222,7 @@ export const applyEdit = ({ apply, delays, invokes }: Edit, site: Site): void =>
 
 /** Lets the reference change its delays while it is running. */
 export const withSwitchableDelays = (draft: Draft, deployed: (name: string) => Edit | undefined): void => {
-  for (const site of sitesOf(draft)) {
+  for (const site of listEditSites(draft)) {
     const { state, name } = site;
     const old = listDelays(site);
     for (const [index, delay] of old.entries())

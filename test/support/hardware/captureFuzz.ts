@@ -12,8 +12,8 @@ import {
   intelRecord,
   nexmonDatagram,
   packet,
-  pcapngOf,
-  pcapOf,
+  buildPcapng,
+  buildPcap,
   picoFrame,
   toolLine,
 } from './captures.ts';
@@ -90,7 +90,7 @@ const toneCount = (device: number): number => (device === 0x5300 ? 30 : 56);
 
 /** Two-record captures in every variant of each format. They are small, so that most mutations hit parsed bytes. */
 export const parsers: readonly (readonly [name: string, examples: readonly Uint8Array[]])[] = [
-  ['Nexmon', [pcapOf([nexmon(0x65), nexmon(0x6a)]), pcapngOf([nexmon(0xdead), nexmon(0x77)], false)]],
+  ['Nexmon', [buildPcap([nexmon(0x65), nexmon(0x6a)]), buildPcapng([nexmon(0xdead), nexmon(0x77)], false)]],
   ['Intel 5300', [intelRecord(pair, [0]), intelRecord({ receivers: 3, transmitters: 1 }, [1, 2, 0])].map(twice)],
   ['ESP32', [toolLine({ pairs: 64 }), espCsiLine({ pairs: 64, secondary: 1 }), espCsi6Line({ pairs: 57 })].map(twice)],
   ['Atheros', [true, false].map((isLittle) => twice(atherosRecord({ ...pair, tones: 56 }, isLittle, 20)))],

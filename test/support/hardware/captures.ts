@@ -78,7 +78,7 @@ export interface Pcap {
   readonly linkType?: number;
 }
 
-export const pcapOf = (
+export const buildPcap = (
   packets: readonly Uint8Array[],
   { isLittle = true, isNano = false, linkType = 1 }: Pcap = {},
 ) => {
@@ -95,7 +95,7 @@ export const pcapngBlock = (type: number, body: Uint8Array, isLittle = true): Bu
   return pack(isLittle ? 'IIsI' : '>IIsI', type, length, padded, length);
 };
 
-export const pcapngOf = (packets: readonly Uint8Array[], isLittle = true): Buffer => {
+export const buildPcapng = (packets: readonly Uint8Array[], isLittle = true): Buffer => {
   const block = (type: number, format: string, ...fields: readonly (number | Uint8Array)[]): Buffer =>
     pcapngBlock(type, pack(isLittle ? format : `>${format}`, ...fields), isLittle);
   return Buffer.concat([
@@ -272,8 +272,8 @@ const defineCapture = (
 
 const shape = (receivers: number, transmitters: number, tones: number): Shape => ({ receivers, transmitters, tones });
 
-const pcapHead = pcapOf([]);
-const pcapRecord = (nexmon: Nexmon): Buffer => pcapOf([packet(nexmonDatagram(nexmon))]).subarray(pcapHead.length);
+const pcapHead = buildPcap([]);
+const pcapRecord = (nexmon: Nexmon): Buffer => buildPcap([packet(nexmonDatagram(nexmon))]).subarray(pcapHead.length);
 
 /** One typical capture for each parser. */
 export const captures: readonly Capture[] = [

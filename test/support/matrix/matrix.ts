@@ -84,7 +84,7 @@ export interface Factor {
 }
 
 /** @throws if an option in the table has no row */
-export const factorsOf = (kind: Kind): Factor[] => {
+export const listFactors = (kind: Kind): Factor[] => {
   const toFactors = (group: Factor['group'], rules: OptionRules, rows: Rows): Factor[] =>
     listOptionPaths(rules).map((path) => {
       const row = rows[path];
@@ -139,12 +139,12 @@ const dimensions = ['isolation', 'store', 'interruption'] as const;
  * Pairs the dimensions with each other, and each value that works with each dimension in `pairedWith`. The absence of
  * an option counts as a value.
  */
-export const combinationsOf = (
+export const generateCombinations = (
   kind: Kind,
   isolations: readonly string[],
   pairedWith: readonly ((typeof dimensions)[number] | 'other options')[],
 ): Combination[] => {
-  const factors = factorsOf(kind).filter(({ row }) => !row.isNotRun && !row.refusedBy?.includes(kind));
+  const factors = listFactors(kind).filter(({ row }) => !row.isNotRun && !row.refusedBy?.includes(kind));
   // The other kinds of actor never use a broker.
   const stores = ['singleton', 'keyed', 'durable job'].includes(kind) ? storageKinds : storageKinds.slice(0, 1);
   const sizes = factors.map(({ row: { works = [], warns = [] } }) => 1 + works.length + warns.length);

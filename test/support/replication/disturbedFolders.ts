@@ -11,7 +11,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { ReplicaRecords, regionDatabaseName, regionSchema } from '../../../replication/replica/records.ts';
+import { ReplicaRecords, replicaDatabaseName, replicaMigrations } from '../../../replication/replica/records.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createSeededRandom, integerBelow, type SeededRandom } from '../../../runtime/world/random.ts';
 import { NodeTables } from '../../../storage/sqlite/tables.ts';
@@ -146,7 +146,7 @@ const collectMarkers = (root: string): readonly string[] => {
       marks.push(extractMarker(readFileSync(join(entry.parentPath, entry.name), 'utf8')));
   }
   const tables = new NodeTables((name) => join(root, '.isochron', `${name}.sqlite`), clock);
-  const records = new ReplicaRecords(tables.open(regionDatabaseName, regionSchema));
+  const records = new ReplicaRecords(tables.open(replicaDatabaseName, replicaMigrations));
   for (const { versions } of records.conflicts(-1))
     for (const { file } of versions)
       if (file.data !== undefined) marks.push(extractMarker(Buffer.from(file.data).toString()));

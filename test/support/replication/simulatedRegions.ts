@@ -11,7 +11,7 @@ import { withEncryption } from '../../../replication/process/credentials.ts';
 import { defineReplicaSupervisor } from '../../../replication/replica/actors.ts';
 import { type ConflictStrategy, createReplicaContext } from '../../../replication/replica/context.ts';
 import type { Disk } from '../../../replication/replica/disk.ts';
-import { regionSchema } from '../../../replication/replica/records.ts';
+import { replicaMigrations } from '../../../replication/replica/records.ts';
 import { openReplica, type Replica } from '../../../replication/replica/replica.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import type { ActorSystem } from '../../../runtime/system/actorSystem.ts';
@@ -140,7 +140,7 @@ export const simulate = async ({ files, hours, regions, seed, shareKey, strategy
     const busOptions = { cluster: 'files', node: name, role: 'validator', clock: replicaClock, random } as const;
     const bus = new MemoryHub({ clock: replicaClock }).connect(busOptions);
     const world = createWorld({ name, clock: replicaClock, random, bus, store: createMemoryStore() });
-    const tables = openTables(':memory:', { clock: replicaClock, schema: regionSchema });
+    const tables = openTables(':memory:', { clock: replicaClock, schema: replicaMigrations });
     return { name, folder, tables, world, life: 0, isOnline: true, isFull: false, system: undefined };
   };
   const replicas = Array.from({ length: regions }, (_, index) => create(index));

@@ -9,8 +9,8 @@ import type { AnyDefinition } from '../../../runtime/core/definition/define.ts';
 import { FactBoard } from '../../../runtime/core/messaging/facts.ts';
 import {
   createIsolatedUnit,
-  type IsolatedUnit,
-  type IsolatedUnitOptions,
+  type IsolatedChild,
+  type IsolatedChildOptions,
 } from '../../../runtime/isolation/isolatedUnit.ts';
 import { createMetrics } from '../../../runtime/observability/metrics/metrics.ts';
 import type { ExitReason } from '../../../runtime/supervisor/model.ts';
@@ -69,7 +69,7 @@ export const realWorld = () => {
 export type RealWorld = ReturnType<typeof realWorld>;
 
 export interface Started {
-  readonly unit: IsolatedUnit;
+  readonly unit: IsolatedChild;
   readonly states: string[];
   readonly returned: { readonly type: string; readonly reason: string }[];
   readonly kept: unknown[];
@@ -89,7 +89,7 @@ export interface Started {
 
 export const start = (
   isolation: Isolated,
-  options: Partial<IsolatedUnitOptions> & {
+  options: Partial<IsolatedChildOptions> & {
     readonly definition?: AnyDefinition;
     readonly on?: RealWorld;
     readonly observer?: Observer;

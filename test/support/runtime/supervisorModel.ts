@@ -15,7 +15,7 @@ import type {
 import { abnormal, type Child, newChild, remedyFor } from './supervisorModelChild.ts';
 
 /** The model's environment. It decides the outcome of each start attempt and the exit reason of each stopped child. */
-export interface Fates {
+export interface ChildOutcomes {
   start(id: string, incarnation: number): 'up' | 'ignore' | ExitReason;
   stop(id: string, incarnation: number): ExitReason;
 }
@@ -30,11 +30,11 @@ export class SupervisorModel {
   ended = false;
   nowMs = 0;
   readonly fraction: number;
-  readonly fates: Fates;
+  readonly fates: ChildOutcomes;
   /** All externally observable actions, in order. */
   readonly log: string[] = [];
 
-  constructor(rules: SupervisorRules, fates: Fates, fraction: number) {
+  constructor(rules: SupervisorRules, fates: ChildOutcomes, fraction: number) {
     this.rules = rules;
     this.fates = fates;
     this.fraction = fraction;

@@ -15,7 +15,7 @@ export const connectAs = async (dir: string, seed: string): Promise<NatsConnecti
 };
 
 /** Waits until exactly these servers are JetStream peers. */
-export const peersAre = async (system: NatsConnection, ...names: readonly string[]): Promise<void> => {
+export const waitForPeers = async (system: NatsConnection, ...names: readonly string[]): Promise<void> => {
   const expected = names.map((name) => peerIdOf(`isochron-lab-${name}`)).sort();
   await until(`JetStream on ${names.join(' ')}`, async () => {
     const { ids = [] } = await findPeers(system);

@@ -9,22 +9,22 @@ import { deriveFeatureKeys, type FeatureBits } from '../../../protocol/identity/
 import {
   type AgreementContext,
   type AgreementParty,
-  answerPlaces,
-  type BitsSketch,
-  offerPlaces,
-  type PlacesAnswer,
+  replyToSubcarrierOffer,
+  type SketchMessage,
+  createSubcarrierOffer,
+  type SubcarrierReply,
   recoverBits,
-  sketchBits,
+  createSketchMessage,
 } from '../../../protocol/radio/agreement.ts';
-import { leakedBitCount, openSketch } from '../../../protocol/radio/bch.ts';
+import { leakedBitCount, recoverFromSketch } from '../../../protocol/radio/bch.ts';
 import { estimateEntropy } from '../../../protocol/radio/entropy.ts';
-import { type LinkVector, linkVectorOf, type MeasuredWindow } from '../../../protocol/radio/history.ts';
+import { type LinkVector, computeLinkVector, type MeasuredWindow } from '../../../protocol/radio/history.ts';
 import {
   applyMask,
   packBits,
   type QuantiserConfig,
   quantise,
-  selectPlaces,
+  selectUsableSubcarriers,
   unpackBits,
 } from '../../../protocol/radio/quantise.ts';
 
@@ -67,8 +67,8 @@ export const measure = (end: ChannelEnd, atMs: number, window = 0): MeasuredWind
 
 /** Returns both ends' measurements of one window. */
 export const windowsOf = (channel: SimulatedChannel, atMs: number, window = 0) => ({
-  device: linkVectorOf(measure(channel.device, atMs + turnaroundMs, window), 'device', 1),
-  validator: linkVectorOf(measure(channel.validator, atMs, window), 'validator', 1),
+  device: computeLinkVector(measure(channel.device, atMs + turnaroundMs, window), 'device', 1),
+  validator: computeLinkVector(measure(channel.validator, atMs, window), 'validator', 1),
 });
 
 export const endOf = (windows: readonly LinkVector[], changes: Partial<AgreementParty> = {}): AgreementParty => ({
@@ -83,8 +83,8 @@ export const endOf = (windows: readonly LinkVector[], changes: Partial<Agreement
 const random = (length: number): Uint8Array => new Uint8Array(length).fill(0x5a);
 
 export interface Agreed {
-  readonly answer: PlacesAnswer;
-  readonly sketch: BitsSketch;
+  readonly answer: SubcarrierReply;
+  readonly sketch: SketchMessage;
   readonly device: FeatureBits;
   readonly validator: FeatureBits;
 }
@@ -94,9 +94,9 @@ export interface Agreed {
  * @throws AgreementError if the ends do not agree
  */
 export const agree = (device: AgreementParty, validator: AgreementParty): Agreed => {
-  const offer = offerPlaces(device);
-  const answer = answerPlaces(validator, offer);
-  const { sketch, bits } = sketchBits(device, offer, answer, random);
+  const offer = createSubcarrierOffer(device);
+  const answer = replyToSubcarrierOffer(validator, offer);
+  const { sketch, bits } = createSketchMessage(device, offer, answer, random);
   return { answer, sketch, device: bits, validator: recoverBits(validator, sketch) };
 };
 
@@ -137,8 +137,8 @@ const guessRuns = (places: readonly number[], retainedMask: Uint8Array): readonl
  * Fabricates measurements from the public masks alone. The attacker keeps the longest runs, and as few subcarriers as
  * allowed.
  */
-export const guessOf = (end: AgreementParty, { mask, usable }: PlacesAnswer): AgreementParty => {
-  const places = selectPlaces(end.config, unpackBits(usable, 8 * usable.length));
+export const fabricateMeasurements = (end: AgreementParty, { mask, usable }: SubcarrierReply): AgreementParty => {
+  const places = selectUsableSubcarriers(end.config, unpackBits(usable, 8 * usable.length));
   const all = unpackBits(mask, places.length * end.windows.length);
   const values = end.windows.map((window) => new Float32Array(window.values.length).fill(1));
   const runs = values.flatMap((own, index) =>
@@ -163,7 +163,7 @@ const sameBits = (a: FeatureBits, b: FeatureBits): boolean =>
  * sketch.
  */
 const overhear = ({ answer, sketch }: Agreed, own: LinkVector) => {
-  const places = selectPlaces(config, unpackBits(answer.usable, own.usable.length));
+  const places = selectUsableSubcarriers(config, unpackBits(answer.usable, own.usable.length));
   const { bits } = quantise(
     places.map((place) => own.values[place] ?? 0),
     0,
@@ -174,7 +174,7 @@ const overhear = ({ answer, sketch }: Agreed, own: LinkVector) => {
     Uint8Array.from(places, (_, i) => (masks[0]?.[i] ?? 0) & (masks[1]?.[i] ?? 0)),
   );
   const correctedBits =
-    openSketch(unpackBits(sketch.helper, eavesdroppedBits.length), eavesdroppedBits) ?? eavesdroppedBits;
+    recoverFromSketch(unpackBits(sketch.helper, eavesdroppedBits.length), eavesdroppedBits) ?? eavesdroppedBits;
   const packed = (all: Uint8Array): FeatureBits => ({ count: all.length, packed: packBits(all) });
   return { heard: packed(eavesdroppedBits), mended: packed(correctedBits) };
 };
@@ -202,7 +202,7 @@ export const listen = (seed: number, windows: number, correlations: readonly num
   let agreed = 0;
   for (let index = 0; index < windows; index++) {
     const ends = windowsOf(channel, index * 1_000);
-    rows.push(selectPlaces(config, ends.validator.usable).map((place) => ends.validator.values[place] ?? 0));
+    rows.push(selectUsableSubcarriers(config, ends.validator.usable).map((place) => ends.validator.values[place] ?? 0));
     let result: Agreed | undefined;
     const code = codeOf(() => {
       result = agree(endOf([ends.device]), endOf([ends.validator]));
@@ -215,7 +215,7 @@ export const listen = (seed: number, windows: number, correlations: readonly num
     for (const { end, stats } of listeners) {
       const { heard: eavesdroppedBits, mended: correctedBits } = overhear(
         result,
-        linkVectorOf(measure(end, index * 1_000), 'validator', 1),
+        computeLinkVector(measure(end, index * 1_000), 'validator', 1),
       );
       stats.leakBits = Math.max(stats.leakBits, leakedBitCount(result.device.count));
       if (sameBits(eavesdroppedBits, result.device)) stats.heard++;
@@ -232,7 +232,7 @@ export const listen = (seed: number, windows: number, correlations: readonly num
 };
 
 /** Formats an eavesdropper's success rates next to the bounds from the estimate. */
-export const lineOf = (
+export const formatEavesdropperResult = (
   { correlation, statedBits, leakBits, heard: eavesdroppedBits, corrected: correctedBits, keys }: Listener,
   agreed: number,
 ): string => {

@@ -4,7 +4,7 @@ import type { Child } from '../../../runtime/supervisor/child.ts';
 import { defineSupervisor, type SupervisorOptions } from '../../../runtime/supervisor/defineSupervisor.ts';
 import { Directory } from '../../../runtime/supervisor/directory.ts';
 import type { ExitReason } from '../../../runtime/supervisor/model.ts';
-import { SupervisorUnit } from '../../../runtime/supervisor/supervisor.ts';
+import { RunningSupervisor } from '../../../runtime/supervisor/supervisor.ts';
 import {
   type ChildDefinition,
   type ChildHandle,
@@ -104,9 +104,9 @@ export const supervise = (
     exited: (reason) => void exits.push(reason),
   };
   const directory = new Directory<Child>(runtime, (name) => `node-1/${name}`);
-  const unit = new SupervisorUnit(group(children, options), 'node-1', runtime, hooks, directory);
+  const unit = new RunningSupervisor(group(children, options), 'node-1', runtime, hooks, directory);
   const node = (name: string) => {
-    const find = (nodes: ReturnType<SupervisorUnit['children']>): (typeof nodes)[number] | undefined =>
+    const find = (nodes: ReturnType<RunningSupervisor['children']>): (typeof nodes)[number] | undefined =>
       nodes.find(({ id }) => id === `node-1/${name}`) ?? nodes.map((child) => find([...child.children])).find(Boolean);
     const match = find(unit.children());
     if (match === undefined) throw new Error(`no unit ${name}`);

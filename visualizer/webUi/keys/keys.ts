@@ -12,7 +12,7 @@ export type ListedKey = NonNullable<KeysReply['actors']>[number];
 export type KeysQuery = Omit<VerbRequest<'actor.keys'>, 'id' | 'details'>;
 export type ListedDeadLetter = VerbReply<'actor.letters'>['letters'][number];
 
-const auditName = 'visualizer';
+const auditClientName = 'visualizer';
 
 export class KeyedActorClient {
   readonly #bus: BrowserBus;
@@ -46,10 +46,10 @@ export class KeyedActorClient {
   }
 
   resend(letterNumber: number): Promise<VerbReply<'actor.resend'>> {
-    return askVerb(this.#bus, this.#node, 'actor.resend', { id: this.id, letter: letterNumber, by: auditName });
+    return askVerb(this.#bus, this.#node, 'actor.resend', { id: this.id, letter: letterNumber, by: auditClientName });
   }
 
   async discard(letterNumber: number): Promise<void> {
-    await askVerb(this.#bus, this.#node, 'actor.discard', { id: this.id, letter: letterNumber, by: auditName });
+    await askVerb(this.#bus, this.#node, 'actor.discard', { id: this.id, letter: letterNumber, by: auditClientName });
   }
 }

@@ -9,12 +9,12 @@ import type { ActorLiveness } from '../source.ts';
 
 const intervalMs = 1_000;
 /** The polling interval in a background tab. */
-const hiddenIntervalMs = 15_000;
+const backgroundTabPollMs = 15_000;
 /** The connection timeout. A single poll can wait up to 3 s for unresponsive nodes. */
 const silenceMsMax = 8_000;
 /** A timer gap longer than this means that the tab was suspended. It is shorter than the request timeout. */
 const suspendGapMs = 800;
-const hiddenSuspendGapMs = 65_000;
+const backgroundTabSuspendGapMs = 65_000;
 
 export class ClusterWatch {
   view = $state.raw<ClusterView>();
@@ -96,7 +96,7 @@ export class ClusterWatch {
       this.view = view;
       this.revision++;
     }
-    this.#timer = setTimeout(() => void this.#poll(), document.hidden ? hiddenIntervalMs : intervalMs);
+    this.#timer = setTimeout(() => void this.#poll(), document.hidden ? backgroundTabPollMs : intervalMs);
   }
 }
 
@@ -124,7 +124,7 @@ class SuspendDetector {
   #checkGap(): void {
     const now = performance.now();
     // Browsers delay timers in background tabs by up to a minute.
-    this.#wasSuspended ||= now - this.#lastMs > (document.hidden ? hiddenSuspendGapMs : suspendGapMs);
+    this.#wasSuspended ||= now - this.#lastMs > (document.hidden ? backgroundTabSuspendGapMs : suspendGapMs);
     this.#lastMs = now;
   }
 }

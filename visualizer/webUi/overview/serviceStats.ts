@@ -1,5 +1,5 @@
 /** Token and delivery counts for the cluster view. The health report already has the ledger height and the routes. */
-import { type Asker, askVerb } from '../../../bus/requester.ts';
+import { type RequestSender, askVerb } from '../../../bus/requester.ts';
 import type { ClusterView } from '../../../cluster/status/view.ts';
 import { IsochronError, ignoreIsochronError } from '../../../protocol/errors.ts';
 import type { ComponentName } from '../../../protocol/health.ts';
@@ -8,7 +8,7 @@ import { countText, formatNumber } from '../text.ts';
 export type ServiceStats = Partial<Record<ComponentName, string | undefined>>;
 
 interface StatsRequest {
-  readonly bus: Asker;
+  readonly bus: RequestSender;
   readonly leader: string;
   /** Only operators may list tokens. */
   readonly isOperator: boolean;
@@ -44,7 +44,7 @@ export const fetchServiceStats = async (request: StatsRequest): Promise<ServiceS
  * Lists deliveries, following a redirect if necessary. One validator stores all deliveries, and the others redirect to
  * it.
  */
-const listDeliveries = (bus: Asker, node: string) =>
+const listDeliveries = (bus: RequestSender, node: string) =>
   askVerb(bus, node, 'delivery.list', { limit: 1 }).catch((error: unknown) => {
     const storageNode = error instanceof IsochronError && error.details.keeper;
     if (typeof storageNode !== 'string') throw error;

@@ -21,9 +21,9 @@ export interface Warning {
 /** Returns warnings for actors that have failed, are blocked, have a backlog or were restarted. */
 export const actorWarnings = (rows: readonly ActorRow[]): readonly Warning[] => {
   // A program's exit warning already covers the actor that caused it.
-  const coveredIds = new Set(rows.map(({ lastActor }) => lastActor));
+  const alreadyReportedIds = new Set(rows.map(({ lastActor }) => lastActor));
   return rows
-    .filter((row) => severityOf(row) > 0 && !coveredIds.has(row.id))
+    .filter((row) => severityOf(row) > 0 && !alreadyReportedIds.has(row.id))
     .sort((a, b) => severityOf(b) - severityOf(a))
     .map((row) => ({
       id: row.hasChart ? row.id : row.lastActor,
@@ -46,8 +46,8 @@ export const clusterWarnings = (
     const words = text.split(/[\s:,;]+/);
     const node = view.nodes.find(({ name }) => words.includes(name));
     // A node name at the start of the text becomes the heading, unless it begins a list of nodes.
-    const startsWithNode = node !== undefined && words[0] === node.name && text[node.name.length] !== ',';
-    const name = startsWithNode ? node.name : '';
+    const startsWithNodeName = node !== undefined && words[0] === node.name && text[node.name.length] !== ',';
+    const name = startsWithNodeName ? node.name : '';
     return {
       id: node && mainActorIdOf(node),
       name,
@@ -57,8 +57,8 @@ export const clusterWarnings = (
     };
   });
   // The health report already covers nodes that are not running.
-  const isCovered = ({ id, status }: ActorRow): boolean => !id.includes('/') && status !== 'running';
-  const actorLevelWarnings = actorWarnings(rows.filter((row) => !isCovered(row))).map((warning) => {
+  const isInHealthReport = ({ id, status }: ActorRow): boolean => !id.includes('/') && status !== 'running';
+  const actorLevelWarnings = actorWarnings(rows.filter((row) => !isInHealthReport(row))).map((warning) => {
     const node = view.nodes.find(({ name }) => name === warning.name);
     return node === undefined ? warning : { ...warning, id: mainActorIdOf(node) };
   });

@@ -204,9 +204,9 @@ export class Programs implements ActorDataSource {
     void this.#structureChangeCount;
     if (!this.#openedActorPaths.has(id) || this.#runs.get(runIdOf(id))?.isConnected === true) return undefined;
     const endMessageNumber = this.#endMessageNumbers.get(runIdOf(id)) ?? 0;
-    const isLater = (run: ProgramView): boolean =>
+    const isLaterRun = (run: ProgramView): boolean =>
       run.isConnected && (this.#startMessageNumbers.get(run.id) ?? 0) > endMessageNumber;
-    const laterRunIds = new Set([...this.#runs.values()].filter(isLater).map((run) => run.id));
+    const laterRunIds = new Set([...this.#runs.values()].filter(isLaterRun).map((run) => run.id));
     const actorPath = this.#openedActorPaths.get(id);
     return [...this.#actors.keys()].find(
       (actorId) => laterRunIds.has(runIdOf(actorId)) && this.#pathOf(actorId) === actorPath,

@@ -3,7 +3,7 @@ import { fastSyncMachine } from '../../../../machines/fastSync.ts';
 import { defineActor } from '../../../../runtime/core/definition/define.ts';
 import { findOffers, SnapshotDownload, type SnapshotOffer } from '../snapshots.ts';
 import type { GetSyncRun } from '../syncRun.ts';
-import { createSharedEffects, failInterruptedAttempt, requireData } from './sharedEffects.ts';
+import { createSharedEffects, failInterruptedAttempt, requireDefined } from './sharedEffects.ts';
 
 export const defineFastSync = (getRun: GetSyncRun) =>
   defineActor({
@@ -19,7 +19,7 @@ export const defineFastSync = (getRun: GetSyncRun) =>
       const { context, failures } = run;
       let provenOffers: readonly SnapshotOffer[] = [];
       let download: SnapshotDownload | undefined;
-      const currentDownload = (): SnapshotDownload => requireData(download, 'a snapshot');
+      const currentDownload = (): SnapshotDownload => requireDefined(download, 'a snapshot');
       return {
         ...createSharedEffects(world, run, 'fast'),
         listOffers: (_, signal) =>
@@ -34,7 +34,7 @@ export const defineFastSync = (getRun: GetSyncRun) =>
         downloadSnapshot: ({ offer }, signal) =>
           failures.track(signal, async () => {
             const provenOffer = provenOffers.find(({ id }) => id === offer?.id);
-            download = new SnapshotDownload(context, requireData(provenOffer, 'an offer'));
+            download = new SnapshotDownload(context, requireDefined(provenOffer, 'an offer'));
             const onProgress = (downloadedPercent: number): void =>
               void world.self.send({ type: 'chunk.staged', downloadedPercent });
             return { isComplete: await download.fetch(signal, onProgress) };

@@ -5,7 +5,7 @@ import type { DownloadedRange } from '../download.ts';
 import { type PeerReply, requestFromBestPeer, verifyReply } from '../fetch.ts';
 import type { GetSyncRun } from '../syncRun.ts';
 import { DownloadSession } from './downloadSession.ts';
-import { createSharedEffects, failInterruptedAttempt, requireData } from './sharedEffects.ts';
+import { createSharedEffects, failInterruptedAttempt, requireDefined } from './sharedEffects.ts';
 
 export const defineIncrementalSync = (getRun: GetSyncRun) =>
   defineActor({
@@ -33,12 +33,12 @@ export const defineIncrementalSync = (getRun: GetSyncRun) =>
           }),
         validateBlock: () =>
           void session.runStep(() => {
-            validBlock = verifyReply(context, requireData(reply, 'a reply'));
+            validBlock = verifyReply(context, requireDefined(reply, 'a reply'));
             return { type: validBlock === undefined ? 'block.rejected' : 'block.validated' };
           }),
         applyBlock: () =>
           void session.runStep(async (signal) => {
-            const { height, isNextBlockRejected } = await run.applyRanges([requireData(validBlock, 'a block')], signal);
+            const { height, isNextBlockRejected } = await run.applyRanges([requireDefined(validBlock, 'a block')], signal);
             return isNextBlockRejected ? { type: 'block.rejected' } : { type: 'block.applied', height };
           }),
       };

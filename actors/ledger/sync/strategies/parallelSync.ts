@@ -11,7 +11,7 @@ import type { DownloadedRange } from '../download.ts';
 import { deriveSignal, requestFromBestPeer, verifyReply } from '../fetch.ts';
 import type { GetSyncRun, SyncRun } from '../syncRun.ts';
 import { DownloadSession } from './downloadSession.ts';
-import { createSharedEffects, failInterruptedAttempt, requireData } from './sharedEffects.ts';
+import { createSharedEffects, failInterruptedAttempt, requireDefined } from './sharedEffects.ts';
 
 /** The downloaded ranges, keyed by their first height. */
 type RangeBuffer = Map<number, DownloadedRange>;
@@ -42,7 +42,7 @@ const downloadRange = async (
 };
 
 const applyRanges = async (run: SyncRun, buffer: RangeBuffer, ranges: readonly BlockRange[], signal: AbortSignal) => {
-  const downloads = ranges.map(({ from }) => requireData(buffer.get(from), `block ${from}`));
+  const downloads = ranges.map(({ from }) => requireDefined(buffer.get(from), `block ${from}`));
   const result = await run.applyRanges(downloads, signal);
   for (const { from, to } of buffer.values()) if (to <= result.height) buffer.delete(from);
   return result;

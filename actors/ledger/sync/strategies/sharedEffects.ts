@@ -51,7 +51,7 @@ export const createSharedEffects = (world: ActorWorld, run: SyncRun, strategy: S
 };
 
 /** Returns data that an earlier state of the strategy has produced. */
-export const requireData = <T>(data: T | undefined, description: string): T => {
+export const requireDefined = <T>(data: T | undefined, description: string): T => {
   if (data === undefined) throw new Error(`the sync strategy needs ${description}, but has none`);
   return data;
 };

@@ -20,7 +20,7 @@ const detailBytes = tagOffset - fingerprintOffset;
 export const inlineRowBytes = outcomeBytes + detailBytes;
 /** The size of a run length. Scope tags are run-length encoded, because most actors have one caller. */
 const runLengthBytes = 2;
-const runBytes = tagBytes + runLengthBytes;
+const runLengthEntryBytes = tagBytes + runLengthBytes;
 
 /**
  * Release 0.4 appends outcomes without details, so `lastHash` names the request at which the details end. Release 0.5
@@ -47,8 +47,8 @@ export const encodeInline = ({ rows, replies }: TableBytes): InlineTable => {
   const count = rows.length / rowBytes;
   const outcomes = Buffer.allocUnsafe(count * outcomeBytes);
   const details = Buffer.allocUnsafe(count * detailBytes);
-  const tagRuns = Buffer.allocUnsafe(count * runBytes);
-  let runsEnd = 0;
+  const tagRuns = Buffer.allocUnsafe(count * runLengthEntryBytes);
+  let runsEndOffset = 0;
   let runLength = 0;
   for (let index = 0; index < count; index++) {
     const row = index * rowBytes;
@@ -57,12 +57,12 @@ export const encodeInline = ({ rows, replies }: TableBytes): InlineTable => {
     runLength++;
     const tag = row + tagOffset;
     if (index + 1 < count && bytesMatch(rows, tag, rows, tag + rowBytes, tagBytes)) continue;
-    copyBytes(rows, tag, tagRuns, runsEnd, tagBytes);
-    runsEnd = tagRuns.writeUInt16BE(runLength, runsEnd + tagBytes);
+    copyBytes(rows, tag, tagRuns, runsEndOffset, tagBytes);
+    runsEndOffset = tagRuns.writeUInt16BE(runLength, runsEndOffset + tagBytes);
     runLength = 0;
   }
   const lastHash = rows.subarray(-rowBytes, hashBytes - rowBytes);
-  return { outcomes, details: [lastHash, details, replies, tagRuns.subarray(0, runsEnd)] };
+  return { outcomes, details: [lastHash, details, replies, tagRuns.subarray(0, runsEndOffset)] };
 };
 
 export const decodeInline = ({ outcomes, details: storedDetails }: InlineTable): TableBytes => {
@@ -79,7 +79,7 @@ export const decodeInline = ({ outcomes, details: storedDetails }: InlineTable):
   const detailsStart = detailsEnd - details.length / detailBytes;
   for (let index = Math.max(0, detailsStart); index < detailsEnd; index++)
     copyBytes(details, (index - detailsStart) * detailBytes, rows, index * rowBytes + fingerprintOffset, detailBytes);
-  if (detailsEnd === count) fillTags(rows, tagRuns);
+  if (detailsEnd === count) expandScopeTags(rows, tagRuns);
   return { rows, replies: detailsEnd === 0 ? empty : replies };
 };
 
@@ -87,9 +87,9 @@ export const decodeInline = ({ outcomes, details: storedDetails }: InlineTable):
  * Expands the run-length encoded scope tags into the rows. It starts at the newest row, because old rows may have no
  * tag.
  */
-const fillTags = (rows: Uint8Array, tagRuns: Uint8Array): void => {
+const expandScopeTags = (rows: Uint8Array, tagRuns: Uint8Array): void => {
   let row = rows.length;
-  for (let run = tagRuns.length - runBytes; run >= 0; run -= runBytes)
+  for (let run = tagRuns.length - runLengthEntryBytes; run >= 0; run -= runLengthEntryBytes)
     for (let remaining = readNumber(tagRuns, run + tagBytes, runLengthBytes); remaining > 0 && row > 0; remaining--) {
       row -= rowBytes;
       copyBytes(tagRuns, run, rows, row + tagOffset, tagBytes);

@@ -8,15 +8,15 @@ import { decodeEntry, encodeValidEntry } from '../../../../storage/entries.ts';
 import type { StoreValue } from '../../../../storage/store.ts';
 import { encodeRecord, tryDecodeRecord } from '../../record.ts';
 import { type PagedTable, RequestTable } from './requestTable.ts';
-import { detailsSuffix, mayReferToPages, outcomesSuffix, pagedSuffix, pageLossReasons } from './storedRequests.ts';
+import { detailsSuffix, mayReferToPages, outcomesSuffix, pagedTableKeySuffix, pageLossReasons } from './storedRequests.ts';
 
 const inlinePages = ({ readPage, ...item }: StoredItem): StoredItem => {
   if (readPage === undefined || !mayReferToPages(item.data)) return item;
   const record = tryDecodeRecord(item.data);
   const stateKey = `actor.${withoutNamespace(item.actor)}/${item.name}`;
-  const { [stateKey + pagedSuffix]: pagedEntry, ...otherEntries } = record?.entries ?? {};
+  const { [stateKey + pagedTableKeySuffix]: pagedEntry, ...otherEntries } = record?.entries ?? {};
   if (record === undefined || pagedEntry === undefined) return item;
-  const pagedTable = decodeEntry(stateKey + pagedSuffix, pagedEntry, () => {}) as PagedTable | undefined;
+  const pagedTable = decodeEntry(stateKey + pagedTableKeySuffix, pagedEntry, () => {}) as PagedTable | undefined;
   const table = new RequestTable();
   const loss = pagedTable === undefined ? 'ids' : table.loadPages(pagedTable, readPage);
   const { outcomes, details = [] } = table.toInline();

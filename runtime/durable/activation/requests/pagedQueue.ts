@@ -30,33 +30,33 @@ export type StoredQueue = {
 };
 
 /** The storage slots that a queue's pages use in rotation. They must hold the full queue even if it starts mid-page. */
-export type SlotRing = readonly number[];
+export type PageSlotRing = readonly number[];
 
 export type PageReader = (slot: number) => Uint8Array | undefined;
 
-const slotOfPage = (ring: SlotRing, page: number): number => ring[page % ring.length] ?? 0;
+const slotOfPage = (ring: PageSlotRing, page: number): number => ring[page % ring.length] ?? 0;
 
 /** Returns the slots that hold the queue's pages, oldest first. */
-export const currentSlots = (ring: SlotRing, { page, crcs }: StoredQueue): readonly number[] =>
+export const currentSlots = (ring: PageSlotRing, { page, crcs }: StoredQueue): readonly number[] =>
   crcs.map((_, index) => slotOfPage(ring, page + index));
 
 /** Returns every slot that the queue may have written. */
-export const usedSlots = (ring: SlotRing, { page, crcs }: StoredQueue): readonly number[] =>
+export const everWrittenSlots = (ring: PageSlotRing, { page, crcs }: StoredQueue): readonly number[] =>
   ring.slice(0, page + crcs.length);
 
 export const storedLength = ({ dropped, paged, tail }: StoredQueue): number => paged + tail.length - dropped;
 
 export class PagedQueue {
-  readonly #ring: SlotRing;
+  readonly #ring: PageSlotRing;
   /** Holds the pages, then the tail, then spare capacity. Bytes that have been appended never change. */
   #buffer: Uint8Array = noBytes;
   #start = 0;
-  #pagedEnd = 0;
+  #tailStartOffset = 0;
   #end = 0;
   #firstPage = 0;
   #checksums: number[] = [];
 
-  constructor(ring: SlotRing) {
+  constructor(ring: PageSlotRing) {
     this.#ring = ring;
   }
 
@@ -68,7 +68,7 @@ export class PagedQueue {
     );
     const lostCount = pages.findLastIndex((page, index) => crcOf(page) !== stored.crcs[index]) + 1;
     for (const page of pages.slice(lostCount)) this.append(page);
-    this.#pagedEnd = this.#end;
+    this.#tailStartOffset = this.#end;
     this.append(stored.tail);
     this.#start = lostCount === 0 ? stored.dropped : 0;
     this.#firstPage = stored.page + lostCount;
@@ -85,7 +85,7 @@ export class PagedQueue {
   }
 
   get hasLongTail(): boolean {
-    return this.#end - this.#pagedEnd > tailBytesMax;
+    return this.#end - this.#tailStartOffset > tailBytesMax;
   }
 
   append(bytes: Uint8Array): void {
@@ -106,7 +106,7 @@ export class PagedQueue {
       this.#buffer = this.#buffer.subarray(pageBytes);
       this.#start -= pageBytes;
       this.#end -= pageBytes;
-      this.#pagedEnd = Math.max(0, this.#pagedEnd - pageBytes);
+      this.#tailStartOffset = Math.max(0, this.#tailStartOffset - pageBytes);
       this.#firstPage++;
       this.#checksums.shift();
     }
@@ -114,21 +114,21 @@ export class PagedQueue {
 
   /** Moves the tail to pages and adds them to `pages`, which must be committed atomically with the next `serialize`. */
   flushTail(pages: Map<number, Uint8Array | undefined>): void {
-    for (let index = Math.floor(this.#pagedEnd / pageBytes); index * pageBytes < this.#end; index++) {
+    for (let index = Math.floor(this.#tailStartOffset / pageBytes); index * pageBytes < this.#end; index++) {
       const page = this.#buffer.subarray(index * pageBytes, Math.min(this.#end, (index + 1) * pageBytes));
       pages.set(slotOfPage(this.#ring, this.#firstPage + index), page);
       this.#checksums[index] = crcOf(page);
     }
-    this.#pagedEnd = this.#end;
+    this.#tailStartOffset = this.#end;
   }
 
   serialize(): StoredQueue {
     return {
       page: this.#firstPage,
       dropped: this.#start,
-      paged: this.#pagedEnd,
+      paged: this.#tailStartOffset,
       crcs: [...this.#checksums],
-      tail: this.#buffer.subarray(this.#pagedEnd, this.#end),
+      tail: this.#buffer.subarray(this.#tailStartOffset, this.#end),
     };
   }
 }

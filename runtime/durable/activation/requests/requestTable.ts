@@ -8,7 +8,7 @@ import type { EventOutcome } from '../../../core/messaging/deadLetterQueue.ts';
 import { expiredReply, idHashOf, repliesBytesMax, scopeTagOf } from '../outcomes.ts';
 import { hasIdentifiedCaller } from '../requestScopes.ts';
 import { decodeInline, encodeInline, type InlineTable } from './inlineFormat.ts';
-import { PagedQueue, type PageReader, type SlotRing, type StoredQueue } from './pagedQueue.ts';
+import { PagedQueue, type PageReader, type PageSlotRing, type StoredQueue } from './pagedQueue.ts';
 import {
   bytesMatch,
   copyBytes,
@@ -26,8 +26,8 @@ import {
 
 /** An actor remembers the outcomes of this many recent requests. */
 const requestsMax = 1_000;
-export const rowSlots: SlotRing = [0, 1, 2, 3];
-export const replySlots: SlotRing = [4, 5, 6, 7, 8];
+export const rowSlots: PageSlotRing = [0, 1, 2, 3];
+export const replySlots: PageSlotRing = [4, 5, 6, 7, 8];
 
 /** An outcome is stored as its index in this list, so new values must be appended. */
 const outcomesByCode: readonly EventOutcome[] = [
@@ -58,7 +58,7 @@ export type PagedTable = { readonly rows: StoredQueue; readonly replies: StoredQ
  * What a damaged page has lost. Without `ids`, a retry would be handled twice. Without `replies`, it only gets no
  * reply.
  */
-export type PageLoss = 'ids' | 'replies';
+export type LostDataKind = 'ids' | 'replies';
 
 const unknownTag = new Uint8Array(tagBytes);
 
@@ -104,7 +104,7 @@ export class RequestTable {
   }
 
   /** Fills an empty table. If a page is missing or damaged, it returns what the older requests have lost. */
-  loadPages({ rows, replies }: PagedTable, readPage: PageReader): PageLoss | undefined {
+  loadPages({ rows, replies }: PagedTable, readPage: PageReader): LostDataKind | undefined {
     const hasAllRows = this.#rowQueue.load(rows, readPage);
     const hasAllReplies = this.#replyQueue.load(replies, readPage);
     this.#onLoaded();
@@ -114,7 +114,7 @@ export class RequestTable {
 
   #onLoaded(): void {
     this.#rows = this.#rowQueue.bytes;
-    this.#replyBytes = this.#replyBytesFrom(0);
+    this.#replyBytes = this.#sumReplyBytesFrom(0);
   }
 
   outcomeOf(sender: string): EventOutcome | undefined {
@@ -128,7 +128,7 @@ export class RequestTable {
     const fingerprint = readNumber(this.#rows, row + fingerprintOffset, fingerprintBytes) || undefined;
     const length = this.#replyLength(row);
     if (length === 0) return { fingerprint };
-    const start = this.#replyQueue.length - this.#replyBytesFrom(row);
+    const start = this.#replyQueue.length - this.#sumReplyBytesFrom(row);
     const mayBelongToAnotherCaller = hasIdentifiedCaller(sender) && this.#hasTag(row, unknownTag);
     if (start < 0 || mayBelongToAnotherCaller) return { fingerprint, reply: expiredReply };
     return { fingerprint, reply: this.#replyQueue.bytes.subarray(start, start + length) };
@@ -194,7 +194,7 @@ export class RequestTable {
     return readNumber(this.#rows, row + replyLengthOffset, replyLengthBytes);
   }
 
-  #replyBytesFrom(firstRow: number): number {
+  #sumReplyBytesFrom(firstRow: number): number {
     let bytes = 0;
     for (let row = firstRow; row < this.#rows.length; row += rowBytes) bytes += this.#replyLength(row);
     return bytes;

@@ -5,9 +5,9 @@
 import type { PageChanges } from '../../../../storage/actorStorage.ts';
 import type { StoreValue } from '../../../../storage/store.ts';
 import { type InlineTable, inlineRowBytes } from './inlineFormat.ts';
-import { currentSlots, storedLength, usedSlots } from './pagedQueue.ts';
+import { currentSlots, storedLength, everWrittenSlots } from './pagedQueue.ts';
 import { rowBytes } from './requestRow.ts';
-import { type PagedTable, type PageLoss, RequestTable, replySlots, rowSlots } from './requestTable.ts';
+import { type PagedTable, type LostDataKind, RequestTable, replySlots, rowSlots } from './requestTable.ts';
 
 /**
  * The key suffixes of the table's entries. An inline table has outcomes and details, and a paged table has only the
@@ -15,9 +15,9 @@ import { type PagedTable, type PageLoss, RequestTable, replySlots, rowSlots } fr
  */
 export const outcomesSuffix = '.answers';
 export const detailsSuffix = '.replies';
-export const pagedSuffix = '.requests';
+export const pagedTableKeySuffix = '.requests';
 
-export const pageLossReasons: Readonly<Record<PageLoss, string>> = {
+export const pageLossReasons: Readonly<Record<LostDataKind, string>> = {
   ids: 'a page of its request ids is damaged, so retries of older requests cannot be recognised',
   replies: 'a page of its replies is damaged, so retries of older requests get no reply',
 };
@@ -29,7 +29,7 @@ export const pageSlots: readonly number[] = [...rowSlots, ...replySlots];
  * false positive.
  */
 export const mayReferToPages = ({ buffer, byteOffset, length }: Uint8Array): boolean =>
-  Buffer.from(buffer, byteOffset, length).includes(pagedSuffix);
+  Buffer.from(buffer, byteOffset, length).includes(pagedTableKeySuffix);
 
 /** The pages of one actor. */
 export interface PageStorage {
@@ -40,7 +40,7 @@ export interface PageStorage {
    * Called when a page is missing or damaged.
    * @throws if the rest of the table must not be used
    */
-  onLoss(loss: PageLoss): void;
+  onLoss(loss: LostDataKind): void;
 }
 
 const readPages = async (storage: PageStorage | undefined, slots: readonly number[]) =>
@@ -58,7 +58,7 @@ export class StoredRequests {
   /** @param takeEntry returns the record's entry with this suffix */
   constructor(storage: PageStorage | undefined, takeEntry: (suffix: string) => StoreValue | undefined) {
     this.#storage = storage;
-    this.#pagedTable = takeEntry(pagedSuffix) as PagedTable | undefined;
+    this.#pagedTable = takeEntry(pagedTableKeySuffix) as PagedTable | undefined;
     const outcomes = takeEntry(outcomesSuffix);
     const details = takeEntry(detailsSuffix);
     if (outcomes !== undefined) this.table = new RequestTable({ outcomes, details } as InlineTable);
@@ -103,8 +103,8 @@ export class StoredRequests {
   #releasePages(): void {
     if (this.#pagedTable === undefined) return;
     this.deletePages([
-      ...usedSlots(rowSlots, this.#pagedTable.rows),
-      ...usedSlots(replySlots, this.#pagedTable.replies),
+      ...everWrittenSlots(rowSlots, this.#pagedTable.rows),
+      ...everWrittenSlots(replySlots, this.#pagedTable.replies),
     ]);
     this.#pagedTable = undefined;
   }
@@ -137,7 +137,7 @@ export class StoredRequests {
   }
 
   serialize(addEntry: (suffix: string, value: StoreValue | undefined) => void): void {
-    if (this.#pagedTable !== undefined) addEntry(pagedSuffix, this.table?.toPaged() ?? this.#pagedTable);
+    if (this.#pagedTable !== undefined) addEntry(pagedTableKeySuffix, this.table?.toPaged() ?? this.#pagedTable);
     else if (this.table !== undefined) {
       const { outcomes, details } = this.table.toInline();
       addEntry(outcomesSuffix, outcomes);

@@ -84,8 +84,8 @@ export class KeyIndex implements RecordVisitor {
     const matchingActors = hasFilter ? this.#sortedActors.filter(matches) : this.#sortedActors;
     if (matchingActors.length === 0 && state !== undefined) this.#checkState(state);
     const orderedActors = order === undefined ? matchingActors : sortByLastEvent(matchingActors, order);
-    const findStart = order === undefined ? binarySearchAfter : linearSearchAfter;
-    const startIndex = after === undefined ? 0 : findStart(orderedActors, after);
+    const findPageStart = order === undefined ? binarySearchAfter : linearSearchAfter;
+    const startIndex = after === undefined ? 0 : findPageStart(orderedActors, after);
     const actors = orderedActors.slice(startIndex, startIndex + limit).map((actor) => ({ ...actor }));
     return { total: matchingActors.length, actors };
   }

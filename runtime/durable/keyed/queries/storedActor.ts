@@ -10,9 +10,9 @@ import { checksumBytes, decodeEntry } from '../../../../storage/entries.ts';
 import type { StoreValue } from '../../../../storage/store.ts';
 import type { AnyDefinition } from '../../../core/definition/define.ts';
 import type { PersistedState } from '../../../core/machine/persistedState.ts';
-import { type MachineView, type VisibleState, viewOfStored } from '../../../core/machine/view.ts';
+import { type MachineView, type VisibleState, storedStateToView } from '../../../core/machine/view.ts';
 import type { KeyStatus } from '../../../core/messaging/keyedActors.ts';
-import { type Finding, findBlocker } from '../../evolution/findings.ts';
+import { type Finding, findBlockingFinding } from '../../evolution/findings.ts';
 import {
   type MatchedDefinition,
   matchFinalState,
@@ -72,7 +72,7 @@ export const matchRecord = (definition: NamedDefinition, token: string, record: 
       ? unreadableMatch('the stored state is damaged')
       : { findings: [] };
   const keys = readRecordEntry(definition, token, record, taskKeysSuffix) as TaskKeys | undefined;
-  const versionProblem = laterVersionText(definition, entry.version ?? 0);
+  const versionProblem = describeNewerVersion(definition, entry.version ?? 0);
   const { state, findings } =
     versionProblem === undefined ? matchStoredState(definition, entry, keys) : unreadableMatch(versionProblem);
   // A failed migration may have changed the entry in place, so it is decoded again.
@@ -80,7 +80,7 @@ export const matchRecord = (definition: NamedDefinition, token: string, record: 
 };
 
 /** Explains that a stored version is too new. A keyed actor is never migrated backwards. */
-export const laterVersionText = ({ durable }: MatchedDefinition, stored: number): string | undefined => {
+export const describeNewerVersion = ({ durable }: MatchedDefinition, stored: number): string | undefined => {
   const { version = 0 } = durable ?? {};
   return stored > version ? `the stored state is of the later version ${stored}, not ${version}` : undefined;
 };
@@ -105,7 +105,7 @@ export const toStoredActor = (
 /** Like `toStoredActor`, but returns the state as callers see it. */
 export const storedView = (definition: AnyDefinition, token: string, record: KeyedRecord): MachineView | undefined => {
   const actor = toStoredActor(definition, token, record);
-  return actor && { ...viewOfStored(definition.machine, actor, actor.status), version: record.version ?? 0 };
+  return actor && { ...storedStateToView(definition.machine, actor, actor.status), version: record.version ?? 0 };
 };
 
 /** The fields of an actor that appear in a list. */
@@ -128,7 +128,7 @@ export const createListReader = (
    * The outlines of states that matching leaves unchanged. Thousands of actors share an outline, and only the first is
    * matched.
    */
-  const unchangedOutlines = new Set<string>();
+  const compatibleShapeKeys = new Set<string>();
   const prefix = `actor.${name}/`;
   const names = index.map((field) => [field, toByteString(field)] as const);
   return (token, data) => {
@@ -148,11 +148,11 @@ export const createListReader = (
     for (const [field, encodedName] of names)
       fields[field] = decodeContextField(state, field, context?.field(encodedName)?.decode());
     const listedActor: ListedActor = { key, value, status, fields, atMs };
-    const outline = outlineOf(entry, state, listedActor);
-    if (unchangedOutlines.has(outline)) return listedActor;
+    const shapeKey = shapeKeyOf(entry, state, listedActor);
+    if (compatibleShapeKeys.has(shapeKey)) return listedActor;
     const matchedActor = { ...listedActor, ...matchListedActor(definition, token, data) };
     const isUnchanged = hasCurrentVersion(definition, entry, state) && isDeepStrictEqual(matchedActor, listedActor);
-    if (isUnchanged && unchangedOutlines.size < outlinesMax) unchangedOutlines.add(outline);
+    if (isUnchanged && compatibleShapeKeys.size < shapeKeysMax) compatibleShapeKeys.add(shapeKey);
     return matchedActor;
   };
 };
@@ -164,17 +164,17 @@ const matchListedActor = (definition: AnyDefinition, token: string, data: Uint8A
   const { value = null, context } = done ?? running ?? {};
   const fields: Record<string, unknown> = {};
   for (const field of definition.durable?.index ?? []) fields[field] = (context as Fields | undefined)?.[field];
-  return { value, fields, ...(findBlocker(findings) && { status: 'unreadable' }) };
+  return { value, fields, ...(findBlockingFinding(findings) && { status: 'unreadable' }) };
 };
 
-const outlinesMax = 10_000;
-const outlineParts = ['history', 'invoked', 'finished', 'timers', 'spent'];
+const shapeKeysMax = 10_000;
+const shapeKeyFields = ['history', 'invoked', 'finished', 'timers', 'spent'];
 const perActorFields = new Set(['input', 'output', 'error', 'dueMs', 'delayMs', 'leftMs', 'retry']);
 
 /**
  * Returns a cache key for matching a state. States of the current version that have the same key match in the same way.
  */
-const outlineOf = (entry: CborItem, state: CborItem, { status, value, fields }: ListedActor): string => {
+const shapeKeyOf = (entry: CborItem, state: CborItem, { status, value, fields }: ListedActor): string => {
   const absentFields = Object.keys(fields).filter((field) => fields[field] === undefined);
   let outline = `${status} ${entry.field('version')?.decode()} ${JSON.stringify(value)} ${absentFields}`;
   outline += state.field('fields')?.decode() ?? '';
@@ -182,7 +182,7 @@ const outlineOf = (entry: CborItem, state: CborItem, { status, value, fields }: 
   // slower.
   for (const timer of state.field('delayed')?.items() ?? [])
     outline += ` ${timer.field('origin')?.decode() || timer.field('event')?.field('type')?.decode()}`;
-  for (const name of outlineParts) {
+  for (const name of shapeKeyFields) {
     const part = state.field(name);
     if (part !== undefined && !part.isEmpty) outline += name + JSON.stringify(part.decode(), withoutActorData);
   }

@@ -13,7 +13,7 @@ import type {
   StoredActors,
 } from '../../../core/messaging/keyedActors.ts';
 import { decodeSteps, historySuffix } from '../../activation/history.ts';
-import { findBlocker } from '../../evolution/findings.ts';
+import { findBlockingFinding } from '../../evolution/findings.ts';
 import { decodeRecord } from '../../record.ts';
 import { pendingWorkOf } from '../../state/pendingWork.ts';
 import { KeyIndex } from './keyIndex.ts';
@@ -47,8 +47,8 @@ export class StoredActorReader implements StoredActors {
     const view = data && storedView(this.#definition, token, decodeRecord(data));
     if (data === undefined || view === undefined) return undefined;
     const { running, findings } = matchRecord(this.#definition, token, decodeRecord(data));
-    const blocker = findBlocker(findings);
-    return { view, ...(running && { pending: pendingWorkOf(running) }), ...(blocker && { unreadable: blocker.why }) };
+    const blockingFinding = findBlockingFinding(findings);
+    return { view, ...(running && { pending: pendingWorkOf(running) }), ...(blockingFinding && { unreadable: blockingFinding.why }) };
   }
 
   /** Returns the actor's history, oldest step first, or undefined if it has none. */

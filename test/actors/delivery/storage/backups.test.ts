@@ -14,14 +14,14 @@ import { toHex, utf8 } from '../../../../protocol/bytes.ts';
 import { openCurve } from '../../../../protocol/delivery/curve.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
 import { openTables } from '../../../../storage/sqlite/tables.ts';
-import { validatorIn } from '../../../support/delivery/deliveryDisk.ts';
+import { createDiskValidator } from '../../../support/delivery/deliveryDisk.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 
 const dayMs = 86_400_000;
 const random = createRandom();
 
 const validatorWithHolders = async () => {
-  const one = validatorIn(temporaryDirectory());
+  const one = createDiskValidator(temporaryDirectory());
   for (const holder of ['alice', 'bob']) await one.keep(holder);
   return one;
 };
@@ -84,7 +84,7 @@ test('a lost database is reported until a backup is restored or the loss is acce
   const backup = await first.daily();
   const begin = () => {
     rmSync(first.file);
-    return validatorIn(first.dir, first.kexSecret, first.store);
+    return createDiskValidator(first.dir, first.kexSecret, first.store);
   };
   first.tables.close();
   const next = begin();

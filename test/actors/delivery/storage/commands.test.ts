@@ -9,13 +9,13 @@ import { deliveryCommands } from '../../../../actors/delivery/storage/commands.t
 import { createMissingTables, DeliveryRecords } from '../../../../actors/delivery/storage/records.ts';
 import { deliverySchema } from '../../../../actors/delivery/storage/schema.ts';
 import { toBase64 } from '../../../../protocol/bytes.ts';
-import { approvalBytes } from '../../../../protocol/delivery/seal.ts';
+import { approvalSigningInput } from '../../../../protocol/delivery/seal.ts';
 import { nkeySigner } from '../../../../protocol/nkeys.ts';
 import { createClock } from '../../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
 import { type ChangeLog, ReplicatedTables } from '../../../../storage/replicatedTables/tables.ts';
 import { openTables } from '../../../../storage/sqlite/tables.ts';
-import { validatorIn } from '../../../support/delivery/deliveryDisk.ts';
+import { createDiskValidator } from '../../../support/delivery/deliveryDisk.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 
 const random = createRandom();
@@ -23,7 +23,7 @@ const key = (byte: number) => new Uint8Array(33).fill(byte);
 
 /** An in-memory log, and validators that follow it. */
 const site = () => {
-  const { admin, proof, system } = validatorIn(temporaryDirectory());
+  const { admin, proof, system } = createDiskValidator(temporaryDirectory());
   const entries: Uint8Array[] = [];
   const refused: string[] = [];
   let doPeersSupportCommands = false;
@@ -49,7 +49,7 @@ const site = () => {
   const sign = (clientId: string, publicKey: Uint8Array, seed = admin.seed) => {
     const previousKey = new Uint8Array();
     const challenge = random.bytes(16);
-    const signature = nkeySigner(seed).sign(approvalBytes('lab', clientId, publicKey, previousKey, challenge));
+    const signature = nkeySigner(seed).sign(approvalSigningInput('lab', clientId, publicKey, previousKey, challenge));
     const by = { adminProof: JSON.stringify(proof), admin: admin.publicKey, generation: 0 };
     return { clientId, publicKey, previousKey, challenge, signature, ...by };
   };

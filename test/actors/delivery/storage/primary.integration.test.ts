@@ -7,7 +7,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { openPrimary } from '../../../../actors/delivery/storage/primary.ts';
 import { connectJetStream } from '../../../../storage/jetstream/connection.ts';
 import { NodeTables } from '../../../../storage/sqlite/tables.ts';
-import { validatorIn } from '../../../support/delivery/deliveryDisk.ts';
+import { createDiskValidator } from '../../../support/delivery/deliveryDisk.ts';
 import { startTestServer, type TestServer } from '../../../support/servers/natsServer.ts';
 import { until } from '../../../support/until.ts';
 
@@ -29,7 +29,7 @@ const validator = async (name: string) => {
   const seed = server.logins.find((one) => one.name === name)?.storeSeed ?? '';
   const connection = await connectJetStream({ servers: server.url, node: name, seed });
   cleanups.push(() => connection.close());
-  const { tables, world } = validatorIn(dir, new Uint8Array(32).fill(7));
+  const { tables, world } = createDiskValidator(dir, new Uint8Array(32).fill(7));
   tables.close();
   const members = world.facts.get(undefined as never) as unknown as { byName: () => { kexKey: Uint8Array } };
   const files = new NodeTables(() => join(dir, 'own.sqlite'), world.clock);

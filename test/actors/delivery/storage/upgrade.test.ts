@@ -11,15 +11,15 @@ import { deliveryCommands } from '../../../../actors/delivery/storage/commands.t
 import { listExposedSecrets } from '../../../../actors/delivery/storage/upgrade.ts';
 import { DeliveryClient } from '../../../../client/delivery/client.ts';
 import { toBase64, toHex, utf8 } from '../../../../protocol/bytes.ts';
-import { createAgreer } from '../../../../protocol/crypto.ts';
+import { createKeyAgreement } from '../../../../protocol/crypto.ts';
 import { openCurve } from '../../../../protocol/delivery/curve.ts';
 import type { Share } from '../../../../protocol/delivery/limits.ts';
-import { backupInfo } from '../../../../protocol/delivery/seal.ts';
+import { backupHpkeInfo } from '../../../../protocol/delivery/seal.ts';
 import { sealFor } from '../../../../protocol/identity/seal.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
 import { type ChangeLog, ReplicatedTables } from '../../../../storage/replicatedTables/tables.ts';
-import { validatorIn } from '../../../support/delivery/deliveryDisk.ts';
-import { secretsIn } from '../../../support/diskReader.ts';
+import { createDiskValidator } from '../../../support/delivery/deliveryDisk.ts';
+import { recoverableSecrets } from '../../../support/diskReader.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 
 const random = createRandom();
@@ -30,7 +30,7 @@ const start = async () => {
   const dir = join(root, 'validator-1');
   const stream = join(root, 'stream');
   for (const folder of [dir, stream]) mkdirSync(folder);
-  const own = validatorIn(dir);
+  const own = createDiskValidator(dir);
   writeFileSync(join(dir, 'kex.key'), toHex(own.kexSecret));
   const names = () => readdirSync(stream).sort();
   const log: ChangeLog = {
@@ -65,8 +65,8 @@ test("the validators' disks and keys reveal no secret with one share fewer than 
   const to = [...holders.keys()];
   const ask = async (verb: keyof typeof handlers, message: object) => handlers[verb](desk, message as never) as never;
   const { backupId } = await dealer(ask, temporaryDirectory()).share(utf8('sealed by the administrator'), 2, to);
-  const { publicKey } = createAgreer(kexSecret);
-  const sent = sealFor(publicKey, utf8('sent by an earlier program'), { info: backupInfo }, (length) =>
+  const { publicKey } = createKeyAgreement(kexSecret);
+  const sent = sealFor(publicKey, utf8('sent by an earlier program'), { info: backupHpkeInfo }, (length) =>
     random.bytes(length),
   );
   const earlier = await handlers['delivery.create'](desk, { threshold: 2, to, secret: toBase64(sent) });
@@ -85,21 +85,21 @@ test("the validators' disks and keys reveal no secret with one share fewer than 
   for (const id of [backupId, earlier.backup_id, old])
     await new DeliveryClient({ key, transport }).receive(id, (share) => held.push(share));
 
-  const { keys } = await validatorIn(temporaryDirectory()).desk();
+  const { keys } = await createDiskValidator(temporaryDirectory()).desk();
   // The secret stored by an older version proves that the search finds what is recoverable.
-  expect(await secretsIn(root, keys, held)).toEqual(['kept by an earlier version']);
+  expect(await recoverableSecrets(root, keys, held)).toEqual(['kept by an earlier version']);
   const { sealed, seen } = await upgrade(desk, forget);
   expect([sealed, new Set(seen)]).toEqual([2, new Set([earlier.backup_id, old])]);
-  expect(await secretsIn(root, keys, held)).toEqual([]);
+  expect(await recoverableSecrets(root, keys, held)).toEqual([]);
   expect(world.backups!.names()).toHaveLength(1);
   // The upgrade is invisible to the holders.
   const bob = new DeliveryClient({ key: { ...key, clientId: 'bob', secret: holders.get('bob')! }, transport });
   await bob.receive(old, (share) => held.push(share));
-  expect(await secretsIn(root, keys, held)).toEqual(['kept by an earlier version']);
+  expect(await recoverableSecrets(root, keys, held)).toEqual(['kept by an earlier version']);
 });
 
 test('a secret that a validator has seen is still reported after it was reshared', async () => {
-  const { keep, shareAsBefore, tables } = validatorIn(temporaryDirectory());
+  const { keep, shareAsBefore, tables } = createDiskValidator(temporaryDirectory());
   for (const name of ['alice', 'bob']) await keep(name);
   const old = await shareAsBefore('seen');
   expect(listExposedSecrets({ tables })).toEqual([old]);

@@ -1,7 +1,7 @@
 /** An interrupted snapshot download resumes after a restart, even if peers have a newer snapshot by then. */
 import { expect, test } from 'vitest';
 import { KeyValueMachine } from '../../../../actors/ledger/keyValue.ts';
-import { findTarget } from '../../../../actors/ledger/sync/chainTips.ts';
+import { findSyncTarget } from '../../../../actors/ledger/sync/chainTips.ts';
 import { createContext } from '../../../../actors/ledger/sync/context.ts';
 import { installBestSnapshot } from '../../../../actors/ledger/sync/snapshots.ts';
 import { utf8 } from '../../../../protocol/bytes.ts';
@@ -36,7 +36,7 @@ const download = async (node: TestNode, chain: TestChain, { isInterrupted = fals
   const link = createTestNetwork(node.clock, { [name]: peer });
   const state = new KeyValueMachine(node.store);
   const context = createContext({ chain: 'test', validators: chain.validators, link, state }, node.world);
-  await settled(node, findTarget(context, decodeProven, signal));
+  await settled(node, findSyncTarget(context, decodeProven, signal));
   return {
     isInstalled: await settled(node, installBestSnapshot(context, signal)),
     root: state.root,

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { BlockStore } from '../../../../actors/ledger/blockStore.ts';
 import { KeyValueMachine } from '../../../../actors/ledger/keyValue.ts';
-import { dropLedger, findLedgerDamage } from '../../../../actors/ledger/sync/context.ts';
+import { dropLedger, findLedgerCorruption } from '../../../../actors/ledger/sync/context.ts';
 import { originOf } from '../../../../protocol/ledger/block.ts';
 import type { LedgerStatus } from '../../../../protocol/ledger/verbs.ts';
 import { SimulatedCluster } from '../../../../simulation/cluster.ts';
@@ -41,7 +41,7 @@ test('a torn chain tip counts as damage until the whole ledger is deleted', asyn
   const { context } = manager;
   const findDamage = (image: ReturnType<typeof original.image>) => {
     const store = createMemoryStore({ image });
-    return findLedgerDamage({
+    return findLedgerCorruption({
       store,
       state: new KeyValueMachine(store),
       blocks: new BlockStore(store, originOf(chain.chain)),

@@ -2,8 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import { ConflictError, NoPeerError } from '../../../../actors/ledger/errors.ts';
 import { KeyValueMachine } from '../../../../actors/ledger/keyValue.ts';
-import { applyAnnounced } from '../../../../actors/ledger/sync/apply.ts';
-import { evidenceKey, findTarget, verifyProvenBlock } from '../../../../actors/ledger/sync/chainTips.ts';
+import { applyAnnouncedBlock } from '../../../../actors/ledger/sync/apply.ts';
+import { conflictEvidenceKey, findSyncTarget, verifyProvenBlock } from '../../../../actors/ledger/sync/chainTips.ts';
 import { createContext } from '../../../../actors/ledger/sync/context.ts';
 import { HeadersFirstTransfer } from '../../../../actors/ledger/sync/download.ts';
 import { fetchFromPeers } from '../../../../actors/ledger/sync/fetch.ts';
@@ -37,7 +37,7 @@ const createSync = (peers: Record<string, TestPeer> = {}) => {
     node.world,
   );
   const poll = () => {
-    const target = findTarget(context, (bytes, peer) => verifyProvenBlock(context, peer, bytes, signal), signal);
+    const target = findSyncTarget(context, (bytes, peer) => verifyProvenBlock(context, peer, bytes, signal), signal);
     return settled<Awaited<typeof target>>(node, target);
   };
   const download = async (): Promise<void> => {
@@ -59,7 +59,7 @@ const withHeader = (change: Partial<BlockHeader>): Block => ({ ...first, header:
 
 test('announced blocks are applied once and in order', () => {
   const { context } = createSync();
-  expect([2, 1, 1, 2].map((height) => applyAnnounced(context, announce(blockAt(chain, height))))).toEqual([
+  expect([2, 1, 1, 2].map((height) => applyAnnouncedBlock(context, announce(blockAt(chain, height))))).toEqual([
     'ahead',
     'applied',
     'known',
@@ -75,7 +75,7 @@ test.each([
 ])('an announced block with %s changes nothing', (_, announced, message) => {
   const { context } = createSync();
   const { root } = context.state!;
-  expect(() => applyAnnounced(context, announced)).toThrow(message);
+  expect(() => applyAnnouncedBlock(context, announced)).toThrow(message);
   expect([context.blocks.height, context.state!.root]).toEqual([0, root]);
 });
 
@@ -83,7 +83,7 @@ test.each<PeerMisbehaviour>(['fewVotes', 'highHead'])(
   'an unproven tip (%s) is rejected every time, even after a valid one',
   async (lie) => {
     const { context } = createSync();
-    applyAnnounced(context, announce(first));
+    applyAnnouncedBlock(context, announce(first));
     await verifyProvenBlock(context, 'peer', encodeProven(chain.proven()), signal);
     const { bytes } = await liar(chain, lie)({ want: 'head' }, 'me');
     await expect(verifyProvenBlock(context, 'peer', bytes!, signal)).rejects.toMatchObject({ reason: 'bad_proof' });
@@ -114,14 +114,14 @@ test.each(['a', 'b'])('the highest proven tip becomes the target when peer %s is
 test('conflicting tips halt the sync and are stored as evidence', async () => {
   const { node, poll } = createSync({ one: honest(chain), other: honest(fork) });
   await expect(poll()).rejects.toThrow(ConflictError);
-  expect(node.store.get(evidenceKey)).toMatchObject({ height: 3 });
+  expect(node.store.get(conflictEvidenceKey)).toMatchObject({ height: 3 });
 });
 
 test.each([[[1]], [[1, 2, 3]]])(
   'a proven chain that conflicts with the local blocks %j halts the sync',
   async (heights) => {
     const { context, poll, download } = createSync({ peer: honest(chain) });
-    for (const height of heights) applyAnnounced(context, announce(blockAt(fork, height)));
+    for (const height of heights) applyAnnouncedBlock(context, announce(blockAt(fork, height)));
     await expect(heights.length === 3 ? poll() : download()).rejects.toThrow(ConflictError);
   },
 );
@@ -164,7 +164,7 @@ test.each([
     { chain: 'test', validators: chain.validators.slice(0, count), link: createTestNetwork(clock, {}), consensus },
     world,
   );
-  expect(await findTarget(context, decodeProven, signal)).toMatchObject({ isCertain });
+  expect(await findSyncTarget(context, decodeProven, signal)).toMatchObject({ isCertain });
 });
 
 describe('a snapshot', () => {
@@ -187,7 +187,7 @@ describe('a snapshot', () => {
   const installAfter = async (local: TestChain) => {
     const { node, context, poll } = createSync({ peer: snapshotPeer(chain) });
     await poll();
-    for (const height of [1, 2, 3]) applyAnnounced(context, announce(blockAt(local, height)));
+    for (const height of [1, 2, 3]) applyAnnouncedBlock(context, announce(blockAt(local, height)));
     return settled(node, installBestSnapshot(context, signal));
   };
 

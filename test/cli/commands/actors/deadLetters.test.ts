@@ -6,7 +6,7 @@ import {
   type ClusterDeadLetters,
   deadLetterColumns,
   gatherDeadLetters,
-  omissionNotes,
+  truncationNotes,
 } from '../../../../cli/commands/actors/deadLetters.ts';
 import { explanationLines } from '../../../../cli/commands/actors/explain.ts';
 import { tableLines } from '../../../../cli/render/table.ts';
@@ -144,10 +144,10 @@ describe('a dead letter row', () => {
 
   it('comes with a note about omitted dead letters', () => {
     const letters = [{ node: 'n', ...letter('n/a', 1) }];
-    expect(omissionNotes({ total: 30, dropped: 10, letters, silent: [] })).toEqual([
+    expect(truncationNotes({ total: 30, dropped: 10, letters, silent: [] })).toEqual([
       'showing 1 dead letter of 30; 10 no longer retained',
     ]);
-    expect(omissionNotes({ total: 1, dropped: 0, letters, silent: [] })).toEqual([]);
+    expect(truncationNotes({ total: 1, dropped: 0, letters, silent: [] })).toEqual([]);
   });
 
   it('shows the age of the dead letter', () => {

@@ -4,12 +4,12 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { beforeEach, expect, test } from 'vitest';
 import { clusterPaths, readClusterFiles, readClusterMembership } from '../../../../cluster/files/clusterFiles.ts';
-import { singleServerDrafts } from '../../../../cluster/files/membershipFiles.ts';
+import { prepareSingleServerFiles } from '../../../../cluster/files/membershipFiles.ts';
 import { nodePaths } from '../../../../cluster/files/nodeFiles.ts';
 import { loadCluster } from '../../../../cluster/files/readCluster.ts';
 import {
   countMissingServers,
-  migrateToOwnServers,
+  migrateToServerPerValidator,
   revertToSingleServer,
 } from '../../../../cluster/files/servers/serverLayout.ts';
 import { makeDirectory } from '../../../../cluster/files/write.ts';
@@ -42,7 +42,7 @@ test('a 0.1 directory opens unchanged with its single server', async () => {
 test('a running 0.1 server can reload the current permissions', () => {
   const { files, snapshot } = opened();
   const before = readFileSync(clusterPaths(dir).natsConf, 'utf8');
-  const [draft] = singleServerDrafts(files, snapshot);
+  const [draft] = prepareSingleServerFiles(files, snapshot);
   const allowed = 'iso.v1.lab.ask.*.operator.membership.push';
   expect(before).not.toContain(allowed);
   expect(draft?.content).toContain(allowed);
@@ -55,7 +55,7 @@ test('each validator gets its own server, and rolling back restores the files th
   const configs = [clusterPaths(dir).config, nodePaths(clusterPaths(dir).node('validator-2')).config];
   const before = configs.map(jsonIn);
   expect(countMissingServers(opened().files, opened().snapshot)).toBe(2);
-  expect(await migrateToOwnServers(opened().files, opened().snapshot, undefined, random)).toHaveLength(3);
+  expect(await migrateToServerPerValidator(opened().files, opened().snapshot, undefined, random)).toHaveLength(3);
   const plans = planServers(await loadCluster(dir));
   expect(plans.map(({ url }) => url)).toEqual(opened().files.config.nats.servers);
   expect(plans[0]?.url).toBe('nats://127.0.0.1:4222');
@@ -69,18 +69,18 @@ test('each validator gets its own server, and rolling back restores the files th
 
 test('remote servers get certificates for their host names', async () => {
   const urls = ['tls://v1.example.com:4222', 'tls://v2.example.com:4222'];
-  await migrateToOwnServers(opened().files, opened().snapshot, urls, random);
+  await migrateToServerPerValidator(opened().files, opened().snapshot, urls, random);
   const plans = planServers(await loadCluster(dir));
   expect(plans.map(({ url, config }) => [url, config.tls?.certFile])).toEqual(
     urls.map((url, at) => [url, nodePaths(clusterPaths(dir).node(`validator-${at + 1}`)).tls('certFile')]),
   );
-  await expect(migrateToOwnServers(opened().files, opened().snapshot, urls, random)).rejects.toThrow('already');
+  await expect(migrateToServerPerValidator(opened().files, opened().snapshot, urls, random)).rejects.toThrow('already');
 });
 
 test('the migration is rejected if the server has JetStream data', async () => {
   makeDirectory(join(dir, 'jetstream/jetstream/STORE/streams/delivery'));
   const config = readFileSync(clusterPaths(dir).config, 'utf8');
-  await expect(migrateToOwnServers(opened().files, opened().snapshot, undefined, random)).rejects.toThrow(
+  await expect(migrateToServerPerValidator(opened().files, opened().snapshot, undefined, random)).rejects.toThrow(
     'has streams',
   );
   expect(readFileSync(clusterPaths(dir).config, 'utf8')).toBe(config);

@@ -16,7 +16,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { utf8 } from '../../../../protocol/bytes.ts';
 import { NodeDisk } from '../../../../replication/disk/nodeDisk.ts';
 import { hashOf, pieceBytes } from '../../../../replication/messages/content.ts';
-import type { RegionState } from '../../../../replication/messages/regionState.ts';
+import type { ReplicaState } from '../../../../replication/messages/regionState.ts';
 import { defineReplicaSupervisor } from '../../../../replication/replica/actors.ts';
 import { resolveAllConflicts } from '../../../../replication/replica/conflicts.ts';
 import type { FolderContext } from '../../../../replication/replica/context.ts';
@@ -195,7 +195,7 @@ it('a restore waits while another replica is making progress, then withdraws its
   const about = { untilMs: atMs + 1, region: 'us', type: 'DELETE', name: undefined, stamp: undefined } as const;
   const file = { path: 'film', kind: 'file', size: 3 * pieceBytes, hash, modifiedMs: 1, isExecutable: false } as const;
   await eu.site.replica.tables.write(() => eu.site.replica.history.record({ ...about, file }));
-  eu.site.peers.set('us', {} as RegionState);
+  eu.site.peers.set('us', {} as ReplicaState);
   const hashes: string[] = [];
   eu.site.downloads.incoming.set('us', { file, hashes });
   const done = restore(eu, { path: 'film', atMs });

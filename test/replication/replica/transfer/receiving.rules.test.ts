@@ -4,11 +4,11 @@ import { encodeCbor } from '../../../../bus/codec.ts';
 import { signBody, toWire } from '../../../../replication/messages/change.ts';
 import { resolveAllConflicts } from '../../../../replication/replica/conflicts.ts';
 import { createReplicaContext } from '../../../../replication/replica/context.ts';
-import { regionSchema } from '../../../../replication/replica/records.ts';
+import { replicaMigrations } from '../../../../replication/replica/records.ts';
 import { Replica } from '../../../../replication/replica/replica.ts';
 import {
   joinShare,
-  regionEntryKey,
+  replicaEntryKey,
   verifyAndDecodeMessage,
 } from '../../../../replication/replica/transfer/receiving.ts';
 import type { ActorWorld } from '../../../../runtime/core/definition/define.ts';
@@ -22,7 +22,7 @@ import { verdictOf } from '../../../support/verdict.ts';
 const setUp = (aheadMs = 0) => {
   const world = testWorld().world as unknown as ActorWorld;
   const coordinator = new MemoryServer({ now: () => world.clock.now() - aheadMs, fraction: () => 1 }).link(() => true);
-  const replica = new Replica('eu', memoryTables(regionSchema), world.clock, false);
+  const replica = new Replica('eu', memoryTables(replicaMigrations), world.clock, false);
   return {
     world,
     coordinator,
@@ -41,7 +41,7 @@ test.each([
   ['comes from a replica without a key', false, { ...valid, sender: 'asia', signedAs: 'asia' }],
 ])('a message that %s is accepted: %s', async (_, isAccepted, { share, sender, signedAs, signer }) => {
   const { world, context, coordinator, replica } = setUp();
-  await coordinator.setEntry(regionEntryKey('us'), adminId);
+  await coordinator.setEntry(replicaEntryKey('us'), adminId);
   const data = signBody(share, signedAs, encodeCbor([]), signer.sign);
   const opened = await verifyAndDecodeMessage(world, context, { region: sender, data, sequence: 1, storedMs: 0 });
   expect(opened !== undefined).toBe(isAccepted);
@@ -49,7 +49,7 @@ test.each([
 });
 
 test.each([
-  [regionEntryKey('eu'), 'REGION_TAKEN', adminId],
+  [replicaEntryKey('eu'), 'REGION_TAKEN', adminId],
   ['strategy', 'STRATEGY_DIFFERS', 'fork'],
 ])('joining a sync group that has another value for %s: %s', async (entry, verdict, value) => {
   const { world, context, coordinator } = setUp();

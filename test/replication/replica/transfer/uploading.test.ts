@@ -8,7 +8,7 @@ import { ReplicationError } from '../../../../replication/messages/errors.ts';
 import type { FolderContext } from '../../../../replication/replica/context.ts';
 import { scanAll } from '../../../../replication/replica/scanning.ts';
 import { exchangeState, publishStopped } from '../../../../replication/replica/stateExchange.ts';
-import { buildRegionStatus } from '../../../../replication/replica/status.ts';
+import { buildReplicaStatus } from '../../../../replication/replica/status.ts';
 import { ContentFetcher, mapInOrder } from '../../../../replication/replica/transfer/contentFetcher.ts';
 import { createPeerSource } from '../../../../replication/replica/transfer/peerTransfer.ts';
 import { listPendingUploads, removePendingUploads } from '../../../../replication/replica/transfer/pendingUploads.ts';
@@ -36,7 +36,7 @@ const uploadLater = async (one: Member): Promise<void> => {
   await exchangeState(one.world, one.site);
   await upload(one);
 };
-const statusOf = ({ site }: Member) => buildRegionStatus(site, clock.now());
+const statusOf = ({ site }: Member) => buildReplicaStatus(site, clock.now());
 
 /** Creates a pair in which `eu` has sent the film to `us` peer to peer, so the server has only its piece list. */
 const transferredPair = async () => {
@@ -89,7 +89,7 @@ it('the author uploads after the peer-to-peer transfer, and both replicas show t
     expect(statusOf(one)).toMatchObject({ unstored: 1, unstoredFiles: [{ path: 'film.mov' }] });
   const { replica, share } = eu.site;
   const look = { paint: unpainted, folder: here, nowMs: clock.now() };
-  expect(statusLines(buildRegionStatus({ replica, share }, clock.now()), look).slice(1)).toEqual([
+  expect(statusLines(buildReplicaStatus({ replica, share }, clock.now()), look).slice(1)).toEqual([
     expect.stringMatching(/not running.*1 file, 1 not on the server yet$/),
     'film.mov: not on the server yet; leave a computer with this file online until it is uploaded',
   ]);

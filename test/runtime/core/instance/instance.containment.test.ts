@@ -69,12 +69,12 @@ describe('an exception', () => {
     unit.start();
     await world.clock.advance(10);
     const timers = world.pending();
-    const guilty = unit.childUnit('troubled') as Instance;
+    const guilty = unit.childHandle('troubled') as Instance;
     const { held } = guilty;
     await breakAt(place, guilty, world);
     expect(node('troubled')).toMatchObject({ status: 'running', restarts: 1, incarnation: 2 });
     expect(node('bystander')).toMatchObject({ status: 'running', restarts: 0, incarnation: 1, state: 'a' });
-    expect((unit.childUnit('troubled') as Instance).held).toEqual(held);
+    expect((unit.childHandle('troubled') as Instance).held).toEqual(held);
     expect(world.pending()).toBe(timers);
     expect(guilty.held).toEqual(nothing);
   });
@@ -107,7 +107,7 @@ describe("an exception in a definition's function fails only that start", () => 
     unit.start();
     await world.clock.advance(10);
     const timers = world.pending();
-    (unit.childUnit('troubled') as Instance).crash(new Error('first'));
+    (unit.childHandle('troubled') as Instance).crash(new Error('first'));
     await world.clock.advance(50);
     expect(calls).toBe(3);
     expect(node('troubled')).toMatchObject({ status: 'running', lastExit: { detail: 'error(CRASH): boom' } });

@@ -8,7 +8,7 @@ import { ActorRecord } from '../../../../runtime/durable/activation/actorRecord.
 import type { Batch } from '../../../../runtime/durable/activation/batch.ts';
 import type { DeadLetterStore } from '../../../../runtime/durable/activation/deadLetters.ts';
 import { syntheticSenderId } from '../../../../runtime/durable/activation/outcomes.ts';
-import { Probation } from '../../../../runtime/durable/activation/quarantine.ts';
+import { PoisonMessageIsolator } from '../../../../runtime/durable/activation/quarantine.ts';
 import { RequestTable } from '../../../../runtime/durable/activation/requests/requestTable.ts';
 import { SenderSweep } from '../../../../runtime/durable/activation/senderSweep.ts';
 import type { KeyedRecord } from '../../../../runtime/durable/record.ts';
@@ -68,7 +68,7 @@ const activate = (disk: Disk, overrides: Partial<Ownership> = {}, timerDueMs?: n
       router: reach,
       deadLetters,
       senderSweep: new SenderSweep(world),
-      probation: new Probation(clock),
+      probation: new PoisonMessageIsolator(clock),
       reportUndelivered: () => {},
     },
     id: 'node/order/a',

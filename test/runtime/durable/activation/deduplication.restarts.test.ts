@@ -25,8 +25,8 @@ describe.each([
   test("only numbers above a sender's highest are new, also within a batch", () => {
     const table = new DeduplicationTable(undefined);
     table.recordHandled(from('a', 5, 3));
-    expect(reopen(table).areNew(from('a', 4, 5, 6, 6))).toEqual([false, false, true, false]);
-    expect(reopen(table).areNew(from('b', 1))).toEqual([true]);
+    expect(reopen(table).checkWhichAreNew(from('a', 4, 5, 6, 6))).toEqual([false, false, true, false]);
+    expect(reopen(table).checkWhichAreNew(from('b', 1))).toEqual([true]);
   });
 
   test.each([
@@ -35,13 +35,13 @@ describe.each([
   ])('a sender that has settled event %i of 5 is forgotten: %s', (settled, isForgotten) => {
     const table = new DeduplicationTable(undefined);
     table.recordHandled(from('a', 5), from('a', settled));
-    expect(reopen(table).areNew(from('a', 5))).toEqual([isForgotten]);
+    expect(reopen(table).checkWhichAreNew(from('a', 5))).toEqual([isForgotten]);
   });
 
   test('no number of other senders displaces an unsettled one', () => {
     const table = new DeduplicationTable(undefined);
     const origins = Array.from({ length: 10_000 }, (_, index) => ({ from: `sender-${index}`, number: 1 }));
     table.recordHandled([...origins, ...from('sender-0', 2), ...from('newcomer', 1)]);
-    expect(reopen(table).areNew(origins.slice(0, 3))).toEqual([false, false, false]);
+    expect(reopen(table).checkWhichAreNew(origins.slice(0, 3))).toEqual([false, false, false]);
   });
 });

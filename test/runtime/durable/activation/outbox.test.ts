@@ -4,7 +4,7 @@ import { assign, setup } from 'xstate';
 import { AskTimeoutError } from '../../../../bus/errors.ts';
 import { anyDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
 import { action, task } from '../../../../runtime/core/definition/placeholder.ts';
-import { Probation } from '../../../../runtime/durable/activation/quarantine.ts';
+import { PoisonMessageIsolator } from '../../../../runtime/durable/activation/quarantine.ts';
 import { HangWatchdog } from '../../../../runtime/durable/keyed/hangWatch.ts';
 import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
 import type { KeyedHost } from '../../../../runtime/durable/keyed/keyedActor.ts';
@@ -304,7 +304,7 @@ test('an event sent on reaching the final state survives a crash later in the sa
       router,
       definition: anyDefinition(guest),
       idleMs: 1_000,
-      probation: new Probation(world.clock),
+      probation: new PoisonMessageIsolator(world.clock),
       hangWatch: new HangWatchdog('node/guest'),
       deadLetters: { add: async () => {} },
       reportUndelivered: () => {},

@@ -2,7 +2,7 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { DeduplicationTable } from '../../../../runtime/durable/activation/deduplication.ts';
-import { SenderSweep, sweepThresholdSenders } from '../../../../runtime/durable/activation/senderSweep.ts';
+import { SenderSweep, newSendersPerSweep } from '../../../../runtime/durable/activation/senderSweep.ts';
 import { encodeRecord } from '../../../../runtime/durable/record.ts';
 import { createVirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
 import { createSeededRandom } from '../../../../runtime/world/random.ts';
@@ -26,11 +26,11 @@ test.each(storageKinds)('a sweep of %s keeps the senders in outboxes and inboxes
     server.log('isochron-local-actor-auditor').append({ subject: 'inbox', data: new Uint8Array() }, 'in-inbox.1');
   } else world.store.put('keyed.order.a', data);
   const needed = isShared ? ['in-outbox', 'in-inbox'] : ['in-outbox'];
-  const gone = Array.from({ length: sweepThresholdSenders }, (_, index) => `gone-${index}`);
+  const gone = Array.from({ length: newSendersPerSweep }, (_, index) => `gone-${index}`);
   const table = new DeduplicationTable(undefined);
   table.recordHandled([...needed, ...gone, 'active'].map((from) => ({ from, number: 1 })));
   const sweep = new SenderSweep({ ...world, ...(isShared && { broker: connect() }) });
-  while (table.size > sweepThresholdSenders) {
+  while (table.size > newSendersPerSweep) {
     table.recordHandled([{ from: 'active', number: 2 }], sweep.takeSettled('auditor', table));
     await clock.advance(100);
   }

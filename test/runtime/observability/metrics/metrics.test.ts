@@ -5,7 +5,7 @@ import { createVirtualClock } from '../../../../runtime/clock/virtualClock.ts';
 import { createMetrics, labelValuesMax, seriesMax } from '../../../../runtime/observability/metrics/metrics.ts';
 import {
   actorMeters,
-  type ChildReading,
+  type ChildMetrics,
   countRestart,
   registerChildGauges,
   topChildrenMax,
@@ -169,14 +169,14 @@ it('counters with known labels start at zero, so that Prometheus sees the first 
 });
 
 describe('per-child gauges', () => {
-  const unit = (id: string, more: Partial<ChildReading> = {}): ChildReading => ({
+  const unit = (id: string, more: Partial<ChildMetrics> = {}): ChildMetrics => ({
     id,
     status: 'running',
     restarts: 0,
     mailbox: 0,
     ...more,
   });
-  const read = (units: readonly ChildReading[], name: string) => {
+  const read = (units: readonly ChildMetrics[], name: string) => {
     const metrics = createMetrics();
     registerChildGauges(metrics, () => units);
     return metrics.read().filter((sample) => sample.name === name);

@@ -84,8 +84,8 @@ test.each([
 
 test('a silent owner gets 2.5 s if it is still connected, and no time otherwise', async () => {
   const { heartbeats, around } = await join();
-  expect(heartbeats.mayTakeFrom('peer', false)).toBe(true);
-  expect(await around(2_500, () => heartbeats.mayTakeFrom('peer', true))).toEqual([false, true]);
+  expect(heartbeats.mayTakeOverFrom('peer', false)).toBe(true);
+  expect(await around(2_500, () => heartbeats.mayTakeOverFrom('peer', true))).toEqual([false, true]);
 });
 
 test("a live owner gets three of its own heartbeats to release a shard, and its watchdog's do not count", async () => {
@@ -94,6 +94,6 @@ test("a live owner gets three of its own heartbeats to release a shard, and its 
     await receive(peerHeartbeat);
     await clock.advance(1_000);
     await receive(watchdogHeartbeat('peer', 1));
-    expect(heartbeats.mayTakeFrom('peer', true)).toBe(mayTake);
+    expect(heartbeats.mayTakeOverFrom('peer', true)).toBe(mayTake);
   }
 });

@@ -4,7 +4,7 @@
  */
 import { expect } from 'vitest';
 import type { StateValue } from 'xstate';
-import { deliveringFact } from '../../../../actors/facts.ts';
+import { isDeliveringSharesFact } from '../../../../actors/facts.ts';
 import { ignoreIsochronError } from '../../../../protocol/errors.ts';
 import type { HardwareStatus } from '../../../../protocol/radio/verbs.ts';
 import type { TreeNode } from '../../../../protocol/supervisor/verbs.ts';
@@ -78,7 +78,7 @@ const expectWorkResumes = async (stage: Stage): Promise<void> => {
   for (const node of cluster.nodes) {
     const actors = listActors(cluster, node);
     expect(actors.filter(({ status }) => status !== 'running')).toEqual([]);
-    expect(cluster.facts(node).get(deliveringFact)).not.toBe(false);
+    expect(cluster.facts(node).get(isDeliveringSharesFact)).not.toBe(false);
     if (!actors.some(({ actor }) => actor === 'sampler')) continue;
     expect((await stage.ask<HardwareStatus>(node, 'hardware.status')).epoch).toBeGreaterThan(healedInEpoch);
   }

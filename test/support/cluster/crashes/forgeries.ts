@@ -1,5 +1,5 @@
 /** Validly signed but wrong data, for the states that only a misbehaving validator can cause. */
-import { clusterNow, ownBeaconFact } from '../../../../actors/facts.ts';
+import { clusterNow, lastSentBeaconFact } from '../../../../actors/facts.ts';
 import { blockHash } from '../../../../protocol/ledger/block.ts';
 import { type Certificate, decodeProven, encodeProven, votedBytes } from '../../../../protocol/ledger/certificate.ts';
 import type { Beacon } from '../../../../protocol/messages.ts';
@@ -11,7 +11,7 @@ import { follower, leader, type Stage } from './stage.ts';
 /** Broadcasts the leader's next beacon with a configuration that does not match its digest. */
 export const sendCorruptConfig = ({ cluster }: Stage): void => {
   const world = cluster.world(leader);
-  const last = world.facts.get(ownBeaconFact) as Beacon;
+  const last = world.facts.get(lastSentBeaconFact) as Beacon;
   const featureConfig = { ...last.featureConfig, configId: new Uint8Array(16) };
   const next = { ...last, featureConfig, beaconSeq: last.beaconSeq + 1, timestampMs: Math.floor(clusterNow(world)) };
   cluster.inject(leader, 'beacon.beacon', signMessage(next, 'sim', world.identity.sign));

@@ -1,6 +1,6 @@
 /** Scripts that together drive every actor of a node through all of its states. */
 import { expect } from 'vitest';
-import { configFact, deliveringFact, resyncFact } from '../../../../actors/facts.ts';
+import { configFact, isDeliveringSharesFact, isResyncForcedFact } from '../../../../actors/facts.ts';
 import { currentSnapshot } from '../../../../actors/membership/currentSnapshot.ts';
 import { revocations } from '../../../../actors/tokens/revocations.ts';
 import { toHex } from '../../../../protocol/bytes.ts';
@@ -117,7 +117,7 @@ const timeSituations: readonly Situation[] = [
         await crashNow(stage);
         for (const node of [device, follower]) {
           expect(cluster.facts(node).get(configFact)).toEqual(config);
-          expect(cluster.facts(node).get(resyncFact)).toBe(isExpired);
+          expect(cluster.facts(node).get(isResyncForcedFact)).toBe(isExpired);
           expect(await stage.ask(node, 'epoch.get')).toMatchObject({
             synchronized: false,
             epoch: cluster.epochNow(leader),
@@ -271,7 +271,7 @@ const operatorSituations: readonly Situation[] = [
       await stage.send(follower, 'deliveries', 'operator.drain');
       await crashNow(stage);
       expect(await stage.ask(follower, 'ledger.status')).toMatchObject({ state: 'stopped', votes: false });
-      expect(cluster.facts(follower).get(deliveringFact), 'delivering').toBe(false);
+      expect(cluster.facts(follower).get(isDeliveringSharesFact), 'delivering').toBe(false);
       expect(cluster.system(follower).child(beacon.id).incarnation, 'starts of the stopped actor').toBe(1);
       expect(revocations.of(cluster.world(follower)).inMemory.has(matId), 'revoked').toBe(true);
       expect(currentSnapshot(cluster.world(follower))?.snapshot.seq).toBe(await seq);

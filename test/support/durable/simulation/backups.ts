@@ -11,7 +11,7 @@ import { memoryNetwork } from '../memoryBroker.ts';
 import type { Clients, Sent } from './clients.ts';
 import { findRevived } from './deletions.ts';
 import { findPendingWork, readFinalState } from './inspection.ts';
-import { violationsOf } from './invariants.ts';
+import { finalStateViolations } from './invariants.ts';
 import { BankProcess, type Environment } from './process.ts';
 
 export interface Backup {
@@ -72,7 +72,7 @@ export const checkRestore = async (backup: Backup, original: Environment, client
     const asOfBackup = (sent: Sent): Sent =>
       (sent.acknowledgedMs ?? 0) < backup.beganMs ? sent : { to: sent.to, event: sent.event };
     const sent = new Map(Array.from(clients.sent, ([id, event]) => [id, asOfBackup(event)]));
-    for (const message of violationsOf({ ...(await settled(readFinalState(system))), sent })) violated(message);
+    for (const message of finalStateViolations({ ...(await settled(readFinalState(system))), sent })) violated(message);
     for (const message of await settled(findRevived(system, backup.forgotten))) violated(message);
   }
   process.shutDown();

@@ -1,6 +1,6 @@
 /** The faults that the simulation injects. Each one lasts for a given time and then undoes itself. */
 import { streamPairNumber } from '../../../../storage/commitLog/names.ts';
-import { stepDownMs } from '../../../../storage/distributed/deposedLeader.ts';
+import { leaderStepDownMs } from '../../../../storage/distributed/deposedLeader.ts';
 import { shardNumbersOf } from '../../../../storage/distributed/layout.ts';
 import type { BrokerFaults } from '../../broker/brokerServer.ts';
 import type { StreamLog } from '../../broker/streamLog.ts';
@@ -76,7 +76,7 @@ const holdsUnloggedRecords = (stream: string, { streamBytesMax }: BrokerFaults):
  */
 const deposedLeader: Fault = (_target, forMs, { server, clock, random, onTakeover }) => {
   const { cutOffLeaders } = server;
-  const returnMs = Math.max(0, forMs - stepDownMs);
+  const returnMs = Math.max(0, forMs - leaderStepDownMs);
   for (const [name, log] of server.streams) {
     if (random.fraction() > 1 / 2 || cutOffLeaders.has(name)) continue;
     const outdated = log.snapshot();

@@ -37,7 +37,7 @@ export function* checkpointViolations(log: StreamLog): Generator<string> {
   }
 }
 
-export function* violationsOf({ accounts, audited, sent, quarantined }: FinalState): Generator<string> {
+export function* finalStateViolations({ accounts, audited, sent, quarantined }: FinalState): Generator<string> {
   const journals = new Map([...accounts].map(([key, { journal }]) => [key, journal])).set(auditor.name, audited);
   const isApplied = (to: string, id: string): boolean => journals.get(to)?.includes(id) === true;
   const isMissing = (to: string, id: string): boolean => !isApplied(to, id) && !quarantined.has(`${to} ${id}`);

@@ -25,7 +25,7 @@ import { Clients, entriesByKey } from './clients.ts';
 import { doomedKeys, findRevived, openDoomed } from './deletions.ts';
 import { faults } from './faults.ts';
 import { auditorRecordOn, findPendingWork, readAccounts, readFinalState } from './inspection.ts';
-import { checkpointViolations, dueIndexViolations, violationsOf } from './invariants.ts';
+import { checkpointViolations, dueIndexViolations, finalStateViolations } from './invariants.ts';
 import { BankProcess, type Environment } from './process.ts';
 
 /** The longest wait is that of a starting process whose request to create a stream was lost, which takes 30 s. */
@@ -270,7 +270,7 @@ class Simulation {
       if (!error?.includes('died in each of 3 attempts')) violated(`the job ${key} failed: ${error}`);
     const isSettledJob = (id: string): boolean => this.#jobRuns.has(id) || failedJobs.some(({ key }) => key === id);
     for (const { key, reason } of letters) if (reason !== 'deadly') violated(`${key} has a dead letter (${reason})`);
-    for (const message of violationsOf({ accounts, audited, sent, quarantined })) violated(message);
+    for (const message of finalStateViolations({ accounts, audited, sent, quarantined })) violated(message);
     for (const [key, { journal, timersStarted, timersFired }] of accounts) {
       if (timersFired !== timersStarted && !quarantined.has(`${key} timer`))
         violated(`${key} started ${timersStarted} timers, and ${timersFired} fired`);

@@ -61,11 +61,11 @@ const computeLayout = async (
   cancelSignal: AbortSignal,
   onFirstLayout: (layout: Layout) => void,
 ): Promise<Layout> => {
-  const usedThread = ensureThread();
+  const layoutWorker = ensureThread();
   const timeout = AbortSignal.timeout(layoutTimeoutMs);
-  const layout = await layOut(chart, usedThread, { signal: AbortSignal.any([cancelSignal, timeout]), onFirstLayout });
-  if (timeout.aborted && thread === usedThread) {
-    usedThread.terminate();
+  const layout = await layOut(chart, layoutWorker, { signal: AbortSignal.any([cancelSignal, timeout]), onFirstLayout });
+  if (timeout.aborted && thread === layoutWorker) {
+    layoutWorker.terminate();
     thread = undefined;
   }
   return layout;

@@ -29,13 +29,13 @@ const defaultResultPayloads: Readonly<Record<string, object>> = {
   'xstate.done.actor.': { output: {} },
   'xstate.error.actor.': { error: { message: 'failed' } },
 };
-const resultPrefixOf = (type: string): string | undefined =>
+const invokeResultPrefixOf = (type: string): string | undefined =>
   Object.keys(defaultResultPayloads).find((prefix) => type.startsWith(prefix));
 
 /** Builds the event that a quick-send button sends. */
 export const buildQuickEvent = (type: string): ActorEvent => ({
   type,
-  ...defaultResultPayloads[resultPrefixOf(type) ?? ''],
+  ...defaultResultPayloads[invokeResultPrefixOf(type) ?? ''],
 });
 
 /** Returns the most recent payload of this event type, as a starting point for the form. */

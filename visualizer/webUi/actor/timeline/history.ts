@@ -56,19 +56,19 @@ export class StepHistory {
     if (type === '@xstate.event') this.#pendingSender = envelope.sender ?? envelope.source;
     if (snapshot === undefined || (type !== '@xstate.snapshot' && type !== '@xstate.actor')) return;
     const lastStep = this.#steps.at(-1);
-    const next = this.#shareSnapshot(snapshot, lastStep);
+    const next = this.#reuseUnchangedSnapshot(snapshot, lastStep);
     // `xstate.init` is not listed as an event, because it adds nothing to the initial snapshot.
     const handledEvent = type === '@xstate.snapshot' && event?.type !== 'xstate.init' ? event : undefined;
-    const isReread = handledEvent === undefined && next.snapshot.status === lastStep?.snapshot.status;
+    const isSnapshotRefresh = handledEvent === undefined && next.snapshot.status === lastStep?.snapshot.status;
     // A re-read snapshot with a different context means that events were missed, so it becomes a step of its own.
     const hasNoMissedEvents =
       type === '@xstate.snapshot' || lastStep?.isContextStale || next.snapshot.context === lastStep?.snapshot.context;
-    if (lastStep !== undefined && isReread && hasNoMissedEvents && next.snapshot.value === lastStep.snapshot.value) {
+    if (lastStep !== undefined && isSnapshotRefresh && hasNoMissedEvents && next.snapshot.value === lastStep.snapshot.value) {
       this.#mergeIntoLast(lastStep, next);
       return;
     }
     this.#count = envelope.number ?? this.#count + 1;
-    const sharedEvent = shareUnchanged(lastStep?.event, handledEvent);
+    const sharedEvent = reuseUnchanged(lastStep?.event, handledEvent);
     const source = envelope.sender ?? envelope.source ?? this.#pendingSender;
     this.#pendingSender = undefined;
     const bytes = next.bytes + sharedEvent.bytes;
@@ -84,14 +84,14 @@ export class StepHistory {
     this.#push({ ...lastStep, ...next, bytes: lastStep.bytes + next.bytes });
   }
 
-  #shareSnapshot(
+  #reuseUnchangedSnapshot(
     snapshot: ActorSnapshot,
     lastStep: Step | undefined,
   ): Pick<Step, 'snapshot' | 'isContextStale' | 'bytes'> {
     const isContextStale = !Object.hasOwn(snapshot, 'context');
     const { value, tags = [], status = 'active', output, error } = snapshot;
     const context = isContextStale ? lastStep?.snapshot.context : snapshot.context;
-    const sharedSnapshot = shareUnchanged(lastStep?.snapshot, { value, tags, status, context, output, error });
+    const sharedSnapshot = reuseUnchanged(lastStep?.snapshot, { value, tags, status, context, output, error });
     return { snapshot: sharedSnapshot.value as ActorSnapshot, isContextStale, bytes: sharedSnapshot.bytes };
   }
 
@@ -115,7 +115,7 @@ export class StepHistory {
 /** The approximate size of a number, a reference or an object header, in bytes. */
 const smallValueBytes = 16;
 
-interface SharedValue {
+interface StructuralSharingResult {
   readonly value: unknown;
   /** The approximate size of the parts that are not shared. */
   readonly bytes: number;
@@ -125,20 +125,20 @@ interface SharedValue {
  * Returns a value equal to `current` that reuses every unchanged part of `previous`. This saves memory, and makes
  * reference equality a deep comparison. Both arguments must be plain data without cycles.
  */
-const shareUnchanged = (previous: unknown, current: unknown): SharedValue => {
+const reuseUnchanged = (previous: unknown, current: unknown): StructuralSharingResult => {
   if (typeof current === 'string')
     return { value: current, bytes: current === previous ? 0 : 2 * current.length + smallValueBytes };
   if (typeof current !== 'object' || current === null) return { value: current, bytes: 0 };
   return Array.isArray(current)
-    ? shareUnchangedItems(previous, current)
-    : shareUnchangedFields(previous, current as Fields);
+    ? reuseUnchangedItems(previous, current)
+    : reuseUnchangedFields(previous, current as Fields);
 };
 
 type Fields = Readonly<Record<string, unknown>>;
 
-const shareUnchangedItems = (previous: unknown, current: readonly unknown[]): SharedValue => {
+const reuseUnchangedItems = (previous: unknown, current: readonly unknown[]): StructuralSharingResult => {
   const previousEntries: readonly unknown[] = Array.isArray(previous) ? previous : [];
-  const parts = current.map((item, i) => shareUnchanged(previousEntries[i], item));
+  const parts = current.map((item, i) => reuseUnchanged(previousEntries[i], item));
   const isSame =
     previous === previousEntries &&
     previousEntries.length === current.length &&
@@ -146,11 +146,11 @@ const shareUnchangedItems = (previous: unknown, current: readonly unknown[]): Sh
   return isSame ? { value: previous, bytes: 0 } : { value: parts.map(({ value }) => value), bytes: sizeOf(parts) };
 };
 
-const shareUnchangedFields = (previous: unknown, current: Fields): SharedValue => {
+const reuseUnchangedFields = (previous: unknown, current: Fields): StructuralSharingResult => {
   const isComparable = typeof previous === 'object' && previous !== null && !Array.isArray(previous);
   const previousEntries = isComparable ? (previous as Fields) : {};
   const keys = Object.keys(current);
-  const parts = keys.map((key) => shareUnchanged(ownField(previousEntries, key), current[key]));
+  const parts = keys.map((key) => reuseUnchanged(ownField(previousEntries, key), current[key]));
   const isSame =
     isComparable &&
     Object.keys(previousEntries).length === keys.length &&
@@ -162,5 +162,5 @@ const shareUnchangedFields = (previous: unknown, current: Fields): SharedValue =
 
 const ownField = (fields: Fields, key: string): unknown => (Object.hasOwn(fields, key) ? fields[key] : undefined);
 
-const sizeOf = (parts: readonly SharedValue[]): number =>
+const sizeOf = (parts: readonly StructuralSharingResult[]): number =>
   parts.reduce((sum, { bytes }) => sum + bytes + smallValueBytes, smallValueBytes);

@@ -37,7 +37,7 @@ if (rows.length > 0) {
   rows.at(-1).scrollIntoView();
 }`;
 
-interface SavedPage {
+interface StandalonePageContent {
   readonly title: string;
   readonly svg: string;
   readonly chart: Statechart | undefined;
@@ -47,7 +47,7 @@ interface SavedPage {
 }
 
 /** Generates a standalone HTML page. Selecting a step in it highlights the active states and shows the context. */
-export const renderStandalonePage = ({ title, svg, chart, steps, colours }: SavedPage): string => {
+export const renderStandalonePage = ({ title, svg, chart, steps, colours }: StandalonePageContent): string => {
   const rows = steps.map((step, i) => {
     const { atMs, event, snapshot } = step;
     const outcome = stepOutcomeOf(chart, steps[i - 1], step);

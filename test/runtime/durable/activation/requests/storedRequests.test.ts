@@ -13,7 +13,7 @@ import { readSharedItems } from '../../../../../storage/distributed/storedItems.
 import { LocalPartition } from '../../../../../storage/embedded/partition.ts';
 import { readLocalItems } from '../../../../../storage/embedded/storedItems.ts';
 import { StoreError } from '../../../../../storage/errors.ts';
-import { withPages } from '../../../../../storage/tokens.ts';
+import { expandPageChanges } from '../../../../../storage/tokens.ts';
 import { counter } from '../../../../support/durable/counter.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../../../support/durable/deployment.ts';
 
@@ -77,7 +77,7 @@ describe.each(storageKinds)('on %s', { tags: 'slow' }, (kind) => {
     await counts(range(1, 1_000));
     const commit = vi.spyOn(kind === 'a broker' ? Shard.prototype : LocalPartition.prototype, 'commit');
     for (const id of range(1_001, 1_050)) await counts([id]);
-    const writes = commit.mock.calls.flat(2).flatMap(withPages);
+    const writes = commit.mock.calls.flat(2).flatMap(expandPageChanges);
     commit.mockRestore();
     expect(writes.length).toBeGreaterThan(50);
     expect(writes.reduce((sum, { data }) => sum + (data?.length ?? 0), 0) / 50).toBeLessThan(2_000);

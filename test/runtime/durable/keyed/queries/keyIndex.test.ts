@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
 import { defineActor } from '../../../../../runtime/core/definition/define.ts';
-import { findBlocker } from '../../../../../runtime/durable/evolution/findings.ts';
+import { findBlockingFinding } from '../../../../../runtime/durable/evolution/findings.ts';
 import { KeyIndex } from '../../../../../runtime/durable/keyed/queries/keyIndex.ts';
 import {
   createListReader,
@@ -71,7 +71,7 @@ test('a list shows the same fields of each actor as its decoded record', { tags:
   const same = (name: string, what: Stored): void => {
     const [token, data] = [tokenOf('order', name), recordOf(name, what)];
     const { context: fields, status: _, ...seen } = toStoredActor(order, token, decodeRecord(data)) ?? { context: {} };
-    const isReadable = findBlocker(matchRecord(order, token, decodeRecord(data)).findings) === undefined;
+    const isReadable = findBlockingFinding(matchRecord(order, token, decodeRecord(data)).findings) === undefined;
     const status = isReadable ? toStoredActor(order, token, decodeRecord(data))?.status : 'unreadable';
     const shown = index.map((field) => [
       field,
