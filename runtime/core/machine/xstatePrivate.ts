@@ -261,15 +261,15 @@ export const spawnedLogicOf = (action: unknown): AnyActorLogic | undefined => {
   return type === 'xstate.spawnChild' && typeof src === 'object' ? (src as AnyActorLogic) : undefined;
 };
 
-const promiseLogics = new WeakMap<AnyActorLogic, boolean>();
+const isPromiseLogicCache = new WeakMap<AnyActorLogic, boolean>();
 
 /**
  * Whether `fromPromise` created this logic. XState does not tag its logic objects, so this probes the behaviour: only
  * promise logic finishes when it receives a resolve event.
  */
 export const isPromiseLogic = (logic: AnyActorLogic): boolean => {
-  if (!promiseLogics.has(logic)) promiseLogics.set(logic, finishesOnResolve(logic));
-  return promiseLogics.get(logic) === true;
+  if (!isPromiseLogicCache.has(logic)) isPromiseLogicCache.set(logic, finishesOnResolve(logic));
+  return isPromiseLogicCache.get(logic) === true;
 };
 
 const finishesOnResolve = (logic: AnyActorLogic): boolean => {
