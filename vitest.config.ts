@@ -45,7 +45,7 @@ class LongestFirst extends BaseSequencer {
 }
 
 export default defineConfig(async ({ mode }) => {
-  // `npm test` obtains its server here, so that the reporter knows why a download failed.
+  // `npm test` downloads a missing nats-server at this point, so that the test reporter can explain a failed download.
   const tags = [slowTag, ...(await prerequisiteTags({ mayDownloadServer: mode === 'quick' }))];
   const tier = tierOptions(mode, root);
   const project = (name: string, include: string, timeoutMs: number, options: object) => ({
@@ -84,7 +84,8 @@ export default defineConfig(async ({ mode }) => {
         project('integration', 'test/**/*.integration.test.ts', integrationTimeoutMs, {
           ...tier,
           ...integrationWorkers,
-          // Concurrent tests start processes, which must not starve the leases and watchdogs of other files.
+          // Limit concurrent tests, because their processes could starve other tests of CPU and trip leases or
+          // watchdogs.
           maxConcurrency: 2,
           // Tests start hundreds of processes, and the compile cache of Node 22 and later saves a seventh of their time.
           env: { NODE_COMPILE_CACHE: join(root, 'node_modules/.cache/node') },

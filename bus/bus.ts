@@ -4,7 +4,7 @@
  * actors on the same node do not use it.
  *
  * Terms: a *verb* is an RPC method, and a *topic* is the name of a one-way message. Both begin with the feature that
- * they belong to (the *concern*), as in `epoch.get`. The address `any` stands for any one validator that is ready.
+ * they belong to, as in `epoch.get`. The address `any` stands for any one validator that is ready.
  */
 
 /** The encoding of a payload. Beacons and other signed radio messages use the binary type-length-value format (TLV). */
@@ -14,22 +14,24 @@ export type Format = 'json' | 'cbor' | 'tlv';
 export interface BusMessage<Topic extends string = string> {
   /** The sender, taken from the subject. The server lets a node publish only under its own name. */
   readonly from: string;
-  /** The topic, in the form `<concern>.<message>`. */
+  /** The topic, in the form `<feature>.<message>`. */
   readonly topic: Topic;
   readonly payload: unknown;
   readonly format: Format;
   readonly traceparent?: string;
 }
 
-/** A decoded request that has been validated against its verb's request schema. */
+/** A decoded request that has been validated against its RPC method's schema. */
 export interface BusRequest<Payload = unknown> {
   readonly from: string;
-  /** The RPC method, in the form `<concern>.<verb>`. */
+  /** The RPC method, in the form `<feature>.<method>`, such as `epoch.get`. */
   readonly verb: string;
   readonly payload: Payload;
   readonly format: Format;
   readonly traceparent?: string;
-  /** Set if the request was addressed to `any` rather than to this node. */
+  /**
+   * Set if the request was load-balanced across the validators (address `any`) instead of sent to this node by name.
+   */
   readonly any?: true;
   /** The caller's timeout, if the request has a timeout header. */
   readonly timeoutMs?: number;
@@ -51,7 +53,7 @@ export type BusStatus =
   | { readonly type: 'denied'; readonly subject: string; readonly operation: 'publish' | 'subscribe' }
   | { readonly type: 'closed' };
 
-/** Exposes an application-defined verb or message on a custom NATS subject. */
+/** Exposes an application-defined RPC method or message on a custom NATS subject. */
 export interface CustomSubject {
   /** A plain subject, such as `shop.price`, that any NATS client can use. */
   readonly subject?: string | undefined;
@@ -74,7 +76,9 @@ export interface SendOptions {
 }
 
 export interface AskOptions {
-  /** Overrides the subject of an application-defined verb. `to` then appears only in error messages. */
+  /**
+   * Overrides the subject of an application-defined RPC method. The `to` argument is then used only in error messages.
+   */
   readonly subject?: string | undefined;
   /**
    * The timeout in milliseconds. Default: 5,000. The maximum is 55,000, because the server's permission to reply
@@ -123,12 +127,12 @@ export interface Bus {
   /** Joins or leaves the queue group that serves requests to `any`. It has no effect on devices and clients. */
   setReady(ready: boolean): void;
   /**
-   * Restricts the node to serving these verbs, and suppresses its outgoing messages except for requests. Pass
+   * Restricts the node to serving these RPC methods, and suppresses its outgoing messages except for requests. Pass
    * `undefined` to lift the restriction.
    */
   answerOnly(verbs: readonly string[] | undefined): void;
 
-  /** Publishes an inspection envelope on `live.<node>.<actor>`. */
+  /** Publishes an actor's event or state for inspection tools, on the subject `live.<node>.<actor>`. */
   live(actor: string, envelope: unknown): void;
   /** Subscribes to another node's inspection stream; `actor` may be `*`. */
   watch(node: string, actor: string, handler: (actor: string, envelope: unknown) => void): Unsubscribe;
@@ -188,8 +192,8 @@ export interface Frame {
   readonly reply?: string;
   readonly headers?: FrameHeaders;
   /**
-   * An optional fast path that returns the payload as text without creating `data`, or undefined if it may not be valid
-   * UTF-8.
+   * An optional fast path that returns the payload as text without allocating `data`. Returns undefined if the payload
+   * might be invalid UTF-8.
    */
   text?(): string | undefined;
   /**

@@ -198,7 +198,7 @@ const headerBytes = (headers: HeaderList | undefined): number => {
 
 // ── CBOR ────────────────────────────────────────────────────────────────────
 
-/** Maximum nesting depth. It exceeds that of any built-in message and is safe for the stack. */
+/** Maximum CBOR nesting depth. It is deeper than any built-in message, but too shallow to overflow the stack. */
 const depthMax = 64;
 
 const cborOptions = { useRecords: false, mapsAsObjects: true, tagUint8Array: false, variableMapSize: true } as const;
@@ -230,8 +230,8 @@ export const decodeCbor = (bytes: Uint8Array): unknown => {
 };
 
 /**
- * Like `decodeCbor`, for data that Isochron has encoded itself. Its encoders use 8-byte integers and bignums only for
- * bigints, so every bigint keeps its type.
+ * Like `decodeCbor`, but does not convert small bigints to numbers. Use it for data that Isochron encoded itself, where
+ * an 8-byte integer or a bignum always represents a bigint.
  */
 export const decodeCborExactly = (bytes: Uint8Array): unknown => decodeValidated(bytes, true);
 
@@ -260,7 +260,7 @@ let hasLongIntegers = false;
 /** Set by `skipItem` to the offset of the first integer beyond 64 bits. */
 let firstBignumOffset: number | undefined;
 
-/** Converts safe bigints to numbers. Maps are changed in place, because they were just created. */
+/** Converts bigints within the safe integer range to numbers. Objects are mutated, because they were just decoded. */
 const bigintsToNumbers = (value: unknown): unknown => {
   if (typeof value === 'bigint') return Number.isSafeInteger(Number(value)) ? Number(value) : value;
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value;
@@ -275,7 +275,7 @@ const invalidCborError = (message: string, offset: number): IsochronError =>
 
 const dateHint = ': send a date as Unix milliseconds';
 const integerHint = ': integers must fit in 64 bits';
-/** Hints for tags that encoders of other languages write by default. */
+/** Error message hints for the unsupported CBOR tags (dates and bignums) that other encoders write by default. */
 const tagHints: Readonly<Record<number, string>> = { 0: dateHint, 1: dateHint, 2: integerHint, 3: integerHint };
 
 const unsupportedTagError = (tag: number, offset: number): IsochronError =>

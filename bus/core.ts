@@ -57,7 +57,10 @@ const serviceIdChars = 22;
 export interface BusOptions {
   readonly cluster: string;
   readonly node: string;
-  /** A cluster node's role; applications have none. Validators and applications reply to requests to `any`. */
+  /**
+   * The node's cluster role, or undefined for a standalone application. Validators and standalone applications serve
+   * load-balanced requests (address `any`).
+   */
   readonly role?: Role;
   readonly clock: Clock;
   readonly random: BusRandom;
@@ -73,9 +76,12 @@ export interface BusOptions {
   readonly pendingMax?: number;
   /** The prefix of reply subjects. Default: `_INBOX`. */
   readonly inboxPrefix?: string;
-  /** The verb table, which tests may replace. */
+  /** The table of RPC methods. Tests may replace it. */
   readonly verbs?: Verbs;
-  /** The validators to which a request to `any` is hedged. Default: none, so the request is sent to `any` again. */
+  /**
+   * The validators to try by name when a request to `any` gets no prompt reply. By default, the request is retried on
+   * `any`.
+   */
   readonly validators?: readonly string[];
 }
 
@@ -354,7 +360,7 @@ class OfflineBuffer {
     return true;
   }
 
-  /** Empties the outbox and returns its messages, oldest first. */
+  /** Empties the buffer and returns its messages, oldest first. */
   take(): readonly BufferedMessage[] {
     const messages = this.#messages;
     this.#messages = [];

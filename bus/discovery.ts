@@ -5,7 +5,7 @@
 import type { CustomSubject } from './bus.ts';
 import { checkCustomSubject, type Subjects, senderTokenPosition } from './subjects.ts';
 
-/** Every node has one service with this name. */
+/** The NATS service name under which every node registers. */
 const serviceName = 'isochron';
 /** The queue group for requests to `any`. This is the default name in ADR-32. */
 export const anyQueueGroup = 'q';
@@ -46,7 +46,10 @@ const senderMetadata = { from: String(senderTokenPosition) };
 export const discoveryKinds = ['PING', 'INFO', 'STATS'] as const;
 type DiscoveryKind = (typeof discoveryKinds)[number];
 
-/** @throws BusNameError */
+/**
+ * Creates the service discovery entry for one route of an RPC method.
+ * @throws BusNameError
+ */
 export const createEndpoint = (
   route: VerbRoute,
   subjects: Subjects,

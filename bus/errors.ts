@@ -61,14 +61,14 @@ export class RemoteError extends IsochronError {
   }
 }
 
-/** The verb is not in the verb table, or this node does not serve it. */
+/** The RPC method is not declared, or this node does not serve it. */
 export class UnknownVerbError extends IsochronError {
   constructor(verb: string) {
     super('UNKNOWN_VERB', 404, `unknown verb ${verb}`, { details: { verb } });
   }
 }
 
-/** The request does not match its verb's schema. `details.field` is the first invalid field. */
+/** The request does not match its RPC method's schema. `details.field` is the first invalid field. */
 export class BadRequestError extends IsochronError {
   constructor(field: string, message: string, cause?: unknown) {
     super('BAD_REQUEST', 400, `${field}: ${message}`, { cause, details: { field } });
@@ -103,8 +103,8 @@ export class TlsRequiredError extends IsochronError {
 /** There is no nats-server binary on this machine. */
 export class NatsServerMissingError extends IsochronError {
   /**
-   * @param command installs the server on this platform
-   * @param notes why it was not obtained automatically, or how it can be
+   * @param command the shell command that installs nats-server on this platform
+   * @param notes why nats-server was not downloaded automatically, or how to enable the download
    */
   constructor(searchedPaths: readonly string[], command: string, notes: readonly string[]) {
     const remedy = `to install it yourself, run \`${command}\`, or set NATS_SERVER_BIN`;
@@ -133,7 +133,7 @@ export class NatsServerFailedError extends IsochronError {
   }
 }
 
-/** A reply does not match its verb's schema, because of a version mismatch or a bug in the remote node. */
+/** A reply does not match its RPC method's schema, because of a version mismatch or a bug in the remote node. */
 export class ReplyInvalidError extends IsochronError {
   constructor(to: string, verb: string, field: string, message: string) {
     super('REPLY_INVALID', 502, `the reply from ${to} to ${verb} has an invalid ${field}: ${message}`, {

@@ -26,9 +26,12 @@ export const timeoutOf = (headers: FrameHeaders | undefined): number | undefined
 const probeDelayMs = 100;
 /** A validator that sends no reply at all for this long is considered hung. */
 const probeTimeoutMinMs = 500;
-/** A caller with a long timeout expects delays, so it tolerates silence for this fraction of its timeout. */
+/** The probe timeout as a fraction of the request's timeout, so that patient callers tolerate slower validators. */
 const probeTimeoutFraction = 0.1;
-/** How long a hung validator is tried last. A nats-server takes about this long to disconnect it. */
+/**
+ * How long a hung validator stays at the end of the failover order. A nats-server takes about this long to disconnect a
+ * hung client.
+ */
 const suspicionMs = 10_000;
 
 interface FailoverOptions {
@@ -44,7 +47,7 @@ type SendAttempt = (to: string, timeoutMs: number) => Promise<unknown>;
 
 export class FailoverRequests {
   readonly #options: FailoverOptions;
-  /** The probe in flight for each validator and timeout, which all waiting requests share. */
+  /** The pending liveness probes, keyed by validator and timeout, so that concurrent requests share one probe. */
   readonly #probes = new Map<string, Promise<boolean>>();
   readonly #lastReplyMs = new Map<string, number>();
   readonly #suspectUntilMs = new Map<string, number>();
@@ -97,7 +100,7 @@ export class FailoverRequests {
     });
   }
 
-  /** Returns each validator, and then `any`, because new validators may have joined. */
+  /** Returns the failover order: each known validator, and then `any`, which also reaches newly joined validators. */
   #nextTargets(verb: string): readonly string[] {
     const { clock, offset, validators } = this.#options;
     // With no known validators, try `any` twice, because an old nats-server may wrongly report "no responders" once

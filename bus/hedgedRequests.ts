@@ -21,9 +21,9 @@ const hedgeDelayMs = 250;
 /** The interval between retries once every validator has been tried. */
 const retryIntervalMs = 500;
 
-/** The header that marks a request to one validator as a hedge of a request to `any`. */
+/** The header that marks a hedge: a copy of a load-balanced request that is sent directly to one validator. */
 export const hedgeHeader = ['Isochron-To', 'any'] as const;
-/** Returns whether a request is a hedge of a request to `any`. */
+/** Returns whether a request is a hedge (a directly addressed copy of a load-balanced request). */
 export const isHedge = (headers: FrameHeaders | undefined): boolean =>
   headers !== undefined && headers.get(hedgeHeader[0], 'insensitive') === hedgeHeader[1];
 

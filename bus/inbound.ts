@@ -97,7 +97,7 @@ export class InboundQueue {
     });
   }
 
-  /** Handles queued messages until the next probe timer is overdue. */
+  /** Handles queued messages, and yields as soon as `#lagProbe` shows that timers are overdue again. */
   #processQueue(): void {
     this.#startProbe();
     for (let count = 1; this.#headIndex < this.#queue.length; count++) {

@@ -36,7 +36,7 @@ export interface MemoryHubOptions {
   readonly maxPayload?: number;
   /** Simulates a malicious sender. It returns replacement data for a message, or undefined to suppress it. */
   readonly alter?: (message: InTransit) => Uint8Array | undefined;
-  /** Called for every message with the delays of its copies. */
+  /** Observes every message. `delaysMs` has one delay for each delivery, and is empty if the message is lost. */
   readonly tap?: (message: InTransit, delaysMs: readonly number[]) => void;
   /** Controls when a node receives a frame, for example to hold it while the node's event loop is blocked. */
   readonly door?: (node: string, deliver: () => void) => void;
@@ -97,8 +97,8 @@ export class MemoryHub {
   }
 
   /**
-   * Kills a node, or one bus among several with the same name. It stops sending and receiving, and reports no status
-   * change.
+   * Simulates a crash of all buses with a node name, or of one specific bus. A killed bus stops sending and receiving,
+   * and reports no status change.
    */
   kill(node: string | MemoryBus): void {
     for (const transport of [...this.#transports]) {

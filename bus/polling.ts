@@ -7,7 +7,7 @@ import type { Clock } from '../timing/clock.ts';
 import { Timeout } from '../timing/timeout.ts';
 import type { Bus, Unsubscribe } from './bus.ts';
 
-/** The delay between a hint and its poll. It limits the request rate during a burst of hints. */
+/** The delay between a change notification and the poll that it triggers. It limits the poll rate during a burst. */
 const hintDelayMs = 50;
 
 interface PollingOptions {

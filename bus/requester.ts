@@ -158,8 +158,8 @@ export class Requester {
     const { data, contentType } = encodePayload(request, options.format);
     const spec = this.#verbs[outgoing.verb];
     let headers = headerList(contentType, options.traceparent);
-    // Add the timeout header only to requests that can wait in a validator's queue. The others are faster without
-    // headers.
+    // Send the caller's timeout only with load-balanced methods that are not plain reads, because only their requests
+    // can queue at a validator. Other requests omit the header, which is faster.
     if (spec?.any && !spec.reads)
       headers = [...(headers ?? []), ...(extraHeaders ?? []), [timeoutHeader, String(timeoutMs)]];
     checkSize(this.#transport, outgoing.subject, data, headers);
@@ -288,7 +288,7 @@ export const randomToken = (random: BusRandom, length: number): string => {
 export type Asker = Pick<Bus, 'ask'>;
 
 /**
- * Calls a built-in verb with a typed request and a validated reply.
+ * Calls a built-in RPC method with a typed request and a validated reply.
  * @throws ReplyInvalidError and the errors of `Bus.ask`
  */
 export const askVerb = async <V extends Verb>(

@@ -66,7 +66,9 @@ type VerbKind = 'builtIn' | 'application';
 
 interface ServedVerb extends Readonly<Record<VerbRoute, Endpoint | undefined>> {
   readonly verb: string;
-  /** The declaration of a built-in verb. An application-defined verb has none, and validates its own requests. */
+  /**
+   * The declaration of a built-in RPC method. Undefined for an application's method, which validates its own requests.
+   */
   readonly spec: VerbSpec | undefined;
   readonly handler: RequestHandler;
 }
@@ -102,14 +104,14 @@ interface ResponderOptions {
 export class Responder {
   readonly #options: ResponderOptions;
   readonly #servedVerbs = new Map<string, ServedVerb>();
-  /** Whether this node has registered as a service, which happens with its first verb. */
+  /** Whether this node has registered as a NATS service, which it does when its first request handler is added. */
   #isService = false;
-  /** Unsubscribes from `any`. It is set while this node serves those requests. */
+  /** Leaves the queue group for requests to `any`. Undefined while this node is not in that group. */
   #unsubscribeAny: Unsubscribe | undefined;
-  /** The only verbs that are currently served, or undefined for all. */
+  /** If set, only these RPC methods are served. */
   #allowedVerbs: ReadonlySet<string> | undefined;
   readonly #inFlight: Record<VerbKind, number> = { builtIn: 0, application: 0 };
-  /** The reply subjects of the requests in progress that may be hedged. */
+  /** The reply subjects of requests in progress, used to recognise and drop their hedged duplicates. */
   readonly #hedgeableReplies = new Set<string>();
   #idleWaiters: (() => void)[] = [];
 
@@ -342,7 +344,7 @@ export class Responder {
   }
 }
 
-/** The error for a hedge that this validator cannot serve, for example because it is not synchronised yet. */
+/** The error for a hedged request that this validator cannot serve, for example because it is not synchronised yet. */
 const notReadyError = (): IsochronError =>
   new IsochronError('NOT_READY', 503, 'this validator is not ready to serve requests; try another validator');
 
@@ -359,8 +361,8 @@ const requestFormat = (frame: Frame, contentType: string | undefined): Format =>
 };
 
 /**
- * Returns whether a built-in verb has the same prefix (`<concern>.`). If so, an unknown name is probably a typo rather
- * than an application-defined verb.
+ * Returns whether a built-in RPC method has the same prefix, such as `epoch.`. If so, an unknown name is probably a
+ * typo rather than an application-defined method.
  */
 const hasBuiltInPrefix = (verbs: Verbs, verb: string): boolean => {
   const concern = verb.slice(0, verb.indexOf('.') + 1);

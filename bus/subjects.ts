@@ -7,7 +7,7 @@
 import { isName } from '../protocol/roles.ts';
 import { BusNameError } from './errors.ts';
 
-/** The one-based position of `<from>` in a request subject, which is advertised in the metadata `{"from":"6"}`. */
+/** The one-based position of the sender's name among a request subject's tokens. Service discovery advertises it. */
 export const senderTokenPosition = 6;
 /**
  * The required prefix of reply subjects. Otherwise, a requester could trick a responder into publishing on any subject
@@ -26,14 +26,14 @@ const checkName = (field: string, text: string): string => {
   return text;
 };
 
-/** @throws BusNameError unless `text` is the name of a single node, which `any` is not */
+/** @throws BusNameError if `text` is not a valid node name, or is the reserved address `any` */
 const checkNode = (field: string, text: string): string => {
   if (text === 'any') throw new BusNameError(field, text, 'the name of one node');
   return checkName(field, text);
 };
 
 /**
- * Validates a name of the form `<concern>.<message>` or `<concern>.<verb>`.
+ * Validates a topic or RPC method name, which has two parts separated by a dot, such as `epoch.get`.
  * @throws BusNameError
  */
 export const checkDottedName = (field: string, text: string): string => {
@@ -103,7 +103,7 @@ export const subjectsOf = (cluster: string, node: string, inboxPrefix?: string) 
 };
 export type Subjects = ReturnType<typeof subjectsOf>;
 
-/** Maximum number of cached subjects per mode. The cache is bounded because names may come from untrusted input. */
+/** Maximum number of entries in each subject cache. The limit is needed because names may come from untrusted input. */
 const cacheSizeMax = 1_024;
 
 /** Caches built subjects. A node uses only a few, and a lookup is ten times faster than building one. */
@@ -147,7 +147,7 @@ export const createSenderReader = (start: number): SenderReader => {
   };
 };
 
-/** A sender reader for custom subjects, which do not identify the sender. */
+/** Creates a subject parser for custom subjects, which do not contain the sender's name. */
 export const anonymousSender =
   (topic: string): SenderReader =>
   () => ({ from: '', topic });

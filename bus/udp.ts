@@ -183,7 +183,7 @@ class UdpTransport implements DatagramTransport {
 
   #schedulePoll(): void {
     this.#pollTimer.start(interfacePollMs, () => {
-      // A failure is reported as having no addresses, and the next poll retries.
+      // If the update fails, report an empty address list. The next poll retries the update.
       void this.#updateSockets()
         .catch(() => this.#reportAddresses([]))
         .then(() => {
@@ -279,7 +279,7 @@ class UdpTransport implements DatagramTransport {
   }
 }
 
-/** Joins a multicast group. This is repeated, because an adapter loses its membership when it is unplugged. */
+/** Joins a multicast group. Each interface poll calls this again, because an unplugged adapter loses its membership. */
 const joinMulticastGroup = (socket: Socket, group: string, localAddress: string): void => {
   try {
     socket.addMembership(group, localAddress);

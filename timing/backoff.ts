@@ -1,4 +1,4 @@
-/** Exponential backoff. Callers add their own jitter, because they draw it from different sources. */
+/** Exponential backoff without jitter. Callers add the jitter, because they use different random number generators. */
 
 interface BackoffPolicy {
   /** The first delay. */

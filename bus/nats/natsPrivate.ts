@@ -182,8 +182,8 @@ class ClockTolerantTransport extends NodeTransport {
   }
 
   /**
-   * Starts TLS. If this machine's clock is behind, the certificate is verified here instead of by Node, which cannot
-   * skip the date check alone.
+   * Starts TLS. If this machine's clock is behind, this method verifies the certificate itself, because Node cannot
+   * disable the date check without disabling all verification.
    */
   override async startTLS(): Promise<TLSSocket> {
     const { tls } = this.options;

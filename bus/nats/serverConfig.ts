@@ -91,7 +91,7 @@ interface ServerRoutes {
   readonly secret: string;
   /** The route addresses of the other servers, as `host:port`. */
   readonly others: readonly string[];
-  /** The route addresses of servers that joined later, taken from the membership. */
+  /** The route addresses of servers that were added to the cluster after its creation, from the member list. */
   readonly later?: readonly string[];
 }
 
@@ -117,7 +117,7 @@ export interface ServerConfig {
   /** The origins that may connect over WebSocket. Default: any origin with valid credentials. */
   readonly websocketOrigins?: readonly string[];
   readonly maxPayload?: number;
-  /** The verb table from which permissions are generated. Tests may replace it. */
+  /** The table of RPC methods from which permissions are generated. Tests may replace it. */
   readonly verbs?: Verbs;
   readonly tls?: ServerTls;
 }
@@ -204,7 +204,9 @@ const userLines = ({ cluster, verbs }: ServerConfig, { name, role, natsKey }: Se
  */
 const reconnectLogLines = ['reconnect_error_reports: 600'];
 
-/** The user name for routes. nats-server 2.9 does not accept nkeys there. */
+/**
+ * The user name for route connections, which use a password because nats-server 2.9 does not support nkeys on routes.
+ */
 const routeUser = 'server';
 
 const routeLines = (

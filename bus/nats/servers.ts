@@ -46,7 +46,7 @@ export interface UrlCredentials {
 export interface CheckedServers {
   /** The distinct addresses as `host:port`, which is the form that nats.js expects. */
   readonly servers: readonly string[];
-  /** The URLs without credentials, for messages. */
+  /** The URLs without credentials, for display in logs and error messages. */
   readonly shown: string;
   readonly login: UrlCredentials;
   readonly tls: ServerTlsOptions | undefined;
@@ -66,7 +66,10 @@ export const splitServerUrls = (servers: string | readonly string[]): readonly s
  */
 export const withoutCredentials = (urls: string): string => urls.replace(/^(\w+:\/\/)?.*@/s, '$1');
 
-/** @throws TlsRequiredError, BusOptionError naming `servers` */
+/**
+ * Parses and validates the server URLs and their TLS settings.
+ * @throws TlsRequiredError, or BusOptionError if `servers` is invalid
+ */
 export const checkServers = (options: {
   readonly servers: string | readonly string[];
   readonly tls?: BusTls;

@@ -16,7 +16,7 @@ const nodeDelayMsMax = 2 ** 31 - 1;
 
 const nsPerMs = 1e6;
 
-/** The largest fraction of a millisecond that is used, so that a time never rounds up to the next millisecond. */
+/** The cap on a timestamp's fractional part, so that floating-point rounding never reaches the next millisecond. */
 const msFractionMax = 1 - 2 ** -10;
 
 /** @throws RangeError unless `delayMs` is a finite number ≥ 0 */

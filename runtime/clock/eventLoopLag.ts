@@ -6,7 +6,7 @@ import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
 import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
 
-/** The sampling interval. It resolves noticeable delays at the cost of 50 wake-ups per second. */
+/** The sampling interval. It is short enough to detect noticeable lag, and costs 50 wake-ups per second. */
 const resolutionMs = 20;
 /** The minimum length of a measurement window. Windows rotate when they are read, so no timer is needed. */
 const windowMs = 60_000;

@@ -18,8 +18,8 @@ export class SlowDispatchMonitor {
   readonly #log: Log;
   readonly #lastLoggedMs = new Map<string, number>();
   /**
-   * The total blocked time that has been reported. It is subtracted, so that a nested dispatch is not blamed on the
-   * outer one too.
+   * The total duration of all slow dispatches so far. Measurements exclude it, so that an outer dispatch is not blamed
+   * for a slow dispatch nested inside it.
    */
   #attributedMs = 0;
 

@@ -48,7 +48,7 @@ export class VirtualTimer implements QueuedTimer, ClockCallback {
   }
 }
 
-/** The owner of the timeline's own timers. */
+/** The owner of timers that belong to no node's clock, and are therefore never paused or halted. */
 const timelineOwner: CallbackOwner = { isHalted: false, overdueCallbacks: undefined, pendingTimers: 0 };
 
 const runGuarded = (run: () => void, onThrow: ThrowHandler): void => {

@@ -16,9 +16,9 @@ export type Access<Name extends string = string> = {
 );
 
 /**
- * A result of `authorize` that allows the access and identifies the caller. It also lets the caller receive the actor's
- * state over the multiplexed event stream, which has a different URL. The decision therefore must not rely on
- * middleware that checks the actor's own URL.
+ * A result of `authorize` that allows the access and identifies the caller. A grant also lets the caller read the
+ * actor's state over the multiplexed event stream. That stream has its own URL, so `authorize` must not rely on
+ * middleware that protects only the actor's URL.
  */
 export interface AccessGrant {
   /**
@@ -26,7 +26,10 @@ export interface AccessGrant {
    * machine can read the identity with `callerOf(event)`.
    */
   readonly caller: string;
-  /** The second argument of the `project` option of `keyed`, such as a role. It applies to the action `read`. */
+  /**
+   * A label, such as a role, that selects which parts of the state the caller may read. It is passed to the `project`
+   * option of `keyed`.
+   */
   readonly audience?: string | undefined;
 }
 

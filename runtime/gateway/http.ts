@@ -51,7 +51,7 @@ type Options = HttpHandlerOptions<string, unknown>;
 const defaultBodyBytesMax = 65_536;
 /** The body limit of a subscribe request. It fits the maximum number of subscriptions with the longest keys. */
 const subscribeBytesMax = 1_048_576;
-/** A shared stream authorises and reads this many subscriptions at a time, because each may be a database query. */
+/** How many subscriptions of a multiplexed stream are authorised and read concurrently. Each may query a database. */
 const subscribeConcurrency = 32;
 const notFoundMessage = 'the path must end in /<actor>/<key>, where <actor> is a name that was passed to `httpHandler`';
 
@@ -188,7 +188,7 @@ class HttpHandler {
     });
     const stream = this.#openStream(request, allowedSubscriptions.length);
     for (const subscription of deniedSubscriptions) stream.reject(subscription, subscription.error);
-    // A caller without any access must not occupy a stream.
+    // End the stream if every subscription was denied, so that unauthorised callers cannot use up the stream limit.
     if (allowedSubscriptions.length === 0) stream.end();
     void inParallel(allowedSubscriptions, subscribeConcurrency, async (subscription) => {
       try {
@@ -224,8 +224,8 @@ class HttpHandler {
   }
 
   /**
-   * Reports every failure as 503, so that the client retries and learns no internals. Clients rely on this: any other
-   * error tells them that their event was not sent.
+   * Runs an operation on a keyed actor, and reports any failure as 503, which hides internals and makes the client
+   * retry. Clients take every other error status to mean that their event was not sent.
    */
   async #withActor<T>(
     definition: AnyDefinition,

@@ -56,15 +56,15 @@ export const parseRequestId = ({ headers }: Request): string | undefined => {
 
 /** @throws IsochronError with the status 400, 408, 413 or 415 */
 export const readJson = async (request: Request, bytesMax: number, clock: Clock): Promise<unknown> => {
-  // A page of another origin cannot send this type without a CORS preflight, which prevents cross-site request forgery.
+  // Requiring the JSON content type prevents cross-site request forgery, because it forces a CORS preflight.
   if (!/^application\/json\s*(;|$)/i.test(request.headers.get('content-type') ?? ''))
     throw new IsochronError('FORMAT_UNSUPPORTED', 415, 'send the body with `Content-Type: application/json`');
   const declaredBytes = Number(request.headers.get('content-length'));
   if (declaredBytes > bytesMax) throw payloadTooLargeError(bytesMax);
   const data = await readBody(request, bytesMax, clock);
   if (data.length > 0) return decodeFrame({ data }, 'json');
-  // A declared body has arrived empty, so a middleware has consumed Node's underlying request, which `bodyUsed` does
-  // not show.
+  // The body is empty although `Content-Length` is not 0, so a middleware has already consumed the underlying Node
+  // stream. `bodyUsed` does not detect that case.
   if (declaredBytes > 0) throw new TypeError(bodyAlreadyReadMessage);
   throw new BadRequestError('body', 'is empty, or a middleware has already read it');
 };

@@ -17,8 +17,8 @@ export const projectView = (
   view: Omit<MachineView, 'error'>,
   audience?: string,
 ): WireView => {
-  // Remove the fields in `durable.except`. A stored state still has them if it was written before they were listed
-  // there.
+  // Remove the context fields listed in `durable.except`. A state that was stored before a field was added to that list
+  // still contains the field.
   const storedView = withoutUnstoredFields({ ...view, error: undefined }, definition);
   const projection = project === undefined ? storedView : project(publicView(storedView), audience);
   if (typeof projection !== 'object' || projection === null || isPromiseLike(projection) || !('context' in projection))

@@ -67,7 +67,7 @@ export class StateFeeds {
     this.#secret = randomId(system.internals.world.random);
   }
 
-  /** Reports the changes of an actor until `unsubscribe` is called. `read` returns a state that is current at its call. */
+  /** Reports an actor's state changes until `unsubscribe` is called. The returned `read` fetches the current state. */
   subscribe(
     target: KeyedActorTarget,
     listener: FeedListener,

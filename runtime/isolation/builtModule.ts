@@ -48,10 +48,10 @@ const findPackageRoot = (folder: string): string | undefined => {
 
 // ── Inside the actor's thread or process ────────────────────────────────────
 
-/** The last command-line argument of an actor's thread or process. The guest removes it when it starts. */
+/** The command-line argument that marks a thread or process as running an isolated actor. It is removed at startup. */
 export const guestArgument = 'isochron:actor';
 
-/** Whether this is an actor's thread or process. It is evaluated before the guest removes the argument. */
+/** Whether this thread or process runs an isolated actor. It is evaluated before `guestArgument` is removed. */
 export const isGuest = process.argv.includes(guestArgument);
 
 /** The definitions created in this guest. They are the fallback when a bundler has removed the module's exports. */
@@ -61,7 +61,10 @@ export const registerDefinition = (definition: { readonly name: string }): void 
   if (isGuest) registeredDefinitions.push(definition);
 };
 
-/** The flag is stored on `process`, because the module may use another copy of this package. */
+/**
+ * The key of the flag that is set while a definition's module loads. The flag is stored on `process`, because that
+ * module may import another copy of this package.
+ */
 const loadingFlag: unique symbol = Symbol.for('isochron.loading');
 const processWithLoadingFlag = process as { [loadingFlag]?: boolean };
 

@@ -36,7 +36,7 @@ export const onProcessExit = (
     onExit(reason);
   };
   child.on('error', ({ message }) => {
-    // For a running child, this only means that a signal or a message did not reach it.
+    // Without a pid, the spawn failed. Otherwise the error only means that a signal or a message was not delivered.
     if (child.pid === undefined) reportExit({ type: 'error', code: 'SPAWN', message });
   });
   child.once('exit', (code, signal) => {

@@ -5,7 +5,7 @@
  */
 import { decodeValue, encodeValue } from '../durable/state/values.ts';
 
-/** A `Buffer`, or an error with its encoded form. */
+/** An object whose type must be restored after structured cloning: a `Buffer`, or an error paired with its encoding. */
 export type TypeNote = readonly [value: object, encodedError?: unknown];
 
 export const collectTypeNotes = (message: object): readonly TypeNote[] => {

@@ -119,7 +119,7 @@ class Guest {
       idOfOwn: (...args) => callHost(this.#port, { port: 'router', method: 'idOfOwn', args }) as string,
       send: (to, event) => this.#calls.request((callId) => this.#send(callId, to, event)) as Promise<boolean>,
       post: (to, event) => {
-        // Piggyback the acknowledgement on this message, so that the host wakes up only once.
+        // Piggyback the acknowledgement of the current event on this message, so that the host wakes up only once.
         this.#port.send({ type: 'send', id: to, event, handled: this.#isHandling });
         this.#isHandling = false;
       },
@@ -251,8 +251,8 @@ class Guest {
   }
 
   /**
-   * Reports the exit to the host. An event that led to the final state counts as handled, and an event that caused a
-   * crash counts only as started.
+   * Reports the exit to the host. If the current event led to the final state, it is acknowledged. If it caused a
+   * crash, it is reported as started but not handled.
    */
   #onInstanceExited(reason: ExitReason): void {
     const isDone = reason.type === 'normal';

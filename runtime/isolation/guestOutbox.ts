@@ -42,7 +42,8 @@ export class GuestOutbox {
   add(callId: number, id: string, event: AnyEventObject, isInDispatch: boolean): void {
     const send = { call: callId, id, encodedEvent: encodeValue(event, 'event') };
     if (isInDispatch) this.#bufferedSends.push(send);
-    // An event sent outside a dispatch, by a task, also uses a blocking call, so that later events cannot overtake it.
+    // A task sent this event outside a dispatch. Forward it with a blocking call, so that later events cannot overtake
+    // it.
     else callHost(this.port, { port: 'outbox', method: 'send', args: [send] });
   }
 

@@ -38,8 +38,8 @@ export class InFlightEvents {
   }
 
   /**
-   * Splits the events into those that may have been started, which must not be redelivered, and the rest, which go to
-   * the next incarnation.
+   * Removes all events and splits them into two lists. Events that the guest may have started to handle must not be
+   * redelivered. The others go to the next incarnation.
    */
   takeAll(isolation: 'thread' | 'process'): {
     readonly lostEvents: AnyEventObject[];

@@ -137,7 +137,7 @@ export class HostWorld {
         : this.#send({ type: 'heard', listener: listenerId, what: payload });
     const [name, ...extraArgs] = args;
     try {
-      // The receive loop is shared, so it must not be attributed to its first subscriber.
+      // Subscribe outside the actor's error context, because other actors share the bus's receive loop.
       const cancel = runUnattributed(() => target[method]?.(name, forward, ...extraArgs)) as Unsubscribe | undefined;
       if (cancel !== undefined) this.#cancellers.set(listenerId, cancel);
     } catch (error) {

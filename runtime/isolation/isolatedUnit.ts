@@ -115,6 +115,7 @@ export interface ActorIncarnationOptions
     Pick<StartOptions, 'restore' | 'keep' | 'inbox' | 'isTransactional'> {
   readonly isolation: Isolation;
   readonly heapMb?: number | undefined;
+  /** The child's context: its injected environment, its event router and its completion policy. */
   readonly site: Pick<ProgramContext, 'world' | 'reach' | 'completion'>;
 }
 
@@ -219,8 +220,8 @@ export class IsolatedUnit implements ChildHandle {
   /** Whether the oldest unacknowledged event was already handled, so that a crash must not make it a dead letter. */
   #isApplied = false;
   /**
-   * Set to `''`, the value for an action, while the events of a dispatch are forwarded. This tells a singleton's outbox
-   * that they belong to the dispatch. Otherwise it is undefined.
+   * Mirrors `Instance.effect`, where `''` means that an action is running. It is `''` while a dispatch's outgoing
+   * events are forwarded, so that a singleton's outbox commits them with that dispatch, and undefined otherwise.
    */
   effect: string | undefined;
 
@@ -509,7 +510,10 @@ export class IsolatedUnit implements ChildHandle {
     this.#disconnect();
   }
 
-  /** Disconnects the guest from its World, and sets each of its facts to the `orphaned` value. */
+  /**
+   * Cancels the guest's subscriptions, and replaces the values that it published with their fallbacks
+   * (`Fact.orphaned`).
+   */
   #disconnect(): void {
     this.#options.hooks.ending?.();
     this.#hostWorld.close();

@@ -63,7 +63,7 @@ export interface GuestLink {
 // ── Entry points ────────────────────────────────────────────────────────────
 
 /**
- * The file that actually contains this code. It is destructured, because the build replaces the literal expression
+ * The URL of the file that contains this code after bundling. Destructuring stops the build from replacing
  * `import.meta.url` with the module's original location.
  */
 const { url: moduleUrl } = import.meta;
@@ -114,8 +114,8 @@ export class ThreadLink implements GuestLink {
       argv: [guestArgument],
       workerData,
       transferList: [port2],
-      // If Node tracked them, it would close the thread's file descriptors on exit, by which time they may have been
-      // reused.
+      // Stop Node from closing the thread's file descriptors on exit, because their numbers may have been reused by
+      // then.
       trackUnmanagedFds: false,
       resourceLimits: options.heap === undefined ? {} : { maxOldGenerationSizeMb: options.heap },
     });

@@ -16,7 +16,7 @@ import type { ExitReason } from '../supervisor/model.ts';
 /** A serialised error. The receiver identifies it by its code. */
 export interface SerializedError {
   readonly message: string;
-  /** Set only for an `IsochronError`. */
+  /** The error's code, status and details. Set only for an `IsochronError`. */
   readonly coded?: {
     readonly code: string;
     readonly status: number;
@@ -63,7 +63,9 @@ export interface GuestSpec {
   readonly isTransactional: boolean;
 }
 
+/** A message from the supervisor's thread to an isolated actor. */
 export type ToGuest =
+  /** Starts the actor. `order` is its start specification. */
   | { readonly type: 'start'; readonly order: GuestSpec }
   | { readonly type: 'event'; readonly incarnation: number; readonly event: AnyEventObject; readonly isResent?: true }
   | { readonly type: 'stop' }
@@ -73,7 +75,9 @@ export type ToGuest =
   /** Reports whether an event that the guest sent to another actor was accepted or became a dead letter. */
   | { readonly type: 'sent'; readonly call: number; readonly taken: boolean }
   | { readonly type: 'fact'; readonly name: string; readonly value: unknown }
-  /** A value for one of the guest's listeners. With `call`, it is a request that the guest must reply to. */
+  /**
+   * Delivers a payload (`what`) to one of the guest's listeners. If `call` is set, the guest must reply under that id.
+   */
   | { readonly type: 'heard'; readonly listener: number; readonly what: unknown; readonly call?: number }
   /** The outcome of a call. */
   | { readonly type: 'answered'; readonly call: number; readonly outcome: CallResult }
@@ -88,12 +92,13 @@ export interface RemoteCall {
   readonly method: string;
   readonly args: readonly unknown[];
   /**
-   * The id that identifies the call's result or the listener's values. Passing it to `end` cancels the call or the
-   * listener.
+   * The correlation id of a call or a subscription. The guest cancels either one by calling the method `end` with this
+   * id.
    */
   readonly number?: number;
 }
 
+/** A message from an isolated actor to its supervisor's thread. */
 export type ToHost =
   | { readonly type: 'started' }
   /** The actor declined to start. */
@@ -172,7 +177,9 @@ export interface SyncCall {
   readonly port: 'store' | 'identity' | 'router' | 'outbox';
   readonly method: string;
   readonly args: readonly unknown[];
-  /** The events of the dispatch that this call completes. They are sent only if the call succeeds. */
+  /**
+   * The outgoing events of the dispatch whose state this call stores. The host sends them only if the call succeeds.
+   */
   readonly dispatchSends?: readonly OutboxSend[];
 }
 

@@ -136,7 +136,7 @@ export const sendMessage = <T extends ToGuest | ToHost>(message: T, send: (messa
     // Every part can be cloned, so the error has another cause, such as a closed port.
     if (firstMissingPart === undefined) throw error;
     if (textMessageTypes.has(message.type)) send(toPlainData(message) as T);
-    // Drop the parts silently for the bus, which would also omit them from an inline actor's message.
+    // Silently drop the uncloneable parts of a bus message, because the bus's encoder would omit them anyway.
     else if (message.type === 'bus') send(copy);
     else if (mayBePartial(message, missingParts)) send({ ...copy, missing: missingParts });
     else
@@ -213,7 +213,7 @@ class CloneableCopier {
   }
 }
 
-/** Matches the fields of the message envelope, which are omitted from paths in error messages. */
+/** Matches the internal prefix of a property path, such as `snapshot.`, which is stripped from error messages. */
 const envelopePattern = /^(?:outcome\.value|snapshot|value|order)\.?/;
 
 const isCloneable = (value: object): boolean => {

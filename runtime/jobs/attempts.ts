@@ -25,7 +25,10 @@ import { ProgramDiedError } from './task.ts';
 const attemptsKey = 'tries';
 const retryMs = 100;
 
-/** The events that record attempts in a job's actor. `atMs` makes each of them distinct. */
+/**
+ * The events that record (`begin`) or withdraw (`release`) an attempt in a job's actor. `tries` is the retry count, and
+ * `triedBy` lists the ids of the attempting processes. The timestamp `atMs` makes each event unique.
+ */
 export type AttemptEvent =
   | { readonly type: 'begin'; readonly tries: number; readonly triedBy?: readonly string[]; readonly atMs: number }
   | { readonly type: 'release'; readonly by?: string | undefined; readonly atMs: number };
@@ -34,7 +37,7 @@ export type AttemptCounts = Pick<Extract<AttemptEvent, { readonly type: 'begin' 
 /** The durable jobs that this process is running. */
 export class RunningJobs {
   readonly #jobs = new Set<JobAttempts>();
-  /** For each job id, a promise that resolves when the job's actor has left the state in which it runs the job. */
+  /** For each job id, a promise that resolves when the job's current attempt has ended. */
   readonly attemptEndsById = new Map<string, Promise<void>>();
   #lastExclusiveRun: Promise<unknown> = Promise.resolve();
 
@@ -164,8 +167,8 @@ export class JobAttempts {
     const nextCounts = this.#isFirstAttempt ? undefined : this.#nextCounts();
     const tryCommit = async (): Promise<boolean> => {
       if (nextCounts !== undefined) return this.#send({ type: 'begin', ...nextCounts, atMs: clock.now() });
-      // The first attempt needs no write, but the job itself must be committed, which a successful read confirms. After
-      // a failed read, the loop below retries.
+      // The first attempt is not recorded, but it must wait until the job's submission is committed. A successful read
+      // of the actor confirms that commit. If the read fails, the loop below retries.
       const view = await actors()
         ?.lookAt(this.#token, key)
         .catch(() => undefined);

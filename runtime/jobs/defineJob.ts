@@ -35,7 +35,7 @@ export type JobRun<Input, Output> = (
 export interface JobOptions<Input, Output> {
   /** The job's name: 1 to 128 letters, digits or `- _ :`. */
   readonly name: string;
-  /** The `import.meta.url` of the module that exports this job. Only inline workers can do without it. */
+  /** The `import.meta.url` of the module that exports this job. Required if the workers are threads or processes. */
   readonly module?: string;
   readonly run: JobRun<Input, Output>;
   /**

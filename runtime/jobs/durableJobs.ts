@@ -78,7 +78,7 @@ const progressIntervalMs = 500;
 /** How long a job's actor stays in memory while it is idle. */
 const idleMs = 1_000;
 
-/** The progress must fit into one record together with the input or the result. */
+/** Maximum size of a progress report, which shares one stored record with the job's input or result. */
 const progressBytesMax = 50_000;
 const valueBytesMax = recordBytesMax - 2 * progressBytesMax;
 
@@ -179,8 +179,8 @@ export const runDurableJob = async (job: DurableJob, input: unknown, options: Ru
       if (!isDeepStrictEqual(progress, lastProgress)) onProgress(progress);
       lastProgress = progress;
     });
-  // Progress arrives through the storage. To stop the result from overtaking it, disable the in-process shortcut for
-  // the result.
+  // Progress reports arrive through the storage. If the caller wants them, wait for the result through the storage too,
+  // so that the result cannot overtake them.
   const awaitedJob = onProgress === undefined ? job : { ...job, findLocalAttemptEnd: () => undefined };
   try {
     if (signal === undefined && withinMs === undefined)
@@ -195,8 +195,8 @@ export const runDurableJob = async (job: DurableJob, input: unknown, options: Ru
 };
 
 /**
- * Submits the job until it has been accepted, because its owner or the server may be down for a while. The final state is
- * always read from the owner, because an observer may also see one that was never committed.
+ * Submits the job and waits for it to finish. The submission is retried, because the server or the process that owns
+ * the job may be down. The final state is read from that process, because observers may see uncommitted states.
  */
 const submitUntilFinished = async (
   { ref, clock, findLocalAttemptEnd }: DurableJob,

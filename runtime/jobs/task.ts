@@ -19,7 +19,10 @@ export interface TaskOptions extends RunOptions {
 /** Returns the event that submits a durable job. The time makes each submission a distinct event. */
 export const submitEvent = (input: unknown, atMs: number) => ({ type: 'submit', input, atMs }) as const;
 
-/** How a task ended, for the metrics. */
+/**
+ * How a task ended, as a metric label. `died`: its worker exited. `refused`: the queue was full. `given up`: it was
+ * cancelled or timed out. `stopped`: the pool stopped.
+ */
 export type TaskOutcome = 'done' | 'failed' | 'died' | 'refused' | 'given up' | 'stopped';
 
 interface TaskHooks {
@@ -144,10 +147,13 @@ export class TaskQueue {
     return this.#waitingTasks.size + this.#retries.size;
   }
 
-  /** Returns the task that was rejected or dropped, if any. Durable tasks wait beyond the capacity. */
+  /**
+   * Enqueues a task. If the queue overflows, returns the task that was rejected or dropped. Durable tasks are always
+   * queued, even beyond the capacity.
+   */
   put(task: Task, isDurable: boolean): Task | undefined {
     const { capacity, overflow } = this.#options;
-    // With backpressure, a mailbox holds `capacity` messages plus as many blocked senders. The same total applies here.
+    // With backpressure, allow `capacity` queued tasks plus `capacity` blocked ones, which matches a mailbox's limit.
     const limit = overflow === 'backpressure' ? 2 * capacity : capacity;
     const isFull = !isDurable && this.#waitingTasks.size >= limit;
     const [droppedTask] = isFull ? this.#droppableTasks : [];

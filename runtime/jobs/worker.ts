@@ -40,7 +40,9 @@ export class Worker implements ChildHooks {
   /** The task that the worker is running, or is about to run. */
   task: Task | undefined;
   incarnation = 0;
-  /** The number of consecutive exits that no job caused. */
+  /**
+   * The number of consecutive times that the worker has exited for a reason other than a job, such as a failed start.
+   */
   failures = 0;
 
   constructor(id: string, options: WorkerOptions, hooks: WorkerHooks) {

@@ -181,12 +181,12 @@ export interface Check {
   readonly reason?: string;
 }
 
-/** Maximum number of children listed in a reason. */
+/** Maximum number of children that a failed readiness check lists in its message. */
 const listedChildrenMax = 10;
 
 /**
- * The transitional statuses. `stopped` and `failed` are not among them, because they result from a command or a restart
- * rule.
+ * The child statuses that make the tree unready. `stopped` and `failed` do not, because a command or a restart policy
+ * has deliberately left such a child down.
  */
 const transitionalStatuses: ReadonlySet<TreeNode['status']> = new Set(['starting', 'restarting', 'stopping']);
 

@@ -83,8 +83,8 @@ interface Connection {
 }
 
 /**
- * Identifies a client by its address, because TLS wraps the accepted socket in another one and gRPC exposes only the
- * address.
+ * Identifies a connection by its remote address and port. The socket object is not a reliable key, because TLS wraps it
+ * in another socket and gRPC exposes only the address.
  */
 const connectionKey = (socket: Socket): Socket | string =>
   socket.remoteAddress === undefined ? socket : `${socket.remoteAddress}:${socket.remotePort}`;

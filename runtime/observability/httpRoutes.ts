@@ -38,7 +38,7 @@ interface RouteTable<R extends Route> {
   readonly checkRequest?: (context: RequestContext, route: R | undefined) => void | Promise<void>;
   /** Converts any error of the router, of `checkRequest` or of a handler to a response. */
   readonly formatError: (error: unknown, request: IncomingMessage) => HttpResponse;
-  /** Default: 0, for a server that reads no bodies. */
+  /** Maximum size of a request body. Default: 0, for a server that reads no bodies. */
   readonly bodyBytesMax?: number;
   /** Replaces the default `serverHeaders` of `writeResponse`, which close the connection. */
   readonly serverHeaders?: HttpResponse['headers'];

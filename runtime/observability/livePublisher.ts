@@ -128,7 +128,7 @@ export class LivePublisher {
     return copy;
   }
 
-  /** Returns how long the rate limit suppresses further data. */
+  /** Returns how long the rate limit will keep suppressing event payloads and contexts, in milliseconds. */
   #throttleDelayMs(): number {
     return Math.max(0, this.#dataBudgetUsedUntilMs - burstMs - this.#world.clock.elapsed());
   }

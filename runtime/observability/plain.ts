@@ -15,7 +15,7 @@ interface CopyOptions {
   readonly depthMax?: number;
   /** How byte arrays are shown. Default: `hex`. */
   readonly bytes?: 'hex' | 'length' | 'unchanged';
-  /** Whether an error has only its name and message, as two fields or as one text. Default: `full`. */
+  /** How errors are shown: in `full` (the default), as name and message fields (`brief`), or as one string (`text`). */
   readonly errors?: 'full' | 'brief' | 'text';
   /** Whether the value is a machine definition, where `password` may be the name of a state or an event. */
   readonly isDefinition?: boolean;
@@ -66,7 +66,8 @@ export const toBoundedPlainData = (value: unknown, bytesMax: number, options: Co
   const copier = new BoundedCopier(bytesMax, options, { splitsBudget: false });
   const copy = copier.copy(value, 0);
   if (!copier.isCut) return { value: copy, bytes: bytesMax - copier.remainingBytes, isCut: false };
-  // The value is too large. Copy it again with a split budget, so that one large field does not hide the later ones.
+  // The value is too large. Copy it again, limiting each field to half of the remaining bytes, so that one large field
+  // does not crowd out the later ones.
   const splittingCopier = new BoundedCopier(bytesMax, options, { splitsBudget: true });
   return { value: splittingCopier.copy(value, 0), bytes: bytesMax - splittingCopier.remainingBytes, isCut: true };
 };
@@ -76,7 +77,7 @@ class BoundedCopier {
   isCut = false;
   readonly #depthMax: number;
   readonly #options: CopyOptions;
-  /** What the current field holds. */
+  /** The kind of value being copied, which determines whether it is redacted. */
   #fieldKind: 'definition' | 'data' | 'secret';
   /** If set, no field takes more than half of the remaining budget, so that later fields are visible too. */
   readonly #splitsBudget: boolean;
@@ -215,7 +216,7 @@ class BoundedCopier {
     try {
       return this.copy(Reflect.get(source, key), reservedBytes);
     } catch (error) {
-      // Show the error if it is brief: for a value that could not be copied from a thread, it explains why.
+      // In `brief` mode, show the getter's error. It may explain why the value could not be copied from a thread.
       return this.#options.errors === 'brief' ? this.copy(error, reservedBytes) : unreadableText;
     }
   }

@@ -55,6 +55,7 @@ class OpenTelemetryTracing implements Tracing {
     this.#spanKinds = { say: PRODUCER, tell: PRODUCER, ask: CLIENT, hear: CONSUMER, receive: CONSUMER, answer: SERVER };
   }
 
+  /** Returns the active trace context. */
   here(): TraceContext {
     return this.#api.context.active();
   }
@@ -112,6 +113,7 @@ class OpenTelemetryTracing implements Tracing {
     return context.with(propagation.setBaggage(parent, propagation.createBaggage(entries)), run);
   }
 
+  /** Calls `run` outside any trace. */
   apart(run: () => void): void {
     this.#api.context.with(this.#api.ROOT_CONTEXT, run);
   }

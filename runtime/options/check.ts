@@ -1,6 +1,6 @@
 /**
- * Checks the options of a call against their rules in table.ts. An invalid value is an error, unless a release ran
- * with it unharmed. Such a value gets a warning, and so does an unknown name.
+ * Validates a call's options against the rules in table.ts. An invalid value is an error, unless an earlier release
+ * accepted it and it is harmless. Such values and unknown option names only cause a warning.
  */
 
 import { warnAboutUnknownOptions } from '../../protocol/optionNames.ts';
@@ -18,7 +18,7 @@ export interface OptionRule {
   readonly isRequired?: boolean;
   /** The rules for the fields of an option that is an object. */
   readonly fields?: OptionRules;
-  /** What other libraries call this option, for suggestions. */
+  /** The names that other libraries use for this option, for "did you mean" suggestions. */
   readonly synonyms?: readonly string[];
 }
 

@@ -16,7 +16,9 @@ export const withSynonyms = (base: OptionRule, ...synonyms: readonly string[]): 
 export const numberMatching = (expected: string, predicate: (value: number) => boolean): OptionRule =>
   rule(expected, (value) => typeof value === 'number' && predicate(value));
 
-/** Tolerates a valid number that is given as text, as it comes from an environment variable, and `null` for 0. */
+/**
+ * Makes a numeric rule only warn about a numeric string, such as an environment variable, or about `null` (read as 0).
+ */
 export const orNumericText = (base: OptionRule): OptionRule =>
   lenient(base, (value) => (typeof value === 'string' || value === null) && base.isValid(Number(value)));
 

@@ -1,6 +1,7 @@
 /**
- * The options of the runtime's public functions, each with one rule. A rule that involves the machine or a second option
- * belongs to the function itself. `lenient` marks the values that versions up to 0.5 accepted and that do no harm.
+ * The validation rule for each option of the runtime's public functions. Checks that depend on the machine or on
+ * another option are done by the functions themselves. `lenient` rules only warn about harmless invalid values that
+ * versions up to 0.5 accepted.
  */
 
 import { shardCounts } from '../../storage/shardCounts.ts';
@@ -86,7 +87,10 @@ const backoff = {
   fields: { minMs: anything, maxMs: anything, jitter, resetAfterMs },
 };
 
-/** Releases up to 0.5 did not check the backoff of keyed actors, so it is an error only if it yields no valid delay. */
+/**
+ * Versions up to 0.5 did not validate the backoff of keyed actors. An invalid backoff therefore only causes a warning,
+ * unless no valid delay can be computed from it.
+ */
 const keyedBackoff: OptionRule = {
   ...lenient(
     backoff,
@@ -136,7 +140,8 @@ const restore = group({
 });
 
 /**
- * Only the option names are checked here. The bus and the JetStream client validate the values, for cluster nodes too.
+ * The rule for the `nats` option. It checks only field names, because the bus and the JetStream client validate the
+ * values.
  */
 const nats: OptionRule = {
   ...anything,

@@ -102,7 +102,7 @@ export class Child implements MailboxHost, DirectoryEntry {
   /** Set if the child was created from a template. */
   readonly dynamicOptions: DynamicChildOptions | undefined;
   current: Incarnation | undefined;
-  /** The last good state, if a failure rule may need it. */
+  /** The state after the last successful dispatch. It is saved only if a failure rule may resume from it. */
   lastState: PersistedState | undefined;
   /** The last exit reason, as reported to the supervisor. */
   lastExit: ExitReason | undefined;
@@ -150,7 +150,10 @@ export class Child implements MailboxHost, DirectoryEntry {
     return kind === 'program' && definition.hasKeys === true;
   }
 
-  /** The target for events and reads. It is cached only for a singleton, because other destinations are stateless. */
+  /**
+   * The handle for sending events to the child and reading its state. Only a singleton's destination has state, so only
+   * that kind is cached.
+   */
   get destination(): Destination {
     const { kind, definition } = this.baseDefinition;
     if (kind !== 'program' || !definition.isSingleton) return new ChildDestination(this);
@@ -173,7 +176,8 @@ export class Child implements MailboxHost, DirectoryEntry {
    */
   start(action: StartAction): void {
     this.cancelTimer();
-    // Register the child's kind again, because `changeChildren` may have replaced its definition.
+    // Record again whether the child is keyed or a singleton, because `changeChildren` may have replaced its
+    // definition.
     if (this.dynamicOptions === undefined) this.directory.registerKinds(this.baseDefinition);
     const incarnation = new Incarnation(this, action.incarnation);
     this.current = incarnation;
@@ -183,7 +187,8 @@ export class Child implements MailboxHost, DirectoryEntry {
       incarnation.unit = unit;
       // The child's own code ran during its creation, and may have terminated this supervisor.
       if (this.supervisor.hasExited) unit.kill();
-      // A `program` child starts when it is created. Other children start here, once the tree can find them.
+      // A child without a `start` method is already running. Other children start here, once they are registered in the
+      // tree.
       else if (unit.start === undefined) this.attach(incarnation);
       else unit.start();
     } catch (error) {
@@ -221,7 +226,7 @@ export class Child implements MailboxHost, DirectoryEntry {
     }
   }
 
-  /** Prepares a start by command, which also runs a finished workflow again. */
+  /** Prepares a manual start: reopens the mailbox, and lets a finished durable actor run again. */
   prepareManualStart(): void {
     this.mailbox.open();
     if (this.finalView !== undefined) this.completionPolicy = 'reset';
@@ -387,7 +392,7 @@ export class Child implements MailboxHost, DirectoryEntry {
 }
 
 /**
- * One incarnation of a child, from the start attempt to the exit. Stray errors are attributed to it. Once a newer
+ * One incarnation of a child, from the start attempt to the exit. Uncaught errors are attributed to it. Once a newer
  * incarnation has replaced it, its reports are ignored.
  */
 export class Incarnation implements ChildHooks, AttributionTarget {
@@ -474,7 +479,7 @@ export class Incarnation implements ChildHooks, AttributionTarget {
     }
   }
 
-  /** Kills a `program` child after a stray error in its code, because its state can no longer be trusted. */
+  /** Kills a `program` child after an uncaught error in its code, because its state can no longer be trusted. */
   crash(error: unknown): void {
     const { log } = this.child.supervisor.world;
     const reason = toExitReason(error);

@@ -118,9 +118,7 @@ const stopChild = (state: SupervisorState, child: ChildState): readonly Supervis
   return markDown(state, { ...withoutBackoff(child), wanted: false });
 };
 
-/**
- * Returns whether a child is waiting for its group's restart. A child that was started by a separate command is not.
- */
+/** Returns whether a child is waiting to restart together with its siblings, rather than because of a manual start. */
 const restartsWithGroup = ({ wanted, status, recycle, ifStartFails }: ChildState): boolean =>
   wanted && ifStartFails === 'restart' && (recycle || status === 'down' || status === 'waiting');
 

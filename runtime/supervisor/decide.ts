@@ -275,7 +275,9 @@ const markForGroupRestart = (child: ChildState): ChildState => {
   return isRunning(child) ? { ...enabledChild, recycle: true } : enabledChild;
 };
 
-/** Whether this is a temporary child that was added but never started. OTP removes it when its group restarts. */
+/**
+ * Whether this is a temporary child that was added but never started. As in OTP, a restart of its siblings removes it.
+ */
 const isUnstartedTemporary = ({ rules, status, wanted }: ChildState): boolean =>
   rules.restart === 'temporary' && status === 'down' && !wanted;
 

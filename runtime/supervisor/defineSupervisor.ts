@@ -15,8 +15,8 @@ import type { AutoShutdown, FailureRule, Strategy } from './model.ts';
 import type { ActorChild, ChildDefinition, ChildOptions, PoolDefinition, SupervisorDefinition } from './tree.ts';
 
 /**
- * The default restart intensity. It is higher than OTP's one restart in five seconds, because children depend on radios
- * and disks.
+ * The default restart intensity. It is higher than OTP's one restart in five seconds, because children use hardware,
+ * such as radios and disks, that can fail several times in a row.
  */
 const intensityDefault = 5;
 const periodMsDefault = 10_000;
@@ -122,7 +122,7 @@ export const checkChildName = (supervisor: string, name: string): void => {
   if (!isActorName(name)) throw new DefinitionError(supervisor, 'child.name', invalidNameMessage);
 };
 
-/** Returns a fault unless `isValid` is true. */
+/** Returns a list with one validation error, or an empty list if `isValid` is true. */
 const faultUnless = (isValid: boolean, path: string, message: string): DefinitionFault[] =>
   isValid ? [] : [{ path, message }];
 

@@ -59,7 +59,7 @@ export interface AddressedChild {
   undelivered(event: AnyEventObject, reason: string): void;
 }
 
-/** What `durable/` adds to a supervision tree. */
+/** The hooks through which runtime/durable/ adds keyed actors, singletons and stored results to a supervision tree. */
 export interface DurableExtension {
   /** Encodes a key as the last segment of an actor id. Different keys never have the same encoding. */
   idPartOf(actor: string, key: string): string;

@@ -37,7 +37,9 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
   readonly metered: boolean;
   /** Adds keyed actors and singletons. Without it, the tree has only children with mailboxes. */
   readonly durable: DurableExtension | undefined;
-  /** The ids of keyed hosts and singletons. They are known even while the child's supervisor is not running. */
+  /**
+   * The kind of each child that hosts keyed actors or a singleton, by id. Entries remain while its supervisor is down.
+   */
   readonly #durableKinds = new Map<string, 'keyed' | 'singleton'>();
   /** Returns the pool that runs a job. */
   pool: PoolFinder = () => {
@@ -93,8 +95,8 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
   }
 
   /**
-   * Finds the child that hosts a keyed actor. The node in the id is ignored if necessary, because all processes share
-   * keyed actors.
+   * Finds the local child that hosts a keyed actor. An id with another node's name also matches, because every process
+   * can reach every keyed actor.
    */
   #findKeyedHost(id: string): Entry | undefined {
     const keyOffset = findKeyOffset(id);

@@ -4,7 +4,7 @@
  */
 import { backoffMs } from '../../timing/backoff.ts';
 
-/** Why a child exited. The reasons are the same for every isolation, because the restart types depend on them. */
+/** Why a child exited. Inline, thread and process children report the same reasons, so the same restart rules apply. */
 export type ExitReason =
   | { readonly type: 'normal' }
   | {
@@ -111,7 +111,10 @@ export interface ChildRules {
   readonly backoff: Backoff;
   readonly failures: readonly FailureRule[];
   readonly isolation: Isolation;
-  /** After this many consecutive failures, the child moves to the next stronger isolation. Undefined disables this. */
+  /**
+   * After this many consecutive failures, the child moves from `inline` to `thread`, or from `thread` to `process`.
+   * Undefined disables this.
+   */
   readonly promoteAfter: number | undefined;
 }
 
@@ -121,7 +124,7 @@ export interface SupervisorRules {
   readonly intensity: number;
   readonly periodMs: number;
   readonly autoShutdown: AutoShutdown;
-  /** Whether a group restart skips stopped children, which OTP would start again. */
+  /** Whether stopped children stay stopped when their siblings restart together. OTP would start them again. */
   readonly keepsStopped?: boolean;
   /** Whether a failed first start is retried like any other failure. The supervisor then does not wait for its children. */
   readonly retriesFirstStart?: boolean;
@@ -155,7 +158,7 @@ export interface ChildState {
   /** The monotonic time at which the child came up. Undefined unless it is up. */
   readonly upSinceMs: number | undefined;
   readonly lastExit: ExitReason | undefined;
-  /** The isolation of the next incarnation. After a promotion it is stronger than the one in the rules. */
+  /** The isolation of the next incarnation. It differs from the configured one once `promoteAfter` has taken effect. */
   readonly isolation: Isolation;
   /** Whether the next incarnation starts from the last good state. */
   readonly resume: boolean;

@@ -108,7 +108,7 @@ const needsStop: ChildPredicate = ({ status, wanted, recycle }) =>
   (status === 'up' || status === 'starting') && (recycle || !wanted);
 const needsStart: ChildPredicate = ({ status, wanted, ifStartFails }) =>
   wanted && status === 'down' && ifStartFails !== 'give up';
-/** Only a static child that has never been up has the policy `give up`, so that policy identifies a first start. */
+/** Whether a static child is waiting for its first start. Only such a child has `ifStartFails: 'give up'`. */
 const needsFirstStart: ChildPredicate = ({ status, wanted, ifStartFails }) =>
   wanted && status === 'down' && ifStartFails === 'give up';
 const isStartingFirst: ChildPredicate = ({ status, ifStartFails }) =>

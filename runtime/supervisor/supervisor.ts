@@ -336,7 +336,7 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
     }
   }
 
-  /** Converts the child name that the rules use to the full id that callers see. */
+  /** Replaces the failed child's name in an exit reason with its full id, `<node>/<name>`. */
   #withFullId(reason: ExitReason): ExitReason {
     if (reason.type !== 'shutdown' || reason.gaveUp === undefined) return reason;
     return { ...reason, gaveUp: { ...reason.gaveUp, id: this.directory.idOf(reason.gaveUp.id) } };

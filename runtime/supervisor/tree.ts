@@ -87,7 +87,7 @@ export interface ProgramContext {
   readonly world: RuntimeWorld;
   /** Routes events to the other actors in the tree. */
   readonly reach: ActorRouter;
-  /** What this start does if the child is a durable actor that has finished. Default: `repeat`. */
+  /** Whether a durable actor that has already reached its final state runs again. Default: `repeat`. */
   readonly completion?: CompletionPolicy;
 }
 
@@ -246,7 +246,7 @@ export interface ChildView {
   readonly mailbox: number;
   readonly isolation: 'inline' | 'thread' | 'process';
   readonly pid: number | null;
-  /** Another name under which operators know the child. */
+  /** An alternative display name for the child. */
   readonly label?: string | undefined;
 }
 
@@ -258,7 +258,7 @@ export interface ChildHandle {
   readonly id: string;
   view(): ChildView;
   /**
-   * Starts the incarnation once the tree can find it. Without this method, it is considered to start when it is
+   * Starts the incarnation, after it has been registered in the tree. A child without this method starts when it is
    * created.
    */
   start?(): void;
@@ -325,7 +325,7 @@ export interface ChildHooks {
   changed?(state: string): void;
   /** @internal An inline machine has entered a new state. This feeds the flight recorder. */
   transitioned?(state: string, event: AnyEventObject | undefined, view: MachineView): void;
-  /** @internal Reports a state change in a thread or process, as a finished entry for the flight recorder. */
+  /** @internal Reports a state change of an isolated actor, as a ready-made flight recorder entry. */
   recorded?(step: RecordedStep): void;
   /**
    * Reports the state after a successful dispatch, if `StartOptions.keep` is set. The next incarnation may resume from

@@ -232,8 +232,8 @@ export interface BlastRadius {
 }
 
 /**
- * The number of remaining restarts that counts as unlimited. Backoff prevents a child from using this many within one
- * period.
+ * A restart budget of at least this size is shown as unlimited, because backoff keeps a child from exhausting it within
+ * one period.
  */
 const unlimitedThreshold = 1_000;
 
@@ -260,7 +260,7 @@ export const blastRadius = (child: Child, reason?: ExitReason): BlastRadius => {
   };
 };
 
-/** Returns the child entry of this child's supervisor, or undefined for the root supervisor. */
+/** Returns the entry that represents this child's supervisor one level up in the tree, or undefined for the root. */
 const supervisorAsChild = ({ supervisor, directory }: Child): Child | undefined => {
   const entry = directory.children.get(supervisor.id);
   return entry?.current?.unit === supervisor ? entry : undefined;

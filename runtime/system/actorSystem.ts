@@ -117,7 +117,7 @@ export class ActorSystem {
         await Promise.race([cleanUp(), cleanupSkipped]);
       } finally {
         const hasFailed = this.#isUp && !this.#stopController.signal.aborted && isFailure(reason);
-        // A system with a custom World, such as a simulation, must not affect the process's exit code.
+        // A system with a custom environment (`world`), such as a simulation, must not affect the process's exit code.
         this.#finish(hasFailed && customWorld === undefined);
       }
       return reason;
@@ -212,7 +212,7 @@ export class ActorSystem {
 
   /**
    * Reads a keyed actor's history: each event and the resulting state, oldest first. The history is empty unless
-   * `historyMs` is set in `target`.
+   * the `historyMs` option was passed to `keyed`.
    */
   async history<M extends AnyStateMachine>(
     definition: ActorDefinition<M>,

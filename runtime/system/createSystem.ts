@@ -88,7 +88,7 @@ const doNothing = (): void => {};
 const resolveWorld = async (options: CreateSystemOptions): Promise<OpenWorld> => {
   const { tree, namespace, world: customWorld } = options;
   if (customWorld !== undefined && options.inspect) warnNotInspectable('it has a custom World');
-  // A supplied World keeps its own service identity, unless a namespace is given.
+  // Use the caller's World unchanged, unless `namespace` overrides the service that it belongs to.
   if (customWorld !== undefined && namespace === undefined) return { world: customWorld, close: doNothing };
   const { world, close } =
     customWorld === undefined ? await openWorld(options) : { world: customWorld, close: doNothing };

@@ -10,7 +10,9 @@ import { checkRequest, requestKeyedActor, withView } from '../durable/requests.t
 import type { RunningTree } from './runningTree.ts';
 import { StalledClockError, waitFor, withTimeout } from './waits.ts';
 
-/** The default timeout of a request with `until`. Other requests need none, because their retries are time-limited. */
+/**
+ * The default timeout of a request that waits for a state (`until`). Other requests end when their retries time out.
+ */
 const defaultUntilTimeoutMs = 20_000;
 
 /** The error codes with which a wait fails when this process stops hosting the actor. */

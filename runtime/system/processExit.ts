@@ -6,7 +6,7 @@
 import type { Timer } from '../../timing/clock.ts';
 import { createClock } from '../clock/clock.ts';
 
-/** Systems that have failed and whose `exited` was never read. */
+/** The failed systems whose `exited` promise the application never accessed. They make the process exit with code 1. */
 const unobservedFailures = new Set<ProcessLifetime>();
 /** Systems that are up. */
 const runningSystems = new Set<ProcessLifetime>();
@@ -39,7 +39,7 @@ const registerLifetime = (
 class AwaitTrackingPromise<T> extends Promise<T> {
   onAwaited: (() => void) | undefined;
 
-  // biome-ignore lint/suspicious/noThenProperty: the engine calls it
+  // biome-ignore lint/suspicious/noThenProperty: `await` calls this override
   override then<Fulfilled = T, Rejected = never>(
     onFulfilled?: ((value: T) => Fulfilled | PromiseLike<Fulfilled>) | null,
     onRejected?: ((reason: unknown) => Rejected | PromiseLike<Rejected>) | null,
@@ -162,8 +162,8 @@ export const forceExitSoon = (unresponsiveIds: ReadonlySet<string>): void => {
 const shutdownSignals: ReadonlySet<string | symbol> = new Set(['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGBREAK']);
 
 /**
- * The signals that have probably been received. `process.once` removes its listener just before calling it, so the
- * removal reveals the signal.
+ * The signals whose listeners were removed, which probably means that they were received: `process.once` removes a
+ * listener just before calling it.
  */
 const consumedSignals = new Set<string>();
 let isInSignalHandler = false;

@@ -30,7 +30,10 @@ import type { Notices } from './notices.ts';
 export interface TreeOptions {
   readonly world: World;
   readonly tree: SupervisorDefinition;
-  /** Maps a child's name to its id. Default: `<node>/<name>`. The `host` tree uses bare names. */
+  /**
+   * Maps a child's name to its id. Default: `<node>/<name>`. The tree that supervises a machine's nodes uses bare
+   * names.
+   */
   readonly idOf?: (name: string) => string;
   /** Whether dispatches and mailboxes are measured. Default: true. */
   readonly metered?: boolean;
@@ -180,7 +183,7 @@ export class RunningTree {
     return this.destination(id).snapshot();
   }
 
-  /** Returns the final state of a durable actor that stays finished. */
+  /** Returns the final state of a durable actor that has finished and will not be restarted. */
   finalViewOf(id: string): MachineView | undefined {
     return this.directory.children.get(id)?.finalView;
   }

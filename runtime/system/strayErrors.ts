@@ -14,7 +14,10 @@ const rejectionEvent = 'unhandledRejection';
 /** The number of running systems. They share one set of listeners, so that an actor crashes only once. */
 let systemCount = 0;
 
-/** Attributes stray errors to the actors that cause them, until the returned function is called. */
+/**
+ * Routes uncaught exceptions and unhandled rejections to the actors that caused them, until the returned function is
+ * called.
+ */
 export const attributeStrayErrors = (): (() => void) => {
   if (systemCount++ === 0) {
     process.on('uncaughtExceptionMonitor', onUncaught);
@@ -119,9 +122,9 @@ const onListenersChanged = (event: string | symbol, listener: unknown): void => 
 };
 
 /**
- * Returns whether `--unhandled-rejections` is `warn` or `none`. In these modes Node behaves the same with and without
- * listeners. That is not true of `warn-with-error-code`, where an actor's rejection only causes a warning unless other
- * code listens too.
+ * Returns whether `--unhandled-rejections` is `warn` or `none`, the modes in which adding a rejection listener does not
+ * change Node's behaviour. `warn-with-error-code` is excluded because a listener does change it. In that mode, an
+ * actor's rejection only prints a warning, unless the application has its own listener.
  */
 const areRejectionsNonFatal = (): boolean => {
   const options = [process.env.NODE_OPTIONS, ...process.execArgv].join(' ');

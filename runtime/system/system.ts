@@ -44,7 +44,7 @@ export class System extends RunningTree {
   // ── Lifecycle ─────────────────────────────────────────────────────────────
 
   /**
-   * Serves the system's verbs and starts the tree. Resolves when every child is up. If the tree exits first, `onExit`
+   * Serves the RPC methods and starts the tree. Resolves when every child is up. If the tree exits first, `onExit`
    * is called too, so a caller that uses `onExit` may ignore the rejection.
    * @throws StartFailedError with the tree's exit reason
    */

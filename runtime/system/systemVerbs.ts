@@ -50,7 +50,7 @@ export interface ProcessInfo {
   readonly checks?: (() => readonly Check[]) | undefined;
 }
 
-/** Serves the verbs until the returned functions are called. */
+/** Registers the operator RPC methods on the bus. Returns the functions that unregister them. */
 export const serveSystemMethods = (
   tree: RunningTree,
   world: World,
@@ -197,8 +197,7 @@ const handleSnapshot = async (
       ...(unreadable && { unreadable: withoutSecrets(unreadable) }),
     };
   }
-  // The key has no stored state. Unless the caller explicitly asked not to activate it, show the state that it would
-  // start in.
+  // The keyed actor has no stored state. Show its initial state instead, unless the request has `wakes: false`.
   const initialView =
     shouldActivate === undefined ? initialViewOf(tree.actorsOf(id).definition, key, world) : undefined;
   if (initialView === undefined) throw new NoStateError(id, key);

@@ -15,7 +15,7 @@ import { optionTable } from '../options/table.ts';
  */
 export interface RpcMethod<Request = unknown, Reply = unknown, RequestInput = Request, ReplyInput = Reply>
   extends CustomSubject {
-  /** The method's name, in the form `<concern>.<verb>`. */
+  /** The method's name, in the form `<feature>.<method>`, such as `shop.price`. */
   readonly name: string;
   readonly request?: Schema<RequestInput, Request>;
   readonly reply?: Schema<ReplyInput, Reply>;
@@ -23,7 +23,7 @@ export interface RpcMethod<Request = unknown, Reply = unknown, RequestInput = Re
 
 /** A one-way message type, declared with `defineMessage`. */
 export interface MessageType<Payload = unknown, Input = Payload> extends CustomSubject {
-  /** The message's name, in the form `<concern>.<message>`. */
+  /** The message's name, in the form `<feature>.<message>`, such as `shop.opened`. */
   readonly name: string;
   readonly payload?: Schema<Input, Payload>;
 }
@@ -120,7 +120,7 @@ interface EventBasedMethodHandler<M extends AnyStateMachine, Request, ReplyInput
   readonly withinMs: number;
 }
 
-/** The first argument of `serves`. `answer` handles a verb, and `hear` maps a message to an event. */
+/** The first argument of `serves`. `answer` handles an RPC method, and `hear` maps a message to an event. */
 export interface HandlerBuilder<M extends AnyStateMachine> {
   answer<Request, ReplyInput>(
     verb: RpcMethod<Request, unknown, unknown, ReplyInput>,

@@ -118,7 +118,7 @@ class PendingWait<T> {
  * message pending.
  */
 const idleTimeoutMs = 250;
-/** How long to wait before reading a keyed actor again whose machine crashed on start. Each read repeats the crash. */
+/** The retry delay for reading a keyed actor that crashes on start. It is long, because each read repeats the crash. */
 const startRetryMs = 10_000;
 
 /** Waits until `matchView` returns a value for the current or a later state, across restarts. */
@@ -210,13 +210,15 @@ export const ask = <T>(
         wait.fail(new ActorEndedError(id, notice.reason));
     };
     const checkView = ({ type }: AnyEventObject, view: MachineView): void => {
-      // Without `sendAndRead`, the first dispatch of an event with the same type is taken to be this event.
+      // A destination without `sendAndRead` cannot confirm delivery, so assume that the first dispatched event of the
+      // same type is the one that was sent.
       isReceived ||= destination?.sendAndRead === undefined && type === event.type;
       if (isReceived) wait.resolveIfMatched(() => reply(view));
     };
     wait.addCleanups(tree.watch(id, checkView), tree.notices.hear(id, onNotice));
     /**
-     * Checks the state that the event produced before the current state, which other senders may already have changed.
+     * Looks for the reply in the state that the event produced, and then in the current state. The two differ if other
+     * events were handled in between.
      */
     const checkResult = async (view: MachineView | undefined): Promise<void> => {
       isReceived = true;

@@ -9,14 +9,14 @@
  */
 import { Fifo } from '../core/messaging/fifo.ts';
 
-/** The indexes of the integers at the start of the board. */
+/** The indexes of the 32-bit header fields in the shared memory. */
 const heartbeatCountCell = 0;
-/** This cell is 1 while an isolated actor waits for a blocking call, which is not a hang. */
+/** This field is 1 while an isolated actor waits for a blocking call, which is not a hang. */
 const isWaitingCell = 1;
 const depthCell = 2;
 const stringCountCell = 3;
 const isDebuggedCell = 4;
-/** The first of three cells that hold the actor, state and event seen by the monitor while the loop was lagging. */
+/** The first of three fields in which the monitor records the actor, state and event that blocked the event loop. */
 const blockerCell = 5;
 const stackOffset = 8;
 /**
@@ -49,7 +49,10 @@ export class ActivityBoard {
   readonly #bytes: Buffer;
   /** The slots of states and event types, which are never released. */
   readonly #internedSlots = new Map<string, number>();
-  /** The released slots. The oldest is reused first, because a slow monitor may still be reading the others. */
+  /**
+   * The released string slots. The oldest is reused first, because the monitor may still be reading a recently freed
+   * one.
+   */
   readonly #freeSlots = new Fifo<number>();
 
   constructor(sharedMemory: SharedArrayBuffer = allocateBoardMemory()) {

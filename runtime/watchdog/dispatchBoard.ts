@@ -33,7 +33,7 @@ export class DispatchBoard {
     Atomics.store(this.#ints, cells.watch, 0);
   }
 
-  /** The id of the watch that the running dispatch belongs to, or 0 between dispatches. */
+  /** The id under which the running actor's definition is registered with the watchdog, or 0 between dispatches. */
   get watch(): number {
     return Atomics.load(this.#ints, cells.watch);
   }

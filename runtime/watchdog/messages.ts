@@ -30,17 +30,17 @@ export interface DispatchWatch {
    * storage.
    */
   readonly standIn: StandIn | undefined;
-  /** The code of storage/jetstream/standIn.ts. It is empty unless the storage is on NATS. */
+  /** The bundled source code of the watchdog's NATS client (storage/jetstream/standIn.ts). Empty for other storages. */
   readonly standInSource: string;
 }
 
-/** Starts the watch with this number or, without `watch`, ends it. */
+/** Starts the monitoring job in `watch`. If `watch` is missing, it stops the job with the given number. */
 export interface ToWatchdog {
   readonly number: number;
   readonly watch?: LoopWatch | DispatchWatch;
 }
 
-/** Reports that a watch has started or, with `error`, that it has a problem. */
+/** Reports that a monitoring job has started or, if `error` is set, that it has encountered an error. */
 export interface FromWatchdog {
   readonly number: number;
   readonly error?: string;

@@ -59,7 +59,9 @@ export const startWatchdog = (options: WatchdogOptions): Watch => {
 
 // ── Heartbeat ───────────────────────────────────────────────────────────────
 
-/** Delays within this time of each other form one burst, which logs one line at its start and one at its end. */
+/**
+ * Event loop stalls less than this far apart are logged as one burst, with one line at its start and one at its end.
+ */
 const busyBurstMs = 10_000;
 
 interface HeartbeatOptions {

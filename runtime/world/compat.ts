@@ -40,7 +40,7 @@ export interface LegacyFields {
   readonly openTables?: OpenTables | undefined;
   /** @deprecated Set on cluster nodes only. */
   readonly backups?: Backups | undefined;
-  /** @deprecated Set on cluster nodes only. */
+  /** @deprecated The UDP transport. Set on cluster nodes only. */
   readonly air?: DatagramTransport | undefined;
   /** @deprecated Set on cluster nodes only. */
   readonly deriveKeys?: DeriveKeys | undefined;

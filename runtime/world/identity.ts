@@ -1,4 +1,4 @@
-/** The inputs of an identity. Its secret keys never leave the closure that `createIdentity` creates. */
+/** Creates a node's cryptographic identity. The secret keys never leave the closure that `createIdentity` creates. */
 
 import { fromHex } from '../../protocol/bytes.ts';
 import { createAgreer, createSigner } from '../../protocol/crypto.ts';

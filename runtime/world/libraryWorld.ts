@@ -34,7 +34,7 @@ import type { Identity, Log, Metrics, Random, Tracing } from './world.ts';
 interface WorldParts {
   /** The node's name: 1 to 32 lower-case letters, digits or dashes. */
   readonly name: string;
-  /** Default: `local`. */
+  /** The cluster name. Default: `local`. */
   readonly cluster?: string;
   readonly clock: Clock;
   readonly random: Random;

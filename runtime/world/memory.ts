@@ -29,8 +29,8 @@ export class MemoStore {
   }
 
   /**
-   * Returns the value map, if `name` may be accessed here.
-   * @throws MemoryApartError
+   * Returns the map of shared values. `isCopied` says whether an isolated actor may use a private copy of `name`.
+   * @throws MemoryApartError if the actor is isolated and `isCopied` is false
    */
   for(name: string, isCopied: boolean): Map<string, unknown> {
     if (this.#isIsolated && !isCopied) throw new MemoryApartError(name);

@@ -31,8 +31,8 @@ export interface RuntimeWorld extends World {
    */
   readonly holders?: Pick<SlowDispatchMonitor, 'begins' | 'ends'> | undefined;
   /**
-   * Placeholders for the fields that each actor's World overrides. They give the copy the same V8 object shape as the
-   * original, which makes copying much faster.
+   * Declares in advance the fields that are set per actor. Each actor's copy of this object then has the same V8 hidden
+   * class as the original, which makes copying much faster.
    */
   readonly self?: undefined;
   readonly actor?: undefined;

@@ -27,7 +27,7 @@ export interface Identity {
   sign(bytes: Uint8Array): Uint8Array;
   /** Returns the 32-byte X25519 shared secret for a peer's public key (RFC 7748). */
   agree(publicKey: Uint8Array): Uint8Array;
-  /** Returns the 32-byte public key for which `agree` yields this secret. */
+  /** The inverse of `agree`: returns the 32-byte peer public key that would produce this shared secret. */
   peerKey(secret: Uint8Array): Uint8Array;
 }
 
@@ -130,7 +130,10 @@ export interface Tracing extends BusTracing {
   carrier?(): string | undefined;
   /** Marks the span of the running dispatch as failed. Only the first call for a span counts. */
   fail?(error: unknown): void;
-  /** Calls `run` in the trace that a `traceparent` or carrier names, or outside any trace if it is missing or malformed. */
+  /**
+   * Calls `run` in the trace identified by a string from `traceparent()` or `carrier()`. If the string is missing or
+   * malformed, `run` is called outside any trace.
+   */
   within<T>(traceparent: string | undefined, run: () => T): T;
   /** Calls `run` outside any trace, so that its spans start new traces. */
   apart(run: () => void): void;

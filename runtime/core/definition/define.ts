@@ -63,7 +63,7 @@ import type { AnyErrors, AnyReplies, DeclaredError, ReplyFunctions, Replying, Re
  */
 export type SendingBus = Pick<Bus, 'node' | 'cluster' | 'status' | 'say' | 'tell' | 'ask'>;
 
-/** The members that the runtime adds to each actor's World. */
+/** The fields that the runtime adds to each actor's World (its injected environment). */
 export interface ActorWorldMembers {
   readonly bus: SendingBus & Pick<Bus, 'answerOnly'>;
   readonly facts: FactReader;
@@ -72,8 +72,8 @@ export interface ActorWorldMembers {
   /** This actor's own address. Include it in an event so that the receiver can reply. */
   readonly self: Recipient;
   /**
-   * Returns the address of another actor in this system. Pass its definition, plus its name or key if it runs under
-   * one.
+   * Returns the address of another actor in this system. Pass the actor's definition, plus its key or custom name if it
+   * has one.
    */
   actor: ActorLookup;
   /**
@@ -136,7 +136,7 @@ export type EffectsOf<M extends AnyStateMachine> = M extends AnyStateMachine
     } & ChildEffectsOf<M, ChildMachinesOf<M> | ChildMachinesOf<ChildMachinesOf<M>>>
   : never;
 
-/** The effects of registered child machines, unless the root machine has a part with the same name. */
+/** The optional effects of child machines. Names that the root machine uses for an action or actor are excluded. */
 type ChildEffectsOf<M, Child> = [Child] extends [never]
   ? unknown
   : IsAny<PartsOf<M>['actor']> extends true
@@ -170,7 +170,7 @@ export interface PublishedFact {
   /** Derives the fact's value from the machine's snapshot. */
   readonly of: (snapshot: unknown) => unknown;
 }
-/** The function with which a definition's `states` declares a published fact. `S` is the machine's snapshot type. */
+/** The callback that a definition's `states` option uses to publish a fact (a value derived from the snapshot `S`). */
 export type StateFact<S> = <T>(fact: Fact<T>, of: (snapshot: S) => T | undefined) => PublishedFact;
 const declareFact: StateFact<unknown> = (fact, of) => ({ fact: fact as Fact<unknown>, of });
 
@@ -237,8 +237,8 @@ export interface EventBasedHandler<M extends AnyStateMachine, V extends Verb> {
   /** Maps the request to an event. */
   readonly event: (request: BusRequest<VerbRequest<V>>) => EventFromLogic<M>;
   /**
-   * Called after that event and after each later one, until it returns a value other than `undefined`. If it throws,
-   * the caller receives the error.
+   * Computes the reply. It is called after the request's event and after each later event, until it returns a value
+   * other than `undefined`. If it throws, the caller receives the error.
    */
   readonly reply: (snapshot: SnapshotFrom<M>, request: BusRequest<VerbRequest<V>>) => GivenReply<V> | undefined;
   /** Timeout for the reply, in milliseconds. When it expires, the caller receives `DEADLINE_EXCEEDED`. */
@@ -249,7 +249,7 @@ export interface EventBasedHandler<M extends AnyStateMachine, V extends Verb> {
 export type ReceiversOf<M extends AnyStateMachine> = M extends AnyStateMachine
   ? { readonly [T in Topic]?: MessageReceiver<M, T> }
   : never;
-/** Request handlers, typed by the built-in verb table: `answers: (world): AnswersOf<typeof machine> => ({ … })`. */
+/** Typed handlers for the built-in RPC methods: `answers: (world): AnswersOf<typeof machine> => ({ … })`. */
 export type AnswersOf<M extends AnyStateMachine> = M extends AnyStateMachine
   ? { readonly [V in Verb]?: RequestHandler<M, V> | EventBasedHandler<M, V> }
   : never;
@@ -297,9 +297,9 @@ export interface ActorDefinition<
   readonly effects?: (world: W, key?: string) => EffectsOf<M>;
   /** Subscribes to built-in bus topics. Each handler decodes and verifies a message and maps it to an event. */
   readonly receives?: (world: W) => ReceiversOf<M>;
-  /** Subscribes to facts (`hears`) and monitors other actors (`noticesOf`). */
+  /** Subscribes to values that other local actors publish (`hears`), and to their starts and exits (`noticesOf`). */
   readonly hears?: (world: W) => readonly HearsEntry<EventFromLogic<NoInfer<M>>>[];
-  /** Publishes facts that are derived from the machine's snapshot after every transition. */
+  /** Publishes facts (retained values for other local actors), derived from the snapshot after every transition. */
   readonly states?: (state: StateFact<SnapshotFrom<NoInfer<M>>>) => readonly PublishedFact[];
   /** Handles built-in verbs (RPC methods). Use `serves` for your own verbs. */
   readonly answers?: (world: W) => AnyAnswersOf<M>;
@@ -331,8 +331,8 @@ export interface ActorDefinition<
     readonly [Type in EventFromLogic<NoInfer<M>>['type']]?: ScheduleTime | TimesIn<StoredStateView<NoInfer<M>>>;
   };
   /**
-   * Controls how the actor resumes from a saved state, both with `durable` and after a failure whose remedy is
-   * `resume`.
+   * Controls how the actor resumes from a saved state. It applies to durable actors, and to restarts under a failure
+   * rule with `remedy: 'resume'`.
    */
   readonly restore?: RestoreOptions<ContextFrom<NoInfer<M>>, InputFrom<NoInfer<M>>>;
 }

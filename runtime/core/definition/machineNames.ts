@@ -88,9 +88,8 @@ export type CheckedName<Name extends string, ValidNames> = string extends Name
     : ValidNames;
 
 /**
- * Turns off name checking in code that is generic over the machine, where the compiler cannot evaluate `CheckedName`.
- * There, this type resolves through the constraint of `M` to `string`. For a concrete machine it matches no literal, so
- * `CheckedName` alone decides.
+ * Resolves to `string` while `M` is an unresolved type parameter, so that generic code may pass any name. The compiler
+ * cannot evaluate `CheckedName` in such code. For a concrete machine, this type accepts no string literal.
  */
 export type AnyNameIfGeneric<M extends AnyStateMachine> = M['config']['context'] & string;
 
@@ -99,7 +98,7 @@ export type CheckedKeys<Name extends string, ValidNames, Value> = {
   readonly [Key in Name]?: string extends Key ? Value : `${Key}` extends ValidNames ? Value : `unknown name: ${Key}`;
 };
 
-/** Whether `T` is `any`, the only type whose intersection with 1 accepts 0. */
+/** Whether `T` is `any`. `0 extends 1 & T` is true only in that case, because `1 & any` is `any`. */
 export type IsAny<T> = 0 extends 1 & T ? true : false;
 
 /** The tags of a machine; any string if it declares none. */

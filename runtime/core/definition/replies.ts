@@ -1,4 +1,4 @@
-/** The types of requests to keyed actors: what a definition replies, what a caller may ask for, and what it receives. */
+/** The types of requests to keyed actors: reply declarations, request options and outcomes. */
 import type { AnyStateMachine, EventFromLogic, InputFrom } from 'xstate';
 import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import type { View } from '../machine/view.ts';
@@ -54,10 +54,10 @@ export interface Replying<out Replies = AnyReplies, out Errors = AnyErrors> {
   readonly errors?: { readonly [Type in keyof Errors]?: (args: never) => Errors[Type] };
 }
 
-/** The reply of a definition to an event type. */
+/** The type of the reply that the actor definition `D` returns for an event of type `Type`. */
 export type ReplyOf<D, Type extends string> =
   D extends Replying<infer Replies, infer _Errors> ? (Replies & AnyReplies)[Type] : unknown;
-/** The error with which a definition refuses an event type. */
+/** The type of the error that the actor definition `D` returns when it rejects an event of type `Type`. */
 export type RefusalOf<D, Type extends string> =
   D extends Replying<infer _Replies, infer Errors> ? (Errors & AnyErrors)[Type] : RequestError;
 
@@ -107,7 +107,7 @@ type Outcome<Fields> = Fields & {
   readonly [Absent in Exclude<'view' | 'reply' | 'error' | 'reason', keyof Fields>]?: undefined;
 };
 
-/** Something that accepts requests for one keyed actor. */
+/** A handle for sending requests to one keyed actor. */
 export interface Requestable<
   M extends AnyStateMachine = AnyStateMachine,
   out Replies = AnyReplies,

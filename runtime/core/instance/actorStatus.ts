@@ -20,7 +20,7 @@ export class ActorStatus {
   #stateValue: unknown;
   #state = '';
   #stateEnteredAtMs = 0;
-  /** The numbers that represent the actor's id and state on the activity board. */
+  /** The string table slots of the actor's id and state, in the shared memory that the watchdog reads. */
   #actorNumber: number;
   #stateNumber = 0;
 
@@ -78,14 +78,12 @@ export class ActorStatus {
     this.#hooks.transitioned?.(state, event, snapshot);
   }
 
-  /**
-   * Publishes, for each of the actor's facts, the value that applies once its publisher has stopped (`Fact.orphaned`).
-   */
+  /** Replaces each value that this actor has published with its fallback for a stopped publisher (`Fact.orphaned`). */
   orphanFacts(): void {
     for (const { fact } of this.#publishedFacts) this.#world.facts.orphan(fact);
   }
 
-  /** Frees the actor's slot on the activity board. */
+  /** Frees the slot that holds the actor's id in the watchdog's shared memory. */
   end(): void {
     board.releaseString(this.#actorNumber);
     this.#actorNumber = 0;

@@ -22,14 +22,14 @@ interface DeferredEvent {
   /** The encoded event, or undefined if it exists only in memory. */
   readonly stored: StoreValue | undefined;
   /**
-   * The number of delivery attempts that earlier runs of the actor recorded in the store and never completed. Undefined
-   * for an event that was deferred in this run, whose attempt is not recorded.
+   * The number of earlier deliveries that were recorded in the store but never completed. Undefined for an event that
+   * was deferred since the actor last started, because first deliveries are not recorded.
    */
   readonly attempts?: number;
 }
 
 export class DeferredEvents {
-  /** The event that is being delivered again. */
+  /** The deferred event that is currently being replayed. */
   replaying: AnyEventObject | undefined;
   readonly #definition: AnyDefinition;
   readonly #durable: DurableState | undefined;

@@ -138,7 +138,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   start(): void {
     for (const event of this.#deferredEvents?.takePoisonMessages() ?? []) this.#reportDeadLetter(event, 'deadly');
     this.#startMachine();
-    // Each iteration drops or postpones one task, so the loop terminates.
+    // Restart the machine while restored tasks keep crashing it. Each crash drops or postpones the failing task, so the
+    // loop terminates.
     while (this.#phase === 'resumeFailed') this.#restartMachine(() => this.#saver?.loadInitialState(this.persist()));
     if (this.#phase === 'unrestorable') this.#restartMachine(() => void this.#saver?.reject(this.#restoreError));
     this.#replayDeferred();
@@ -231,8 +232,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   }
 
   /**
-   * Returns whether an event is the resent dead letter of a failed task, which should run that task again. Actors
-   * without stored dead letters receive such events through `deliver`, so they must be recognised there.
+   * Returns whether an event is a failed task's dead letter that was resent in order to retry the task. Only actors
+   * without a persistent dead-letter queue need this check, because they receive resent events through `deliver`.
    */
   #isTaskRetryRequest(event: AnyEventObject): boolean {
     if (!this.isSaved || this.#storesDeadLetters || !String(event.type).startsWith('xstate.error.')) return false;
@@ -240,8 +241,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   }
 
   /**
-   * Delivers the resent dead letter of a task or a timer, to which `accepts` does not apply. Returns false if the machine
-   * is no longer waiting for it.
+   * Delivers a resent dead letter that came from a task or a timer, skipping schema validation (`accepts`). Returns
+   * false if the machine is no longer waiting for that task or timer.
    */
   redeliver(event: AnyEventObject): boolean {
     if (!this.#isOpen) return this.#reportDeadLetter(event, 'stopped');
@@ -251,7 +252,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   }
 
   /**
-   * Works out what a resent dead letter should do. This runs as a dispatch, because the guards of `onError` may throw.
+   * Determines how to apply a resent dead letter, for example by rerunning its task. This runs as a dispatch, because
+   * it evaluates `onError` guards, which may throw.
    */
   #planRepair(event: AnyEventObject): Repair | undefined {
     let repair: Repair | undefined;
@@ -300,7 +302,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     else inbox.post(event);
   }
 
-  /** Static, so that the common dispatch path allocates no closure. */
+  /** Sends an event to the machine. The method is static, so that a dispatch does not need to allocate a closure. */
   static #send(instance: Instance, event: AnyEventObject): void {
     instance.#parts.engine.send(event);
   }
@@ -502,8 +504,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   }
 
   /**
-   * Counts a result that arrived after the instance stopped. Results of effects whose state was merely exited are not
-   * counted.
+   * Counts an effect result that arrived after the instance stopped. A result is not counted if the instance is still
+   * running and has only left the state that started the effect.
    */
   onLateResult(): void {
     if (!this.#isOpen) this.#environment.world.metrics.count('late_messages_total', { actor: this.definition.name });
@@ -611,7 +613,10 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     if (this.#deferredEvents !== undefined) this.#replayDeferred();
   }
 
-  /** Dispatches deferred events without validating them again, because the output of `accepts` may not be valid input. */
+  /**
+   * Replays deferred events. They are not validated again, because the `accepts` schema may have transformed them into
+   * a shape that it would reject.
+   */
   #replayDeferred(): void {
     this.#deferredEvents?.replay(
       (type) => this.#phase === 'running' && this.#parts.engine.handles(type),

@@ -20,7 +20,7 @@ import { Scope, type ScopeOwner } from './scope.ts';
 import type { Subscriber, SubscriberParts } from './subscriptions.ts';
 
 export interface InstanceParts extends Omit<SubscriberParts, 'world'> {
-  /** Undefined if the definition has no code that needs a World. */
+  /** The actor's injected environment. Undefined if the definition has no code that uses it. */
   readonly world: SubscriberParts['world'] | undefined;
   readonly effects: Effects;
 }
@@ -43,8 +43,8 @@ export interface StartOptions {
   /** Routes events to the other actors in the tree. Without it, all sends fail. */
   readonly reach?: ActorRouter | undefined;
   /**
-   * Whether the store commits whole dispatches and the owner quarantines poison messages, as for a singleton. A deferred
-   * event then stays stored until it has been handled.
+   * Whether each dispatch is committed atomically and poison messages are quarantined, as for a singleton. If so, a
+   * deferred event stays in the store until it has been handled.
    */
   readonly isTransactional?: boolean | undefined;
   /** The key of a keyed actor. */
@@ -82,8 +82,8 @@ export const hasSubscriptions = ({ receives, answers, hears, serves }: AnyDefini
   (receives ?? answers ?? hears ?? serves) !== undefined;
 
 /**
- * Returns whether a definition needs a World. Skipping it matters, because there may be thousands of actors without
- * effects.
+ * Returns whether a definition uses its World (the injected environment). Not creating one saves time and memory when
+ * there are thousands of actors without effects.
  */
 const needsWorld = (definition: AnyDefinition): boolean =>
   (definition.effects ?? definition.input) !== undefined || hasSubscriptions(definition);
@@ -125,8 +125,8 @@ export const createParts = (
 };
 
 /**
- * Builds an actor's World. The cast is safe because a definition that needs a node's extended World runs only on a
- * node.
+ * Builds an actor's World (its injected environment). The cast is safe, because definitions that use cluster-only
+ * fields run only on cluster nodes, which provide those fields.
  */
 const createActorWorld = (
   owner: Incarnation,
@@ -152,7 +152,7 @@ const idempotencyKey = async (owner: Incarnation, getIdempotencyKey: StartOption
       id,
       'requested an idempotency key too late: an effect must request it before its first `await`',
     );
-  // An action has the empty string in place of a task path.
+  // `effect` is the running task's path, or '' for an action, which has no path.
   return getIdempotencyKey(effect || undefined, owner.isResuming);
 };
 

@@ -61,8 +61,8 @@ export interface Subscriber extends AttributionTarget {
 }
 
 /**
- * A burst of rejections ends when there has been no rejection with the same reason for this long. The period spans
- * several beacon intervals.
+ * Repeated rejections with the same reason are logged as one burst, which ends after this long without another one. The
+ * period spans several beacon intervals.
  */
 const rejectionBurstMs = 10_000;
 
@@ -147,7 +147,8 @@ export class Subscriptions {
   }
 
   /**
-   * Subscribes to a built-in topic. The receive loop is shared, so it must not be attributed to its first subscriber.
+   * Subscribes to a built-in topic. The subscription is made outside this actor's error context, because other actors
+   * share the bus's receive loop, and its errors must not crash this one.
    */
   #subscribeToTopic(topic: Topic, receiver: AnyReceiver): void {
     const { bus } = this.#parts.world;
@@ -198,7 +199,7 @@ export class Subscriptions {
     this.#rejectionLog.warn('message_refused', { topic, from, reason });
   }
 
-  /** Serves a verb. If the handler throws, the caller gets an error reply and the actor keeps running. */
+  /** Serves an RPC method. If the handler throws, the caller gets an error reply and the actor keeps running. */
   #serveVerb(
     verb: string,
     requestHandler: AnyRequestHandler | AnyEventBasedHandler,

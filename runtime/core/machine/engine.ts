@@ -113,7 +113,7 @@ export interface EngineHost {
   crash(error: unknown): void;
 }
 
-/** The values of `Engine.cause` and `Engine.isResuming` during a step. */
+/** The values that `#runStep` assigns to `Engine.cause` and `Engine.isResuming` while its callback runs. */
 interface StepOptions {
   readonly cause?: DispatchCause | undefined;
   readonly isResuming: boolean;
@@ -125,7 +125,10 @@ export class Engine {
   readonly #clock: Clock;
   /** The restore in progress, or undefined once it is complete. */
   #restoration: Restoration | undefined;
-  /** The event that started the current dispatch. It is only set if the state is saved, and the host clears it. */
+  /**
+   * The event that started the current dispatch. It is tracked only for actors that save their state. The owning
+   * instance clears it.
+   */
   cause: DispatchCause | undefined;
   /**
    * Whether a task that starts now is the retry of a task from the saved state, and so must reuse its idempotency key.
@@ -249,7 +252,10 @@ export class Engine {
     });
   }
 
-  /** Returns what resending a dead letter of a task or a timer would do, or undefined if it would do nothing. */
+  /**
+   * Plans how to apply the resent dead letter of a task or a timer. Returns undefined if resending would have no
+   * effect.
+   */
   planRepair(event: AnyEventObject, matchesById: boolean, idempotent: IdempotentTasks = []): Repair | undefined {
     return planRepair(event, { root: this.#actor, state: this.state, idempotent, matchesById });
   }
@@ -374,8 +380,8 @@ const requireHost = (system: HostedSystem): EngineHost => {
 };
 
 /**
- * Caches the bound copies of each machine. The inner key is the definition's `durable.except` list, on which a copy
- * depends.
+ * Caches the results of `withBoundEffects`, by machine and then by `durable.except` list, because that list changes how
+ * the initial context is copied.
  */
 const boundMachineCache = new WeakMap<AnyStateMachine, Map<string | undefined, AnyStateMachine>>();
 
@@ -415,7 +421,7 @@ const bindPlaceholders = (machine: AnyStateMachine) => {
 type AnySystem = AnyActorRef['system'];
 type TransitionScope = ActorScope<Snapshot<unknown>, AnyEventObject, AnySystem>;
 
-/** Returns a copy that reports each event, and whether it was handled, to its host. */
+/** Returns a copy of the machine that tells the owning instance about each event and whether it was handled. */
 const withEventReporting = (machine: AnyStateMachine): AnyStateMachine =>
   Object.create(machine, {
     transition: {

@@ -24,6 +24,7 @@ const mapFields = (fields: object, map: (value: unknown, name: string) => unknow
   Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, map(value, name)]));
 
 /**
+ * Copies a machine and its child machines, adding a microstep limit and delay validation.
  * @param unstoredFields the context fields in `durable.except`, or undefined if the actor is not durable
  * @param bindEffects returns the implementations of a machine's placeholders
  */
@@ -74,7 +75,7 @@ const isolateInitialContexts = (
 
 const spawnedCopies = new WeakMap<AnyStateMachine, AnyStateMachine>();
 
-/** Returns the guarded copy of a machine that was passed directly to `spawn`, and so could not be copied in advance. */
+/** Adds the safety checks to a machine that was passed inline to `spawn`, and so could not be copied in advance. */
 const guardSpawnedMachine = (logic: unknown, bindEffects?: EffectBinder): unknown => {
   if (!isMachine(logic) || originalMachines.has(logic)) return logic;
   if (!spawnedCopies.has(logic)) spawnedCopies.set(logic, guardedCopyOf(logic, [], bindEffects));

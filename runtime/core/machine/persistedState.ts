@@ -57,7 +57,7 @@ export interface InvokedWork {
   readonly idempotencyKey?: string | undefined;
 }
 
-/** What is needed to run an abandoned task again. */
+/** The data needed to rerun a failed task when its dead letter is resent. */
 export interface TaskFailure {
   /** The event type of the dead letter that reported the failure. */
   readonly letter: string;
@@ -77,7 +77,10 @@ export interface PersistedState {
   readonly delayed: readonly DelayedEvent[];
   /** The ids of the active states in the order of their entry, if `always` transitions in parallel regions depend on it. */
   readonly entryOrder?: readonly string[];
-  /** The signature of the machine's initial context fields. Releases up to 0.5 wrote neither this nor `spent`. */
+  /**
+   * A signature of the fields in the machine's initial context. It is missing, like `spent`, from states written
+   * by version 0.5 or earlier.
+   */
   readonly fields?: string;
   /**
    * The timers that have already fired and the invokes that have finished in the active states, so that a restore does
@@ -93,7 +96,7 @@ export interface PersistedState {
 }
 
 /**
- * What a start does with a finished actor.
+ * What happens when a durable actor that has reached its final state is started again.
  * - `keep`: the actor stays finished.
  * - `reset`: it runs once more, and then stays finished.
  * - `repeat`: it runs again at every start, and no result is stored.

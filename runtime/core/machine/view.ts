@@ -40,8 +40,9 @@ export interface View<M extends AnyStateMachine = AnyStateMachine> {
 }
 
 /**
- * Chooses what remote callers see of a state. `audience` comes from `authorize`, and is undefined over NATS. If the result
- * omits `value` or `tags`, they are shown unchanged. If it omits `output`, none is shown. It must not modify the view.
+ * Selects the parts of a state that remote callers see, without modifying the view. `audience` is the role returned by
+ * the HTTP handler's `authorize`, and is undefined for NATS callers. If the result omits `value` or `tags`, the
+ * originals are shown. If it omits `output`, the output is hidden.
  */
 export type Projection<M extends AnyStateMachine = AnyStateMachine> = (
   view: View<M>,

@@ -202,7 +202,10 @@ export const sendLater = (
   id: string,
 ): void => source.system.scheduler.schedule(source, target, event, delayMs, id);
 
-/** Replaces the inline actions and the inline `invoke` logic of a state, which must belong to a copy from `provide`. */
+/**
+ * Replaces a state node's inline actions and inline `invoke` logic. It mutates the node, so pass only nodes of a
+ * machine copied with `provide`.
+ */
 export const replaceInlineParts = (
   node: AnyStateMachine['root'],
   mapAction: <T>(action: T) => T,
@@ -369,7 +372,7 @@ export const trackActors = (root: AnyActorRef): void => {
   system._unregister = unregister;
 };
 
-/** Calls `listener` for each actor that starts, before its logic does. */
+/** Calls `listener` for each starting actor, just before the actor's logic starts to run. */
 export const onActorStart = (root: AnyActorRef, listener: (actor: AnyActorRef) => void): void => {
   const system = systemOf(root);
   const { _register } = system;

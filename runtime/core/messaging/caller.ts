@@ -7,8 +7,8 @@ import type { AnyEventObject, EventObject } from 'xstate';
 const callerField = 'isochron.caller';
 
 /**
- * Returns the `caller` that `authorize` named for this event, which a remote caller cannot forge. It is undefined if
- * `authorize` returned `true`, or if the event did not come through `httpHandler`.
+ * Returns the authenticated identity of the event's sender, as returned by `authorize`. Clients cannot forge it. It is
+ * undefined if `authorize` returned `true`, or if the event did not come through `httpHandler`.
  */
 export const callerOf = (event: EventObject): string | undefined => (event as AnyEventObject)[callerField];
 

@@ -13,7 +13,7 @@ export type EventOutcome = boolean | DeadLetterReason;
 
 /** A stored dead letter. */
 export interface StoredDeadLetter {
-  /** Identifies the dead letter within its definition. Later dead letters have higher numbers. */
+  /** The dead letter's sequence number, which is unique among all actors of one definition. */
   readonly number: number;
   readonly atMs: number;
   /** The actor's key, the job's id, or the singleton's name. */
@@ -22,7 +22,7 @@ export interface StoredDeadLetter {
   readonly reason: DeadLetterReason;
   /** The message of the error that the actor or the job threw. */
   readonly error?: string | undefined;
-  /** Whether the event came from the actor's own task or timer. `accepts` does not apply when it is resent. */
+  /** Whether the event came from the actor's own task or timer. Such an event skips schema validation when resent. */
   readonly isInternal?: boolean | undefined;
 }
 

@@ -27,7 +27,7 @@ export interface FactOptions<T> {
 
 /**
  * Declares a fact: a retained value that one actor publishes and other actors on the same node subscribe to. Name it
- * `<concern>.<fact>`. Its values must be plain data.
+ * `<feature>.<fact>`. Its values must be plain data.
  */
 export const fact = <T>(name: string, options: FactOptions<T> = {}): Fact<T> => {
   checkOptions(name, options, optionTable.fact);
@@ -36,7 +36,8 @@ export const fact = <T>(name: string, options: FactOptions<T> = {}): Fact<T> => 
 };
 
 /**
- * Returns whether comparing own keys is enough. It is not for dates, maps, sets and other instances with hidden data.
+ * Returns whether a value can be compared by its own properties. Dates, maps, sets and other class instances cannot,
+ * because they may hold internal data.
  */
 const isComparableByKeys = (value: unknown): value is Readonly<Record<string, unknown>> => {
   if (typeof value !== 'object' || value === null) return false;

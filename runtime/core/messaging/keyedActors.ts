@@ -38,7 +38,10 @@ export interface KeyedActors {
   lookAt(token: string, key: string): Promise<MachineView>;
   /** Deletes an actor's state. Resolves with false if it had none. */
   forget(token: string, key: string): Promise<boolean>;
-  /** Delays a graceful stop until `wait` has settled, so that a request with `until` can still be answered. */
+  /**
+   * Delays a graceful stop until `wait` has settled, so that a request that is waiting for a state still gets its
+   * reply.
+   */
   finishBeforeStop(wait: Promise<unknown>): void;
   /** Sets the observer of an actor's state changes and, optionally, of its emitted events. */
   watchKey(token: string, observer: Observer | undefined, wantsEmitted?: boolean): void;
@@ -74,7 +77,7 @@ export interface CallResult extends EventResult {
   readonly outcome: EventOutcome;
   /** Whether the request's id was first used for another event. */
   readonly isReused?: boolean | undefined;
-  /** Whether the process that owns the actor no longer has the state that the event produced, so `view` is missing. */
+  /** Whether `view` is missing because the actor's process no longer has the state that the event produced. */
   readonly isViewLost?: boolean | undefined;
 }
 
@@ -82,7 +85,7 @@ export interface CallResult extends EventResult {
 export interface EventResult {
   /** The encoded reply if the event was handled, and otherwise the encoded error. */
   readonly reply?: Uint8Array | undefined;
-  /** The encoded state that the event produced. It is not stored, so a retry may not get it. */
+  /** The encoded state that the event produced. It is not persisted, so it may be missing when a request is retried. */
   readonly view?: unknown;
 }
 

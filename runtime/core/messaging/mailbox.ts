@@ -341,7 +341,8 @@ export class Scheduler {
 
   add(mailbox: Mailbox): void {
     this.#runQueue.put(mailbox);
-    // Schedule a run, because no dispatch is in progress that would trigger one.
+    // The watchdog is timing a keyed actor, whose dispatch runs outside this scheduler and will not drain the run
+    // queue. Schedule a run for when that dispatch has finished.
     if (!this.#isDispatching && isInWatchedDispatch()) runUnattributed(() => this.#clock.soon(() => this.run()));
   }
 

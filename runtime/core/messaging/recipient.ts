@@ -45,7 +45,7 @@ export interface ActorRouter {
   /** Sends without an acknowledgement, which halves the number of messages between threads. Default: `send`. */
   post?(id: string, event: AnyEventObject): void;
   /**
-   * Returns the location-independent address that `bring` uses to reach an actor. Only actors that outlive their
+   * Returns an actor's location-independent address, for delivering outbox events. Only actors that outlive their
    * process (keyed actors and singletons) have such an address.
    */
   lastingPlace?(id: string): string | undefined;

@@ -18,20 +18,24 @@ import { toBoundedPlainData } from '../plain.ts';
 
 /** The number of steps kept per actor, enough for a complete election or sync. */
 export const recordedStepsMax = 50;
-/** Maximum number of older steps that are kept because their transition has not occurred again. */
+/** Capacity of the second buffer, which retains steps evicted from the ring if their transition has not recurred. */
 const rareStepsMax = 25;
-/** Size limits for the copies, which keep the full buffers of one actor under about 400 kB. */
+/** Size limits for recorded events and contexts. They keep one actor's buffers under about 400 kB. */
 const eventBytesMax = 1_024;
 const contextBytesMax = 4_096;
-/** The token bucket for copying allows a burst of one full buffer, and then one step per interval. */
+/**
+ * The rate limit for copying payloads: one step per this interval, after an initial burst of `recordedStepsMax` steps.
+ */
 const copyIntervalMs = 100;
 const copyBurstMs = recordedStepsMax * copyIntervalMs;
-/** Measuring a huge context is slow, so an oversized one is skipped for this long. */
+/**
+ * After a context has exceeded the size limit, contexts are not copied for this long, because measuring them is slow.
+ */
 const oversizedRetryMs = 60_000;
 
 /** One entry of the buffer. It is plain data, so it can be sent from a thread or process. */
 export interface RecordedStep {
-  /** Unix ms. */
+  /** When the step occurred, in Unix milliseconds. */
   readonly atMs: number;
   /** The event type, or undefined for the state in which an incarnation started. */
   readonly type: string | undefined;
@@ -57,7 +61,9 @@ export const stepWithoutPayload = (
 
 /** Builds steps with a copy of the event payload and the context, as far as the limits allow. */
 export class StepCopier {
-  /** The state of the token bucket, as the time until which its tokens have been spent. */
+  /**
+   * The rate limiter's state. Each copy advances this time by `copyIntervalMs`, and it may not pass the current time.
+   */
   #usedUntilMs = 0;
   #oversizedAtMs = Number.NEGATIVE_INFINITY;
 

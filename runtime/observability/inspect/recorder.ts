@@ -23,7 +23,7 @@ import {
 const actorsMax = 10_000;
 /** The maximum number of steps per report. Beyond it, only the resulting states are reported. */
 const stepsMax = 1_000;
-/** The maximum number of current-state envelopes per report. */
+/** The maximum number of actors whose current state is sent in one report, for example after steps were dropped. */
 const currentStatesMax = 500;
 
 /** The `source` of events that are sent from the web UI. */

@@ -76,7 +76,7 @@ export class ReportWriter {
    */
   #definitionKeys = new WeakMap<object, string>();
   #lastKey = 0;
-  /** The actors whose latest context was omitted. */
+  /** The actors whose latest context did not fit into a report, and must be sent in the next one. */
   #staleContexts = new Set<TrackedActor>();
   #definitions: Record<string, unknown> = {};
   #remainingBytes = 0;

@@ -7,12 +7,12 @@ import { Timeout } from '../../../timing/timeout.ts';
 import type { Log, LogFields } from '../../world/world.ts';
 
 /**
- * Maximum number of concurrent bursts. Any further reasons share one burst, because an attacker may be able to choose
- * the reason.
+ * Maximum number of bursts that are tracked at once. Further events are grouped under the reason `other`, because an
+ * attacker may be able to generate any number of distinct reasons.
  */
 const burstsMax = 256;
 
-/** The number of windows between two reports of an ongoing burst. */
+/** A burst that does not end is logged again after this many multiples of `windowMs`. */
 const windowsPerReport = 60;
 
 /** The reason used for bursts beyond `burstsMax`. */
@@ -46,7 +46,7 @@ class Burst {
   }
 }
 
-/** A remaining window shorter than this counts as expired. */
+/** If less than this is left of a burst's quiet period, the burst ends without another timer. */
 const remainingMsMin = 1;
 
 class BurstLimitedLog implements BurstLog {

@@ -230,7 +230,7 @@ class MetricRegistry implements Metrics {
     return metric;
   }
 
-  /** Validates a name that is new or is already registered with another kind. */
+  /** Throws if a metric name is invalid, or is already registered as another kind of metric. */
   #checkName(name: string, kind: MetricKind): void {
     const registeredKind =
       this.#scalars.get(name)?.kind ?? this.#histograms.get(name)?.kind ?? this.#table[name]?.kind ?? kind;

@@ -20,7 +20,7 @@ import { StandInLink } from './standInLink.ts';
 const tickMs = 100;
 /** While dispatches are slow, the watchdog sends a heartbeat for the main thread once per this many ticks. */
 const ticksPerHeartbeat = 3;
-/** Dispatches count as slow if one is running and fewer than this many have started since the last tick. */
+/** The main thread counts as slow if it is in a dispatch and has started fewer than this many since the last check. */
 const slowDispatchesPerTick = 20;
 const recordTimeoutMs = 3_000;
 
@@ -34,7 +34,7 @@ export class DispatchMonitor {
   readonly #clock: Clock;
   readonly #report: (message: FromWatchdog) => void;
   readonly #watches = new Map<number, RunningWatch>();
-  /** The watches with the same credentials share a connection. */
+  /** The NATS connections by credentials. Monitoring jobs with the same credentials share a connection. */
   readonly #links = new Map<string, StandInLink>();
   #tickController = new AbortController();
   #lastDispatchCount = 0;
@@ -110,7 +110,7 @@ export class DispatchMonitor {
     try {
       await deadline(this.#clock, recordTimeoutMs, () => recordHang(watch, dispatch));
     } catch (error) {
-      // Without this record, the event is quarantined only after it has killed two more processes.
+      // The hang could not be stored, so the event will be quarantined only after it has killed two more processes.
       write(stderr, `isochron: the hang was not recorded, so the event may run again: ${errorText(error)}\n`);
     }
     killProcess({ withGroup: false });

@@ -5,8 +5,8 @@ import { setFlagsFromString } from 'node:v8';
 export const stderr = 2;
 
 /**
- * Returns false if the pipe has no reader. If the pipe is full, because the parent has been stopped for minutes, this
- * blocks until the parent continues or exits.
+ * Writes text synchronously to a pipe, and returns false if the pipe has no reader. If the pipe is full, because the
+ * parent has been stopped for minutes, this blocks until the parent continues or exits.
  */
 export const write = (fd: number | undefined, text: string): boolean => {
   if (fd === undefined) return false;

@@ -25,7 +25,7 @@ interface LinkOptions {
   readonly source: string;
   readonly credentials: object;
   readonly clock: Clock;
-  /** Called for the first of consecutive failures. */
+  /** Called when an operation fails. Further failures are not reported until an operation has succeeded. */
   readonly onFailure: (error: string) => void;
 }
 
