@@ -77,7 +77,10 @@ export interface StoredRecord {
 /** Another process that waits for a commit, and can receive the server's acknowledgement directly. */
 export interface CommitWaiter {
   readonly processId: string;
-  /** Called when the write is sent, with the name to pass to `Placement.committed`. */
+  /**
+   * Called when the write is sent. `name` identifies the write, and the waiting process passes it to
+   * `Placement.committed`.
+   */
   readonly onSent: (name: string) => void;
 }
 
@@ -106,8 +109,8 @@ export interface Partition extends Ownership {
   /** Whether the previous owner is silent but still connected, so that its tasks may still be running. */
   readonly mayPreviousOwnerBeRunning: boolean;
   /**
-   * Whether a commit may write pages: data beside a record that changes less often, and that `get` reads by its
-   * `pageToken`. Releases up to 0.5 would overlook pages, so they must be unable to open storage that has any.
+   * Whether the storage supports pages, which hold the rarely changing parts of a record. `get` reads a page by its
+   * `pageToken`. Releases up to 0.5 ignore pages, so they must be prevented from opening such storage.
    */
   readonly hasPages?: boolean;
   /**
@@ -148,6 +151,7 @@ export interface RecordSource {
 }
 
 export interface PlacementListener {
+  /** Called when this process has become the partition's owner. */
   acquired(partition: Partition): void;
   /**
    * Called before a handover, while the partition still serves requests. Resolves when its running tasks have finished.
@@ -155,6 +159,7 @@ export interface PlacementListener {
   finishTasks?(partition: Partition): Promise<void>;
   /** Called when the partition is handed over. Resolves when this process has committed its last change. */
   releasing(partition: Partition): Promise<void>;
+  /** Called when this process has lost the partition without a handover. */
   lost(partition: Partition): void;
   /** Ownership is in doubt, so no new work may start until `resumed` or `lost`. */
   paused(partition: Partition): void;
@@ -209,7 +214,7 @@ export interface Placement extends Liveness, PartitionOwner {
   partitionOf(token: string): string;
   /** Sends a request to the owner of a record. @throws if there is no owner, or it does not respond */
   forward(token: string, request: Uint8Array): Promise<Uint8Array>;
-  /** Resolves when another process's write is durable. `name` is the name that `CommitWaiter.onSent` received there. */
+  /** Resolves when another process's write is durable. `name` is the write's id, from `CommitWaiter.onSent`. */
   committed(name: string): Promise<void>;
   /** Hands each partition to another process as soon as its tasks have finished. Reading and forwarding still work. */
   handOver?(): Promise<void>;
@@ -273,7 +278,10 @@ export interface ActorStorage {
 
 /** One stored item, as backups and `isochron check` see it. */
 export interface StoredItem {
-  /** The record of a keyed actor, a history segment, a dead letter, or the entries of a singleton. */
+  /**
+   * `record` is a keyed actor's state, `past` a history segment, `letter` a dead letter, and `singleton` a singleton's
+   * state.
+   */
   readonly kind: 'record' | 'past' | 'letter' | 'singleton';
   /** The name of the definition, as `<namespace>=<name>` outside the default namespace. */
   readonly actor: string;

@@ -93,7 +93,7 @@ export interface Stream {
    * false.
    */
   readIndex(): Promise<number>;
-  /** Visits a prefix of the stored messages. It may visit a message twice. Use `readAll` for a complete read. */
+  /** Visits the stored messages in order, but may stop early or repeat a message. Use `readAll` for a complete read. */
   scan(options: ScanOptions, visit: (message: StoredMessage) => void): Promise<void>;
   /** Yields stored messages, and then new ones, until the signal aborts. */
   follow(options: ScanOptions, signal: AbortSignal): AsyncIterable<StoredMessage>;
@@ -112,7 +112,7 @@ export interface StreamConfig {
   readonly name: string;
   readonly subject: string;
   readonly maxPerSubject?: number;
-  /** Enables `lastOfEach`, also for an existing stream. */
+  /** Enables consistent reads with `lastOfEach` (direct gets), even if the stream already exists. */
   readonly allowsProvenReads?: boolean;
   readonly maxMessages?: number;
   readonly maxBytes?: number;
@@ -155,7 +155,7 @@ export interface Broker {
    * cluster of nats-server before 2.10.
    */
   readonly fencesSubjects: boolean;
-  /** Whether the server has `Stream.lastOfEach`, and this user may call it. */
+  /** Whether consistent reads are available: the server supports `Stream.lastOfEach`, and this user may call it. */
   readonly provesReads: boolean;
   /** Whether more than one server may answer a read. */
   readonly mayBeClustered: boolean;

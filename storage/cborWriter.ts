@@ -32,7 +32,7 @@ const asciiMax = 0x7f;
 const loneSurrogatePattern = /[\ud800-\udfff]/u;
 
 /**
- * Strict mode rejects deeper nesting, which also stops cyclic values. The limit is below those of all stored values.
+ * The nesting limit in strict mode, which also stops cyclic values. It is lower than the store's own nesting limits.
  */
 const strictDepthMax = 24;
 /** In strict mode, a `write…` function returns this instead of an offset if its value is not plain. */
@@ -135,7 +135,10 @@ const writeFields = (offset: number, fields: Readonly<Record<string, unknown>>, 
   return end;
 };
 
-/** Moves the fields of a map back, because their count needs more than the one byte that was left for its head. */
+/**
+ * Shifts a map's encoded fields to make space for a longer header, because only one byte was reserved for the field
+ * count.
+ */
 const widenHead = (offset: number, end: number, count: number): number => {
   reserve(end + headBytesMax);
   const headBytes = writeHead(end, mapMajor, count) - end;

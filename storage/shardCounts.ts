@@ -7,7 +7,7 @@
 export const shardCounts: readonly number[] = [2, 4, 8, 16, 32];
 
 /**
- * The default is low because only commits to the same shard are batched: 4 shards need about a quarter of the flushes
- * of 32.
+ * The default is low because commits are batched per shard. With 4 shards, the server flushes about a quarter as often
+ * as with 32.
  */
 export const defaultShardCount = 4;

@@ -77,7 +77,7 @@ export interface Store {
   next?(prefix: string, after: string, count: number): readonly StoreEntry[];
   /** The error of the last write, or undefined if it succeeded. Not available to an actor in a thread or process. */
   readonly failure?: Error | undefined;
-  /** Why nothing can be stored until the process restarts, if the store's files were deleted or replaced. */
+  /** Set if the store's files were deleted or replaced. Nothing more can be stored until the process restarts. */
   readonly loss?: Error | undefined;
   /** Storage for bulk data. Without it, all data is kept in entries. */
   readonly bulk?: BulkStorage;

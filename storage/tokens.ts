@@ -7,7 +7,7 @@
  */
 import type { Partition, RecordChange } from './actorStorage.ts';
 
-/** Splits text that ends with a token at its dots, but not at those within the token. */
+/** Splits a subject or store key at its dots, but keeps the final token in one piece even if it contains dots. */
 export const splitWithToken = (text: string): string[] => {
   const separatorIndex = text.indexOf('.==');
   return separatorIndex < 0
@@ -24,7 +24,10 @@ const pageTokenPrefix = '=p';
 /** Returns the token under which one of an actor's pages is stored like a record. The slot is one digit. */
 export const pageToken = (token: string, slot: number): string => `${pageTokenPrefix}${slot}${token}`;
 
-/** A token with dots gets no pages, because `splitWithToken` would split their tokens at those dots. */
+/**
+ * Whether an actor's record can have pages. It cannot if its token contains dots, because `splitWithToken` would split
+ * the page tokens.
+ */
 export const canHavePages = ({ hasPages }: Partition, token: string): boolean =>
   hasPages === true && !token.includes('.');
 

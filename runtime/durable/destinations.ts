@@ -87,8 +87,8 @@ class KeyedDestination implements Destination {
 }
 
 /**
- * A singleton on a broker. It acknowledges an event only once that is in its durable inbox. During a restart, senders
- * therefore wait for the next incarnation, because the mailbox would acknowledge their events from memory.
+ * The destination of a singleton on a broker. An event is acknowledged only once it is in the durable inbox. During a
+ * restart, senders therefore wait for the next incarnation instead of using the in-memory mailbox.
  */
 class InboxDestination extends ChildDestination {
   #waitingCount = 0;

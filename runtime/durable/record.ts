@@ -68,7 +68,7 @@ const isLegacyToken = (key: string): boolean => {
 const isLiteralSubjectPart = (part: string): boolean => /^[\x21-\x7e]+$/.test(part) && part !== '*' && part !== '>';
 
 /**
- * Returns the form of a key in an actor's id. A long key stays as it is, because a hash would hide it.
+ * Encodes a key for use in an actor id. Long keys are not hashed here, so that the key can be recovered from the id.
  * @throws DefinitionError if the key is invalid
  */
 export const idPartOf = (actor: string, key: string): string => {
@@ -156,7 +156,7 @@ const recordSchema = z.object({
       value: z.unknown(),
       context: z.unknown(),
       output: z.unknown().optional(),
-      // Releases up to 0.5 stored whatever an invalid `keepMs` produced. Such a state never expires.
+      // Releases up to 0.5 stored an invalid expiry time if `keepMs` was invalid. Treat such a state as never expiring.
       untilMs: z.number().optional().catch(undefined),
       atMs: z.number().optional(),
       version: z.number().optional(),

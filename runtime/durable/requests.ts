@@ -74,11 +74,14 @@ export const requestKeyedActor = async (
   return isHandled ? { outcome: 'unknown' } : (outcome as RequestOutcome);
 };
 
-/** Returns the reply to a handled event, or the error of any other. */
+/** Decodes the reply if the event was handled, and otherwise the error. */
 export const decodeCallReply = ({ reply }: CallResult): unknown =>
   reply === undefined || reply.length === 0 ? undefined : valueFromBytes(reply);
 
-/** Reads the state for a retry, whose own resulting state is no longer known. Returns undefined if that fails. */
+/**
+ * Reads the actor's current state for a retried request, because the state after the first attempt is no longer known.
+ * Returns undefined if the read fails.
+ */
 const readCurrentView = async (
   { actors, token, key }: KeyedActorTarget,
   isRequired: boolean,

@@ -30,12 +30,13 @@ interface ScheduleState {
   readonly context: unknown;
 }
 
+/** An actor's schedules by event type. Each is a fixed time, or a function that computes times from the state. */
 export type TimesFor<State> = Readonly<Record<string, ScheduleTime | TimesIn<State> | undefined>>;
 export type Times = TimesFor<ScheduleState>;
 
 /**
- * Receives a due event. If several times have passed, `atMs` is the first of them, and `lateMs` is the time since the
- * last.
+ * Sends a due event. If several occurrences were missed, `atMs` is the earliest, and `lateMs` is the time since the
+ * latest.
  */
 type SendScheduled = (event: { readonly type: string; readonly atMs: number; readonly lateMs: number }) => void;
 
@@ -190,8 +191,8 @@ export const skipScheduledEvent = (
 
 /**
  * Returns the next occurrence of each scheduled event of an actor in this state, earliest first. For example,
- * `timesOf(booking, await system.actor(booking, 'b-17').snapshot())` returns `[{ type: 'remind', atMs: 1774800000000
- * }]`.
+ * `timesOf(booking, await system.actor(booking, 'b-17').snapshot())` returns
+ * `[{ type: 'remind', atMs: 1774800000000 }]`.
  */
 export const timesOf = <State extends ScheduleState>(
   definition: { readonly every?: TimesFor<State> },
@@ -312,7 +313,8 @@ export class ScheduleRunner {
     );
     this.#put(lastSentKey(id), lastSent, {});
     if (!this.#dependsOnState) return;
-    // Times of events that only another version of the definition knows are preserved, in case that version returns.
+    // Keep the schedules of event types that this version does not compute, in case the version that stored them is
+    // deployed again.
     const foreignSchedules = readStoredSchedules(this.#store, id).computed.filter((schedule) => !isComputed(schedule));
     this.#put(pendingSchedulesKey(id), [...foreignSchedules, ...schedules.filter(isComputed)], []);
   }

@@ -50,7 +50,8 @@ export const commitLog = (
 
   return {
     createStreams: async () => {
-      // A returned data loss can be ignored here, because claiming a shard detects it again and reports it.
+      // `createStreams` returns an error if a stream has lost data. Ignore it here, because claiming a shard reports it
+      // too.
       await createStreams(context, shardStreamConfigs(address));
     },
     records,

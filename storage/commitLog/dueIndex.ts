@@ -46,8 +46,8 @@ interface DueIndexOptions {
   readonly time: ClockSkewCorrector;
   readonly maxPayload: number;
   /**
-   * The shard's watermark generation, which changes when an operator accepts a data loss. An index from another
-   * generation may not match the records, so it is rebuilt.
+   * A number that changes when an operator chooses to continue after the shard has lost data. An index with a different
+   * number may not match the records, so it is rebuilt.
    */
   readonly generation: number;
   readonly stamp: IndexStamp;
@@ -130,8 +130,9 @@ export class DueIndex {
   }
 
   /**
-   * Returns the changed pages and the new stamp. `set` must not be called until the update's `onSaved` has run.
-   * @param hasSpace false in a full store, where the stamp is withdrawn until a later checkpoint can store the pages
+   * Returns the changed pages, and the index version to store in the log. Do not call `set` until the update's
+   * `onSaved` has run.
+   * @param hasSpace false if the store is full, which marks the stored index as invalid until a later checkpoint
    */
   prepareUpdate(hasSpace: boolean): IndexUpdate {
     const { subjectPrefix, time, generation } = this.#options;
@@ -155,7 +156,7 @@ export class DueIndex {
     });
     const pages = results.filter((page) => page !== undefined);
     if (pages.length < stamp.pageCount || sumVersions(pages) < stamp.versionSum) return undefined;
-    // An interrupted checkpoint may have written pages beyond the stamp's count. Load those too, so that deleting an
+    // An interrupted checkpoint may have written more pages than the log records. Load those too, so that deleting an
     // actor also removes its key from them.
     for (;;) {
       const page = await this.#readPage(pages.length);
@@ -169,8 +170,8 @@ export class DueIndex {
     const message = await records.get(subjectPrefix + number);
     if (message === undefined) return undefined;
     const page = decodePage(message.data);
-    // Correct for the writer's clock only towards earlier times. Older entries of the page may already be right, and
-    // activating an actor too early is harmless.
+    // Apply the clock skew correction only if it makes due times earlier. Some entries may already be correct, and an
+    // early activation is harmless.
     const aheadMs = Math.max(0, time.writerClockAheadMs(message));
     return page && { ...page, dueTimes: page.dueTimes.map(([token, dueMs]) => [token, dueMs - aheadMs]) };
   }

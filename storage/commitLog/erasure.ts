@@ -1,12 +1,12 @@
 /**
- * Secure erasure in the commit-log layout, by the method of `distributed/space/secureErasure.ts`. The files of a pair
- * of streams also hold the messages of other definitions, so a run moves those too: it has every older log
- * checkpointed, and copies every older record.
+ * Secure erasure in the commit-log layout, by the method of `distributed/space/secureErasure.ts`. It covers one log
+ * stream and its record stream. Their files also hold other definitions' messages, so an erasure checkpoints all logs
+ * in the old files, and copies all records to new files.
  *
- * A pair is a log stream and its record stream. A marker is a stored message which says that a shard needs an erasure.
- * Filler is padding that makes the server start a new file.
+ * A marker is a stored message which says that a shard needs an erasure. Filler is padding that makes the server start
+ * a new file.
  *
- * Trade-off: a run writes 18 MB, and half of the namespace's records.
+ * Trade-off: each erasure writes 18 MB, plus half of the namespace's records.
  */
 import { toHex } from '../../protocol/bytes.ts';
 import { BrokerError, isBrokerFailure, type StoredMessage, type Stream } from '../broker.ts';
@@ -104,8 +104,8 @@ export class PairErasure implements ShardErasure {
     await this.#compactRecordStream();
     for (const [shard, id] of coveredMarkers) {
       const marker = await this.#records.last(this.#markerSubject(shard));
-      // Keep a marker that was replaced during this run: the newly deleted record may be in a new file, and needs
-      // another run.
+      // Remove the erasure marker only if it is unchanged. A newer marker belongs to a deletion that this run may not
+      // cover.
       if (marker !== undefined && toHex(marker.data) === id) await this.#records.remove(marker.seq);
       if (this.#pendingMarkers.get(shard) === id) this.#pendingMarkers.delete(shard);
     }
@@ -130,7 +130,8 @@ export class PairErasure implements ShardErasure {
       return seq;
     });
     await visitBeforeFillerEnd(logs, filler, async (message) => {
-      // A run that failed may have left filler behind.
+      // Remove any padding that a failed erasure left behind. Every other message is a log entry, and needs a
+      // checkpoint.
       await (message.subject === subject ? logs.remove(message.seq) : this.#checkpointLog(message));
     });
     await logs.remove(filler.endSeq);
@@ -175,7 +176,8 @@ export class PairErasure implements ShardErasure {
   async #checkpointUnowned(address: ActorAddress, number: number): Promise<void> {
     const { broker, clock } = this.#context;
     const head = await readHead(this.#logs, shardNames(address, number).log);
-    // Prefer the shard count in the log to the registry's, so that a log which resharding has sealed can be opened too.
+    // Use the shard count in the log if possible, because it differs from the registry's count once resharding has
+    // retired the log.
     const storedShardCount = hasReliableShardCount(head)
       ? head.shardCount
       : await new LayoutRegistry(broker, address, clock).storedShardCount();

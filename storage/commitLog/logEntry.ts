@@ -29,7 +29,9 @@ const entrySchema = z.object({
   /** The index and the sequence number of the last log entry that has been checkpointed. */
   savedIndex: z.number(),
   savedSeq: z.number(),
-  /** The watermark of the last checkpoint in the record stream. Release 0.5 omits it. */
+  /**
+   * The position of the last checkpoint in the record stream, as `[generation, sequence number]`. Release 0.5 omits it.
+   */
   checkpoint: z.tuple([z.number(), z.number()]).readonly().optional(),
   /** The index of the last entry with a change, and of the last one with a deletion. */
   changedIndex: z.number(),
@@ -57,8 +59,8 @@ export interface LogEntry extends z.infer<typeof entrySchema> {
 const countedEntrySchema = z.tuple([z.int(), entrySchema]);
 
 /**
- * Encodes an entry, as `[count, entry]` if it has a shard count. Release 0.5 deliberately cannot decode that form,
- * because its secure erasure checkpoints other definitions' logs and would assume the wrong shard count.
+ * Encodes an entry, as `[count, entry]` if it has a shard count. That form deliberately locks out release 0.5, which
+ * would otherwise checkpoint this log with the wrong shard count during a secure erasure.
  */
 export const encodeEntry = ({ shardCount, ...entry }: LogEntry): Uint8Array =>
   encodePlain(shardCount === undefined ? entry : [shardCount, entry]);
@@ -97,8 +99,8 @@ export const tryDecodeStoredEntry = (message: StoredMessage): StoredEntry | unde
 };
 
 /**
- * Decodes a log message. A damaged entry is replaced by one that marks its records as unreadable. Returns undefined for
- * a stray message, which another client has published on the log's subject.
+ * Decodes a log message. A damaged entry is replaced by an entry that marks its records as unreadable. Returns
+ * undefined for a message that an unrelated client has published on the log's subject.
  */
 export const decodeOrSalvageEntry = (message: StoredMessage, previous: StoredEntry): StoredEntry | undefined => {
   const entry = tryDecodeStoredEntry(message);

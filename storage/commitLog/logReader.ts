@@ -84,7 +84,10 @@ export class LogReader implements RecordSource {
   readonly #context: ReaderContext;
   readonly #watchers: RecordWatchers;
   readonly #shards = new Map<number, ShardReadState>();
-  /** How far each record stream has been scanned, and the generations of its watermarks at that time. */
+  /**
+   * How far each record stream has been scanned. The watermark generations show whether the stream has been reset
+   * since.
+   */
   readonly #scanPositions = new Map<number, ScanPosition>();
 
   constructor(context: ReaderContext) {
@@ -172,8 +175,7 @@ export class LogReader implements RecordSource {
     const update = coalesced(async () => {
       const needsProof = isProofRequested;
       isProofRequested = false;
-      // After an operator has accepted a data loss, new entries reuse the lost entries' numbers, so discard the cached
-      // tail.
+      // Discard the cached entries if the log was reset after losing data, because new entries reuse the lost indexes.
       if (generation !== watermarks.generationOf(names.logSource)) tail.clear();
       if (recordsGeneration !== shardGeneration(watermarks, names)) lastReads.clear();
       recordsGeneration = shardGeneration(watermarks, names);
@@ -305,8 +307,8 @@ export class LogReader implements RecordSource {
     const from = isIncremental ? position.lastSeq + 1 : 1;
     const filter = recordFilter(address, pair);
     let scannedSeq = lastSeq;
-    // Skip the record stream if no checkpoint has finished since the last scan, because the tails hold all newer
-    // changes.
+    // Skip the record stream if no checkpoint has finished since the last scan, because all newer changes are still in
+    // the logs.
     const endSeq = isIncremental && savedSeq < from ? 0 : lastSeq;
     const reachedSeq = await readAll(stream, { clock, from, lastSeq: endSeq, filter }, (message) => {
       if (!isRecordSubject(message.subject)) return;

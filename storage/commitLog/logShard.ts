@@ -63,7 +63,7 @@ interface LogShardOptions extends ShardStoreOptions {
   readonly pair: StreamPair;
   /** How long this owner retains finished actors. */
   readonly keepMs: number;
-  /** A maintenance claim, which only checkpoints the log, omits `erasure` and `onLoaded`. */
+  /** `erasure` and `onLoaded` are omitted if the shard is opened only to checkpoint its log. */
   readonly erasure?: ShardErasure;
   readonly onLoaded?: () => LogObserver | undefined;
 }
@@ -73,8 +73,8 @@ type OwnerHints = Pick<LogEntry, 'dueIndex' | 'keepMs'>;
 const emptyShardHints: OwnerHints = { dueIndex: { generation: 0, pageCount: 0, versionSum: 0 }, keepMs: 0 };
 
 /**
- * Returns the hints for a new owner's first entry. The hint `keepMs` is an upper bound on the retention of finished
- * actors, so it is raised to the new owner's retention before any actor can finish.
+ * Returns the metadata for a new owner's first log entry. `keepMs` is an upper bound on the retention of finished
+ * actors, so it is raised to the new owner's retention period.
  */
 const hintsForClaim = ({ dueIndex, keepMs = Number.POSITIVE_INFINITY }: OwnerHints, ownKeepMs: number): OwnerHints => {
   const boundMs = Math.max(keepMs, ownKeepMs);
@@ -167,12 +167,14 @@ export class LogShard implements ShardStore {
       const loss = await createStreams(context, [names.logs, names.records]);
       if (loss !== undefined) throw loss;
     }
-    // A recreated first log stream lacks the guard subjects that lock out releases up to 0.4, so add them again.
+    // If the first log stream was recreated, restore the subjects that keep releases up to 0.4 from creating their own
+    // streams (`guardSubject`).
     if (logStreamSeq === undefined && streamPairNumber(options.number) === 0)
       await new LayoutRegistry(broker, address, context.clock).restoreGuards();
     const expectedSeq = watermarks.acknowledgedSeq(names.logSource);
     const head = await readHead(broker.stream(names.logs.name), names.log);
-    // Check the watermark again: after a rollback since the check above, the claim would succeed on the shortened log.
+    // The log is shorter than expected, so check for lost data again. It may have been rolled back since the check
+    // above.
     if (head.seq < expectedSeq) {
       await watermarks.verify(names.logSource);
       throw new BrokerError('unavailable', 'the server returned an outdated commit log');
@@ -184,8 +186,8 @@ export class LogShard implements ShardStore {
     // Raise the watermarks to the stored positions, because the previous owner may have died before saving them.
     if (head.changedIndex > 0) shard.#raiseLogWatermarks(head.seq);
     shard.#raiseCheckpointWatermarks(checkpointSeq ?? 0);
-    // This head may be stale, but the claim's compare-and-set then fails, so its checkpoint can be adopted without a
-    // proof.
+    // The newest entry may come from a stale read. Using its checkpoint is safe anyway, because the compare-and-set
+    // that claims the shard would then fail.
     await adoptCheckpoint(context, names, head);
     if (watermarks.acknowledgedSeq(names.checkpointSource) > (checkpointSeq ?? 0)) await shard.verify();
     return shard;

@@ -6,7 +6,8 @@ import { BrokerError, type StoredMessage, type Stream, undefinedIfMissing } from
 import { decodeOrSalvageEntry, emptyLogHead, type StoredEntry, tryDecodeStoredEntry } from './logEntry.ts';
 
 /**
- * Reads a log's newest entry. If the last message is damaged or stray, the head is reconstructed by replaying the log.
+ * Reads a log's newest entry. If the last message is damaged or is not a log entry, the log is replayed to reconstruct
+ * the entry.
  */
 export const readHead = async (
   stream: Stream,
@@ -31,7 +32,8 @@ export const readHead = async (
   // The damaged entry may have recorded a checkpoint, so treat the entries that were already purged as checkpointed.
   if (last.damage !== undefined && first !== undefined && first.index - 1 > last.savedIndex)
     last = { ...last, savedIndex: first.index - 1, savedSeq: first.seq - 1 };
-  // Use the last message's sequence number even if that message is stray, because the next compare-and-set expects it.
+  // Use the last message's sequence number even if it is not a log entry, because the next compare-and-set expects that
+  // number.
   return { ...last, seq: message.seq };
 };
 
@@ -149,7 +151,8 @@ export class LogTail {
     for (let after = last().seq; missingCount() > 0; ) {
       const next = await this.#stream.next(after, this.#subject);
       if (next === undefined) return undefined;
-      // A stray message is skipped, but an entry with an unexpected index means that an earlier entry is missing.
+      // Skip messages that are not log entries. An entry with an unexpected index means that an earlier entry is
+      // missing.
       if (!accept(next) && decodeOrSalvageEntry(next, last()) !== undefined) return undefined;
       after = next.seq;
     }

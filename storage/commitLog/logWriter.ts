@@ -131,7 +131,8 @@ export class LogWriter {
   }
 
   get #isFull(): boolean {
-    // An ended writer never counts as full, so that queued changes are rejected instead of waiting for a checkpoint.
+    // Once the writer has stopped, report the log as not full, so that queued changes fail instead of waiting for a
+    // checkpoint.
     return this.fill >= 1 && !this.#options.writer.hasEnded;
   }
 

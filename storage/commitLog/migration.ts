@@ -193,7 +193,7 @@ const copyOnce = async (target: Stream, subject: string, message: StoredMessage)
   }
 };
 
-/** Sets the watermarks by which a loss of the copies is detected. */
+/** Sets the high-water marks of the new streams, so that a later loss of the migrated records is detected. */
 const setInitialWatermarks = async ({ broker, address }: MigrationOptions, watermarks: Watermarks): Promise<void> => {
   await watermarks.refresh();
   for (const shard of hashSlots) {

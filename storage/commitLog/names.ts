@@ -56,7 +56,8 @@ export const describeRecordStream = (address: ActorAddress, pair: number): Names
     allowsProvenReads: true,
   });
 /**
- * Describes the dead-letter stream. All definitions of a namespace share it, so it holds ten times the limit of one.
+ * Describes the dead-letter stream. All definitions of a namespace share it, so its capacity is ten times the
+ * per-definition limit.
  */
 export const lettersOf = (address: ActorAddress): NamespaceStream =>
   describeStream(address, 'letters', { maxMessages: 100_000, share: accountShares.letters });
@@ -95,14 +96,15 @@ export const shardNames = (address: ActorAddress, shard: number) => {
     duePagePrefix: `${prefix}due.`,
     /** A compaction writes padding to this subject to make the server start a new file, and then an empty message. */
     filler: `${records.root}.filler`,
+    /** A watchdog reports a hung handler on this subject. */
     hung: `${prefix}hung`,
     /** A message on this subject means that a secure erasure is pending. */
     erasure: `${prefix}forgotten`,
     /** Each checkpoint ends with an empty message on this subject. */
     checkpointMarker: `${prefix}saved`,
     /**
-     * The keys of the shard's watermarks. They track subjects, because other shards' writes could hide a stream's
-     * rollback.
+     * The keys of the shard's high-water marks. Each mark tracks one subject, because after a rollback, other shards'
+     * writes could push the stream's sequence number past the mark.
      */
     logSource: `${logs.config.name} ${log}`,
     checkpointSource: `${records.config.name} ${prefix}saved`,

@@ -27,7 +27,7 @@ export const adoptCheckpoint = async (
 
 /**
  * Reads a subject from a replica that has the shard's last checkpoint.
- * @param fallback reads the subject from a server that cannot give a proof
+ * @param fallback used instead if the server does not support consistent reads
  */
 export const readCheckpointed = async (
   { broker, clock, watermarks }: ReadContext,

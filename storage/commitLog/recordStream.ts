@@ -16,7 +16,7 @@ import { indexHeader } from './names.ts';
 
 export interface RecordVersion {
   readonly subject: string;
-  /** It is undefined if the record was deleted. */
+  /** The encoded record, or undefined if it was deleted. */
   readonly data: Uint8Array | undefined;
   readonly headers: () => MessageHeaders;
 }

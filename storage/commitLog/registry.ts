@@ -58,7 +58,7 @@ const parseCount = (prefix: string, state = ''): number | undefined => {
   return Number.isInteger(count) && count >= 1 && count <= hashSlotCount ? count : undefined;
 };
 
-/** Returns the new shard count if this is the state of an unfinished change of the count. */
+/** Returns the target shard count if the registry state shows an unfinished resharding. */
 export const reshardingTarget = (state: string | undefined): number | undefined => parseCount('resharding-', state);
 
 /** Whether the data is in the commit log, as opposed to the old layout or the middle of its migration. */
@@ -205,7 +205,8 @@ export class LayoutRegistry {
         const parsed = parseStreamName(address.cluster, stream);
         return parsed?.kind === 'record' ? [parsed.actor] : [];
       });
-    // A watermark without its stream means that the old data was lost, which must not look like a new definition.
+    // Include streams that are known only from their watermarks, so that a definition whose streams were deleted is not
+    // mistaken for a new one.
     const oldDefinitions = definitionsWithShardStreams([...streams, ...watermarks.sources]);
     const isOldNamespace =
       !streams.includes(describeLogStream(address, 0).config.name) &&

@@ -94,8 +94,8 @@ const replaceLogs = async (options: ReshardOptions, shardCount: number): Promise
   let highestIndex = 0;
   await forEachShard(options, hashSlots, async (number) => {
     const head = await readCurrentHead(options, number);
-    // Skip logs that are already converted, and empty logs, which are unused because `checkpointAll` wrote to all
-    // others.
+    // Skip logs that already have the new count. Also skip empty logs: `checkpointAll` has written to every log that is
+    // in use.
     if (head.index === 0 || head.shardCount === shardCount) return;
     // Stop if a concurrent run has finished the resharding, because the log may be in use again.
     if ((await registry.state()) !== reshardingState(shardCount)) return;
@@ -156,7 +156,8 @@ const startLog = async (
   if (head.shardCount === shardCount) return;
   if (head.index > 0 && head.shardCount !== sealedShardCount) throw outdatedError();
   await watermarks.refresh();
-  // This marker follows the last checkpoints of all old shards, so it proves that a read of their records is current.
+  // Write a checkpoint marker after the old shards' final checkpoints. A replica that has this marker has all their
+  // records.
   const savedSeq = await broker
     .stream(names.records.name)
     .append({ subject: names.checkpointMarker, data: emptyPayload });

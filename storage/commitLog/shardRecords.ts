@@ -32,7 +32,7 @@ import { TokenFilter } from './tokenFilter.ts';
 
 const roundRecordsPerSlot = 64;
 /**
- * Size limit of a checkpoint round in a full store, where the round must fit into the space freed by removing ballast.
+ * The size limit of a checkpoint batch in a full store, where the batch must fit into the emergency reserve (ballast).
  */
 const smallRoundBytes = 16_000;
 
@@ -49,7 +49,9 @@ interface ShardRecordsOptions {
   readonly purgeLog: () => Promise<void>;
 }
 
-/** Returns a number that changes whenever an operator accepts a data loss in the shard's log or record stream. */
+/**
+ * Returns a number that changes whenever an operator resets the shard's log or record stream after it has lost data.
+ */
 export const shardGeneration = (watermarks: Watermarks, { logSource, checkpointSource }: ShardNames): number =>
   watermarks.generationOf(logSource) + watermarks.generationOf(checkpointSource);
 
@@ -193,7 +195,8 @@ export class ShardRecords {
       const savedSeq = await this.stream.append({ subject: names.checkpointMarker, data: new Uint8Array() });
       onSaved(savedSeq);
       await this.staleReadGuard.awaitStepDown(savedSeq, log, () => !isStopped());
-      // A stop cuts the wait short, so the log must not be trimmed. The next owner repeats this checkpoint.
+      // If the shard was stopped, the wait above may have ended early, so do not trim the log. The next owner repeats
+      // the checkpoint.
       if (isStopped()) return;
     }
     await log.update({

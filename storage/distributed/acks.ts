@@ -26,7 +26,7 @@ export class AckReceiver {
     );
   }
 
-  /** @param name `<owner>.<waiting process>.<write>` */
+  /** Returns the acknowledgement subject of a write, whose `name` is `<owner>.<waiting process>.<write>`. */
   subjectOf(name: string): string {
     return this.#prefix + name;
   }

@@ -39,7 +39,8 @@ export class Bucket {
   }
 
   /**
-   * Like `get`, but rejects stale replies from a deposed leader. Use it if no later compare-and-set would detect those.
+   * Like `get`, but never accepts a stale reply from a deposed leader. Use it unless a later compare-and-set would
+   * detect a stale value.
    */
   async getCurrent(key: string, clock: Clock): Promise<BucketEntry | undefined> {
     const message = await currentLast(this.stream, clock, this.subjectOf(key));

@@ -42,7 +42,8 @@ export const shardOf = (token: string, sharding?: Sharding): number => hashSlotO
 export const hashSlotsOf = (sharding: Sharding, shard: number): readonly number[] =>
   hashSlots.filter((slot) => slot % shardCountOf(sharding) === shard);
 /**
- * Returns the number of hash slots per shard. Per-shard limits scale with it, so their total is the same for any count.
+ * Returns the number of hash slots per shard. Per-shard limits are multiplied by it, so that their total does not
+ * depend on the shard count.
  */
 export const slotsPerShard = (sharding: Sharding): number => Math.floor(hashSlotCount / shardCountOf(sharding));
 
@@ -116,6 +117,7 @@ export const historyOf = (address: ActorAddress): MessageLocation =>
 /** A stream of the stream-per-shard layout. */
 export interface LegacyStream {
   readonly name: string;
+  /** Whether the stream holds records, history segments (`past`) or dead letters (`letter`). */
   readonly kind: 'record' | 'past' | 'letter';
   readonly actor: string;
   /** The shard number, or NaN for a stream of dead letters or history. */

@@ -41,9 +41,8 @@ export const findDataLosses = async ({
 };
 
 /**
- * Resets every definition's watermark for the lost shared streams, because any such watermark would prevent their
- * recreation. The watermarks of subjects remain, so other definitions refuse events until their losses are accepted
- * too.
+ * Resets all definitions' stream-level watermarks for the lost shared streams, so that the streams can be recreated.
+ * Subject-level watermarks remain, so each other definition refuses events until an operator accepts its data loss too.
  */
 const resetSharedStreamWatermarks = async (
   cluster: string,

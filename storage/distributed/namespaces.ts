@@ -42,7 +42,10 @@ const serviceSchema = z.object({
   trees: z.array(z.string()),
   /** The state and event names of the machine. */
   words: z.array(z.string()),
-  /** The tree that runs the actors. It is empty while only senders have registered, and absent in entries of 0.4. */
+  /**
+   * The name of the supervision tree that runs the actors. It is empty if only senders have registered. Release 0.4
+   * omits it.
+   */
   owner: z.string().optional(),
 });
 type Service = z.infer<typeof serviceSchema>;

@@ -1,7 +1,7 @@
 /**
- * Reads that cannot return stale data. A lagging follower or a deposed leader may answer a read, so a reply is accepted
- * only with a proof: the same replica must show that it has reached a sequence number that the reader knows to be
- * recent.
+ * Consistent reads, also called proven reads, which cannot return stale data. A lagging follower or a deposed leader
+ * may answer a read, so a reply is accepted only with a proof: the same replica must show that it has reached a
+ * sequence number that the reader knows to be recent.
  */
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
@@ -60,7 +60,7 @@ export const readProven = async (
   return (await readUntilCurrent(clock, read, (view) => view === undefined || isCurrent(view), onOutdated))?.messages;
 };
 
-/** The reads of a stream that reflect every write that was acknowledged before `currentView` was called. */
+/** A view of a stream whose reads include every write acknowledged before the view was created. */
 export interface CurrentView extends Pick<Stream, 'last' | 'state'> {
   /** The sequence number that a replica must have reached, or 0 if that check is unnecessary or unsupported. */
   readonly readIndex: number;
@@ -71,7 +71,8 @@ export const currentView = async (stream: Stream, clock: Clock): Promise<Current
   const hasReached = ({ lastSeq }: ReplicaView | StreamState): boolean => lastSeq >= readIndex;
   const state = (filter?: string) => readUntilCurrent(clock, () => stream.state(filter), hasReached);
   const last = async (subject: string): Promise<StoredMessage | undefined> => {
-    // A replica without the subject reports no position, so a listing has to prove the absence.
+    // If the subject has no message, the reply lacks the replica's sequence number. List the subjects to confirm that
+    // the message is really absent.
     const isCurrent = async (view: ReplicaView): Promise<boolean> =>
       view.messages.size > 0 ? hasReached(view) : !Object.hasOwn((await state(subject)).subjects, subject);
     const provenMessages =

@@ -11,8 +11,8 @@ import { originalStoredMs } from './space/secureErasure.ts';
 /** The writer's wall-clock time, in Unix milliseconds. */
 const clockHeader = 'Isochron-Clock';
 /**
- * The id of the writer's claim, and its wall clock minus its monotonic clock. A process that reads its own record uses
- * only this header, so that a jump of the server's clock cannot shift its timers.
+ * This header holds the writer's id and the offset between its wall clock and its monotonic clock. A process that reads
+ * its own record uses only this header, so that a jump of the server's clock cannot shift its timers.
  */
 const ownClockHeader = 'Isochron-Own-Clock';
 

@@ -12,7 +12,10 @@ import type { Broker } from '../broker.ts';
 import { type FailureReporter, retry } from '../retry.ts';
 import { waitForLeaderStepDown } from './deposedLeader.ts';
 
-/** Maximum number of reads after a write was seen. If the write has not appeared by then, it counts as refused. */
+/**
+ * How often a record is polled after a write to it was published. If the write is not stored by then, it counts as
+ * rejected.
+ */
 const pollsMax = 10;
 const pollMs = 50;
 /** Writes on the other side of a network partition are never seen, so every record is also read at this interval. */

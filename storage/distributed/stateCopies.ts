@@ -1,4 +1,7 @@
-/** Copies of the stored states of one definition, which a backup updates until all of them are from the same moment. */
+/**
+ * Incremental copies of one definition's stored states. A backup keeps updating them until they form a point-in-time
+ * snapshot.
+ */
 
 import { encodeCbor } from '../../bus/codec.ts';
 import { compareBytes } from '../../protocol/bytes.ts';

@@ -1,9 +1,9 @@
 /**
  * Reads everything that durable actors have stored on a broker.
  *
- * A consistent cut uses a double collect: if a pass over all states finds that none has changed since the previous
- * pass, they all existed together between the two. Outboxes and deduplication tables are part of the states. The bulk
- * is copied while the application runs, and commits are held only for the last, short passes.
+ * A point-in-time snapshot (consistent cut) uses the double-collect algorithm: it rereads all states until two
+ * consecutive passes are identical. The states include outboxes and deduplication tables. Most data is copied while the
+ * application runs, and commits are paused only for the last, short passes.
  */
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
@@ -23,9 +23,8 @@ import { createKeyedCopy, createSingletonCopy, type Spool, type StateCopy } from
 
 export interface ReadItemsOptions {
   /**
-   * Requests a consistent cut, in which all states are from the same moment. This briefly pauses a busy application's
-   * commits. If states keep changing, `onMissed` is called, and each state is only as recent as the start of the read
-   * or later.
+   * Requests a point-in-time snapshot, which briefly pauses a busy application's commits. If states keep changing,
+   * `onMissed` is called. The states may then be from different moments during the read.
    */
   readonly cut?: { readonly onMissed: () => void } | undefined;
   /** Temporary storage for the copied records. Default: memory. */
@@ -35,7 +34,8 @@ export interface ReadItemsOptions {
 /** The passes before commits are paused: one copies everything, and one catches up with the changes made meanwhile. */
 const passesWithoutHold = 2;
 /**
- * The attempt at a consistent cut is abandoned only after both this many passes and this much time with commits paused.
+ * A point-in-time snapshot is attempted for at least this many passes and this much time, counted from when commits are
+ * paused.
  */
 const cutAttemptMin = { passes: 8, ms: 3_000 };
 /**
@@ -111,7 +111,10 @@ const copyStates = async (
   }
 };
 
-/** @throws StorageLostError, because a backup with a gap could replace the last complete one */
+/**
+ * Yields the stored states of all actors.
+ * @throws StorageLostError if a stream has lost data, so that an incomplete backup cannot replace a complete one
+ */
 export async function* readSharedStates(
   broker: Broker,
   cluster: string,

@@ -25,7 +25,7 @@ import { currentView } from './provenRead.ts';
 
 export class StorageLostError extends IsochronError {
   readonly source: string;
-  /** What happened, without the remedy. */
+  /** A description of the data loss, without the recovery advice. */
   readonly summary: string;
 
   constructor(source: string, expectedSeq: number, foundSeq: number | undefined) {
@@ -61,8 +61,8 @@ const saveTimeoutMs = 5_000;
 /** How long `close` waits for the last save, so that an unreachable server cannot delay a shutdown. */
 const closeTimeoutMs = 500;
 /**
- * In a cluster of nats-server 2.9, a replica can stop storing messages after a failover and still be elected, while the
- * other replicas have the data. A loss is reported there only after this many changes of the leader.
+ * In a nats-server 2.9 cluster, a replica that lacks messages can become the leader. Data loss is therefore reported
+ * only after trying this many leader changes.
  */
 const leaderChangesMax = 8;
 
@@ -77,7 +77,7 @@ export const streamExists = ({ broker, clock }: WatermarksOptions, name: string)
     () => undefined,
   );
 
-/** The marks of one definition. A source is the name of a stream, optionally followed by a space and one subject. */
+/** The high-water marks of one definition. Each tracks a source, written as `<stream>` or `<stream> <subject>`. */
 export class Watermarks {
   readonly #options: WatermarksOptions;
   readonly #bucket: Bucket;
@@ -108,15 +108,15 @@ export class Watermarks {
   }
 
   /**
-   * Returns the watermark's generation. It increases when an operator accepts a loss, after which sequence numbers may
-   * repeat.
+   * Returns the watermark's generation. It increases when an operator chooses to continue without lost data, after
+   * which sequence numbers may repeat.
    */
   generationOf(source: string): number {
     const [generation] = this.#marks.get(source) ?? noWatermark;
     return generation;
   }
 
-  /** Returns the loss that the last `verify` of this source found. */
+  /** Returns the data-loss error from the last `verify` of this stream or subject, if any. */
   knownLoss(source: string): StorageLostError | undefined {
     return this.#losses.get(source);
   }
@@ -184,7 +184,7 @@ export class Watermarks {
     throw loss;
   }
 
-  /** Returns the losses among all sources that have a mark. */
+  /** Checks every tracked stream and subject, and returns an error for each one that has lost data. */
   async findLosses(): Promise<readonly StorageLostError[]> {
     await this.refresh();
     const find = (source: string) =>
@@ -195,7 +195,9 @@ export class Watermarks {
     return (await Promise.all(this.sources.map(find))).flat();
   }
 
-  /** Accepts any loss in these sources, by starting a new generation of their watermarks at 0. */
+  /**
+   * Resets these watermarks to 0 in a new generation, so that their streams can be used again despite any lost data.
+   */
   async reset(sources: readonly string[]): Promise<void> {
     await this.refresh();
     // The generation is at least the current time, so that it also exceeds generations that were lost with the bucket.
@@ -204,7 +206,7 @@ export class Watermarks {
     await this.#save();
   }
 
-  /** Saves the newest marks, and stops. */
+  /** Saves any unsaved watermarks, and stops the periodic saves. */
   async close(): Promise<void> {
     const saving = this.#timeout.isPending ? this.#saveInBackground() : this.#lastSave;
     this.stop();
@@ -301,7 +303,7 @@ export class Watermarks {
   }
 }
 
-/** Returns the marks of every definition that has any, by its name. */
+/** Loads the stored watermarks of all definitions, keyed by definition name. */
 export const loadAllWatermarks = async (
   broker: Broker,
   cluster: string,

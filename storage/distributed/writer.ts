@@ -29,7 +29,7 @@ export interface FencedWriterOptions {
   readonly reporter: FailureReporter;
   /** Lets a second process receive a write's acknowledgement. Without it, a write's `CommitWaiter` is ignored. */
   readonly sharedAcks?: { readonly acks: AckReceiver; readonly processId: string };
-  /** Whether this process may still write. A write that is acknowledged after that counts as failed. */
+  /** Whether this process may still write. Once it returns false, even an acknowledged write counts as failed. */
   readonly mayWrite: () => boolean;
 }
 

@@ -17,7 +17,7 @@ export class DueEntries {
   readonly #prefix: string;
   #scannedUntilMs: number | undefined;
   /**
-   * The scanned or loaded actors that may have a stored due time. Commits of other actors need not clear that entry.
+   * The actors that may have a due-time entry in the store. For all other actors, a commit can skip clearing the entry.
    */
   #tokensWithDueTime: Set<string> | undefined;
 

@@ -14,7 +14,7 @@ import type { GroupCommit } from './groupCommit.ts';
 import { deleteAll, readKeyBatches } from './storeAccess.ts';
 
 export const historyPrefix = 'past.';
-/** This entry holds the time before which the last complete sweep deleted all segments. */
+/** The key prefix of the last expiry sweep's cutoff time. All segments older than that time have been deleted. */
 const cutoffPrefix = 'past-swept.';
 const radix = 36;
 const timeDigits = 8;

@@ -1,9 +1,10 @@
 /**
- * The store entry `holder.keyed.<actor>`, which tells the next process two things. A remaining process id means that
- * the owner crashed. `keepMs` is the retention period that has been applied to all finished actors, which saves a scan.
+ * The store entry `holder.keyed.<actor>`, which the next process reads at its start. If it still contains a process id,
+ * that process crashed. Its `keepMs` is the retention period that has been applied to all finished actors, which saves
+ * a scan.
  *
- * A restore and releases 0.4 and 0.5 overwrite this entry. Storing `keepMs` here therefore discards it whenever they
- * may have added actors with a longer retention.
+ * A restore, or release 0.4 or 0.5, may add actors with a longer retention. Each of them also overwrites this entry,
+ * which invalidates `keepMs`.
  */
 import type { AppliedRetention } from '../actorStorage.ts';
 import type { FailureReporter } from '../retry.ts';

@@ -178,7 +178,7 @@ export class JetStreamLog implements ChangeLog {
     for await (const piece of pieces()) numbers.push(await this.#publish('copy', piece));
     const manifest: SnapshotManifest = { at, position, first: numbers[0] ?? 0, pieces: numbers.length, numbers };
     await this.#publish('copied', JSON.stringify(manifest));
-    // Writers of releases up to 0.2 make their appends conditional on the last entry, so that entry stays.
+    // Keep the last entry, because releases up to 0.2 use it for the compare-and-set of their next append.
     const { first_seq } = await this.#ensureStreamState();
     const replacedSeqs = consecutiveNumbers(first_seq, Math.floor(at) - first_seq);
     await deleteMessages(this.#manager, this.#name, [

@@ -29,7 +29,10 @@ export interface JetStreamSettings extends Pick<StreamOptions, 'domain' | 'maxBy
   readonly onUnderReplicated?: ((replicas: number, reason: string) => void) | undefined;
   /** Reports a guarantee that the server's version cannot give. */
   readonly onServerRisk?: ((risk: ServerRisk & { readonly version: string }) => void) | undefined;
-  /** Reports that the connection leaves a server that cannot reach a quorum, and that it can commit again. */
+  /**
+   * Called with false when the connection leaves a server without a quorum, and with true once writes can succeed
+   * again.
+   */
   readonly onQuorumChange?: ((hasQuorum: boolean, server: string) => void) | undefined;
   /** @internal The connection options, with which another thread can connect. */
   readonly credentials?: object;

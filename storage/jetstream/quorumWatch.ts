@@ -45,7 +45,7 @@ const suspectAfterTicks = 5;
  */
 const rejectReadsAfterTicks = 7;
 const switchServerAfterTicks = 8;
-/** The time that the next server gets to show a quorum. */
+/** After a switch, the new server has this many ticks to show that it can reach a quorum. */
 const newServerGraceTicks = 4;
 /**
  * The number of streams to probe when a lost quorum is suspected. One failed server is unlikely to have led them all.
@@ -57,7 +57,7 @@ const addressRetentionTicks = 120;
 export class QuorumWatch {
   readonly #options: QuorumWatchOptions;
   readonly #tickMs: number;
-  /** The streams to probe, with the one that last had a quorum at the end. */
+  /** The streams to probe. The last stream in the set is the one that most recently had a quorum. */
   #streams = new Set<string>();
   /** The tick at which each server was last advertised. */
   readonly #lastSeenTickByAddress = new Map<string, number>();

@@ -151,8 +151,8 @@ export class JetStreamStream implements Stream {
     try {
       return await this.#query(read, { isDirect: true });
     } catch (error) {
-      // Check whether the stream has direct gets disabled, as releases up to 0.5 leave it. No server responds in that
-      // case.
+      // No reply may mean that direct gets are disabled, as on streams created by releases up to 0.5, so check the
+      // configuration.
       if (!isBrokerFailure(error, 'unavailable', 'timeout')) throw error;
       const { config } = await this.#query(() => manager.streams.info(this.#name));
       if (config.allow_direct) throw error;

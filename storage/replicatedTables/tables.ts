@@ -28,8 +28,8 @@ import {
 } from './logPosition.ts';
 
 /**
- * A location in the log. `at` is the stream sequence number, which may be reset. `position` identifies the contents
- * (logPosition.ts).
+ * A location in the log. `at` is the stream sequence number, which restarts if the stream is recreated. `position` is
+ * the formatted `LogPosition`, which does not depend on the stream.
  */
 export interface LogLocation {
   readonly at: number;
@@ -43,6 +43,7 @@ export interface LogSnapshot extends LogLocation {
   readonly pieces: () => AsyncIterable<Uint8Array>;
 }
 export interface LogState {
+  /** The newest snapshot in the log, if any. */
   readonly copy?: LogSnapshot;
   /** The newest entry, or the snapshot if no entry follows it. Undefined if the log is empty. */
   readonly newest?: LogLocation;
@@ -203,7 +204,7 @@ export class ReplicatedTables implements Tables {
    * @throws if the log no longer has the missing entries
    */
   async catchUp(target?: LogPosition): Promise<boolean> {
-    // A catch-up in progress may have started before that entry was written, so another one must follow.
+    // A running catch-up may have started before the target entry was written, so wait for it and then start another.
     if (target !== undefined) await this.#currentCatchUp?.catch(() => false);
     this.#currentCatchUp ??= this.#catchUp(target).finally(() => {
       this.#currentCatchUp = undefined;

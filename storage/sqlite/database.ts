@@ -118,7 +118,8 @@ export const openSqlite = (file: string, schema: SchemaHooks): Database.Database
   try {
     if (file !== ':memory:') {
       createIfMissing(file);
-      // The marker is removed only after the file has been written, so it must be checked before the size.
+      // Check the creation marker before the file size, because another process removes the marker only after writing
+      // the file.
       if (existsSync(creationMarkerPath(file))) finishCreating(file, schema);
       else checkSize(file);
     }

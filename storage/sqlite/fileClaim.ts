@@ -35,7 +35,9 @@ const readFileIdentity = (path: string): string | undefined => {
   return stats && `${stats.dev} ${stats.ino}`;
 };
 
-/** Whether a live process is known to own the file. Neither a reused process id nor a copied owner file matches. */
+/**
+ * Whether a live process is known to own the file. A reused process id or a copied owner file causes no false positive.
+ */
 export const hasLiveOwner = (file: string): boolean => {
   try {
     const path = ownerPathOf(realpathSync(file));
@@ -150,7 +152,7 @@ export const releaseFile = (db: Database.Database): boolean => {
   }
 };
 
-/** Returns why this connection's writes would not survive a restart, if that is so. */
+/** Returns an error if the connection's files were deleted or replaced, in which case its writes would be lost. */
 export const findFileLoss = (db: Database.Database): StoreError | undefined => claims.get(db)?.findLoss();
 
 /**
@@ -163,6 +165,6 @@ export const checkFileClaim = (db: Database.Database): void => {
   if (loss !== undefined) throw loss;
 };
 
-/** Checks all SQLite files that this process has open. */
+/** Returns an error if any SQLite file that this process has open was deleted or replaced. */
 export const findAnyFileLoss = (): StoreError | undefined =>
   Array.from(claims.values(), (claim) => claim.findLoss()).find((loss) => loss !== undefined);

@@ -10,7 +10,10 @@ import type { StoreError } from '../errors.ts';
 import { queryValues, type SchemaHooks, throwUnusableFile, toStoreError } from './database.ts';
 import { createDueIndexSql } from './dueIndex.ts';
 
-/** The schema version is raised when the first record page is stored, which locks out releases up to 0.5. */
+/**
+ * The schema version becomes 2 when part of a record is first stored separately (as a page), which locks out releases
+ * up to 0.5.
+ */
 export const schemaVersions = { first: '1', withPages: '2' } as const;
 
 /** The page cache size. With SQLite's default of 2 MB, a large transaction would write some pages twice. */

@@ -101,8 +101,8 @@ export class RecordReader implements RecordSource {
   }
 
   /**
-   * Reads a record. The check for lost data takes two more reads, so it runs only if the stream is missing or has gone
-   * back.
+   * Reads a record. The check for lost data takes two more reads, so it runs only if the stream is missing or seems to
+   * have been rolled back.
    */
   async #read(token: string, seenSeq = 0, needsProof = true): Promise<StoredMessage | undefined> {
     const name = shardStream(this.#address, shardOf(token, this.#address));

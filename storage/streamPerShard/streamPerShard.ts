@@ -218,8 +218,8 @@ class StreamShard implements ShardStore {
   async #erase(): Promise<void> {
     const erasureCount = this.#erasureCount;
     const copiedTombstoneCount = await this.#compact();
-    // Compact again if tombstones were copied, because their subjects have put the erased actors' keys into the new
-    // files.
+    // Compact again if tombstones were copied to the new files, because their subjects contain the keys of erased
+    // actors.
     if (copiedTombstoneCount > 0 && (await this.stream.last(this.#erasureSubject)) !== undefined) await this.#compact();
     const marker = await this.stream.last(this.#erasureSubject);
     // Keep the marker if another erasure was requested during this run, because that record may be in one of the new

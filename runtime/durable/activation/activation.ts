@@ -48,7 +48,10 @@ export interface Runner {
   readonly dueMs: number | undefined;
   /** Starts the machine if necessary, so that a failure of the start is not blamed on the first event. */
   prepare(batch: Batch): Awaitable<void>;
-  /** @throws if the machine did not begin the event, which its sender must then retry */
+  /**
+   * Dispatches one event to the machine.
+   * @throws if the machine did not start handling the event, in which case the sender must retry it
+   */
   dispatch(event: AnyEventObject, eventId: string, wantsResult?: boolean): Awaitable<DispatchResult>;
   pause?(): void;
   resume?(): void;
@@ -56,18 +59,19 @@ export interface Runner {
   kill(): void;
 }
 
-/** What all activations of one definition share. */
+/** The services that all activations of one actor definition share. */
 export interface ActivationHost {
   readonly world: Pick<World, 'log' | 'metrics' | 'random' | 'tracing'>;
   readonly name: string;
   readonly definition: AnyDefinition;
   readonly router: ActorRouter;
   readonly deadLetters: DeadLetterStore;
+  /** Runs suspected poison messages in isolation. */
   readonly probation: Probation;
   readonly senderSweep: SenderSweep;
   /** Keeps many busy actors from blocking the event loop. A singleton is only one actor, and needs none. */
   readonly timeSlices?: TimeSlices;
-  /** Reports an event that was not handled to the supervisor. */
+  /** Tells the supervisor that an event was not handled. */
   readonly reportUndelivered: (event: AnyEventObject, reason: DeadLetterReason) => void;
 }
 
@@ -103,7 +107,10 @@ export class Activation<R extends Runner> {
   #phase: 'idle' | 'busy' | 'ended' = 'idle';
   /** Set while the activation is paused because its ownership is in doubt. Resolves when it resumes or ends. */
   #resumption: Deferred<void> | undefined;
-  /** Whether a batch has been handled without killing this process. After a crash, events are suspects until then. */
+  /**
+   * Whether this activation has completed a batch. After a crash, every event counts as a possible poison message until
+   * this is true.
+   */
   #hasSurvivedBatch = false;
   /** Releases the process-wide lock under which suspected poison messages run one at a time (see `Probation`). */
   #releaseProbationLock: (() => void) | undefined;
@@ -127,7 +134,8 @@ export class Activation<R extends Runner> {
     const { clock, fence } = ownership;
     const { random, tracing } = host.world;
     const maySend = (): boolean => !this.hasEnded && ownership.isHeld;
-    // An effect may be in the middle of several writes, so the commit waits for the current work to finish.
+    // Defer the commit until the running code has returned, because an effect may be halfway through a series of
+    // writes.
     const onChange = (): void => {
       // If the loop is already running, it commits this change before it goes idle, so no flush is needed.
       if (this.#phase === 'idle') clock.soon(() => this.flush());
@@ -221,7 +229,8 @@ export class Activation<R extends Runner> {
       }
     } catch (error) {
       for (const { reject } of round) reject(error);
-      // The queued tasks played no part in a record that is too large, so they get an error that makes senders retry.
+      // The queued tasks did not cause the record to be too large, so give them the default error, which makes their
+      // senders retry.
       this.abort(error instanceof RecordTooLargeError ? undefined : error);
       this.#options.onFailure(error);
     }
@@ -391,7 +400,9 @@ export class Activation<R extends Runner> {
     }
   }
 
-  /** Reports that an event is quarantined without another attempt. */
+  /**
+   * Reports a quarantined poison message, which has either blocked a process (`hung`) or crashed several (`deadly`).
+   */
   reportQuarantined(record: ActorRecord, event: AnyEventObject, reason: 'hung' | 'deadly'): DispatchResult {
     const { host, id } = this.#options;
     const fields = { unit: id, event: event.type, reason };
@@ -402,7 +413,10 @@ export class Activation<R extends Runner> {
     return { outcome: reason };
   }
 
-  /** Captures the record between two batches, where its state and its deduplication tables agree. */
+  /**
+   * Takes a snapshot of the record. Call it between batches, when the state and the deduplication tables are
+   * consistent.
+   */
   checkpoint({ record, dueMs }: R): Checkpoint {
     return {
       snapshot: { ...record.snapshot(), senders: new Map(record.senders) },
@@ -410,12 +424,15 @@ export class Activation<R extends Runner> {
     };
   }
 
-  /** Commits the crash marks, without the changes made since the checkpoint. It must be called from a task. */
+  /**
+   * Commits the checkpoint plus the current crash marks, and no other changes. Only a task in this activation's queue
+   * may call it.
+   */
   async commitMarks(record: ActorRecord, { snapshot, dueMs }: Checkpoint): Promise<void> {
     try {
       await this.#whenActive();
-      // If the actor was deleted earlier in this round, the snapshot no longer refers to its request table's pages, so
-      // this write must delete them.
+      // Include pending page deletions. If the actor was just deleted, the pages of its request table would otherwise
+      // be orphaned.
       const pages = record.requests.takePageChanges();
       await this.#options.write({ record: record.withMarks(snapshot), erases: false, pages }, { dueMs });
       await this.#whenActive();
@@ -518,6 +535,9 @@ export interface Checkpoint {
   readonly dueMs: number | undefined;
 }
 
-/** An actor with undelivered outbox events is due at once, so that its next owner sends them. */
+/**
+ * Returns when the actor must next be activated. With undelivered outbox events, that is immediately, so that they get
+ * sent.
+ */
 export const effectiveDueMs = (record: ActorRecord, machineDueMs: number | undefined): number | undefined =>
   record.outbox.isEmpty ? machineDueMs : 0;

@@ -30,10 +30,7 @@ export interface RecordOptions {
   readonly ownership: Ownership;
   readonly onChange: () => void;
   readonly outbox: Omit<OutboxOptions, 'onChange'>;
-  /**
-   * Stores the overflow of a long request table. A singleton has none, because its only requests are resent dead
-   * letters.
-   */
+  /** Separate storage for a request table that outgrows the record. Singletons receive too few requests to need it. */
   readonly pages?: PageStorage;
   readonly entryBytesMax?: number | undefined;
   /** How many outbox senders stay in the deduplication table after they have confirmed that they will not retry. */
@@ -55,6 +52,7 @@ export interface PendingRecord<Form = KeyedRecord> {
 }
 
 export const outboxSuffix = '.outbox';
+/** The key suffix of the table that deduplicates events from other actors' outboxes. */
 export const originsSuffix = '.heard';
 /**
  * The size limit for the stored replies of one batch. It is low, because a request without an id needs its stored reply
@@ -226,7 +224,8 @@ export class ActorRecord {
     this.history?.deleteSegments();
     this.requests.clear();
     const successor = new ActorRecord({ ...this.#options, key: this.key }, undefined, this);
-    // On a broker, even an absent record gets a tombstone, because `forcedDeletion.ts` may have removed it without one.
+    // On a broker, an erasure always writes a tombstone. The record may look absent only because `forcedDeletion.ts`
+    // removed it without writing a tombstone.
     successor.#isStored = this.#isStored || (erases && this.#options.ownership.fence !== undefined);
     successor.#isChanged = true;
     const hasDataToErase = this.#isStored || !this.outbox.isEmpty;
@@ -288,7 +287,9 @@ export class ActorRecord {
     return { key, entries, senders, done: this.#finalState, version };
   }
 
-  /** Returns an earlier snapshot with the current marks, to be committed in the middle of a batch. */
+  /**
+   * Adds the current crash marks to an earlier snapshot, so that they can be committed without a half-handled batch.
+   */
   withMarks(snapshot: RecordSnapshot): RecordSnapshot {
     this.#isStored = true;
     const marks = [...this.store.encodeEntries()].filter(([key]) => key.endsWith(crashMarksSuffix));

@@ -1,9 +1,11 @@
 /**
  * The `world.store` of a durable actor. It buffers the actor's entries, which are committed together as its record.
  *
- * The machine's state is validated and copied after every event, so that an unstorable state is blamed on its event and
- * a later event cannot change it in place. The first state of a commit is usually its only one, so it is serialised at once,
- * which replaces the copy. Of any further states, only the last is serialised.
+ * The machine's state is validated and captured after every event. An unstorable state is therefore blamed on the right
+ * event, and later events cannot mutate the captured state.
+ *
+ * Most commits cover one event, so the first state after a commit is serialised immediately. Further states are only
+ * copied, and the commit serialises the last copy.
  */
 import {
   checkKey,

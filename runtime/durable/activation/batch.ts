@@ -13,7 +13,8 @@ export interface Batch {
   readonly first?: number | undefined;
   readonly events: readonly AnyEventObject[];
   /**
-   * Whether this is a retry after a timeout. The first attempt may have killed its process, so the events are suspects.
+   * Whether this is a retry after a timeout. The first attempt may have crashed the receiver, so the events are treated
+   * as possible poison messages.
    */
   readonly isRepeated?: boolean | undefined;
   /** Whether the sender splits the batch if the resulting record is too large, so that only the culprit fails. */

@@ -46,7 +46,9 @@ const defaultLimit = 100;
 const pageBytesMax = 900_000;
 const errorLengthMax = 2_000;
 const summaryBytesMax = 16_384;
-/** Storing a dead letter delays its actor, so it is abandoned after this time. A stalled server usually recovers sooner. */
+/**
+ * The timeout for storing a dead letter, during which the actor is blocked. A stalled server usually recovers sooner.
+ */
 const storeTimeoutMs = 8_000;
 
 const deadLetterSchema = z.object({
@@ -58,7 +60,7 @@ const deadLetterSchema = z.object({
   isInternal: z.boolean().optional(),
 });
 
-/** A full store is not retried, because it stays full for longer than an actor should wait. */
+/** Whether to retry a failed write. A full store would stay full for longer than an actor should wait. */
 const isTransient = (error: unknown): boolean => isBrokerFailure(error, 'timeout', 'unavailable', 'missing');
 
 export class DeadLetterStore implements StoredDeadLetters {

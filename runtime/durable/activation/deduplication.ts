@@ -2,11 +2,11 @@
  * Deduplicates events from other actors' outboxes (the idempotent receiver pattern). A sender retries an event until it
  * has committed the acknowledgement, even across restarts, so this table is stored with the receiver's state.
  *
- * An event is identified by its sender's activation and a sequence number. The receiver drops that entry once the
- * sender has committed the acknowledgement, because a table of all senders would outgrow a busy receiver's record in
- * minutes. No other entry is ever evicted; `senderSweep.ts` finds the settlements that were not reported.
+ * An event is identified by its *origin*: the id of the sending activation and a sequence number. An origin is
+ * *settled* once the sender has committed the acknowledgement, and so will never retry the event.
  *
- * That identifier is the event's *origin*. An origin is *settled* once its sender will never retry it.
+ * The receiver evicts only settled origins. Without eviction, the table would outgrow a busy receiver's record in
+ * minutes. Senders normally report settled origins, and `senderSweep.ts` finds the unreported ones.
  */
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { StoreValue } from '../../../storage/store.ts';
@@ -108,6 +108,7 @@ export class DeduplicationTable {
 
 /** The stored form of the table. It is a type alias, because an interface is not assignable to `StoreValue`. */
 type SerializedTable = {
+  /** The sequence number of the last handled event, by sender id. */
   readonly last: Readonly<Record<string, number>>;
   readonly fences: Fences;
   readonly settled?: readonly string[];

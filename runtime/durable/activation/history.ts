@@ -63,14 +63,15 @@ interface Step extends Omit<HistoryStep, 'snapshot' | 'type' | 'taken'> {
   readonly state?: { readonly value: unknown; readonly tags: readonly string[]; readonly status: string };
   /** The context fields that changed, or all fields if `isWhole` is set. */
   readonly fields?: Fields;
+  /** Whether `fields` holds the full context instead of a delta. */
   readonly isWhole?: boolean;
   /** The names of the context fields that were removed. */
   readonly gone?: readonly string[];
   /** Whether `fields` was truncated to the size limit. */
   readonly isCut?: boolean;
   /**
-   * `event` and `fields` are lossy JSON copies. These two hold, in CBOR, the values that JSON has changed, such as
-   * dates.
+   * `exactEvent` and `exactFields` hold CBOR copies of the values, such as dates, that the JSON in `event` and `fields`
+   * cannot represent.
    */
   readonly exactEvent?: Uint8Array | undefined;
   readonly exactFields?: Uint8Array | undefined;
@@ -247,8 +248,8 @@ export class ActorHistory {
 }
 
 /**
- * Copies an event or a context as `plain` data for display. `exact` adds the fields that this copy has altered, unless
- * they are unstorable or too large.
+ * Copies an event or a context. `plain` is a lossy copy for display. `exact` holds lossless copies of the fields that
+ * differ in `plain`, except those that are unstorable or too large.
  */
 const copyFields = (fields: Fields, limit: number): { plain: Fields; exact?: Uint8Array; isCut: boolean } => {
   const { value, isCut } = toBoundedPlainData(fields, limit);

@@ -51,7 +51,7 @@ export class Outbox {
   #entries: OutboxEntry[];
   /** The entries of the current dispatch, which may still fail. */
   #dispatchEntries: OutboxEntry[] = [];
-  /** The entries whose new phase is being committed. */
+  /** The entries that the commit in progress adds to the stored outbox or removes from it. */
   #committingEntries: readonly OutboxEntry[] = [];
   /** The receivers to which a delivery is in progress. */
   #busyReceivers: Set<string> | undefined;
@@ -101,7 +101,8 @@ export class Outbox {
     const send = (id: string, event: AnyEventObject) => {
       // Only a durable receiver has an address that stays valid in other processes.
       const to = router.lastingPlace?.(id);
-      // A task bypasses the outbox, unless its event would overtake one that an action has sent.
+      // An event from an invoked task bypasses the outbox, unless it would overtake an event queued for the same
+      // receiver.
       const usesOutbox = to !== undefined && (isInAction() || this.#hasPendingFor(to));
       return (
         (usesOutbox && this.#add(to, event, { isOutsideDispatch: effect() === undefined })) || router.send(id, event)
@@ -113,13 +114,15 @@ export class Outbox {
         const { id } = options;
         const to = id && isInAction() && router.lastingPlace?.(`${jobPool.id}/${idPartOf(job.name, id)}`);
         if (to) await this.#add(to, submitEvent(input, this.#options.clock.now()), { isOutsideDispatch: false });
-        // If the actor has moved to another process, its code here must not continue with the result.
+        // Once the activation has ended, return a promise that never settles, because another process may be running
+        // the actor.
         return this.#isClosed ? new Promise(() => {}) : jobPool.run(input, options);
       };
       return { ...jobPool, run };
     };
     const request: ActorRouter['request'] = async (id, event, options) => {
-      // A request bypasses the outbox, so it waits for the events that it would overtake.
+      // A request bypasses the outbox. To preserve the order, it first waits for earlier outbox events to the same
+      // receiver.
       const to = router.lastingPlace?.(id);
       await Promise.all(
         [...this.#entries, ...this.#dispatchEntries].filter((entry) => entry.to === to).map((entry) => entry.outcome),

@@ -12,9 +12,11 @@ import { decodeValue, isRefinement } from '../state/values.ts';
 import { parseScopeTag } from './requestScopes.ts';
 import { fingerprintBytes, hashBytes } from './requests/requestRow.ts';
 
-/** The stored form of a batch's outcomes. `why` holds the reasons by event index, and releases up to 0.3 omit it. */
+/** The stored form of a batch's outcomes. */
 export interface EncodedOutcomes {
+  /** Whether each event was handled. */
   readonly answer: readonly boolean[];
+  /** The dead-letter reasons, by event index. Releases up to 0.3 omit them. */
   readonly why?: Readonly<Record<string, string>> | undefined;
 }
 
@@ -35,15 +37,18 @@ export const decodeOutcomes = ({ answer, why: reasons }: EncodedOutcomes): reado
 const senderPrefixes = { request: '#', letter: '!' } as const;
 
 /**
- * Returns the sender id of a request or a resent dead letter. Each is a sender of its own, so that releases up to 0.3
- * deduplicate it too.
+ * Derives a unique sender id from the id of a request or a resent dead letter. Releases up to 0.3 deduplicate only by
+ * sender, and can therefore recognise the retries too.
  */
 export const syntheticSenderId = (kind: keyof typeof senderPrefixes, id: string): string =>
   senderPrefixes[kind] + sha256Hex(`${kind}/${id}`).slice(0, 2 * hashBytes);
 
 export const isResentDeadLetter = (sender: string): boolean => sender[0] === senderPrefixes.letter;
 
-/** Marks the sender id of a resent timer or task event. It is not hexadecimal, so releases up to 0.5 ignore it. */
+/**
+ * Appended to the sender id when the dead letter of a timer or task is resent. Releases up to 0.5 parse only hex
+ * digits, and ignore this suffix.
+ */
 const internalEventSuffix = '!!';
 
 /**
@@ -53,14 +58,14 @@ const internalEventSuffix = '!!';
 export const resendingSenderId = ({ number, atMs, isInternal }: StoredDeadLetter): string =>
   syntheticSenderId('letter', `${number}/${atMs}`) + (isInternal === true ? internalEventSuffix : '');
 
-/** @param eventId an id that begins with the sender id */
+/** Whether an event is the resent dead letter of a timer or task. `eventId` must begin with the sender id. */
 export const isResentInternalEvent = (eventId: string): boolean =>
   isResentDeadLetter(eventId) && eventId.includes(internalEventSuffix);
 
 export const isRequest = (sender: string): boolean =>
   sender[0] === senderPrefixes.request || isResentDeadLetter(sender);
 
-/** The size limit of one reply, and of all replies in the table. */
+/** The size limit of one reply, and also of all replies that an actor stores for deduplication. */
 export const repliesBytesMax = 32_000;
 /**
  * A sentinel for a reply that is no longer stored. It cannot be mistaken for a real reply, because CBOR is never empty.
@@ -70,7 +75,10 @@ export const expiredReply = new Uint8Array();
 /** Returns a checksum of an encoded event that does not depend on the order of its fields. It is never 0. */
 export const fingerprintOf = (event: unknown): number => hashValue(event) >>> (32 - 8 * fingerprintBytes) || 1;
 
-/** One round of a multiplicative hash. It detects mistakes, and need not resist an attacker, who could also pick a new id. */
+/**
+ * One round of a non-cryptographic hash. That suffices, because fingerprints only detect accidental reuse of a request
+ * id.
+ */
 const mixHash = (hash: number, word: number): number => {
   const product = Math.imul(hash ^ word, 0x9e3779b1);
   return Math.imul(product ^ (product >>> 15), 0x85ebca6b) + 1;

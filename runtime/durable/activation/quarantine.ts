@@ -1,10 +1,13 @@
 /**
- * Poison-message handling. An event that crashes its process is delivered again by the next one, and would crash that
- * one too. Marking every event before its dispatch would double the writes, so only suspects are marked: retried events,
- * and each actor's first event after a crash. An event is quarantined as a dead letter once two processes have died with
- * its mark in place. Together with the first, unmarked attempt, a poison message costs three processes.
+ * Poison-message handling. An event that crashes its process is redelivered to the next process, and would crash that
+ * process too.
  *
- * A *crash mark* is a note in the actor's record that a process has begun an event. It is removed when the event ends.
+ * A *crash mark* is a note in the actor's record that a process has started handling an event. It is removed when the
+ * handler returns. Marking every event would double the writes, so only *suspects* are marked: retried events, and each
+ * actor's first event after a crash.
+ *
+ * An event is quarantined as a dead letter once two processes have died with its mark in place. Including the first,
+ * unmarked attempt, a poison message therefore causes three crashes.
  */
 import type { AnyEventObject } from 'xstate';
 import { encodeCbor } from '../../../bus/codec.ts';
@@ -18,8 +21,10 @@ import { delay } from '../../../timing/waiting.ts';
 
 /** The number of processes that a poison message may kill. */
 export const crashesMax = 3;
+/** The first crash is not recorded, because an event's first attempt has no crash mark. */
 export const markedCrashesMax = crashesMax - 1;
 
+/** The key suffix of the record entry that holds the crash marks. */
 export const crashMarksSuffix = '.tried';
 /** Crash marks expire after this time. A real poison message is retried much sooner. */
 const markLifetimeMs = 3_600_000;
@@ -34,13 +39,15 @@ type CrashMark = {
   /** The processes that began the event and did not finish it. */
   readonly by: readonly string[];
   readonly atMs: number;
-  /** Whether no other suspect was running during the last attempt. */
+  /** Whether the last attempt ran in isolation from all other suspected poison messages. */
   readonly isAlone?: boolean;
 };
 
 const digestOf = (event: AnyEventObject): string => toHex(sha256(encodeCbor(event))).slice(0, digestLength);
 
-/** The marks of one actor. They are an entry of its record, which releases up to 0.3 preserve. */
+/**
+ * The crash marks of one actor. They are stored in an entry of its record, which releases up to 0.3 leave unchanged.
+ */
 export class CrashMarks {
   readonly #store: Store;
   readonly #key: string;
@@ -52,7 +59,7 @@ export class CrashMarks {
     this.#ownership = ownership;
   }
 
-  /** Returns how many processes have died with a mark on this event, and whether it was last tried alone. */
+  /** Returns how many processes crashed while handling this event, and whether its last attempt ran in isolation. */
   crashHistoryOf(event: AnyEventObject): { readonly crashes: number; readonly wasAlone: boolean } {
     const digest = digestOf(event);
     const { by: processIds = [], isAlone = false } = this.#marks.find((mark) => mark.event === digest) ?? {};
@@ -81,7 +88,7 @@ export class CrashMarks {
     this.#saveMarks(this.#marks.filter((mark) => mark.event !== digest));
   }
 
-  /** Removes this process from all marks, because it is stopping gracefully. */
+  /** Removes this process's id from all crash marks, so that its graceful stop is not counted as a crash. */
   withdrawThisProcess(): void {
     const { processId } = this.#ownership;
     const marks = this.#marks;
@@ -101,7 +108,8 @@ export class CrashMarks {
 
 const waveCount = 4;
 /**
- * How long to collect suspects before the first wave. After a start, they appear gradually as their records are read.
+ * How long to collect suspected poison tasks before running the first group. They are found gradually as records are
+ * loaded.
  */
 const suspectCollectionMs = 250;
 
@@ -129,9 +137,9 @@ export class Probation {
   }
 
   /**
-   * Queues the trial run of a suspect task. A task takes seconds to prove harmless, so the trials run in four groups,
-   * called waves, instead of one by one (group testing). This bounds the recovery time for any number of suspects, and
-   * each further crash clears three quarters of them.
+   * Queues the trial run of a task that may have crashed the previous process. A trial takes seconds, so the trials run
+   * in four groups instead of one by one (group testing). This bounds the recovery time, and each further crash rules
+   * out three quarters of the tasks.
    */
   scheduleTrial(trial: (isAlone: boolean) => Promise<void>): void {
     this.#waitingTrials.push(trial);
@@ -153,7 +161,10 @@ export class Probation {
 
 const probations = new WeakMap<Clock, Probation>();
 
-/** A crash ends the whole process, so all definitions on the process's clock share one probation. */
+/**
+ * Returns the process-wide instance, keyed by the process's clock. All definitions share it, because a crash affects
+ * them all.
+ */
 export const getProbation = (clock: Clock): Probation => {
   const probation = probations.get(clock) ?? new Probation(clock);
   probations.set(clock, probation);

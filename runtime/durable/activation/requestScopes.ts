@@ -50,7 +50,7 @@ export const scopedSender = (sender: string, scope: string | undefined, actor: s
 export const withoutUnknownScope = (sender: string): string =>
   sender.endsWith(scopeMarkers.unknown) ? sender.slice(0, -1) : sender;
 
-/** @param suffix what follows the hash of the id in a sender id */
+/** Extracts the caller's scope tag from `suffix`, which is the part of a sender id after the request id's hash. */
 export const parseScopeTag = (suffix: string): string => {
   if (suffix === scopeMarkers.unknown) return unknownTag;
   return remoteSuffixPattern.test(suffix) ? suffix.slice(1) : localTag;

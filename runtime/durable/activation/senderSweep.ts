@@ -15,8 +15,8 @@ import type { DeduplicationTable } from './deduplication.ts';
 export const sweepThresholdSenders = 2_000;
 const retryMs = 60_000;
 /**
- * A sweep's result is held until its receiver's next event, for at most this many receivers. An evicted sweep is
- * repeated.
+ * The maximum number of sweep results that are cached until their actor's next event. If a result is evicted, its sweep
+ * runs again.
  */
 const retainedSweepsMax = 100;
 

@@ -17,6 +17,7 @@ import { finishedKey } from '../state/finished.ts';
 import { decodeState } from '../state/values.ts';
 
 export interface IncompatibleActors {
+  /** The reason why these actors do not match the definition. */
   readonly why: string;
   readonly count: number;
   /** A sample of the affected keys. */
@@ -47,7 +48,7 @@ type KeysByReason = Map<string, string[]>;
 
 interface ServiceCheckResult {
   total: number;
-  /** The number of actors whose states the machine does not have at all. */
+  /** The number of actors whose stored state this machine cannot read at all. */
   unreadable: number;
   readonly stuck: KeysByReason;
   readonly warnings: KeysByReason;

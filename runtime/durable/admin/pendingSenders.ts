@@ -39,7 +39,7 @@ const listSenders = ({ kind, data }: StoredItem): readonly string[] => {
   try {
     return mayHaveOutbox(data) ? listOutboxSenders(decodeRecord(data).entries) : [];
   } catch {
-    // A damaged record sends nothing, and its own actor reports the damage.
+    // Skip a damaged record: its outbox cannot be delivered, and its actor reports the damage when it is activated.
     return [];
   }
 };

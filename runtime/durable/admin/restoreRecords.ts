@@ -54,7 +54,8 @@ const batchSize = 500;
 const inboxCapacity = 1_000_000_000;
 const pollMs = 50;
 /**
- * How long to wait for a partition or a lease. This takes only seconds, unless an application has started and holds it.
+ * How long to wait for ownership of a partition or a lease. Acquiring it takes seconds, unless a running application
+ * holds it.
  */
 const claimTimeoutMs = 60_000;
 /** A provisional history retention of one year. The first process that runs the actors sets its own `historyMs`. */

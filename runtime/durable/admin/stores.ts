@@ -1,6 +1,6 @@
 /**
  * Reads everything that durable actors have stored in a database, on a NATS server or in a backup. Reading changes
- * nothing, and processes may keep running. With `cut`, the states on a server are from one moment.
+ * nothing, and processes may keep running. The option `cut` requests a point-in-time snapshot from a server.
  */
 import { existsSync } from 'node:fs';
 import { standaloneClusterName } from '../../../bus/findProcesses.ts';
@@ -32,7 +32,7 @@ export const isServerUrl = (location: string): boolean => /^(?:nats|tls|wss?):\/
 /** The credentials, TLS settings and JetStream options for a server URL. */
 export type ServerOptions = Omit<JetStreamOptions, 'servers' | 'node'> & StreamOptions;
 
-/** Connects in order to write. New streams get the same replica count as those of an application. */
+/** Connects to a NATS server for writing. New streams get the replica count that an application would give them. */
 export const openServer = async (
   servers: string,
   login: ServerOptions | undefined,

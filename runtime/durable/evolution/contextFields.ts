@@ -2,8 +2,8 @@
  * Finds the context fields that a machine has gained since a state was stored. Each state is stored with a *signature*,
  * which is a checksum of the field names in the machine's initial context.
  *
- * An actor's input is not stored, so a context function is evaluated with a *stand-in*: a proxy that accepts any
- * access. Counting the accesses also shows whether the function depends on its arguments.
+ * An actor's input is not stored, so a context function is called with a placeholder proxy that accepts any access.
+ * Counting the accesses also shows whether the function depends on its arguments.
  */
 import type { AnyStateMachine } from 'xstate';
 import { deepCopy } from '../../core/machine/deepCopy.ts';
@@ -21,7 +21,7 @@ interface InitialContext {
   readonly signature: string;
 }
 
-/** Aborts a context function that loops over the stand-in, whose properties are nested without end. */
+/** Limits the reads of the placeholder proxy. Every property of the proxy exists, so a loop over it might never end. */
 const standInReadsMax = 10_000;
 
 const namesSignature = (names: readonly string[]): string => signatureOf(names.toSorted().join());

@@ -39,7 +39,8 @@ export const lostEventResult = (machine: AnyStateMachine, batch: Batch, index: n
   const { type = '' } = batch.events[index] ?? {};
   const id = eventIdOf(batch, index);
   const deadLetterResult = (error: string) => ({ outcome: 'invalid', error }) as const;
-  // A singleton's dead letter is removed as soon as it has been resent to the inbox, so it must be stored again.
+  // If a singleton ignores a resent dead letter, store it again. The original was deleted when the event reached the
+  // inbox.
   if (isResentDeadLetter(id)) return deadLetterResult('the actor ignored this event when it was resent');
   if (!hasEventType(machine, type))
     return deadLetterResult('the machine that received this event does not know its type');

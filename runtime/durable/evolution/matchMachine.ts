@@ -1,12 +1,12 @@
 /**
  * Matches a stored state against the current machine and its child machines, and carries over what is unambiguous.
  *
- * Releases up to 0.5 stored neither origins nor spent work, so a new timer looks like one that has fired. Their states
- * resume whenever those releases would have resumed them, and a mismatch is only reported.
- *
  * Terms: *work* means timers and invoked children. A *declaration* is the `after` or `invoke` that starts work, and an
- * *origin* is the stored fingerprint of that declaration (declarations.ts). Work is *spent* if it has already ended
- * although its state is still active.
+ * *origin* is the stored fingerprint of that declaration (declarations.ts). The stored list `spent` holds work that has
+ * completed although its state is still active.
+ *
+ * Releases up to 0.5 stored neither origins nor `spent`, so a newly declared timer looks like a timer that has fired. A
+ * state from such a release resumes if that release would have resumed it, and any mismatch is only reported.
  */
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { hasEventType, isMachine, stateNodesOf } from '../../core/definition/machineNames.ts';
@@ -139,8 +139,8 @@ class TreeMatcher {
     const spentWithOrigin = spentWork.filter(({ origin }) => origin !== undefined);
     const pairs = pairWork([...timers, ...children.keys(), ...spentWithOrigin], declarations, level.resolver);
     const pairedIds = new Set([...pairs.values()].map((declaration) => declaration?.id));
-    // These ids also count as matched: unpaired children without an origin keep their ids, and a migration can skip a
-    // new declaration by listing its id in `spent`.
+    // Do not report these ids as unstarted. They belong to children that were stored without an origin, or to
+    // declarations that a migration skips by listing them in `spent`.
     const unchangedIds = [...children.keys(), ...spentWork].flatMap((work) =>
       work.origin || pairs.get(work) ? [] : work.id,
     );

@@ -78,7 +78,7 @@ export interface StoredFinalState extends VisibleState {
   readonly fields?: string | undefined;
 }
 
-/** Migrates a final state for reading. The result of a workflow stays readable, so every finding is a warning. */
+/** Migrates a final state for reading. Mismatches are only warnings, because a workflow's result must stay readable. */
 export const matchFinalState = (
   definition: MatchedDefinition,
   { value, context, output, version, fields }: StoredFinalState,

@@ -13,7 +13,10 @@ import { logicSignature } from './signature.ts';
 const activeDeclarations = (snapshot: AnyMachineSnapshot): readonly Declaration[] =>
   declarationsOf(snapshot.machine, activeStatesOf(snapshot));
 
-/** Returns the origin of an `after` timer. Any other delayed event gets an empty origin if its receiver handles it. */
+/**
+ * Returns the fingerprint of the `after` that started a timer. For other delayed events, returns an empty string if the
+ * receiver handles the event.
+ */
 export const findTimerOrigin = (receiver: Snapshot<unknown>, type: string): string | undefined => {
   if (!('machine' in receiver)) return undefined;
   const snapshot = receiver as AnyMachineSnapshot;
@@ -40,8 +43,8 @@ export const findSpentWork = (
   ...lists: readonly (readonly { readonly id: string }[] | undefined)[]
 ): PersistedState['spent'] => {
   const { value, machine } = snapshot;
-  // Release 0.5 kept an actor running in a state that an edit had made final. Listing that state as spent keeps the
-  // next restore from rejecting the actor.
+  // In release 0.5, an actor kept running if a new machine version made its current state final. Record that state as
+  // completed, so that the next restore accepts the actor.
   const isFinal = typeof value === 'string' && machine.states[value]?.type === 'final';
   let spent: PersistedState['spent'] = isFinal ? [{ id: value }] : undefined;
   for (const { id, origin } of activeDeclarations(snapshot)) {

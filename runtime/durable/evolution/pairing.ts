@@ -26,7 +26,7 @@ export interface StoredWork {
 interface Candidate {
   readonly work: StoredWork;
   readonly kind: Declaration['kind'];
-  /** The current path of its state, if that state exists. */
+  /** The current path of the state that started this timer or child, if that state still exists. */
   readonly path: string | undefined;
   readonly name: string;
   readonly handlers?: string;
@@ -69,8 +69,8 @@ const hasNoOrigin: PairingRule = ({ work }) => work.origin === undefined;
 const isPending: PairingRule = ({ work }) => work.isPending;
 const hasExplicitId: PairingRule = (_, { kind, id }) => kind === 'invoke' && !generatedIdPattern.test(id);
 /**
- * Whether a declaration has a real name. A numeric delay does not count, because another transition may use that number
- * by now.
+ * Whether a declaration is an invoke or a named delay. A numeric delay does not identify a timer, because another
+ * transition may now use the same number.
  */
 const isNamed: PairingRule = (_, { kind, source }) => kind === 'invoke' || Number.isNaN(Number(source));
 const isStateMissing: PairingRule = ({ path }) => path === undefined;
@@ -86,7 +86,9 @@ const isCompatible: PairingRule = ({ kind, work: { source, isPending } }, declar
 const isSameLogic: PairingRule = (stored, declared) =>
   stored.work.source === undefined || isInlineSource(declared.source) || sameName(stored, declared);
 
-/** Returns the declaration of each piece of work, or undefined if it has none. Spawned children are left out. */
+/**
+ * Maps each stored timer and invoked child to its `after` or `invoke`, or to undefined. Spawned children are left out.
+ */
 export const pairWork = (
   work: readonly StoredWork[],
   declared: readonly Declaration[],
@@ -104,7 +106,7 @@ export const pairWork = (
       [...unpairedDeclarations].filter((target) => matches(stored, target)).map((target) => ({ stored, target })),
     );
     for (const { stored, target } of edges) {
-      // Skip an ambiguous match, where another edge shares exactly one end with this edge.
+      // Skip an ambiguous pair, in which the stored item or the declaration also has a different match.
       if (edges.some((rival) => (rival.stored === stored) !== (rival.target.id === target.id))) continue;
       pairs.set(stored, target);
       // Several states may declare the same id, but a machine has only one child for it.

@@ -21,7 +21,7 @@ export const signatureOf = (text: string): string => {
 };
 
 const toCanonicalText = (value: unknown, depth = 0): string => {
-  // XState's built-in actions and guards are functions whose fields hold the user's part.
+  // XState's built-in actions and guards are functions that keep the user's arguments in their properties.
   const isBuiltIn = typeof value === 'function' && ('resolve' in value || 'check' in value);
   if (!isBuiltIn && (typeof value !== 'object' || value === null)) return String(value).replace(/\s/g, '');
   if (depth > depthMax || !(isBuiltIn || Array.isArray(value) || isPlainObject(value))) return '';

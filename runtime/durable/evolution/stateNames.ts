@@ -124,7 +124,10 @@ interface StateNode {
   readonly states: Readonly<Record<string, StateNode>>;
 }
 
-/** Accepts only a complete state value: XState also accepts a partial one, and then enters no state for the rest. */
+/**
+ * Whether a state value specifies every active leaf state. XState would accept a partial value, and leave the omitted
+ * regions without an active state.
+ */
 export const isCompleteStateValue = (node: StateNode, value: unknown): boolean => {
   const names = Object.keys(node.states).filter((name) => node.states[name]?.type !== 'history');
   if (typeof value === 'string') {

@@ -9,6 +9,7 @@ import type { ReportFinding } from './findings.ts';
 /** Idempotency keys by task path: the ids that lead from the root machine to the task, joined with slashes. */
 export type TaskKeys = Readonly<Record<string, string>>;
 
+/** The key suffix of the entry that holds the idempotency keys of invoked tasks. */
 export const taskKeysSuffix = '.works';
 
 export const attachKeys = (state: PersistedState, keys: TaskKeys): PersistedState =>
@@ -21,7 +22,10 @@ const collectKeys = (state: PersistedState): TaskKeys =>
     ),
   );
 
-/** Returns the keys of a matched state. A child machine without a snapshot starts over, and its tasks keep their keys. */
+/**
+ * Returns the idempotency keys by their tasks' current paths. It includes the stored keys of tasks inside child
+ * machines that restart from scratch.
+ */
 export const currentKeys = (state: PersistedState, stored: TaskKeys): TaskKeys => {
   const restartedChildren = [...collectChildren(state)].filter(([, { snapshot }]) => snapshot === undefined);
   const nestedKeys = Object.entries(stored).filter(([task]) =>

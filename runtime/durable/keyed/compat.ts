@@ -1,4 +1,4 @@
-/** What keyed actors need only for the data of release 0.4. */
+/** Backward compatibility with keyed actors that were stored by release 0.4. */
 import type { AnyStateMachine } from 'xstate';
 
 interface StateTree {

@@ -10,7 +10,7 @@ export const decodeBatch = (batch: Batch, name: string, token: string): Pick<Bat
   const { sender, wantsResults } = batch;
   const scope = isResentDeadLetter(sender) ? localScope : batch.scope;
   const events = batch.events.map((event) => decodeValue(event) as AnyEventObject);
-  // A batch that wants no results cannot be from a remote caller, in any release, so it needs no attribution.
+  // Remote callers always ask for results, in every release. Any other batch has no caller to attach to its events.
   if (wantsResults !== true && scope === undefined) return { sender, events };
   return {
     sender: isRequest(sender) ? scopedSender(sender, scope, `${name}/${token}`) : sender,

@@ -1,11 +1,13 @@
 /**
- * Lets the running tasks of a partition finish before it moves to another process or this one stops (connection
- * draining). The partition keeps serving its other keys meanwhile.
+ * Lets a partition's running tasks finish before the partition moves or this process stops (connection draining). The
+ * partition keeps serving its other keys meanwhile.
  *
- * Under load, new tasks start as fast as old ones end. Draining therefore alternates between two phases. While it is
- * open, everything is served, until the actors that were busy at first are done. While it is closed, events that could
- * start a task are turned away, and their senders retry them. One slow task thus delays nobody, and a steady stream of
- * tasks delays new ones by about the duration of one task.
+ * Under load, new tasks start as fast as old ones end, so draining alternates between two phases. In the open phase,
+ * all events are served until the initially busy actors have finished. In the closed phase, events that could start a
+ * task are rejected, and their senders retry them.
+ *
+ * One slow task therefore delays no other actor. Under a steady load, new tasks are delayed by about the duration of
+ * one task.
  */
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import type { Clock } from '../../../timing/clock.ts';
@@ -35,7 +37,10 @@ export const taskTimeoutMsOf = (shutdown: Shutdown): number =>
 const pollMs = 20;
 /** The longest time for which events are turned away. Senders retry for twice as long, so their events do not fail. */
 const closedPhaseMsMax = 10_000;
-/** The share of the time limit that is reserved for the last closed phase. */
+/**
+ * The fraction of the drain timeout that is reserved for the final phase, in which events that start tasks are
+ * rejected.
+ */
 const closedPhaseFraction = 0.8;
 
 export class TaskDrainer {

@@ -163,7 +163,8 @@ class Destination {
     const error = await (requests.length === 1 ? this.#sendAlone(requests[0]) : this.#sendBundle(requests));
     this.#inFlight -= requests.length;
     const roundTripMs = clock.elapsed() - sentMs;
-    // Messages that were sent before the window last shrank say nothing about its current size.
+    // Shrink the window only for messages sent since it last shrank, so that one congestion episode halves it only
+    // once.
     if (roundTripMs > slowRoundTripMs && sentMs >= this.#windowShrunkAtMs) {
       this.#congestionWindow = Math.max(windowLimits.min, this.#congestionWindow >> 1);
       this.#windowShrunkAtMs = clock.elapsed();
@@ -233,7 +234,7 @@ class Destination {
   }
 
   /**
-   * Rejects a request, and credits it with the time that it was queued behind successful requests.
+   * Rejects a request. The time that it spent queued behind successful requests is excluded from its retry timeout.
    * @param lastReplyMs when the destination last replied before the request left the queue
    */
   #fail(

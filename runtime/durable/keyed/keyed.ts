@@ -82,8 +82,8 @@ export interface KeyedOptions<M extends AnyStateMachine = AnyStateMachine> exten
 
 const defaultIdleMs = 30_000;
 /**
- * Events for a hung process's other actors time out after 20 seconds. This default leaves them time for a takeover and
- * a retry.
+ * Events time out after 20 seconds. This default kills a hung process early enough for a peer to take over and serve
+ * the waiting events.
  */
 const defaultHungAfterMs = 8_000;
 /** The name is part of the keys in the store, whose length is limited. */

@@ -227,7 +227,7 @@ export class KeyedActor implements DrainableActor {
     const record = new ActorRecord(options, data && (storedRecord ?? { key: this.#key, entries: {}, senders: {} }));
     const scheduleStart = (delayMs: number): void => this.#scheduleStart(delayMs);
     const machine = new KeyedMachine({ host, activation, partition, id: this.#id, token, scheduleStart }, record);
-    // An unreadable state is discarded only with an explicit option, because one reset among thousands of actors would
+    // Discard an unreadable state only with `unreadable: 'restart'`, because resetting one actor among thousands could
     // go unnoticed.
     const { unreadable, version = 0 } = definition.durable ?? {};
     const mayDiscard = unreadable === 'restart';
@@ -377,8 +377,8 @@ export class KeyedActor implements DrainableActor {
 }
 
 /**
- * Returns the results of a sender's last batch. Their views are lost in a failover, but if no other batch has followed,
- * the current state serves as the last event's view.
+ * Returns the results of a sender's last batch. A failover loses the state snapshots (views) in those results. If no
+ * batch has run since, the current state is used as the last event's view.
  */
 const resultsWithLastView = (machine: KeyedMachine, sender: string): readonly EventResult[] => {
   const { record } = machine;

@@ -38,7 +38,7 @@ import { encodeSavedView, encodeView } from './remoteViews.ts';
 import { retentionOf } from './retention.ts';
 import { StoredMachine } from './storedMachine.ts';
 
-/** What all machines of one definition share. */
+/** The services and settings that all running machines of one actor definition share. */
 export interface MachineHost extends ActivationHost {
   readonly world: RuntimeWorld;
   /** How long a final state is retained. */
@@ -314,19 +314,21 @@ export class KeyedMachine implements Runner, ChildHooks {
   started(): void {}
 
   /**
-   * The instance reports a failed task or timer as `crashed`, which gets a dead letter here. Any other reason means
-   * that it has refused the current event.
+   * Handles an event that the machine did not process. The reason `crashed` means that a task or timer failed, and
+   * creates a dead letter. Any other reason is recorded as a refusal of the current event.
    */
   undelivered(event: AnyEventObject, reason: DeadLetterReason, cause?: string): void {
     if (reason === 'crashed') this.#addDeadLetter(event, cause);
     else this.#refusalReason = reason;
   }
 
+  /** Called after a successful dispatch. Adds its history steps and outgoing events to the next commit. */
   dispatched(): void {
     this.record.history?.recordSuccess();
     this.record.acceptDispatch();
   }
 
+  /** Called after a failed dispatch. Drops its outgoing events. */
   discarded(): void {
     this.record.discardDispatch();
     this.record.history?.recordFailure();
@@ -336,6 +338,7 @@ export class KeyedMachine implements Runner, ChildHooks {
     this.#options.activation.emit(this.record, event);
   }
 
+  /** Records an error for the current request, and returns true if it is a business error rather than a crash. */
   isExpected(error: unknown): boolean {
     return this.#reply?.recordError(error) === true;
   }

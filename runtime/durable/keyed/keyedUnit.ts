@@ -310,7 +310,10 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     return precondition.then(() => this.#router.send(token, key, encoded, options));
   }
 
-  /** Encodes an event, or a value that travels with it. Returns undefined if that is not plain data, or is too large. */
+  /**
+   * Encodes an event, or an accompanying value such as the actor's input. Returns undefined if the value is unstorable
+   * or too large.
+   */
   #encode(event: AnyEventObject, value: unknown = event, name = 'event'): AnyEventObject | undefined {
     try {
       return encodeWithin(value, name, recordBytesMax) as AnyEventObject;

@@ -21,7 +21,10 @@ export const migrateLegacyTokens = (store: Store, actor: string): void => {
   }
 };
 
-/** The old record is deleted last, so an interrupted move is repeated at the next start. */
+/**
+ * Moves an actor to its new token. The old record is deleted last, so an interrupted move is repeated at the next
+ * start.
+ */
 const moveActor = (store: Store, actor: string, oldToken: string, newToken: string): void => {
   const recordKey = `${recordPrefix}${actor}.${oldToken}`;
   const segmentPrefix = `${historyPrefix}${actor}.${oldToken}.`;

@@ -79,6 +79,7 @@ export class LocalActors implements PlacementListener {
     return actor.readView();
   }
 
+  /** Serves a request, or a bundle of requests, that another process has forwarded. */
   requested(owner: PartitionOwner, data: Uint8Array, respond: (response?: Uint8Array) => void): void {
     const run = (request: Request, waiter?: WaiterFactory): Promise<unknown> => {
       const partition = owner.owned(request.token);
@@ -90,7 +91,8 @@ export class LocalActors implements PlacementListener {
       void serveForwarded(data, respond, run);
       return;
     }
-    // The reply to a bundle waits for the commits, because replying early would cost an acknowledgement for each actor.
+    // Reply to a bundle only after its commits. With an early reply, the sender would need a separate server
+    // acknowledgement for each actor.
     const runToCommit = (request: Request) => run(request);
     const serve: BundledRequestHandler = (requestData, reply) => void serveForwarded(requestData, reply, runToCommit);
     void serveBundle(bundledRequests, owner.processId, this.#host.world.clock, serve).then(respond);
@@ -100,7 +102,10 @@ export class LocalActors implements PlacementListener {
     return encodeRefusal(reason);
   }
 
-  /** From now on, finds the finished actors of each acquired partition whose stored expiry is later than `keepMs` allows. */
+  /**
+   * Starts the background scan that applies a shortened retention period (`keepMs`) to actors that have already
+   * finished.
+   */
   startRetentionSweep(placement: Placement): void {
     const { keepMs = Number.POSITIVE_INFINITY, world } = this.#host;
     if (keepMs === Number.POSITIVE_INFINITY) return;
@@ -194,6 +199,7 @@ export class LocalActors implements PlacementListener {
     await Promise.all(this.#removePartition(partition).map(drain));
   }
 
+  /** Aborts the actors of a partition that this process no longer owns. */
   lost(partition: Partition): void {
     for (const actor of this.#removePartition(partition)) actor.abort();
     for (const actor of this.#releasingActors.get(partition) ?? []) actor.abort();

@@ -1,9 +1,9 @@
 /**
- * Restarts a keyed actor after a crash. Its overdue timers and interrupted tasks run again without any sender, and may be
- * what crashed the process, so they are marked and quarantined like events (activation/quarantine.ts).
+ * Restarts a keyed actor after a crash. One of its overdue timers or interrupted tasks may have caused the crash, so
+ * they are treated like possible poison messages (activation/quarantine.ts).
  *
- * Such a timer or task is a *suspect*. Suspects that were marked during an earlier crash restart in groups, called
- * *waves*, so that the next crash narrows down the culprit.
+ * Such a timer or task is a *suspect*. Suspects that were running during an earlier crash get a *trial*: they restart
+ * in groups, so that the next crash narrows down the culprit.
  */
 import type { AnyEventObject } from 'xstate';
 import type { Ownership } from '../../../storage/actorStorage.ts';
@@ -16,12 +16,12 @@ import type { StoredMachine } from './storedMachine.ts';
 
 /** How long to wait after starting a machine, so that its overdue timers have fired. */
 const overdueTimersWaitMs = 5;
-/** A suspect task is cleared once it has run for this long without crashing the process. */
+/** A task that is suspected of crashing the process counts as harmless once it has run for this long. */
 const probationMs = 3_000;
 const pollMs = 100;
 /**
- * A suspect that did not run alone is quarantined after this many crashes. This is only a backstop, because the waves
- * isolate one culprit among 65,000 suspects in fewer crashes.
+ * A timer or task is quarantined after this many crashes even if it never ran in isolation. This is only a backstop,
+ * because group testing finds one culprit among 65,000 in fewer crashes.
  */
 const sharedCrashesMax = 10;
 
@@ -34,7 +34,7 @@ export interface RecoveryOptions<R extends Runner> {
   readonly id: string;
   readonly token: string;
   readonly startMachine: () => void;
-  /** Called when the suspect's wave begins. */
+  /** Called when it is this actor's turn to rerun the timer or task that may have caused the crash. */
   readonly onWaveStarted: () => void;
 }
 
@@ -64,12 +64,12 @@ export const planRecovery = <R extends Runner>(options: RecoveryOptions<R>): Rec
 };
 
 export class Recovery<R extends Runner> {
-  /** Whether the suspect's wave has not begun, so that only an incoming request may start the machine. */
+  /** Whether the trial run is still queued. Until it begins, only an incoming request may start the machine. */
   isWaitingForWave: boolean;
   readonly #options: RecoveryOptions<R>;
   readonly #event: AnyEventObject;
   readonly #crashCount: number;
-  /** Resolves when the suspect's wave begins, with true if the wave contains no other suspect. */
+  /** Resolves when the trial run begins, with true if no other actor is in the same trial group. */
   readonly #waveStarted = deferred<boolean>();
   readonly #trialFinished = deferred<void>();
 
@@ -88,8 +88,8 @@ export class Recovery<R extends Runner> {
   }
 
   /**
-   * Marks the suspect and starts the machine. A caller does not wait for the suspect's wave after a single marked crash,
-   * which was most likely unrelated.
+   * Commits a crash mark for the due timer or task, and starts the machine. If only one crash is recorded, an incoming
+   * request skips the trial queue, because that crash was probably unrelated.
    */
   async run(): Promise<void> {
     const { activation, runner, ownership, startMachine } = this.#options;
@@ -112,8 +112,8 @@ export class Recovery<R extends Runner> {
     const hasTaskEnded = (): boolean => activation.hasEnded || stored.taskEvent?.type !== this.#event.type;
     if (!hasTaskEnded()) await pollUntil(ownership.clock, hasTaskEnded, { intervalMs: pollMs, timeoutMs: probationMs });
     crashMarks.remove(this.#event);
-    // Wait until the mark's removal is committed. A rejection means that the activation has ended, and the next wave
-    // must start anyway.
+    // Wait until the crash mark's removal is committed. Ignore a rejection, because the next trial group must start
+    // even if this activation has ended.
     await activation.execute(() => undefined).catch(() => undefined);
     this.cancel();
   }

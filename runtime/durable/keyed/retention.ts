@@ -19,8 +19,8 @@ export interface Retention {
 }
 
 /**
- * Returns when an actor finished, and when its state expires under `keepMs`. A missing finishing time is estimated so
- * that an unchanged `keepMs` deletes nothing early.
+ * Returns when an actor finished, and when its state expires under `keepMs`. If the finishing time was not stored, it
+ * is estimated in a way that never shortens an unchanged retention period.
  */
 export const retentionOf = (
   stored: Retention,

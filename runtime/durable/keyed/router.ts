@@ -103,8 +103,8 @@ export class KeyedRouter {
   readonly #startingTokens = new Set<string>();
   readonly #waitingActors = new Fifo<{ token: string; key: string; queue: Fifo<QueuedEvent> }>();
   /**
-   * The last acknowledged event of each outbox, by receiver. Once the outbox has committed that acknowledgement, the
-   * next batch tells the receiver to drop its deduplication entry.
+   * The last acknowledged outbox event, by receiver and then by sender. Once the sender has committed the
+   * acknowledgement, the next batch tells the receiver to drop the event's deduplication entry.
    */
   readonly #acknowledgedOrigins = new Map<string, Map<string, StoredEvent['origin']>>();
   /** Functions that cut short the current backoff delays. */
@@ -201,7 +201,8 @@ export class KeyedRouter {
       this.#eventNumber += queued.length;
       const failure = await this.#sendBatch(token, key, queued, this.#eventNumber - queued.length, startedAtMs);
       if (failure !== 'away' && failure !== 'unreadable') continue;
-      // Events that were queued throughout this timeout fail too, instead of waiting for another one.
+      // Also fail the events that were queued before this batch was sent, because they have already waited for a full
+      // timeout.
       while (queue.first !== undefined && queue.first.queuedAtMs <= startedAtMs && queue.first.stored === undefined)
         this.#fail(queue.take() as QueuedEvent, failure);
     }
@@ -263,7 +264,10 @@ export class KeyedRouter {
     return resendableEvents.length > 0 ? this.#sendBatch(token, key, resendableEvents, first) : result;
   }
 
-  /** Optional fields are assigned instead of spread, which is several times faster, and this runs for every event. */
+  /**
+   * Builds a batch. This is a hot path, so optional fields are assigned, which is several times faster than spreading
+   * them.
+   */
   #createBatch(token: string, key: string, queued: readonly QueuedEvent[], first: number): BatchRequest {
     const { request, call, stored } = queued[0] as QueuedEvent;
     const batch: { -readonly [Field in keyof BatchRequest]: BatchRequest[Field] } = {
@@ -291,7 +295,10 @@ export class KeyedRouter {
     return batch;
   }
 
-  /** Records the newly acknowledged events, and drops the origins that the receiver now knows to be settled. */
+  /**
+   * Records the newly acknowledged outbox events, and stops tracking those whose deduplication entries the receiver has
+   * been told to drop.
+   */
   #recordAcknowledged(
     token: string,
     acknowledgedEvents: readonly StoredEvent[],
@@ -379,8 +386,8 @@ const takeBatch = (queue: Fifo<QueuedEvent>): readonly [QueuedEvent, ...QueuedEv
 };
 
 /**
- * Whether an event can be sent together with `first`. Requests with an id go only with each other. Other events need
- * the same scope, and an event with an input must begin a batch, because the machine starts before the first event.
+ * Whether an event can be sent together with `first`. Requests with an id are grouped only with other such requests.
+ * Other events must have the same caller scope. An event that carries the actor's input must start a new batch.
  */
 const canShareBatch = (first: QueuedEvent, { request, call }: QueuedEvent): boolean =>
   first.request !== undefined

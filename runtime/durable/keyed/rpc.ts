@@ -24,11 +24,11 @@ export interface BatchResult {
   readonly answers: readonly EventOutcome[];
   /** The results of requests. Releases up to 0.4 omit them. */
   readonly results?: readonly EventResult[] | undefined;
-  /** Whether the request's id was first used for another event, to which the outcome belongs. */
+  /** Whether the request id was already used for a different event. If so, the outcome is that of the earlier event. */
   readonly isReused?: boolean | undefined;
   /**
-   * Set if an outbox event was ignored: each event's `handlersSignatureOf` on the owner, from which the sender detects
-   * a version mismatch. Releases up to 0.5 omit it.
+   * Signatures of the owner's handlers for each event, from which the sender detects a different machine version. Set
+   * only if an outbox event was ignored. Releases up to 0.5 omit it.
    */
   readonly handlers?: readonly string[] | undefined;
 }
@@ -82,7 +82,10 @@ type Reply =
       readonly results?: BatchResult['results'];
       readonly isReused?: BatchResult['isReused'];
       readonly handlers?: BatchResult['handlers'];
-      /** The result is valid only once the write with this name is durable. */
+      /**
+       * The id of a write that is still in flight. The caller must wait for its acknowledgement before using the
+       * result.
+       */
       readonly storedAs?: string;
     }
   /** The owner cannot read the stored state, for this reason. */

@@ -172,7 +172,10 @@ export class StoredMachine {
     return this.#tasks.some((task) => !this.#isIdempotent(task));
   }
 
-  /** What the machine would begin by itself if it started now: a scheduled event, a timer, or else its tasks. */
+  /**
+   * The event that would run first if the machine started now: a due schedule, a due timer, or the pseudo-event for its
+   * tasks.
+   */
   get dueEvent(): AnyEventObject | undefined {
     if (this.#record.finalState !== undefined || this.#record.unreadableReason !== undefined) return undefined;
     this.#adjustForClockJump();
@@ -185,8 +188,8 @@ export class StoredMachine {
   }
 
   /**
-   * A pseudo-event that represents all restartable tasks in crash marks. A durable job has none, because it counts its
-   * own attempts.
+   * A pseudo-event under which the poison-message detection tracks all restartable tasks. Undefined for a durable job,
+   * which counts its own attempts.
    */
   get taskEvent(): AnyEventObject | undefined {
     if (this.store.get(triedByKey) !== undefined) return undefined;
@@ -248,9 +251,7 @@ export class StoredMachine {
     return idempotent === true || idempotent.includes(source);
   }
 
-  /**
-   * Whether a task runs again when the machine starts. A stored snapshot implies this, because only such tasks get one.
-   */
+  /** Whether a task runs again when the machine starts. Only restartable tasks are stored with a snapshot. */
   readonly #isRestartable = (task: InvokedWork): boolean =>
     task.hasFailed !== true && (task.snapshot !== undefined || this.#isIdempotent(task));
 }

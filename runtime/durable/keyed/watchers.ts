@@ -20,10 +20,7 @@ interface Watcher {
   unsubscribe?: () => void;
   /** The position in the actor's log of emitted events. Undefined if the observer does not want emitted events. */
   cursor?: EmittedEventCursor | undefined;
-  /**
-   * Pending while the record is read to move the cursor past the events that were emitted before the listener
-   * subscribed.
-   */
+  /** Resolves once the cursor has skipped the events that were emitted before the listener subscribed. */
   cursorReady?: Promise<void> | undefined;
   version?: number | undefined;
 }

@@ -10,7 +10,7 @@ import { withoutFailures } from './inboxResults.ts';
 
 /** An inbox event is encoded like a store entry with this key. */
 export const eventKey = 'event';
-/** The activation sees the inbox as a sender with this id, whose last batch number is stored as the record's `handled`. */
+/** The sender id for inbox events. This sender's last batch number is stored in the record's `handled` field. */
 export const inboxSender = 'inbox';
 /** The stored name of the deduplication table. */
 const originsKey = 'singleton.heard';

@@ -30,7 +30,10 @@ const decodeFailures = ({ entries }: SingletonRecord): readonly Failure[] => {
   return ((entry && decodeEntry(failuresKey, entry, () => {})) ?? []) as readonly Failure[];
 };
 
-/** Returns `next` with the failures of `previous`, and with the failure of its own last event if there is a `reason`. */
+/**
+ * Copies the list of failed events from `previous` to `next`. If `reason` is given, the last event of `next` is added
+ * to the list.
+ */
 export const withFailures = (next: SingletonRecord, previous: SingletonRecord, reason?: string): SingletonRecord => {
   let entry = previous.entries[failuresKey];
   if (reason !== undefined && next.handled > previous.handled) {

@@ -44,8 +44,8 @@ export class LocalSingleton implements ChildHandle {
   /** The mailbox events that have been taken but are not committed yet. */
   readonly #uncommittedEvents: { readonly event: AnyEventObject }[] = [];
   /**
-   * The origins of received outbox events. Each is held until its sender has committed the acknowledgement, and then
-   * reported as settled.
+   * The ids of received outbox events. Each is kept until its sender has committed the acknowledgement, after which its
+   * deduplication entry can be dropped.
    */
   #receivedOrigins: readonly StoredEvent['origin'][] = [];
   #isKilled = false;
@@ -154,7 +154,7 @@ export class LocalSingleton implements ChildHandle {
         this.#uncommittedEvents.splice(this.#uncommittedEvents.indexOf(pendingEvent), 1);
         this.#settings.hooks.handled?.();
       },
-      // The event stays in the list, and goes back to the mailbox with the exit.
+      // On failure, the event stays in `#uncommittedEvents`, and is returned to the mailbox when this child exits.
       () => undefined,
     );
     return true;

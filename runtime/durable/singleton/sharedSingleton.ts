@@ -51,11 +51,11 @@ import {
 import { InboxResults, withFailures } from './inboxResults.ts';
 import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
 
-/** The maximum number of settled origins that are reported in the headers of one inbox event. */
+/** How many ids one inbox message may list as settled, meaning that those outbox events will never be resent. */
 const settlementsMax = 16;
 /**
- * This many settled senders stay in the deduplication table, because a timed-out duplicate may still reach the inbox
- * late.
+ * How many senders stay in the deduplication table after they have stopped retrying. A duplicate that timed out may
+ * still reach the inbox late.
  */
 const settledOriginsMax = 64;
 
@@ -87,7 +87,10 @@ export class SharedSingleton implements ChildHandle {
   readonly #emittedCursor: EmittedEventCursor;
   /** The appends in progress, which `stop` waits for. */
   readonly #pendingAppends = new Set<Promise<unknown>>();
-  /** The last origin of each outbox that has reached the inbox, until the actor is told that it is settled. */
+  /**
+   * The id of each sender's last outbox event in the inbox. It is kept until the singleton is told that the event will
+   * never be resent.
+   */
   readonly #receivedOrigins = new Map<string, StoredEvent['origin']>();
   readonly #results: InboxResults;
   #context: ProgramContext;
@@ -301,7 +304,9 @@ export class SharedSingleton implements ChildHandle {
   /** Appends an event to the durable inbox, and resolves with whether it was stored. */
   entrust(event: AnyEventObject): Promise<boolean>;
   entrust(event: AnyEventObject, stored: StoredEvent): Promise<boolean | undefined>;
-  /** The runtime calls `receive` for outbox events, but the second form is part of the public `ChildHandle` interface. */
+  /**
+   * The overload with `stored` exists only for the public `ChildHandle` interface. The runtime calls `receive` instead.
+   */
   async entrust(event: AnyEventObject, stored?: StoredEvent): Promise<boolean | undefined> {
     if (stored !== undefined) return this.receive(stored);
     return this.#reportOutcome(event, await this.#enqueue(event));

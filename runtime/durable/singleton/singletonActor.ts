@@ -297,6 +297,7 @@ export class SingletonActor implements Runner, ChildHooks {
     this.#options.hooks.recorded?.(...step);
   }
 
+  /** Called if the machine declines to start, like `ignore` in OTP. */
   ignored(): void {
     this.hasDeclined = true;
     this.exited({ type: 'normal' });
@@ -308,6 +309,7 @@ export class SingletonActor implements Runner, ChildHooks {
     if (this.#tasksFinished !== undefined && !this.#isRunningTask) this.#tasksFinished.resolve();
   }
 
+  /** Called when the current event has taken effect. */
   applied(): void {
     this.record.acceptDispatch();
     if (this.#currentDispatch !== undefined) this.#currentDispatch.isApplied = true;
@@ -329,8 +331,8 @@ export class SingletonActor implements Runner, ChildHooks {
   /** Stores an emitted event with the state, for listeners in all processes. */
   storeEmitted(event: AnyEventObject): void {
     this.#activation.emit(this.record, event);
-    // Accept the event at once if an isolated machine emitted it from a timer or a task, because the end of such a
-    // dispatch is not reported.
+    // An isolated machine does not report the end of a dispatch that a timer or task started, so add the event to the
+    // next commit now.
     if (this.machine?.inFlight !== undefined && this.#currentDispatch === undefined) this.record.acceptDispatch();
   }
 
@@ -351,6 +353,7 @@ export class SingletonActor implements Runner, ChildHooks {
     }
   }
 
+  /** Receives the events that the machine did not handle before it exited. */
   returned(events: readonly AnyEventObject[]): void {
     const current = this.#currentDispatch;
     const wasNeverStarted = current?.finish !== undefined && events.at(-1) === current.event;

@@ -7,8 +7,8 @@ import { sourceOfChild } from './actorSources.ts';
 import type { IdempotentTasks } from './restore.ts';
 
 /**
- * A captured state that shares its objects with the machine. It is cheap, and becomes a `PersistedState` only when
- * needed.
+ * A shallow snapshot that shares its objects with the running machine. It is cheap to take, and is converted to a
+ * `PersistedState` only when needed.
  */
 export interface CapturedState {
   readonly snapshot: AnyMachineSnapshot;
@@ -20,7 +20,7 @@ export interface CapturedState {
 export interface CapturedChild {
   readonly actor: AnyActorRef;
   readonly snapshot: Snapshot<unknown>;
-  /** It is undefined for a child of the root machine. */
+  /** The parent of this child, or undefined if the parent is the root machine. */
   readonly parent: CapturedChild | undefined;
   readonly path: ActorPath;
 }
@@ -34,7 +34,7 @@ export interface CapturedDelay {
 
 export const isActive = ({ snapshot }: Pick<CapturedChild, 'snapshot'>): boolean => snapshot.status === 'active';
 
-/** Whether `idempotent` covers a child, by its own name or by that of an invoked machine around it. */
+/** Whether the `idempotent` option lists this child or an invoked machine that contains it. */
 export const isIdempotent = (
   child: CapturedChild,
   captured: Pick<CapturedState, 'snapshot'>,

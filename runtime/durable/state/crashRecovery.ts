@@ -11,7 +11,7 @@ import { type CapturedChild, type CapturedState, isActive, isIdempotent } from '
 import type { MachineState } from './machineState.ts';
 import { nextRetry, nextTaskRetry, type RestoreOptions } from './restore.ts';
 
-/** What triggered a dispatch: an event between actors, or a restoration step for the child `target`. */
+/** What triggered a dispatch: an event between two actors, or the restart of the child `target` during a restore. */
 export interface DispatchCause {
   readonly source?: AnyActorRef | undefined;
   readonly target: AnyActorRef;

@@ -51,7 +51,7 @@ export interface StagingStore extends Store {
 
 const isStaging = (store: Store): store is StagingStore => 'stage' in store;
 
-/** A state that was set aside, with the form in which this definition can resume from it. */
+/** A previously rejected state that this definition can resume from, together with its migrated form. */
 interface UsableState {
   readonly entry: SetAsideState;
   readonly state: PersistedState;
@@ -60,7 +60,7 @@ interface UsableState {
 interface SetAsideOptions {
   /** Whether another version of the definition may later resume from the state that is set aside. */
   readonly mayRecover: boolean;
-  /** The state that takes its place. Without one, the actor starts from scratch. */
+  /** The state to resume from instead of the rejected state. By default, the actor starts from scratch. */
   readonly replacement?: UsableState | undefined;
 }
 
@@ -175,8 +175,8 @@ export class DurableState {
   }
 
   /**
-   * Moves the current state aside. The state of a later version is also kept for that version, because the application
-   * may have been rolled back.
+   * Archives the current state under another key. If a later version wrote the state, a copy is also kept for when that
+   * version is deployed again.
    */
   #setAside(reason: string, { mayRecover, replacement }: SetAsideOptions): void {
     const { clock, log, store } = this.#world;
@@ -265,7 +265,7 @@ export class DurableState {
     this.#stagedDeferred = events;
   }
 
-  /** Writes the staged events, unless a state has already included them. */
+  /** Writes the staged deferred events, unless they were already written together with a state. */
   flushDeferred(): void {
     if (this.#stagedDeferred !== undefined) this.#put(this.#deferredKey, this.#stagedDeferred);
   }

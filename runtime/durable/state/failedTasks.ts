@@ -28,7 +28,7 @@ export interface RepairOptions {
   readonly root: AnyActorRef;
   readonly state: MachineState;
   readonly idempotent: IdempotentTasks;
-  /** Whether the event may name a task by its current id, because it is not a stored dead letter. */
+  /** Whether to find the task by the id in the event type. True for an event that is not a stored dead letter. */
   readonly matchesById: boolean;
 }
 
@@ -60,8 +60,8 @@ export const planRepair = (event: AnyEventObject, options: RepairOptions): Repai
       ? tasksForDeadLetter
       : tasksMatchableById.filter(({ path }) => path[0] === storedId || path.join('/') === storedId);
   const [task] = tasks;
-  // The event is either the task's own result, or that of the root's child that contains the task. Rebuild its type
-  // from the current id, which a migration may have changed.
+  // The event is the result of either the task itself or its top-level ancestor. Rebuild the event type from that
+  // actor's current id, which a migration may have changed.
   const isOwnResult = outcome === 'done' && storedId.split('/').length === task?.path.join('/').split('/').length;
   const target = (isOwnResult && task.parent?.actor) || root;
   const actorId = task?.path.at(isOwnResult ? -1 : 0) ?? storedId;
@@ -76,8 +76,8 @@ export const planRepair = (event: AnyEventObject, options: RepairOptions): Repai
 };
 
 /**
- * Chooses the receiver of a timer's dead letter, which does not name its machine: the root if it handles the event, and
- * otherwise the only child machine that does.
+ * Chooses the receiver of a resent timer event, because the dead letter does not record it. The root machine is
+ * preferred. Otherwise, exactly one child machine must handle the event.
  */
 const planDelivery = (event: AnyEventObject, captured: CapturedState, root: AnyActorRef): Repair | undefined => {
   const isPendingIn = (actor: AnyActorRef): boolean =>

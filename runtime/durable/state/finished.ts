@@ -37,8 +37,8 @@ export const finalViewOf = (definition: AnyDefinition, stored: unknown): Machine
 export const withoutOutput = ({ value, context }: VisibleState): VisibleState => ({ value, context });
 
 /**
- * Stores the first candidate that can be stored, and returns the error of the first candidate, if any.
- * @throws the last error
+ * Tries to store each state in turn until one succeeds. Returns the first state's error if a fallback was used.
+ * @throws the last error if no state can be stored
  */
 export const storeFirstStorable = (
   [state, ...fallbacks]: readonly VisibleState[],
@@ -64,8 +64,8 @@ export const readFinalView = (store: Store, id: string, definition: AnyDefinitio
 };
 
 /**
- * Must be called before a durable actor starts. If the actor stays finished, it returns a stand-in that exits at once,
- * so that no thread or effect runs.
+ * Must be called before a durable actor starts. If the actor has already finished and must not run again, returns a
+ * stub child that exits at once.
  */
 export const applyCompletionPolicy = (
   definition: AnyDefinition,

@@ -45,7 +45,9 @@ export class MachineState {
     this.#clock = clock;
   }
 
-  /** The full delays of restored timers, which may be scheduled with only the remainder. */
+  /**
+   * The original delay of each restored timer, because the timer itself may be scheduled with only its remaining time.
+   */
   get fullDelays(): WeakMap<AnyEventObject, number> {
     this.#fullDelays ??= new WeakMap();
     return this.#fullDelays;
@@ -63,7 +65,7 @@ export class MachineState {
     return this.#failures;
   }
 
-  /** The backoff of tasks by actor, and of timers by event. */
+  /** The retry state of each task (keyed by its actor) and of each timer (keyed by its event). */
   get retries(): WeakMap<AnyActorRef | AnyEventObject, RetryState> {
     this.#retries ??= new WeakMap();
     return this.#retries;
@@ -98,7 +100,8 @@ export class MachineState {
       const listedChildren = (Object.values(children) as (AnyActorRef | undefined)[]).filter(
         (actor) => actor !== undefined,
       );
-      // The listed children come first to determine the order, and last to win over an unlisted child with the same id.
+      // Insert the children from the snapshot twice: first to fix the map's order, and last to override other children
+      // with the same id.
       const byId = new Map(
         [...listedChildren, ...unlistedChildren, ...listedChildren].map((actor) => [actor.id, actor]),
       );

@@ -71,7 +71,7 @@ export interface RestorationHost {
   step(cause: DispatchCause, run: () => void): void;
   /** Runs a step after a delay, during which the actor handles events. */
   stepAfter(delayMs: number, cause: DispatchCause, run: () => void): void;
-  /** Reports work that can neither run again nor be reported to its machine. */
+  /** Called for an interrupted task that cannot be restarted, and whose machine has no handler for the error. */
   abandoned(event: AnyEventObject): void;
 }
 
@@ -106,7 +106,7 @@ export class Restoration {
     this.#actorsByPath.set(pathKey([]), root);
     for (const stored of [...invoked, ...finished]) this.#createChild(stored, undefined);
     if (this.#children.length > 0) reserveIds(root, new Set(this.#children.map(({ stored }) => stored.id)));
-    // No snapshot has been published yet, so it is safe to complete them in place.
+    // No observer has seen the snapshots yet, so it is safe to mutate them.
     Object.assign(root.getSnapshot(), { context: this.#resolveRefs(context ?? {}, []) });
     restoreEntryOrder(root.getSnapshot(), entryOrder);
     for (const { actor, stored, path } of this.#children) {
@@ -125,8 +125,8 @@ export class Restoration {
     const path = [...(parent?.path ?? []), stored.id];
     const restorableChild = resolveRestorableChild(snapshotOf(owner).machine, stored);
     const { id, source: src, systemId } = stored;
-    // A restarted task begins from scratch, so XState may report its first snapshot. Other children resume reporting in
-    // `resumeState`.
+    // Enable `onSnapshot` events now only for tasks, which restart from scratch. `resumeState` enables them for the
+    // other children.
     const syncSnapshot = stored.syncSnapshot === true && isRunningTask(stored);
     const snapshot =
       restorableChild?.snapshot ?? (hasFinished(stored) ? { ...(stored.snapshot as object) } : undefined);

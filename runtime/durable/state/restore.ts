@@ -62,7 +62,10 @@ export interface TaskBackoff {
   readonly maxMs?: number;
 }
 
-/** How an actor resumes from the state of an earlier incarnation (`durable`, or the remedy `resume`). */
+/**
+ * How an actor resumes from an earlier incarnation's state. It applies to durable actors and to the supervision
+ * directive `resume`.
+ */
 export interface RestoreOptions<Context = MachineContext, Input = unknown> {
   /**
    * Policies by delay name (its digits for a numeric delay) or by the event type of a `raise`, with `*` for all others.
@@ -156,7 +159,10 @@ export const restoredDelayMs = (delayed: DelayedEvent, policies: RestorePolicies
   }
 };
 
-/** The delays grow quickly enough that the crashes stay within a supervisor's default restart budget. */
+/**
+ * The base delay of the retry backoff. It is long enough that repeated crashes stay within a supervisor's default
+ * restart limit.
+ */
 const retryBaseMs = 1_000;
 const retryMaxMs = 30_000;
 /** A failure this long after the last attempt began counts as a first failure again. */
@@ -215,7 +221,10 @@ const isHistory = (value: unknown): boolean =>
   isRecord(value) &&
   Object.values(value).every((ids) => Array.isArray(ids) && ids.every((id) => typeof id === 'string'));
 
-/** Describes the first invalid field of a `PersistedState`. Does not check whether the machine has its states. */
+/**
+ * Describes the first malformed field of a `PersistedState`. It checks only the structure, and not compatibility with a
+ * machine.
+ */
 export const findInvalidStateField = (state: unknown): string | undefined => {
   if (!isRecord(state)) return 'is not a state';
   if (typeof state.value !== 'string' && !isRecord(state.value)) return 'has no state value';

@@ -1,13 +1,15 @@
 /**
- * The states that an actor could not resume from, kept for a rollback or a migration.
+ * An archive of the states that an actor could not resume from, kept for a rollback or a migration.
  *
- * Format: `actor.<id>.rejected` holds the newest `SetAsideState`. `actor.<id>.rejected.earlier` lists older ones that may
- * still be recovered, oldest first. Releases up to 0.5 ignore that list, and write neither flag.
+ * Format: `actor.<id>.rejected` holds the newest `SetAsideState`. `actor.<id>.rejected.earlier` lists older states that
+ * may still be recovered, oldest first. Releases up to 0.5 ignore that list, and write neither `isRecoverable` nor
+ * `isOriginal`.
  */
 import { serialize } from 'node:v8';
 import type { Store, StoreValue } from '../../../storage/store.ts';
 
 export type SetAsideState = {
+  /** The reason why the state was rejected. */
   readonly why: string;
   readonly atMs: number;
   /** The entry `{version, state}`, or null if it was damaged. */
@@ -18,7 +20,10 @@ export type SetAsideState = {
   readonly isOriginal?: boolean;
 };
 
-/** Matches the reason with which releases up to 0.4 set a whole state aside if an interrupted task had no `onError`. */
+/**
+ * Releases up to 0.4 rejected a state if an interrupted task had no `onError`. This matches the reason that they
+ * stored.
+ */
 const interruptedPattern = /was interrupted when its actor ended/;
 /**
  * The size limit for the older states. A singleton writes all its entries in each commit, which must fit into one

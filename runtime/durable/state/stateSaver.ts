@@ -1,6 +1,6 @@
 /**
- * Saves the state of one incarnation for later ones: in the store (`durable`), with its supervisor (the remedy `resume`), or
- * both. Only actors with one of these have a saver.
+ * Saves an actor's state so that it survives a restart. A durable actor saves it to the store, and an actor with the
+ * supervision directive `resume` passes it to its supervisor. An actor may do both.
  */
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
@@ -17,7 +17,7 @@ import { type IdempotentTasks, policiesOf, usesRemainingPolicy } from './restore
 import type { PersistOptions } from './stateWriter.ts';
 import { isStorable } from './values.ts';
 
-/** In a stored state, each level of children nests a snapshot this many levels deeper. */
+/** How much object nesting each generation of child actors adds to a stored state. */
 const levelsPerChild = 3;
 const noFields: readonly string[] = [];
 
@@ -122,8 +122,8 @@ export class StateSaver {
   }
 
   /**
-   * Saves a state. An unstorable child must not prevent that if it can be invoked again, so a failed attempt is
-   * repeated without the unstorable children's snapshots, and finally without any optional snapshot.
+   * Saves a state. If that fails, it retries without the snapshots of unstorable children, and then without any
+   * optional snapshot. The omitted children are invoked again after a restore.
    */
   #save(engine: Engine, captured: CapturedState, isAlreadyStored = false): void {
     if ((isAlreadyStored || this.durable === undefined) && this.#notifySupervisor === undefined) return;

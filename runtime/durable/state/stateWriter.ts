@@ -36,8 +36,8 @@ export interface PersistOptions {
   readonly except: readonly string[] | undefined;
   readonly idempotent: IdempotentTasks;
   /**
-   * Decides whether the snapshot of a child is included. A child without one is started again from its `invoke`, so this is
-   * never asked for a spawned machine. Default: every snapshot is included.
+   * Decides whether to store a child's snapshot. A child without a snapshot restarts from its `invoke`. Spawned
+   * machines have no `invoke`, and are always stored. By default, every snapshot is stored.
    */
   readonly canStore?: ((snapshot: object, path: ActorPath) => boolean) | undefined;
 }
@@ -144,8 +144,8 @@ export class StateWriter {
   }
 
   /**
-   * Adds the child's current origin and failure, replacing any restored values. The idempotency key is dropped, because
-   * it is stored separately.
+   * Adds the fingerprint of the child's declaration (`origin`) and its recorded failure, replacing any restored values.
+   * The idempotency key is dropped, because it is stored separately.
    */
   #withOriginAndFailure(child: CapturedChild, stored: InvokedWork): InvokedWork {
     const { origin: _origin, failure: _failure, idempotencyKey: _key, ...rest } = stored;

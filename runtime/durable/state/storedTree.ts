@@ -1,8 +1,8 @@
 /**
  * Pure functions over the tree of actors in a stored state.
  *
- * A child is either *state* or *work*. A child machine and a `fromTransition` actor are state: they continue from their
- * snapshot. A promise, a callback, an observable, a task and an activity are work: a restart interrupts them.
+ * There are two kinds of children. Child machines and `fromTransition` actors resume from their snapshots. Promises,
+ * callbacks, observables, tasks and activities are interrupted by a restart, and are called *work*.
  */
 import type { DelayedEvent, InvokedWork, PersistedState } from '../../core/machine/persistedState.ts';
 
@@ -87,7 +87,10 @@ export const mapDescendants = (
 /** The type prefix of the pseudo-event that stands for running tasks in crash marks and dead letters. */
 export const taskEventPrefix = 'invoke.';
 
-/** Marks the chosen work as failed, so that it runs again only if the dead letter of the type `letter` is resent. */
+/**
+ * Marks the selected tasks as failed. They run again only if their dead letter, whose event type is `letter`, is
+ * resent.
+ */
 export const withTasksMarkedFailed = (
   state: PersistedState,
   predicate: (work: InvokedWork) => boolean,
@@ -106,8 +109,8 @@ export const withTasksMarkedFailed = (
   });
 
 /**
- * Removes the matching timers. They are listed in `spent`, or the next restore would take them for newly declared
- * timers.
+ * Removes the matching timers and records them as completed (`spent`), so that the next restore does not mistake them
+ * for newly declared timers.
  */
 export const withoutTimers = (state: PersistedState, predicate: (timer: DelayedEvent) => boolean): PersistedState => {
   const removedTimers = collectTimers(state).filter(predicate);

@@ -1,13 +1,14 @@
 /**
  * Converts the values in contexts and events to plain data for the store and the bus, and back.
  *
- * Format: plain data is unchanged, so releases up to 0.4 read it as before. A `Date`, `Map`, `Set` or `Error`, and `undefined`
- * in a list, becomes an object whose field `$isochron` names its type. Releases up to 0.4 dropped fields whose value is
- * `undefined`, and would take such an object for a value. A stored state therefore lists the paths of those fields in its
- * top-level field `$undefined`, and an event uses CBOR's own `undefined`.
+ * Format: plain data is unchanged, so releases up to 0.4 can read it. A `Date`, `Map`, `Set`, `Error` or `undefined`
+ * list item becomes a *tagged object*, whose field `$isochron` names the type.
  *
- * CBOR alone would change a `Buffer`, a negative zero and text with a lone surrogate. Each becomes a *refinement*: the tag
- * `Object` with the nearest plain `value`, which is what release 0.5 reads, and a field `as` that names the exact type.
+ * An `undefined` field is not tagged, because releases up to 0.4 would mistake the tag for a value. Instead, a stored
+ * state lists the paths of such fields in `$undefined`, and an event uses CBOR's own `undefined`.
+ *
+ * CBOR cannot preserve a `Buffer`, a negative zero or a lone surrogate. Each is wrapped in an object with the tag
+ * `Object`. Its field `as` names the exact type, and `value` holds a plain approximation for release 0.5.
  */
 import { types } from 'node:util';
 import { IsochronError } from '../../../protocol/errors.ts';
@@ -15,7 +16,7 @@ import type { StoreValue } from '../../../storage/store.ts';
 import { InterruptedError } from '../../core/errors.ts';
 import { isActorRef } from '../../core/machine/xstatePrivate.ts';
 
-/** The message names the path of the value and what is wrong with it. */
+/** Thrown for a value that cannot be stored. The message gives the value's path and the reason. */
 export class UnstorableError extends Error {}
 
 type Fields = Record<string, unknown>;
@@ -86,8 +87,8 @@ class Encoder {
   /** Collects the paths of `undefined` fields. Without it, they stay in the copy. */
   readonly #undefinedPaths: Path[] | undefined;
   /**
-   * Whether the current value is inside a tagged object. There, `undefined` can be tagged too, because releases up to
-   * 0.4 cannot read it anyway.
+   * Whether the current value is inside a type-tagged object, such as an encoded `Map`. Releases up to 0.4 cannot read
+   * those objects anyway, so `undefined` may be tagged there too.
    */
   #isTagged = false;
   /** The errors that enclose the current value. */
@@ -200,7 +201,8 @@ class Encoder {
 
   #encodeError(error: Error, depth: number): Fields {
     const enclosingErrors = this.#enclosingErrors ?? [];
-    // The depth limit would end this cycle too, but only after a time that grows exponentially with the fields.
+    // Detect the cycle explicitly, because reaching the depth limit would take exponential time if several fields are
+    // circular.
     if (enclosingErrors.includes(error)) throw this.#unstorableError('is circular');
     this.#enclosingErrors = [...enclosingErrors, error];
     const [type = 'Error'] = Object.entries(errorClasses).find(([, errorClass]) => error instanceof errorClass) ?? [];
@@ -218,7 +220,10 @@ class Encoder {
     return { [typeField]: 'Error', type, name: String(error.name), message, fields, hidden: hiddenFields };
   }
 
-  /** Errors of client libraries refer to sockets and requests. Such a field is left out, so that every error can be stored. */
+  /**
+   * Encodes one field of an error. An unstorable field, such as a socket, is omitted, so that every error can be
+   * stored.
+   */
   #encodeErrorField(error: Error, name: string, depth: number): unknown {
     const { length } = this.#path;
     try {
@@ -342,7 +347,9 @@ const decodeTaggedObject = ({ as, value, units, entries }: Fields): unknown => {
     : { ...fields, ...Object.fromEntries(decodeValue(entries) as [string, unknown][]) };
 };
 
-/** @param units each index in the text, followed by the code unit that belongs there */
+/**
+ * Puts lone surrogates back into a string. `units` is a flat list of pairs: an index, and the code unit at that index.
+ */
 const withCodeUnits = (text: string, units: readonly number[]): string => {
   const characters = text.split('');
   for (let i = 0; i < units.length; i += 2) characters[units[i] ?? 0] = String.fromCharCode(units[i + 1] ?? 0);

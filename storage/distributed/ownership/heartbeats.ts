@@ -1,19 +1,19 @@
 /**
  * A heartbeat failure detector, which tells `ownership/shardAssignment.ts` the live processes of one definition. Two
- * processes may briefly both believe that a shard is theirs; the fenced writer lets only one of them write.
+ * processes may briefly both believe that they own a shard, but fencing lets only one of them write.
  *
- * During a rolling upgrade, an older version of a definition may be unable to read what a newer one has stored. Each
- * heartbeat therefore carries the sender's version and the version that each shard requires, and a shard goes to a
- * process that can read it.
+ * During a rolling upgrade, an older version of a definition may be unable to read a newer version's records. Each
+ * heartbeat therefore carries the sender's version and the version that each shard requires.
  *
- * A process receives its own heartbeats through the server, and these echoes show that it is still connected. Before it
- * hands over a shard, it announces a hold, which keeps peers from claiming the shard until its running tasks have
- * finished. A process that `retires` is assigned no shards. Releases up to 0.4 ignore holds, and take `retires` for
- * `lives`. A process that is blocked by a slow handler cannot announce holds, so peers also leave its shards alone
- * until it responds.
+ * A process receives its own heartbeats through the server. These *echoes* show that it is still connected.
  *
- * A heartbeat is the text `<joins|lives|retires|leaves|dies> <process id> <monotonic ms> <version> <shard>:<version>,…
- * <held shard>,…`.
+ * Before a process hands over a shard, it lists the shard as *held*, which keeps peers from claiming it until its tasks
+ * have finished. Peers also wait for a process that is blocked by a slow handler, because it cannot update that list.
+ *
+ * A heartbeat is the following text:
+ * `<kind> <process id> <monotonic ms> <version> <shard>:<version>,… <held shard>,…`
+ * The kinds are `joins` (starting), `lives` (running), `retires` (draining, and assigned no shards), `leaves` (stopped)
+ * and `dies` (killed by its watchdog). Releases up to 0.4 ignore held shards, and treat `retires` as `lives`.
  */
 
 import { utf8 } from '../../../protocol/bytes.ts';
@@ -39,14 +39,16 @@ const takeoverMs = 2_500;
 export const silenceMaxMs = 15_000;
 /** The time that peers get to answer a process that joins. */
 const joinResponseWaitMs = 150;
-/** The event loop time that a process gets to notice a new assignment, and to release or hold the affected shards. */
+/**
+ * How long a peer gets to react to a new shard assignment. Time during which its event loop is blocked does not count.
+ */
 const handoverGraceMs = 3 * heartbeatMs;
 
 type HeartbeatKind = 'joins' | 'lives' | 'leaves';
 
 /**
- * A watchdog thread sends this heartbeat for its blocked process. Its timestamp is 0, so that peers see the process as
- * alive, but the process does not count it as its own echo.
+ * Encodes the heartbeat that a watchdog thread sends for its blocked process. The timestamp 0 keeps that process from
+ * taking it as proof that its own connection works.
  */
 export const watchdogHeartbeat = (processId: string, version: number): Uint8Array =>
   utf8(`lives ${processId} 0 ${version} `);
@@ -286,7 +288,8 @@ export class Heartbeats {
     const nowMs = this.#options.clock.elapsed();
     const knownPeer = this.#peers.get(id);
     if (knownPeer !== undefined && kind === 'lives' && sentMs === '0') {
-      // The time 0 marks a watchdog's heartbeat, which omits the process's holds and whether it is retiring.
+      // The timestamp 0 marks a heartbeat from the peer's watchdog thread. It only shows liveness, so keep the peer's
+      // other fields.
       this.#peers.set(id, { ...knownPeer, seenMs: nowMs });
       return;
     }

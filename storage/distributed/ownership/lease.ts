@@ -166,10 +166,7 @@ export class Lease {
     });
   }
 
-  /**
-   * Acquires or renews the lease, and returns the delay until the next tick. Errors are reported, and that tick
-   * retries.
-   */
+  /** Acquires or renews the lease, and returns the delay until the next tick. After an error, the next tick retries. */
   async #tick(): Promise<number> {
     const { broker, bucket, clock, reporter } = this.#options;
     const nextMs = clock.elapsed() + this.#renewalMs;
@@ -231,8 +228,8 @@ export class Lease {
   }
 
   /**
-   * Registers as the successor of a claim, and returns false if another process was first. That process may die before
-   * it writes the lease, so this one then waits for the last successor in the chain.
+   * Registers this process as the next lease holder, and returns false if another process registered first. That
+   * process may die before it takes the lease, so this process then waits to succeed the last registered process.
    */
   async #registerAsSuccessor(claim: Claim, ownClaim: Claim): Promise<boolean> {
     const { key } = this.#options;

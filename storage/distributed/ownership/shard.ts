@@ -26,8 +26,8 @@ import type { ServerClock } from './serverClock.ts';
 /** The time that the server gets to report that a subject has no subscriber. */
 const noRespondersTimeoutMs = 500;
 /**
- * State may be served from memory for this long after an acknowledged write was sent, because peers take over only
- * later.
+ * The read lease: after sending a write that succeeds, the owner may serve reads from memory for this long. Peers wait
+ * longer before they take over.
  */
 const readLeaseMs = 1_500;
 
@@ -68,7 +68,7 @@ export class Shard implements Partition {
   /** When this process took over from an owner that had not released the shard. */
   #crashSeenMs = Number.NEGATIVE_INFINITY;
   /**
-   * The owner id that confirmations write. A release empties it, so that a delayed confirmation cannot reclaim the
+   * The owner id that each ownership check writes. It is cleared on release, so that a delayed check cannot reclaim the
    * shard.
    */
   #owner: string;
@@ -78,8 +78,8 @@ export class Shard implements Partition {
   private constructor(claim: ClaimOptions, store: ShardStore) {
     const { number, clock, processId } = claim;
     this.number = number;
-    // Only definitions with a stored shard count use pages, because release 0.5, which ignores pages, cannot open
-    // those.
+    // Release 0.5 would ignore pages, so enable them only for definitions that it cannot open: those with a stored
+    // shard count.
     this.hasPages = claim.address.storedShardCount !== undefined;
     this.hashSlotCount = slotsPerShard(claim.address);
     this.processId = processId;

@@ -6,7 +6,7 @@ import type { Clock } from '../../../timing/clock.ts';
 import { Timeout } from '../../../timing/timeout.ts';
 import type { FailureReporter } from '../../retry.ts';
 
-/** Lost data stays `lost` until a check finds that it has been restored, or that its loss has been accepted. */
+/** The state stays `lost` until the data is restored, or an operator chooses to continue without it. */
 type Integrity = 'unverified' | 'intact' | 'lost';
 
 const intervalsMs = { unverified: 5_000, intact: 5_000, lost: 1_000 };

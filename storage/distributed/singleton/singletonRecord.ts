@@ -27,7 +27,7 @@ export const isDecodable = (entry: BucketEntry): boolean => {
   try {
     return decodeSingleton(entry) !== undefined;
   } catch {
-    // A decoding error is the answer that the caller has asked for.
+    // The caller only needs to know that decoding failed, so the error is dropped.
     return false;
   }
 };

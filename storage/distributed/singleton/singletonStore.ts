@@ -106,7 +106,10 @@ export class SingletonStore {
   readonly #unsubscribeReconnect: () => void;
   readonly #watcher: SingletonWatcher;
   readonly #integrity: IntegrityCheck;
-  /** The generations of both watermarks at the last check. They change when an operator accepts a loss. */
+  /**
+   * The watermark generations of the inbox and the record at the last check. They change when an operator chooses to
+   * continue without lost data.
+   */
   #generations: string | undefined;
 
   #lastSend: Promise<EnqueueOutcome> = Promise.resolve(0);
@@ -247,7 +250,8 @@ export class SingletonStore {
     try {
       const [lastSeq] = await Promise.all([this.#watermarks.verify(inbox), this.#watermarks.verify(record)]);
       const generations = String([inbox, record].map((source) => this.#watermarks.generationOf(source)));
-      // A new generation means that an operator has accepted a loss, possibly one that this process never noticed.
+      // A new generation means that the inbox or the record lost data and an operator reset it, even if this process
+      // never noticed.
       if (this.#generations !== undefined && generations !== this.#generations) this.#integrity.markLost();
       this.#generations = generations;
       if (lastSeq === undefined) await createInbox(this.#options);
@@ -260,8 +264,8 @@ export class SingletonStore {
   }
 
   /**
-   * Lowers the record's `handled` number after an accepted loss of the inbox. New events reuse the lost sequence
-   * numbers, and would otherwise be skipped as already handled.
+   * Lowers the record's `handled` number after an operator has reset a deleted or rolled-back inbox. New events reuse
+   * the lost sequence numbers, and would otherwise be skipped as already handled.
    */
   async #rewindHandledSeq(): Promise<void> {
     const key = stateKey(this.#options.address);
@@ -280,7 +284,7 @@ export class SingletonStore {
 
   /**
    * Fences the earlier holders of the lease, and reads the record.
-   * @param purpose with `replace`, the record counts as empty, so it may be damaged
+   * @param purpose `replace` ignores the stored content, so that a restore can overwrite a damaged record
    * @throws if the lease is lost first
    */
   claim(purpose: 'resume' | 'replace' = 'resume'): Promise<SingletonClaim> {
@@ -350,9 +354,9 @@ export class SingletonStore {
   }
 
   /**
-   * Reports a record that is older than the start of the inbox as lost, unless an operator has accepted the loss. Only
-   * handled events are trimmed, so such a record was rolled back. This check works even if the watermarks were lost
-   * too.
+   * Detects a rolled-back record even if the watermarks were lost. Only handled events are trimmed, so the record must
+   * reflect every event before the start of the inbox. A rollback that an operator has already accepted is not
+   * reported.
    */
   #checkRollback(entry: BucketEntry | undefined): void {
     const { record } = this.#watermarkSources;

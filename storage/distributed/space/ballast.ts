@@ -1,7 +1,7 @@
 /**
- * Ballast: a few messages, called pieces, that only occupy space, so that a full account or server can still be
- * emptied. Deletions, claims and checkpoints all append before they free anything, and remove ballast when the server
- * refuses them. Other writes then wait until the ballast is complete again.
+ * An emergency space reserve, like a ballast file. It consists of a few dummy messages, called pieces. Deletions,
+ * claims and checkpoints must append before they can free any space, so they remove pieces if the server is full. Other
+ * writes then wait until the ballast has been refilled.
  *
  * Measuring the free space would not be enough, because a client cannot see the server's limit, and other applications
  * share the account.
@@ -26,9 +26,12 @@ const pieceCount = { min: 8, max: 96 };
 const pieceBytesMax = 16_000;
 /** Maximum size of one ballast message as a fraction of the storage limit, which matters only in tiny accounts. */
 const pieceFractionMax = 1 / 256;
-/** A process refills the ballast each time it has written this many bytes, so a nearly empty store has no ballast. */
+/** The ballast is created after a process has written `first` bytes, and is topped up after every `later` bytes. */
 const refillAfterBytes = { first: 16_000, later: 1_000_000 };
-/** Writes wait this long for the first ballast, because a burst could otherwise fill the store first. */
+/**
+ * Writes wait up to this long for the ballast to be created, because a burst could fill the store before any space is
+ * reserved.
+ */
 const firstRefillWaitMs = 250;
 const refillIntervalMs = 250;
 const concurrentWrites = 8;
@@ -85,7 +88,8 @@ export class Ballast {
       } catch (error) {
         if (!isBrokerFailure(error, 'full') || attempt === pieceCount.max) throw error;
         this.#fullError = error;
-        // Retry after this or a concurrent write has removed a piece. If none can be removed, throw the original error.
+        // Retry once a ballast message has been removed, here or by a concurrent write. If none can be removed, throw
+        // the original error.
         if (releaseCount === this.#releaseCount && !(await this.#releasePiece().catch(() => false))) throw error;
       }
     }
@@ -177,7 +181,7 @@ export class Ballast {
       .slice(0, Math.max(0, targetCount - storedSubjects.length));
     await inParallel(missingSubjects, concurrentWrites, (subject) =>
       stream.append({ subject, data }, { lastSubjectSeq: 0 }).catch((error: unknown) => {
-        // Another process has added this piece.
+        // A conflict is harmless: another process has already added this ballast message.
         if (!isBrokerFailure(error, 'conflict')) throw error;
       }),
     );

@@ -26,7 +26,7 @@ export interface EraserOptions {
 
 /** Marks a message as a copy of an older one. */
 export const copyHeader = 'Isochron-Copy';
-/** When the server stored the original of a copy, in Unix milliseconds. */
+/** In a copied message, this header holds the original's timestamp, in Unix milliseconds. */
 const originalTimeHeader = 'Isochron-Stored';
 
 const fillerBytes = 9_000_000;
@@ -50,8 +50,8 @@ export const toMarkedCopy = (message: StoredMessage): NewMessage => {
 };
 
 /**
- * Ignores that a full store has refused the marker of a pending erasure. The deletion must proceed because it frees
- * space, and the marker matters only if this process dies before the erasure.
+ * Ignores a "store full" error from writing an erasure marker. The deletion must proceed because it frees space, and
+ * the marker matters only if this process dies before the erasure.
  */
 export const skipMarkerIfFull = (error: unknown): void => {
   if (!isBrokerFailure(error, 'full')) throw error;
@@ -81,8 +81,8 @@ export const writeFiller = async (
   replace: (message: NewMessage) => Promise<number>,
 ): Promise<Filler> => {
   const { broker } = context;
-  // Use small messages if the store has been full: the server lets one message exceed its limit, and removing ballast
-  // must be enough to get below the limit again.
+  // Use small messages if the store has been full. The server lets one message overshoot its limit, and the overshoot
+  // must be smaller than the ballast that can be freed.
   const bytesMax = getBallast(context).hasReleasedSpace ? fillerMessageBytes.nearLimit : fillerMessageBytes.max;
   const proportionalBytes = Math.ceil((await fetchCapacityBytes(broker, stream)) * fillerMessageFraction);
   let data = new Uint8Array(

@@ -49,8 +49,8 @@ const tombstoneBytes = 250;
 const tombstoneFractionMax = 1 / 20;
 
 /**
- * Requests a compaction once a stream has as many new tombstones as it had messages, so its cost per deletion is
- * constant.
+ * Counts tombstones, and requests a compaction once there are as many as other messages. This keeps the amortised cost
+ * of a deletion constant.
  */
 export class TombstoneCounter {
   readonly #stream: Stream;
@@ -75,7 +75,8 @@ export class TombstoneCounter {
         this.#count = 0;
         this.#compact();
       },
-      // The next deletion measures again, and commits report an unreachable stream.
+      // Ignore the error: the next deletion recomputes the threshold, and commits report an unreachable stream
+      // themselves.
       () => this.resetThreshold(),
     );
   }

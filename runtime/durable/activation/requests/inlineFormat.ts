@@ -23,8 +23,8 @@ const runLengthBytes = 2;
 const runBytes = tagBytes + runLengthBytes;
 
 /**
- * Release 0.4 appends outcomes without details, so `lastHash` names the request at which the details end. Release 0.5
- * drops `tagRuns`.
+ * The optional columns of the table. `lastHash` identifies the last request that they cover, because release 0.4
+ * appends requests without updating them. Release 0.5 omits `tagRuns`.
  */
 type InlineDetails = readonly [
   lastHash: Uint8Array,

@@ -20,7 +20,7 @@ const noBytes = new Uint8Array();
 export type StoredQueue = {
   /** The number of the first page. Pages are numbered from 0. */
   readonly page: number;
-  /** The number of bytes at the start of that page that have left the queue. */
+  /** The number of bytes at the start of the first page that have been dequeued. */
   readonly dropped: number;
   /** The number of bytes in all pages together. */
   readonly paged: number;
@@ -29,7 +29,10 @@ export type StoredQueue = {
   readonly tail: Uint8Array;
 };
 
-/** The storage slots that a queue's pages use in rotation. They must hold the full queue even if it starts mid-page. */
+/**
+ * The storage slots that a queue's pages use in rotation. There must be enough slots for a full queue that starts in
+ * the middle of a page.
+ */
 export type SlotRing = readonly number[];
 
 export type PageReader = (slot: number) => Uint8Array | undefined;

@@ -55,8 +55,8 @@ export interface RequestDetails {
 export type PagedTable = { readonly rows: StoredQueue; readonly replies: StoredQueue };
 
 /**
- * What a damaged page has lost. Without `ids`, a retry would be handled twice. Without `replies`, it only gets no
- * reply.
+ * The kind of data on a damaged page. If `ids` are lost, a retried request would be handled twice. If `replies` are
+ * lost, the retry is recognised but gets no reply.
  */
 export type PageLoss = 'ids' | 'replies';
 
@@ -68,8 +68,8 @@ const lastParsedSender = {
   hash: Buffer.alloc(hashBytes),
   tag: Buffer.alloc(tagBytes),
   /**
-   * The hash that is stored if another scope already uses the id, because releases 0.4 and 0.5 need unique hashes. For a
-   * request of unknown scope, it equals the plain hash.
+   * An alternative hash, stored if another caller has already used the same request id. Releases 0.4 and 0.5 need
+   * unique hashes. If the caller is unknown, this equals `hash`.
    */
   displacedHash: Buffer.alloc(hashBytes),
 };
@@ -103,7 +103,10 @@ export class RequestTable {
     this.#onLoaded();
   }
 
-  /** Fills an empty table. If a page is missing or damaged, it returns what the older requests have lost. */
+  /**
+   * Loads the stored pages into an empty table. If a page is missing or damaged, returns the kind of data that was
+   * lost.
+   */
   loadPages({ rows, replies }: PagedTable, readPage: PageReader): PageLoss | undefined {
     const hasAllRows = this.#rowQueue.load(rows, readPage);
     const hasAllReplies = this.#replyQueue.load(replies, readPage);

@@ -10,8 +10,8 @@ import { rowBytes } from './requestRow.ts';
 import { type PagedTable, type PageLoss, RequestTable, replySlots, rowSlots } from './requestTable.ts';
 
 /**
- * The key suffixes of the table's entries. An inline table has outcomes and details, and a paged table has only the
- * third entry.
+ * The key suffixes of the request table. An inline table is stored under `.answers` (outcomes) and `.replies`
+ * (details), and a paged table under `.requests`.
  */
 export const outcomesSuffix = '.answers';
 export const detailsSuffix = '.replies';
@@ -50,7 +50,7 @@ export class StoredRequests {
   /** The request table. Undefined until the actor's first request, or until `load` has read the table's pages. */
   table: RequestTable | undefined;
   readonly #storage: PageStorage | undefined;
-  /** The paged form as of the last change to the pages. It is undefined while the table is inline. */
+  /** The table's page metadata, as of the last page write. Undefined while the whole table is inside the record. */
   #pagedTable: PagedTable | undefined;
   /** The pages that the next commit writes or deletes. */
   #pageChanges: Map<number, Uint8Array | undefined> | undefined;
@@ -130,7 +130,10 @@ export class StoredRequests {
     return changes;
   }
 
-  /** About how much larger the record is in a backup, where the table is inline. It counts towards the size limit. */
+  /**
+   * The approximate size of the paged table. It counts towards the record's size limit, because backups move the table
+   * into the record.
+   */
   get pagedBytes(): number {
     if (this.#pagedTable === undefined) return 0;
     return (storedLength(this.#pagedTable.rows) / rowBytes) * inlineRowBytes + storedLength(this.#pagedTable.replies);

@@ -6,7 +6,10 @@ import type { MachineView } from '../../../core/machine/view.ts';
 import { getInitialSnapshot } from '../../../core/machine/xstate.ts';
 import type { World } from '../../../world/world.ts';
 
-/** Returns undefined if only a real start can tell, for example because the input comes with the first request. */
+/**
+ * Returns an actor's initial state, or undefined if computing it requires starting the actor, for example to get its
+ * input.
+ */
 export const initialViewOf = (definition: AnyDefinition, key: string, world: World): MachineView | undefined => {
   try {
     const input = definition.input?.({ ...world, store: createMemoryStore() } as unknown as ActorWorld, key);

@@ -1,8 +1,8 @@
 /**
  * Reads the state of a keyed actor from its record, without running its machine.
  *
- * To *match* a state is to migrate it and compare it with the current machine (evolution/matchStored.ts). A state's
- * *outline* is a cache key that describes its structure without the actor's own data.
+ * To *match* a state is to migrate it and compare it with the current machine (evolution/matchStored.ts). The result is
+ * cached under a *shape key*, which describes the state's structure without the actor's own data.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { CborItem, toByteString } from '../../../../storage/cborItem.ts';
@@ -49,7 +49,10 @@ export const readRecordEntry = (
   return entry && decodeEntry(key, entry, () => {});
 };
 
-/** The result of matching a record. The state is migrated to the current version, unless a finding prevents that. */
+/**
+ * The result of comparing a record with the current machine. The state is migrated to the current version if it is
+ * compatible.
+ */
 export interface RecordMatch {
   readonly findings: readonly Finding[];
   readonly running?: PersistedState | undefined;
@@ -125,8 +128,8 @@ export const createListReader = (
   const { name, durable } = definition;
   const { index = [] } = durable ?? {};
   /**
-   * The outlines of states that matching leaves unchanged. Thousands of actors share an outline, and only the first is
-   * matched.
+   * The shapes of states that are known to fit the current machine unchanged. Thousands of actors share a shape, so
+   * each shape is checked only once.
    */
   const unchangedOutlines = new Set<string>();
   const prefix = `actor.${name}/`;
@@ -172,7 +175,8 @@ const outlineParts = ['history', 'invoked', 'finished', 'timers', 'spent'];
 const perActorFields = new Set(['input', 'output', 'error', 'dueMs', 'delayMs', 'leftMs', 'retry']);
 
 /**
- * Returns a cache key for matching a state. States of the current version that have the same key match in the same way.
+ * Returns a cache key for a state's structure. Current-version states with the same key are equally compatible with the
+ * machine.
  */
 const outlineOf = (entry: CborItem, state: CborItem, { status, value, fields }: ListedActor): string => {
   const absentFields = Object.keys(fields).filter((field) => fields[field] === undefined);
@@ -196,8 +200,8 @@ const withoutActorData = (name: string, part: unknown): unknown => {
 };
 
 /**
- * Whether a state was stored with the current version and context fields, so that its match does not depend on its
- * context.
+ * Whether a state was stored with the current version and context fields. If so, its compatibility can be checked
+ * without decoding its context.
  */
 const hasCurrentVersion = (definition: AnyDefinition, entry: CborItem, state: CborItem): boolean => {
   const { version, fields } = versionOf(definition);
