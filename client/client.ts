@@ -31,8 +31,8 @@ export { type ClientCredentials, readLogin };
 
 export interface ClientOptions {
   /**
-   * A node directory (`nodes/<name>`), a cluster directory (to connect as its operator), or explicit credentials. A
-   * node does not receive its own requests, so use other credentials to address it by name.
+   * The credentials to connect with, or a directory that contains them: a node directory (`nodes/<name>`), or a cluster
+   * directory for its operator. A client that uses a node's credentials cannot send requests to that same node.
    */
   readonly login: string | ClientCredentials;
   /** The NATS server URL, if it differs from the one in the credentials. */
@@ -82,7 +82,7 @@ const fetchCurrentServers = async (
 ) => {
   // Only a node directory has a local node to query. Operators and viewers are named after their role.
   if (typeof login !== 'string' || name === role) return servers;
-  // If the local node is not running, the addresses from the files have to do.
+  // If the local node is not running, fall back to the addresses in its configuration files.
   const reply = await askService(login, 'get_servers', {}, { timeoutMs: localNodeTimeoutMs }).catch(() => undefined);
   const [scheme] = nats.split('://');
   return [...new Set([...(reply?.servers ?? []).map((server) => `${scheme}://${server}`), ...servers])];
@@ -302,7 +302,7 @@ export interface ClientKeys {
   /** The validator that derived the keys. */
   readonly validator: string;
   readonly nonce: Uint8Array;
-  /** The number of earlier derivations for this device in this epoch (Ci). */
+  /** How many times keys were already derived for this device in this epoch. */
   readonly counter: number;
   /** The 32-byte feature key (K). */
   readonly featureKey: Uint8Array;
@@ -316,8 +316,8 @@ export interface ClientKeys {
   readonly validFromMs: number;
   readonly validUntilMs: number;
   /**
-   * The source of the radio channel bits in the keys. With `test`, those bits are public, and only the link secret
-   * protects the keys.
+   * Where the radio measurements that are mixed into the keys came from. With `test`, they are public values, so the
+   * keys are protected only by the secret that the device and the validator share.
    */
   readonly channel: VerbReply<'keys.get'>['channel'];
   /** Whether the keys were derived from the call's `features` or `featureVector`. Absent if it had neither. */

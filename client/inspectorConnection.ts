@@ -1,6 +1,6 @@
 /**
  * Connects an inspected application to the web UI server. Events for its actors arrive as server-sent events, and
- * reports are posted in batches. While the server is down, the link retries with backoff and only tracks which actors
+ * reports are posted in batches. While the server is down, the client retries with backoff and only tracks which actors
  * exist.
  */
 import type { Program, ProgramExitReport, ProgramMessage } from '../protocol/programs/reports.ts';

@@ -72,8 +72,8 @@ const readCredentials = (directory: string): ClientCredentials => {
 };
 
 /**
- * Returns the validator names, or none if the membership is missing or invalid. Operators can connect without them,
- * because they are used only to retry unanswered requests.
+ * Returns the validator names, or an empty list if the membership is missing or invalid. The names are optional,
+ * because they are used only to retry an unanswered request on another validator.
  */
 const readValidatorNames = (...membership: Parameters<typeof readMembership>): readonly string[] => {
   try {

@@ -151,7 +151,7 @@ export class SourceError extends IsochronError {
   }
 }
 
-/** The subset of the World's `Clock` that sources need. */
+/** The clock methods that radio sources need. */
 export interface SourceClock {
   /** Monotonic time in ms. */
   elapsed(): number;

@@ -93,7 +93,7 @@ export const issueAdminProof = (
   }: {
     readonly cluster: string;
     readonly admin: string;
-    /** The start of the one-year period. */
+    /** The time from which the proof's one-year lifetime is counted, in Unix nanoseconds. */
     readonly fromNs: bigint;
     /** An optional earlier start of validity, in case the clock that produced `fromNs` is ahead. */
     readonly sinceNs?: bigint;

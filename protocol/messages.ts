@@ -36,7 +36,7 @@ const trainingPatternBytesMax = 512;
 export const signatureBytes = 64;
 /** Maximum number of revocations in one GOSSIP message. Longer lists are split across messages. */
 export const gossipEntriesMax = 256;
-/** Maximum number of issuers of a token. It follows from the size of a rank, which is a u8. */
+/** Maximum number of validators that can sign a token, because validator ranks are stored in one byte. */
 const issuersMax = 255;
 const regionNameBytesMax = 32;
 /** Maximum number of members that one PRESENCE message reports as missing. */
@@ -339,6 +339,7 @@ type Body<M extends MessageName> = M extends 'beacon'
   : { readonly type: M } & FieldsOf<(typeof bodyLayouts)[M]>;
 /** A message before signing, discriminated by `type`. */
 export type UnsignedMessage = { [M in MessageName]: Body<M> }[MessageName];
+/** Any signed binary message, whether it is sent over NATS or UDP. */
 export type RadioMessage = { [M in MessageName]: Body<M> & Signed }[MessageName];
 
 export type ElectionMessage = Body<'election'> & Signed;
@@ -347,7 +348,9 @@ export type CoordinatorMessage = Body<'coordinator'> & Signed;
 export type Heartbeat = Body<'heartbeat'> & Signed;
 export type Gossip = Body<'gossip'> & Signed;
 export type GossipDigest = Body<'gossip_digest'> & Signed;
+/** An admission token (MAT) without its signature. */
 export type MatFields = Body<'mat'>;
+/** A signed admission token (MAT). */
 export type Mat = MatFields & Signed;
 
 export const writeBody = (message: UnsignedMessage): void => {

@@ -153,8 +153,8 @@ export const padBase64 = (base64: string): string => base64.padEnd(4 * Math.ceil
 const ipv4Pattern = /(?<![\w.-])\d{1,4}(?:\.\d{1,4}){3}(?![\w-]|\.\w|[^,]*@)/g;
 
 /**
- * Describes the expected form if `text` contains an IPv4 address that differs in octal and decimal, and otherwise
- * returns undefined. The parts `001` to `007` are accepted, because they have the same value in both.
+ * Returns an error message if `text` contains an IPv4 address with an ambiguous leading zero, such as `010`, which
+ * could be read as octal. `001` to `007` are accepted, because they are the same in octal and decimal.
  */
 export const octalAddressProblem = (text: string): string | undefined => {
   const isAmbiguous = (part: string): boolean => part.startsWith('0') && Number(part) > 7;
@@ -169,8 +169,8 @@ export const octalAddressProblem = (text: string): string | undefined => {
 export const controlCharacters = /[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu;
 
 /**
- * Escapes text for a terminal: control characters become `\u001b`. Escaping twice changes nothing, and a line of JSON
- * keeps its value.
+ * Makes text safe to print in a terminal by replacing control characters with escapes such as `\u001b`. The function is
+ * idempotent, and a line of JSON still parses to the same value.
  */
 export const plain = (text: string): string =>
   text.replace(controlCharacters, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);

@@ -1,6 +1,4 @@
-/**
- * A bounds-checked reader for type-length-value (TLV) data (docs/wire.md), and a writer that rejects the same values.
- */
+/** A bounds-checked reader and writer for type-length-value (TLV) data (docs/wire.md). Both enforce the same limits. */
 import { IsochronError } from './errors.ts';
 
 /** The reasons for rejecting a message. Receivers count each one separately. */

@@ -26,12 +26,13 @@ export const verbs = {
   ...ledgerVerbs,
 } as const;
 
+/** The name of an RPC method. */
 export type Verb = keyof typeof verbs;
 export type VerbRequest<V extends Verb> = z.infer<(typeof verbs)[V]['request']>;
 export type VerbReply<V extends Verb> = z.infer<(typeof verbs)[V]['reply']>;
 
 /** A deeply read-only version of `T`. Arguments are never modified, so callers may pass read-only values. */
 type DeepReadonly<T> = unknown extends T ? T : { readonly [K in keyof T]: DeepReadonly<T[K]> };
-/** The request and reply types as the sender passes them. */
+/** Read-only versions of an RPC method's request and reply types, for use as function arguments. */
 export type GivenRequest<V extends Verb> = DeepReadonly<VerbRequest<V>>;
 export type GivenReply<V extends Verb> = DeepReadonly<VerbReply<V>>;

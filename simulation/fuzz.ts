@@ -121,8 +121,9 @@ export const drawScenario = (seed: number, options: FuzzOptions = {}): Scenario 
 const clockErrorMaxMs = 10_000;
 
 /**
- * Removes disk loss from scenarios with wrong clocks. A node with both faults cannot know the epoch, and no invariant
- * covers that case. At most one disk is destroyed, and never the only validator's, so that the ledger has a copy left.
+ * Removes fault combinations from which a cluster cannot recover. No disk is lost if clocks are wrong, because the node
+ * could not determine the epoch. At most one disk is destroyed, and never that of a sole validator, so that a ledger
+ * replica survives.
  */
 const withoutUnrecoverableFaults = (scenario: Scenario): Scenario => {
   const { clocks, faults } = scenario;

@@ -38,8 +38,8 @@ const operatorSeed = 0xfedc_ba98;
 const tokenIdBytes = 16;
 const pseudonymBytes = 12;
 /**
- * Minimum number of validators at which the spare member is a validator too. With fewer, the ledger would need a vote
- * from the spare, which never starts.
+ * Minimum number of validators for the spare member, which never starts, to be added as a validator. In a smaller
+ * cluster, the ledger could not reach a quorum without it.
  */
 const validatorsForSpareMin = 3;
 const spareName = 'spare';
@@ -113,8 +113,8 @@ export class SimulatedOperator {
 
   /** Revokes the keys of a stopped node and gives it new ones, as `isochron replace --revoke` does. */
   replaceKeys(name: string): void {
-    // Ledger recovery needs every validator, but the spare member never starts. Remove it, so that it returns only as a
-    // device.
+    // Remove the spare member, because it never starts and ledger recovery needs a vote from every validator. From now
+    // on, it is added as a device instead.
     if (hasSpare(this.#membership)) this.#sign(withoutMember(this.#membership, spareName));
     this.#spareMember = undefined;
     this.#hasLostKeys = true;

@@ -86,10 +86,11 @@ export const faultSchema = z.discriminatedUnion('type', [
   defineFaultSchema('disconnect', { node: nodeNameSchema, forMs: durationSchema }),
   defineFaultSchema('serverDown', { forMs: durationSchema }),
   defineFaultSchema('fullDisk', { node: nodeNameSchema, forMs: durationSchema }),
+  /** Makes a node Byzantine. `deed` is the attack that it performs. */
   defineFaultSchema('traitor', { node: nodeNameSchema, deed: z.enum(deeds), forMs: durationSchema }),
   /**
-   * Waits for a protocol step, then applies the effect to the node that performs it. The outage ends with the fault at
-   * the latest.
+   * Waits until a node performs the given protocol step, and then applies `effect`, such as a crash. The resulting
+   * outage lasts for `outageMs`, or until this fault ends.
    */
   defineFaultSchema('interrupt', {
     step: z.string().refine((step) => protocolSteps.includes(step), `expected one of ${protocolSteps.join(', ')}`),

@@ -38,9 +38,9 @@ export const settleMs = (parameters: Parameters): number => {
 };
 
 /**
- * Number of epochs that the ledger needs to recover, at one round per epoch. It may need one round to notice a lagging
- * validator, one for a block left over from the faults, and one for a new block. The first round can be almost an epoch
- * away.
+ * Number of epochs allowed for the ledger to recover. It runs one consensus round per epoch and may need three: to
+ * detect a lagging validator, to finish an interrupted block, and to commit a new block. The fourth epoch covers the
+ * wait for the first round.
  */
 const ledgerRecoveryEpochs = 4;
 
@@ -139,8 +139,8 @@ export class Watch {
       for (const livenessCheck of this.#livenessChecks) void livenessCheck.check();
       await clock.advance(parameters.epochDurationMs / checksPerEpoch);
     }
-    // If an invariant has been failing for a whole epoch, report only such invariants. Others may be failing just
-    // because an epoch is changing at this moment.
+    // Prefer to report the invariants that have been failing for a whole epoch. The other failures may be transient
+    // effects of an epoch change.
     const stuckChecks = this.#livenessChecks.filter(({ consecutiveFailures }) => consecutiveFailures >= checksPerEpoch);
     for (const { missingProgress, report } of stuckChecks.length > 0 ? stuckChecks : this.#livenessChecks)
       if (missingProgress !== undefined) report(missingProgress);

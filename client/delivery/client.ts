@@ -130,10 +130,7 @@ export class DeliveryClient {
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #publicKey: Uint8Array;
-  /**
-   * The holder's key. If it lacks the client name and the cluster, they are filled in from the server's first
-   * rejection.
-   */
+  /** The holder's key. A missing client name and cluster ID are filled in from the server's `CLIENT_UNKNOWN` error. */
   #key: DeliveryKey;
   /** The server's clock offset, learned from a `REQUEST_EXPIRED` error. */
   #clockOffsetMs = 0;
@@ -150,8 +147,8 @@ export class DeliveryClient {
   }
 
   /**
-   * Fetches this holder's share of a backup. Call `confirm` once it is safely stored, after which the server deletes
-   * it.
+   * Fetches this holder's share of a backup. Store the share and then call `confirm`, which makes the server delete its
+   * copy.
    * @throws ServerUntrustedError, DecryptionError, ShareError, and server errors with their `code`
    */
   async request(backupId: string, signal?: AbortSignal): Promise<ReceivedShare> {
@@ -235,8 +232,8 @@ export class DeliveryClient {
     const contributions = decodeSubShareBundle(bytes);
     const { clientId, cluster, secret } = this.#key;
     const { share: assembledShare, values } = assembleShare(contributions, clientId, secret);
-    // Check the backup ID before learning the system key. A malicious server could otherwise plant its own key with
-    // parts of another secret.
+    // Verify the backup ID before trusting the system key in this reply. Otherwise, a malicious server could get its
+    // own key trusted by sending valid sub-shares of a different secret.
     const share = checkShareBackupId(backupId, assembledShare);
     const { circle: holderSet, parts, system_key: systemKey } = contributions;
     if (holderSet === undefined || systemKey === undefined) {
@@ -256,7 +253,7 @@ export class DeliveryClient {
     return share;
   }
 
-  /** Learns the system key if it is not known yet. A known one is never replaced. */
+  /** Stores the cluster's system key on first use. A stored key is never replaced. */
   #learnSystemKey(systemKey: string): void {
     if (this.#key.systemKey === undefined) this.#key = { ...this.#key, systemKey };
   }
@@ -301,8 +298,9 @@ export class DeliveryClient {
   }
 
   /**
-   * Splits a share among new holders without revealing the secret. `approve` receives their names and keys as signed by
-   * an administrator. If it returns a falsy value, nothing is sent and the result is undefined.
+   * Contributes to a resharing by splitting this share among the new holders, without revealing the secret. `approve`
+   * is first called with the new holders' verified names and keys. If it returns a falsy value, nothing is sent and the
+   * result is undefined.
    * @throws the errors of `request`; WRONG_STATE if this backup is not being reshared; APPROVAL_NEEDED if no
    * administrator has signed the holder set; SYSTEM_KEY_UNKNOWN if the key lacks the system key
    */

@@ -81,11 +81,13 @@ export interface HolderKey extends ShareRecipient {
   readonly standing: 'signed' | 'claimed' | 'unsigned';
 }
 
+/** The result of splitting a secret: its backup ID and the holders of its shares. */
 export interface SharedSecret {
   readonly backupId: string;
   readonly holders: readonly (HolderKey & { readonly deliveryId: string })[];
 }
 
+/** The result of starting a resharing: the new holders and the validator's reply. */
 export interface Reshared {
   readonly holders: readonly HolderKey[];
   readonly reply: VerbReply<'delivery.reshare'>;
@@ -148,7 +150,8 @@ export class Dealer {
     try {
       await this.#deposit(dealing);
     } catch (error) {
-      // Discard the local copy only if the deposit was rejected. After any other error, it may have succeeded.
+      // Delete the local shares only if the validators rejected the upload. After any other error, the upload may have
+      // succeeded.
       if (error instanceof IsochronError && error.status < 500) dealings?.remove(dealing.backupId);
       throw error;
     }
@@ -178,8 +181,8 @@ export class Dealer {
   }
 
   /**
-   * Signs the new holder set for a secret and asks the current holders to contribute. If release 0.3 has already
-   * started a resharing, that resharing is signed instead.
+   * Starts a resharing: signs the list of new holders and asks the current holders to contribute. If release 0.3 left
+   * an unsigned resharing in progress, this method signs it instead of starting another.
    * @throws DeliveryError
    */
   async reshare(backupId: string, threshold: number, to: readonly string[]): Promise<Reshared> {
@@ -233,8 +236,8 @@ export class Dealer {
   }
 
   /**
-   * Reseals shares for holders whose key has changed, and returns their names. It also deletes the local copy of each
-   * secret once enough holders have confirmed to be able to reshare it.
+   * Maintains the locally stored shares. It re-encrypts undelivered shares for holders whose key has changed, and
+   * returns those holders' names. It deletes a secret's local shares once `threshold` holders have confirmed receipt.
    * @throws DeliveryError, after processing all other secrets, if one was encrypted with a previous key
    */
   async tend(): Promise<readonly string[]> {
@@ -301,7 +304,7 @@ const rejectUnsigned = (keys: readonly HolderKey[]): void => {
   throw new DeliveryError('APPROVAL_NEEDED', reason, { clients });
 };
 
-/** How long the local copy of a secret that the validators do not know is retained. */
+/** How long local shares are retained if the validators have no record of their backup. */
 const depositGraceMs = 3_600_000;
 
 const manifestMatchesSecret = (manifest: Manifest, points: string, sealed: string): boolean =>

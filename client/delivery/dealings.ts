@@ -30,7 +30,7 @@ const dealingFileSchema = z.object({
 interface StoredShare {
   readonly clientId: string;
   readonly deliveryId: string;
-  /** The holder key for which the deposited share is sealed. */
+  /** The holder's public key, with which the share stored on the validators is encrypted. */
   readonly publicKey: Uint8Array;
   /** The nonce and the share, encrypted with the dealer's key. */
   readonly locked: Uint8Array;

@@ -41,8 +41,8 @@ export interface CallLimits {
 }
 
 /**
- * Creates a transport over an existing NATS connection, which `close` leaves open. One of `validators` stores the
- * deliveries.
+ * Creates a transport over an existing NATS connection, which `close` leaves open. Requests are routed to whichever of
+ * `validators` currently stores the deliveries.
  */
 export const createBusTransport = (bus: Asker, validators: string | readonly string[]): DeliveryTransport => {
   const router = new DeliveryRouter(bus, [validators].flat());
@@ -221,8 +221,8 @@ const classifyFailure = (error: unknown): FailureKind => {
 export type FailureKind = 'unreachable' | 'temporary' | 'permanent';
 
 /**
- * Errors that can last a while: no server replies, none currently stores the deliveries, or this client is
- * rate-limited.
+ * Error codes that are retried until the deadline: no server replies, no validator currently stores the deliveries, or
+ * this client is rate-limited.
  */
 const unavailableCodes: ReadonlySet<string> = new Set([
   'BUS_UNAVAILABLE',

@@ -8,13 +8,13 @@ import { HttpError, isOutcome, readJsonBody } from './responses.ts';
 import { isRetryableStatus, retryDelayMs, sleep } from './retry.ts';
 
 /**
- * A proxy or a middleware returns these statuses instead of forwarding a request. 404 and 405 are not among them,
- * because nginx also returns those if it cannot serve its error page after a lost response.
+ * Statuses that prove that a proxy or a middleware did not forward the request. 404 and 405 are excluded, because nginx
+ * can also return them for a forwarded request, if the response is lost and it cannot serve its error page.
  */
 const proxyRejectionStatuses = [400, 401, 402, 403, 413, 414, 415, 422, 431];
 /**
- * Errors that the actor itself produces when it recognises a request id. They are definite even after an earlier
- * attempt.
+ * Errors that the actor itself returns for a duplicate request ID. They are final even if an earlier attempt may have
+ * reached the actor.
  */
 const actorErrorCodes = ['REPLY_EXPIRED', 'REQUEST_ID_REUSED'];
 
@@ -45,7 +45,7 @@ export class EventRequest {
       let failure: unknown;
       try {
         const result = await this.#attempt();
-        // The actor's record could not be read, so it is unknown whether an earlier attempt is stored in it.
+        // The actor's stored state is unreadable, so there is no way to tell whether it handled an earlier attempt.
         if (result.reason === 'unreadable' && this.#mayHaveArrived) return undefined;
         if (result.outcome === 'unknown') this.#mayHaveArrived = true;
         // Retry on `overflow`, with which release 0.5 reports overload. Any other outcome is final.

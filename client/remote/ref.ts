@@ -45,8 +45,8 @@ export class RemoteActorRef {
   readonly request = async (event: AnyEventObject, options: RemoteRequestOptions = {}): Promise<RemoteOutcome> => {
     warnAboutUnknownOptions('request', options, remoteRequestOptions);
     const { id = randomId(), withinMs = defaultTimeoutMs } = options;
-    // `Headers` validates the id now. If `fetch` rejected an invalid id later, that would be retried like a network
-    // error.
+    // Construct `Headers` here so that an invalid request ID throws at once. The same error from `fetch` would be
+    // mistaken for a network error and retried.
     const headers = Object.fromEntries(new Headers({ 'content-type': 'application/json', 'idempotency-key': id }));
     const body = JSON.stringify(event);
     const abortController = new AbortController();
@@ -107,7 +107,10 @@ export class RemoteActorRef {
     this.#observers.next(this.#snapshot);
   }
 
-  /** Ends the subscription and discards its state, because the caller may lose access before it subscribes again. */
+  /**
+   * Ends the subscription and clears the cached state, which the user may no longer be allowed to see by the next
+   * subscription.
+   */
   #reset(error: unknown): void {
     const unsubscribe = this.#unsubscribe;
     this.#unsubscribe = undefined;

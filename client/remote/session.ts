@@ -32,7 +32,7 @@ export interface SessionOptions {
   readonly failures: number;
   /** Called when every subscription has a result. `error` is set if one of them failed and needs another session. */
   readonly onSettled: (error: HttpError | undefined) => void;
-  /** `error` is undefined if the server ended a working stream, as it does regularly. */
+  /** Called when the session ends. `error` is undefined if the server closed the stream normally. */
   readonly onEnd: (error: unknown) => void;
 }
 
@@ -44,8 +44,8 @@ const accept = 'text/event-stream';
 const failuresBeforeFallback = 2;
 
 /**
- * Whether a retry would get the same response. On a route that has worked before, a response that is not from the
- * handler counts as a temporary proxy fault, unless it is about credentials.
+ * Whether an error is permanent, so that retrying is pointless. If this kind of stream has connected before, a proxy's
+ * error counts as temporary, unless it is an authentication or authorisation error.
  */
 const isPermanentRejection = (error: unknown, hasWorked: boolean): error is HttpError => {
   if (!(error instanceof HttpError) || error.status >= 500 || isRetryableStatus(error.status)) return false;
@@ -102,8 +102,8 @@ export class Session {
         { method: 'POST', headers, body: JSON.stringify({ subscriptions }) },
         onEvent,
       );
-      // If every subscription failed, the server ends the stream at once. They are retried separately, so the session
-      // continues.
+      // The server closes the stream at once if all of its subscriptions failed. Keep the session open in that case,
+      // because those subscriptions are retried individually.
       if (errorCount < subscribers.length) this.#end();
     } catch (error) {
       if (!this.#isClosed) this.#onSharedFailed(subscribers, error);
@@ -192,8 +192,8 @@ export class Session {
     const error = new HttpError(body.status, body);
     this.#pendingSubscribers.add(subscriber);
     const { workingStreamKinds, failures } = this.#options;
-    // Repeated 500s may come from an `authorize` function that expects an actor's URL, so fall back to a stream on that
-    // URL.
+    // The server's `authorize` callback may throw on the shared stream's URL. After repeated 500 errors, fall back to a
+    // separate stream on the actor's own URL.
     const mayNeedOwnUrl =
       error.status === 500 && (workingStreamKinds.has('single') || failures >= failuresBeforeFallback);
     if (mayNeedOwnUrl || isPermanentRejection(error, true)) void this.#openSingleStream(subscriber);

@@ -1,6 +1,7 @@
 /**
- * Keeps all subscriptions of a client connected. The server holds no state for a client, so a change to the list of
- * subscriptions is a reconnect. The ids of the last states make that cheap, and any process can serve it.
+ * Keeps all subscriptions of a client connected. The server is stateless, so the client reconnects, to any server
+ * process, whenever its subscriptions change. It sends the ID of each last received state, so that unchanged states are
+ * not sent again.
  */
 import { Observers } from './observers.ts';
 import { delayMsMax, retryDelayMs } from './retry.ts';
@@ -11,8 +12,8 @@ import type { ConnectionState, RemoteConnection } from './types.ts';
 /** Subscription changes within this time, such as those of one render, are batched into a single reconnect. */
 const reconnectBatchMs = 10;
 /**
- * A subscription change waits this long for a session that is still loading. Otherwise, constant changes would keep it
- * from ever finishing.
+ * How long a reconnect is postponed while the current session is still loading its initial states. Without this delay,
+ * frequent subscription changes would keep restarting the load.
  */
 const loadingGraceMs = 2_000;
 

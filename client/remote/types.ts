@@ -31,8 +31,8 @@ export interface RemoteView<M extends AnyStateMachine = AnyStateMachine> extends
 }
 
 /**
- * The outcome of a remote request. It has a `view` if the actor exists and the caller may read it. An `unknown`
- * outcome has the `id` with which a retry is safe, and as its `cause` the last network or HTTP error, if there was one.
+ * The outcome of a remote request. `view` is the actor's state, if the actor exists and the caller may read it. If the
+ * outcome is `unknown`, it is safe to retry with the returned `id`, and `cause` is the last network or HTTP error.
  */
 export type RemoteOutcome<D extends Definition = Definition, Type extends string = string> = {
   readonly view?: RemoteView<D['machine']>;
@@ -64,8 +64,8 @@ export interface RemoteRequestOptions {
 /** Whether the subscribed states are current. */
 export interface ConnectionState {
   /**
-   * It is `idle` without subscriptions and in a hidden tab, and `connecting` until the first states have arrived. While
-   * it is `reconnecting`, states may be out of date.
+   * The connection status: `idle` without subscriptions or in a hidden tab, and `connecting` until the first states
+   * arrive. While the client is `reconnecting`, states may be stale.
    */
   readonly status: 'idle' | 'connecting' | 'connected' | 'reconnecting';
   /** The last network or HTTP error, while the status is `reconnecting`. */

@@ -13,7 +13,7 @@ import { pilotTones } from './tones.ts';
 export interface Amplitudes {
   /** 1 where the channel was measured; 0 at null tones, in unused parts of the band and for invalid values. */
   readonly usable: Uint8Array;
-  /** 0 where not usable. Scaled so that the mean square for each pair of receiver and transmitter is 1. */
+  /** The amplitudes, scaled to a mean square of 1 for each antenna pair. Unusable subcarriers are 0. */
   readonly values: Float64Array;
 }
 
@@ -60,7 +60,7 @@ const firstFieldLength = (tones: Int16Array): number => {
   }
 };
 
-/** Marks tones that cannot be compared. */
+/** The sub-band index of subcarriers that are excluded when frames are compared. */
 const noSubband = -1;
 
 /**
@@ -182,7 +182,7 @@ export const averageAmplitudes = (frames: readonly Amplitudes[]): ChannelWindow 
   return { usable, values };
 };
 
-/** Maximum number of windows in an entropy estimate. Using more would take longer and add at most half a bit. */
+/** Maximum number of measurement windows in an entropy estimate. More would raise the estimate by at most 0.5 bits. */
 const windowsMax = 256;
 /** Minimum number of windows for a meaningful estimate. */
 const windowsMin = 8;

@@ -76,8 +76,8 @@ export const openCapture = async (
 };
 
 /**
- * Builds the error for an unrecognised file. It mentions raw IQ samples, which have no header and so are never
- * recognised.
+ * Builds the error for an unrecognised file. The message suggests that the file may hold raw IQ samples, which have no
+ * header and cannot be detected.
  */
 const unknownFormatError = (name: string, { buffer, end }: ReadBuffer): SourceError => {
   const details = { bytes: end };
@@ -227,7 +227,8 @@ const detectResumedFormat = (bytes: CaptureBytes, header: Uint8Array): DetectedF
   const detectedFormat = detectFormat(bytes);
   const savedFormat = createReaderFromHeader(header);
   if (savedFormat === undefined) return detectedFormat;
-  // Prefer the reader that has the saved header. ESP32 lines are recognised without it, but their columns may not be.
+  // For ESP32 captures, prefer the reader that has parsed the saved CSV header, because only it knows a custom column
+  // order.
   if (detectedFormat?.format === 'esp32' && savedFormat.format === 'esp32') return savedFormat;
   const frames = new RecordScanner(savedFormat.reader, new ReadBuffer()).add(bytes.buffer.subarray(0, bytes.end));
   return frames.length > 0 ? createReaderFromHeader(header) : detectedFormat;

@@ -6,7 +6,9 @@
 import type { CsiFrame } from '../ports.ts';
 import { isAlwaysUsedTone, pilotTones } from './tones.ts';
 
-/** The last tone that any packet uses, by the number of tones on each side of the carrier (802.11-2020, 802.11ax). */
+/**
+ * The highest subcarrier index in use for each channel width (802.11-2020, 802.11ax). `halfWidth` is half the FFT size.
+ */
 const lastUsedTones = [
   { halfWidth: 32, lastTone: 28 },
   { halfWidth: 64, lastTone: 58 },
@@ -17,8 +19,8 @@ const lastUsedTones = [
 const invalidLeadingValues = 2;
 
 /**
- * Nexmon firmware that reports the RSSI overwrites three words with receiver state. At 20 MHz, older firmware leaves
- * stale data in the same words.
+ * Number of CSI values that Nexmon firmware overwrites with receiver state. At 20 MHz, older firmware leaves stale data
+ * at the same positions.
  */
 const receiverStateWords = 3;
 const receiverStateIndex = ({ tones, rssiDbm }: CsiFrame): number => {
@@ -34,7 +36,7 @@ const hasAllFftTones = ({ format }: CsiFrame): boolean => format === 'nexmon' ||
 
 /** A tone that never holds a measurement. */
 const unusedTone = 0;
-/** A tone that every packet uses, so that a value of 0 is a deep fade. */
+/** A subcarrier that every packet uses. A value of 0 is therefore a real measurement of a very weak signal. */
 const usedTone = 1;
 /** A tone that only some packet types use, so that a value of 0 means that nothing was transmitted. */
 const optionalTone = 2;

@@ -6,7 +6,7 @@ import { lacksEssentialColumns } from './formats/esp32Columns.ts';
 
 const useOriginalHint = 'use the original log or capture instead';
 
-/** Texts that a pattern identifies, and the advice for each. */
+/** Known text formats that are not captures, each with a pattern that detects it and advice for the user. */
 const knownTextFormats: readonly { readonly pattern: RegExp; readonly reason: string }[] = [
   {
     pattern: /^(?:\S+ )?\d\d:\d\d:\d\d\.\d+ (?:IP6?|ARP|\S+ (?:In|Out) )/m,

@@ -1,7 +1,7 @@
 /** Interfaces and helpers shared by all capture format readers. */
 import type { CsiFormat, CsiFrame } from '../ports.ts';
 
-/** Bytes of a capture, valid up to `end`. At least `readPaddingBytes` more can be read, with any value. */
+/** A buffer of capture data, which ends at `end`. At least `readPaddingBytes` bytes of arbitrary padding follow. */
 export interface CaptureBytes {
   readonly buffer: Buffer;
   /** A view of the same memory. */
@@ -19,7 +19,7 @@ export const readPaddingBytes = 8;
 
 /** The record at a position of a capture, and its length. */
 export type ParsedRecord = RecordContent & {
-  /** Set if later records cannot be read without this one. `first` begins a new header, and `next` extends it. */
+  /** Set if this record is part of the stream's header. `first` starts a new header, and `next` continues it. */
   readonly headerPart?: 'first' | 'next';
 };
 

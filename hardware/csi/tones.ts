@@ -57,7 +57,10 @@ export const isAlwaysUsedTone = (tone: number, isWide: boolean): boolean => {
   return distance > 0 && distance <= outermostCommonTone;
 };
 
-/** The 30 groups of an Intel 5300 (802.11n-2009, table 7-25f: Ng = 2 at 20 MHz, 4 at 40 MHz). */
+/**
+ * The 30 subcarriers that an Intel 5300 reports: every second at 20 MHz, and every fourth at 40 MHz (802.11n-2009,
+ * table 7-25f).
+ */
 export const intelTones20Mhz = toneRanges([-28, -2, 2], [-1, -1], [1, 27, 2], [28, 28]);
 export const intelTones40Mhz = toneRanges([-58, -6, 4], [-2, -2], [2, 54, 4], [58, 58]);
 

@@ -28,8 +28,8 @@ const patternFftAdvanceSamples = symbolGuardSamples / 2;
 const patternSymbolSamples = symbolGuardSamples + symbolTones;
 
 /**
- * Earliest possible start of the long field, relative to the end of the best window. The start is usually at 32…48. It
- * is earlier if the receiver missed the beginning of the short field or noise shifted the best window.
+ * Where the search for the long training field starts, in samples after the autocorrelation peak. The field usually
+ * starts 32 to 48 samples after the peak, but noise or a truncated preamble can make it appear earlier.
  */
 const searchStartOffset = -4;
 /** Samples needed for an estimate without a training pattern. */
@@ -60,14 +60,17 @@ export interface Preamble {
   /** The channel response for each of `usedTones`, as alternating real and imaginary parts. */
   readonly csi: Float64Array;
   readonly snrDb: number;
-  /** Mean power, full scale 1. */
+  /** The mean signal power, where 1 is full scale. */
   readonly power: number;
   /**
    * Correlation between the received long field and the one that was sent, 0…1. Strong echoes lower it, so it measures
    * how flat the channel is, not whether this is a frame.
    */
   readonly correlation: number;
-  /** Match of the following symbols with the training pattern, 0…1; `undefined` without a pattern or symbols. */
+  /**
+   * How well the symbols after the preamble match the training pattern, from 0 to 1. It is undefined if there is
+   * nothing to compare.
+   */
   readonly pattern: number | undefined;
 }
 
@@ -117,7 +120,7 @@ const autocorrelation = (iq: Float32Array | Float64Array, from: number, samples:
   return { re, im, energy };
 };
 
-/** Samples used to distinguish a short field from a carrier, which correlates at any lag. */
+/** Number of samples used to distinguish a short training field from an unmodulated carrier. */
 const carrierTestSamples = 112;
 /**
  * A signal counts as a carrier if its correlation at lag 8 is at least this fraction of its correlation at lag 16. For

@@ -129,7 +129,7 @@ const openWithMetadata = (options: QueryOptions, loadMetadata: () => Promise<Rec
   }, channel);
 };
 
-/** The type of a sample file, determined from its content. */
+/** The type of a sample file: a SigMF archive, SigMF metadata (`description`) or a WAV file. */
 export type SampleFile = 'archive' | 'description' | 'wav';
 
 /** Whether the content is SigMF metadata, regardless of the file name. */

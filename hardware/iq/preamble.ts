@@ -4,7 +4,7 @@
  */
 import FFT from 'fft.js';
 
-/** Number of tones, and of samples, in a symbol. */
+/** The FFT size, which is both the number of subcarriers and the number of samples in an OFDM symbol. */
 export const symbolTones = 64;
 /** Period of the short training field, in samples. */
 export const shortPeriod = 16;
@@ -30,7 +30,7 @@ export const longTrainingSigns: Int8Array = Int8Array.from([
   -1, -1, -1, -1, -1, 1, 1, -1, -1, 1, -1, 1, -1, 1, 1, 1, 1,
 ]);
 
-/** The short training symbol (equation 17-7): sign of both parts of each tone. */
+/** The signs of the short training symbol's subcarriers (IEEE 802.11-2020, equation 17-7). */
 const shortTrainingSigns = [
   ...[-24, -16, -4, 12, 16, 20, 24].map((tone) => ({ tone, sign: 1 })),
   ...[-20, -12, -8, 4, 8].map((tone) => ({ tone, sign: -1 })),
@@ -45,7 +45,7 @@ export const toFrequencyDomain = (output: Float64Array, input: Float64Array): vo
 
 export const toTimeDomain = (output: Float64Array, input: Float64Array): void => fft.inverseTransform(output, input);
 
-/** One period of the signal with these tones. Scaled so that `usedTones` with amplitude 1 have a mean power of 1. */
+/** Converts subcarrier values to one time-domain symbol. Unit amplitudes on `usedTones` give a mean power of 1. */
 export const toSamples = (tones: Float64Array): Float64Array => {
   const samples = new Float64Array(2 * symbolTones);
   toTimeDomain(samples, tones);

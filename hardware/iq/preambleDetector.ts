@@ -2,8 +2,8 @@
  * Finds legacy preambles in IQ samples. A fast autocorrelation finds short training fields, and the slower search for
  * the long field (`estimate.ts`) runs only at those positions.
  *
- * Samples are grouped into *cells* of 16, the period of the short training field. A *window* is eight consecutive
- * cells.
+ * Samples are grouped into *blocks* of 16, the period of the short training field. A *window* is eight consecutive
+ * blocks.
  */
 
 import {
@@ -19,18 +19,18 @@ import { patternSigns, shortPeriod, symbolTones } from './preamble.ts';
 
 const cellSamples = shortPeriod;
 /**
- * Number of cells per window. The short field covers at least nine whole cells, and the first serves only as a
- * reference.
+ * Number of 16-sample blocks in a correlation window. The short training field spans at least nine whole blocks, and
+ * each block is correlated with its predecessor, which gives eight pairs.
  */
 const windowCells = 8;
 
 /**
  * Autocorrelation with a lag of 16 samples (Schmidl & Cox 1997), which is high in the short training field and low in
- * noise and data. Sums are computed per cell of 16 samples, and a window adds up 8 cells. Unlike a sliding sum, this
+ * noise and data. Sums are computed per block of 16 samples, and a window adds up 8 blocks. Unlike a sliding sum, this
  * cannot drift after a strong signal or get stuck at NaN.
  */
 class AutocorrelationCells {
-  /** The complex correlation of each cell with the previous cell, as alternating real and imaginary parts. */
+  /** The complex correlation of each block with the previous block, as alternating real and imaginary parts. */
   readonly #correlation: Float64Array;
   readonly #energy: Float64Array;
   #count = 0;
@@ -44,7 +44,7 @@ class AutocorrelationCells {
     return this.#count;
   }
 
-  /** Computes the sums for all complete cells in the first `samples` complex samples. */
+  /** Computes the sums for all complete blocks in the first `samples` complex samples. */
   measure(iq: Float32Array, samples: number): void {
     const completeCells = Math.floor(samples / cellSamples);
     for (let cell = this.#count; cell < completeCells; cell++) {
@@ -52,7 +52,7 @@ class AutocorrelationCells {
       let re = 0;
       let im = 0;
       let energy = 0;
-      // The first cell has no predecessor. It is compared with itself, and no window begins there.
+      // The first block has no predecessor. It is compared with itself, and no window begins there.
       const lag = cell === 0 ? 0 : 2 * cellSamples;
       for (let index = from; index < from + 2 * cellSamples; index += 2) {
         const i = iq[index] as number;
@@ -70,7 +70,7 @@ class AutocorrelationCells {
     this.#count = completeCells;
   }
 
-  /** Squared correlation of the window that ends with `cell`, 0…1. */
+  /** Squared correlation of the window that ends with the given block, 0…1. */
   squaredCorrelation(cell: number): number {
     let re = 0;
     let im = 0;
@@ -85,7 +85,7 @@ class AutocorrelationCells {
     return power > 0 ? (re * re + im * im) / power : 0;
   }
 
-  /** Phase rotation per sample in the window that ends with `cell`, radians. */
+  /** Phase rotation per sample in the window that ends with the given block, radians. */
   phaseRotation(cell: number): number {
     let re = 0;
     let im = 0;
@@ -96,7 +96,7 @@ class AutocorrelationCells {
     return Math.atan2(im, re) / shortPeriod;
   }
 
-  /** Removes the first `cells` cells. */
+  /** Removes the given number of leading blocks. */
   dropFirst(cells: number): void {
     this.#correlation.copyWithin(0, 2 * cells, 2 * this.#count);
     this.#energy.copyWithin(0, cells, this.#count);
@@ -110,21 +110,19 @@ class AutocorrelationCells {
 
 // ── Preambles ────────────────────────────────────────────────────────────────
 
-/** Number of samples processed at once. They fit in the CPU cache, and memory use is independent of the block size. */
+/** Number of samples processed at once. They fit in the CPU cache, and memory use is independent of the input size. */
 const sliceSamples = 8192;
 /**
  * Minimum squared correlation for a window to be examined (0.4 before squaring). Preambles reach it down to −2 dB.
  * Noise reaches it once an hour at 20 Msps, but then fails the search for the long field.
  */
 const squaredCorrelationMin = 0.16;
-/**
- * Number of cells between the first window above the threshold and the window that lies entirely in the short field.
- */
+/** Number of 16-sample blocks that the correlation takes to rise from the detection threshold to its peak. */
 const riseCells = 10;
-/** Number of windows after the best one that are still above the threshold. */
+/** Number of 16-sample blocks for which the correlation stays above the detection threshold after its peak. */
 const fallCells = windowCells - 2;
 
-/** Number of cells retained for the next window: the window's cells plus one reference cell. */
+/** Number of blocks retained for the next window: the window's blocks plus one reference block. */
 const retainedCells = windowCells + 1;
 
 /** The reason why a candidate was not a usable preamble. */
@@ -132,7 +130,7 @@ export type RejectReason = EstimateFailure | 'carrier' | 'without Q';
 
 export class PreambleDetector {
   readonly #estimator: ChannelEstimator;
-  /** Samples needed after the best window before it is examined. */
+  /** Number of samples that must follow a correlation peak before the preamble can be analysed. */
   readonly #lookaheadSamples: number;
   readonly #iq: Float32Array;
   readonly #cells: AutocorrelationCells;
@@ -140,7 +138,7 @@ export class PreambleDetector {
   #sampleCount = 0;
   /** Index in the stream of the first sample in the buffer. */
   #bufferStart = 0;
-  /** The next cell that a window may end with. */
+  /** The index of the block at which the next correlation window ends. */
   #nextCell = windowCells;
 
   /** @param onReject called for every candidate that is not a usable preamble */
@@ -195,10 +193,7 @@ export class PreambleDetector {
     }
   }
 
-  /**
-   * Returns the window with the highest correlation. It lies entirely in the short field, provided that the window
-   * ending with `#nextCell` is the first one that overlaps the field.
-   */
+  /** Returns the index of the block with the highest correlation, searching forward from `#nextCell`. */
   #findBestWindow(): number {
     let bestCell = this.#nextCell;
     let maxCorrelation = 0;
@@ -232,7 +227,7 @@ export class PreambleDetector {
     return this.#estimator.estimate(this.#iq, end, this.#sampleCount, this.#cells.phaseRotation(cell));
   }
 
-  /** Drops all samples and cells that the window ending with `#nextCell` does not need. */
+  /** Drops all samples and blocks that the window ending with `#nextCell` does not need. */
   #compact(): void {
     const cells = Math.min(this.#nextCell, this.#cells.count) - retainedCells;
     if (cells <= 0) return;

@@ -155,7 +155,7 @@ export interface RecordedFile {
   readonly recording: SampleRecording;
   /** Where the samples are, if the file also contains other data, as an archive or a WAV file does. */
   readonly part?: { readonly from: number; readonly bytes: number };
-  /** What was missing or wrong in the metadata, and what was assumed. */
+  /** Warnings about missing or invalid metadata, with the values that were assumed instead. */
   readonly remarks?: readonly string[];
 }
 

@@ -122,8 +122,8 @@ const parseUnixUs = (datetime: string): number | undefined => 1_000 * Date.parse
 
 const buildSegments = ({ global, captures }: SigmfMetadata): RecordingSegment[] => {
   const firstSample = captureStartSample(captures, 0);
-  // Indices count from the start of a split recording, so a later file begins at its offset. Some tools count from the
-  // start of each file instead.
+  // If a recording is split across files, sample indices include `core:offset`. Some tools instead count from 0 in each
+  // file, in which case the offset is ignored.
   const offset = firstSample >= global['core:offset'] ? global['core:offset'] : 0;
   const segments = captures.map((capture, index) => ({
     start: captureStartSample(captures, index) - offset,

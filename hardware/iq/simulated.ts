@@ -7,7 +7,10 @@ import { pilotSamples, symbolTones, toSamples, usedTones } from './preamble.ts';
 
 /** Response of a channel, such as one end of a `SimulatedChannel`. */
 export interface ChannelResponse {
-  /** 64 tones in FFT order; real and imaginary parts alternate; mean power 1 over time. */
+  /**
+   * Returns the frequency response of 64 subcarriers in FFT order, as alternating real and imaginary parts. Its mean
+   * power over time is 1.
+   */
   responseAt(elapsedMs: number): Float64Array;
 }
 

@@ -30,9 +30,8 @@ export interface SealedShare extends ShareRecipient {
 }
 
 /**
- * Computes an HMAC of the cluster's system key (its root of trust), keyed by the share. The server does not know the
- * share, so it cannot substitute another key. The holder later accepts only resharings that an administrator authorised
- * by this key has signed.
+ * Computes an HMAC that proves to a holder which system key (root of trust) belongs to the cluster. The HMAC is keyed
+ * with the share, which the server does not know, so the server cannot substitute another system key.
  */
 export const computeSystemKeyTag = (share: Uint8Array, deliveryId: string, systemKey: string): Uint8Array =>
   hmacSha256(sha256(share), utf8('isochron/delivery.system/v1'), utf8(deliveryId), utf8(systemKey));

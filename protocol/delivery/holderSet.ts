@@ -60,10 +60,7 @@ export interface HolderSet {
 const invitationVersion = 5;
 const macBytes = 32;
 
-/**
- * Encodes an invitation with an HMAC. Computing the HMAC requires the secret's commitments, and the share's holder can
- * verify it.
- */
+/** Encodes a resharing invitation, authenticated by an HMAC that is keyed with the commitment to the holder's share. */
 export const encodeInvitation = (invitation: ReshareInvitation, point: Uint8Array): Uint8Array => {
   const payload = encode(invitation);
   return concatBytes(Uint8Array.of(invitationVersion), hmacSha256(point, payload), payload);

@@ -17,7 +17,7 @@ export interface Share {
   readonly index: number;
   /** The Shamir share itself, without the header and the commitments that `bytes` also contains. */
   readonly value: Uint8Array;
-  /** The complete encoded share, as it is sealed and stored. Empty if the share was read from words. */
+  /** The complete encoded share. It is empty if the share was parsed from a mnemonic phrase. */
   readonly bytes: Uint8Array;
   /** Set if the share was created by resharing. */
   readonly isReshared?: true;
@@ -70,6 +70,7 @@ const statusByErrorCode = {
   DELIVERY_AWAY: 503,
 } as const;
 
+/** The error codes with which the server rejects a delivery request. */
 export type DeliveryRefusal = keyof typeof statusByErrorCode;
 
 /** The server rejected a request. `code` gives the reason. */

@@ -27,9 +27,11 @@ const { Fn } = Point;
 
 /** One Shamir share of the key for each holder, and the commitments that verify them. */
 export interface Dealing {
-  /** The coefficients times G, 33 bytes each. The first commits to the key itself and never changes. */
+  /**
+   * The Feldman commitments: one 33-byte curve point per polynomial coefficient. The first commits to the key itself.
+   */
   readonly points: Uint8Array;
-  /** The 32-byte values, for indexes starting at 1. */
+  /** The 32-byte Shamir shares, in order of share index. */
   readonly values: readonly Uint8Array[];
 }
 
@@ -199,7 +201,8 @@ export const combineResharedShares = (
 };
 
 /**
- * Extracts the holder's Shamir share of the encryption key. Backups that predate resharing have a random salt there.
+ * Extracts the holder's Shamir share of the encryption key. For a backup created before resharing was supported, the
+ * result is only a random salt.
  */
 export const extractKeyShare = ({ bytes, isReshared, value }: Share): Uint8Array =>
   isReshared ? value.subarray(0, keyBytes) : bytes.subarray(headerBytes, headerBytes + keyBytes);
@@ -238,7 +241,10 @@ const subShareBundleSchema = z.object({
   index: z.int(),
   sealed: bytesSchema,
   parts: z.array(subShareSchema).min(1),
-  /** The signed holder set as JSON. It and the system key are absent if a version up to 0.3 started the resharing. */
+  /**
+   * The signed list of new holders, as JSON. It is absent, like the system key, if version 0.3 or earlier started the
+   * resharing.
+   */
   circle: z.string().optional(),
   system_key: z.string().optional(),
 });

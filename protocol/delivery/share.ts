@@ -285,10 +285,15 @@ const shareFromLines = (text: string, mentionedBackupIds: readonly string[]): Sh
   throw new ShareError('share', 'the share was changed, or a part of it is missing: copy the whole share again');
 };
 
-/** The first byte of a reshared share in word form. Other shares start with their threshold, which is at least 2. */
+/**
+ * The first byte of a mnemonic share that was created by resharing. Other mnemonic shares start with their threshold,
+ * which is at least 2.
+ */
 const resharedMarker = 1;
 
-/** Maximum value length for the word form. Longer shares would take an hour to type. */
+/**
+ * Maximum size in bytes of a share that can be written as a mnemonic phrase. A longer one would take an hour to type.
+ */
 const wordFormBytesMax = 255;
 
 /**

@@ -123,8 +123,8 @@ export const verifyDocument = <K extends DocumentKind>(
 // ── Holder keys ──
 
 /**
- * Returns the authorisation of the administrator who approved this holder's key, or undefined if none did.
- * Clients up to version 0.2 did not send the authorisation, so those in `known` are then tried instead.
+ * Returns the authorisation of the administrator who approved this holder's key, or undefined if none did. Approvals
+ * from version 0.2 or earlier include no authorisation, so they are checked against the `known` administrators.
  */
 export const findApprovingAdmin = (
   { cluster, systemKey, known: knownAdmins = [] }: KeyTrust,

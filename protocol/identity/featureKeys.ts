@@ -16,7 +16,7 @@ export interface KeyContext {
   readonly epoch: number;
   /** A fresh 16-byte nonce. */
   readonly nonce: Uint8Array;
-  /** Ci: the number of times this validator has already derived keys for this device in this epoch. */
+  /** How many times this validator has already derived keys for this device in this epoch (Ci in docs/wire.md). */
   readonly counter: number;
   /** Each MAC address is 6 bytes long. */
   readonly deviceMac: Uint8Array;
@@ -79,8 +79,8 @@ const labels = {
 const firstBlockCounter = Uint8Array.of(1);
 
 /**
- * The two steps of HKDF-SHA256 (RFC 5869). All outputs are one block and two of them share `extract`, so this takes
- * half the time of OpenSSL's HKDF. That matters when the keys of a whole fleet are derived at once.
+ * The extract and expand steps of HKDF-SHA256 (RFC 5869). Keeping them separate lets two keys share one extract step.
+ * This takes half the time of OpenSSL's HKDF, which matters when keys are derived for many devices at once.
  */
 const hkdfExtract = (ikm: Uint8Array, salt: Uint8Array): Uint8Array => hmacSha256(salt, ikm);
 const hkdfExpand = (key: Uint8Array, label: Uint8Array, encodedContext: Uint8Array): Uint8Array =>

@@ -23,9 +23,9 @@ const invert = (number: bigint): bigint => {
 };
 
 /**
- * Returns the X25519 secret that inverts `secret`. Applied to a shared secret, it yields a public key that produces
- * that shared secret. The result must be unchanged by RFC 7748 clamping, so it has to be a multiple of 8 and at least
- * 2²⁵⁴. A point and its negation have the same X25519 encoding, and one of these two candidates always qualifies.
+ * Returns the inverse of an X25519 private key. Applying the inverse to a shared secret recovers the peer's public key,
+ * or an equivalent one. X25519 gives the same result for a scalar and its negation, so this function returns whichever
+ * of the two is unchanged by RFC 7748 clamping.
  */
 export const inverseSecret = (secret: Uint8Array): Uint8Array => {
   const inverse = cofactor * invert(cofactor * decodeScalar(secret));

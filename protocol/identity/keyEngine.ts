@@ -26,7 +26,10 @@ export interface EngineKeys {
 
 /** Further inputs of the derivation, which are the same at both ends of the radio link. */
 export interface EngineLink {
-  /** 32 bytes that only the two ends know. The channel alone is easy to guess, so K and Ks should depend on them. */
+  /**
+   * The 32-byte secret that the device and the validator share. An engine should mix it into `K` and `Ks`, because
+   * radio measurements alone are easy to guess.
+   */
   readonly secret: Uint8Array;
   /** The 32-byte digest of the current feature configuration. */
   readonly configDigest: Uint8Array;
@@ -35,7 +38,7 @@ export interface EngineLink {
 export interface KeyEngine {
   /**
    * Derives a device's keys for one epoch. It must be synchronous and deterministic.
-   * @param features X after quantisation, with one element (0 or 1) per bit
+   * @param features the quantised radio measurements, with one element (0 or 1) per bit
    * @param sourceMac the device's 6-byte MAC address
    * @param destinationMac the validator's 6-byte MAC address
    * @param domain the cluster name

@@ -48,7 +48,8 @@ export const stateSchema = z.object({
 });
 
 /**
- * The request for a shared event stream. Keys are checked later, so that an invalid one affects no other subscription.
+ * The request that opens a shared event stream. Actor keys are validated later, so that one invalid key does not fail
+ * the other subscriptions.
  */
 export const subscribeSchema = z.object({
   subscriptions: z
@@ -60,7 +61,7 @@ export const subscribeSchema = z.object({
     .pipe(z.array(z.object({ actor: z.string(), key: z.string(), lastId: z.string().optional() }))),
 });
 
-/** The summaries of the three subjects, for service discovery and the AsyncAPI document. */
+/** Descriptions of a keyed actor's three NATS endpoints, for service discovery and the AsyncAPI document. */
 export const keyedMethodSummaries = {
   send: 'Sends an operable event to a keyed actor, and replies once the resulting state is stored.',
   get: 'Reads the stored state of a keyed actor, without creating or activating it.',

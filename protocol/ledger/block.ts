@@ -49,6 +49,7 @@ export interface Block {
   readonly payload: Uint8Array;
 }
 
+/** The state root of a chain that has no state. */
 export const noStateRoot: Uint8Array = emptyHash;
 
 /**
@@ -269,8 +270,8 @@ export interface BlockLink {
 type SetHashLookup = (number: number) => { readonly hash: Uint8Array } | undefined;
 
 /**
- * Walks the headers backwards from `last` and checks that each is the parent of the next. Returns undefined if they are
- * valid. In that case, they are all as final as `last` and need no certificates of their own.
+ * Verifies the parent hashes of a range of headers, backwards from `last`. Returns the first fault, or undefined if
+ * there is none. If `last` is committed, this proves that the earlier blocks are committed too.
  */
 export const findHeaderChainFault = (
   headers: HeaderBatch,

@@ -120,7 +120,7 @@ export interface Certificate extends Ballot {
 
 /** Proves that a block and all blocks before it are final. */
 export type CommitProof =
-  /** The block was certified, and its certificate was then certified in the same view. */
+  /** The block has a prepare certificate and a commit certificate from the same view. */
   | { readonly kind: 'double'; readonly prepared: Certificate; readonly committed: Certificate }
   /** The block and its child were certified in consecutive views. */
   | {
@@ -130,6 +130,7 @@ export type CommitProof =
       readonly childPrepared: Certificate;
     };
 
+/** The reasons why a certificate or a commit proof is invalid. */
 export type ProofFault =
   | 'unknown_set'
   | 'no_quorum'
@@ -142,6 +143,7 @@ export type ProofFault =
   | 'not_the_child'
   | 'not_consecutive';
 
+/** Looks up a validator set by its number. */
 export type SetLookup = (number: number) => ValidatorSet | undefined;
 
 /**

@@ -45,7 +45,7 @@ export const validatorsWithKeys = (keys: readonly string[]): readonly LedgerVali
 const votingPower = (set: ValidatorSet, validators: readonly LedgerValidator[]): number =>
   validators.reduce((sum, { key }) => sum + (set.validators[set.indexOf(key)]?.power ?? 0), 0);
 
-/** Checks whether the current validators hold too few of a set's keys to commit a block. */
+/** Whether the validators that remain in the cluster are too few to form a quorum of `set`. */
 export const needsRecovery = (set: ValidatorSet, currentValidators: readonly LedgerValidator[]): boolean =>
   !set.isQuorum(votingPower(set, currentValidators));
 

@@ -97,7 +97,9 @@ export const decodeChunk = (bytes: Uint8Array): StateChunk => {
 /** Maximum size of a chunk that is sent in one message. */
 export const chunkBytesMax = 786_432;
 const partBytesMax = 655_360;
-/** Marks a partial chunk. No complete chunk starts with this bucket number. */
+/**
+ * The first byte of a partial chunk. A complete chunk starts with a bucket number, whose first byte is never this high.
+ */
 const partialChunkMarker = 0xff;
 
 /** Encodes part of an oversized chunk: `0xffff, chunk length u32`, followed by the bytes from `offset`. */
@@ -179,7 +181,10 @@ export interface Piece {
   id: number | undefined;
 }
 
-/** Maximum piece size, which bounds what one change rewrites. Only a piece with a single entry can be larger. */
+/**
+ * Maximum size of a piece (a sorted run of entries), which limits write amplification. Only a piece with a single entry
+ * can be larger.
+ */
 const pieceBytesMax = 16_384;
 
 /** Returns the end offset of the encoded entry that starts at `start`. */

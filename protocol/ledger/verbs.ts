@@ -22,6 +22,7 @@ const bytesField = (description: string) =>
 
 const deflateField = z.boolean().optional().describe('Whether the bytes may be compressed (raw deflate, RFC 1951).');
 
+/** A sync request to a peer. `want` specifies the kind of data to return. */
 export const questionSchema = z.discriminatedUnion('want', [
   z.object({ want: z.literal('head') }).describe("Requests the peer's last block with its commit proof."),
   z

@@ -160,8 +160,8 @@ const countRevokedKeys = ({ revoked = [] }: Pick<ComparableSnapshot, 'revoked'>)
 
 /**
  * Returns a positive number if `a` supersedes `b`. The criteria, in order, are: a later administrator generation, more
- * revoked keys, a later issue time, more trusted signatures, fewer members, and a lower hash. Revocations rank above
- * time so that an administrator who missed one cannot undo it. Fewer members win so that a removal is not lost.
+ * revoked keys, a later issue time, more trusted signatures, fewer members, and a lower hash. This order keeps a newer
+ * snapshot from undoing a key revocation, and a tied snapshot from undoing a member's removal.
  */
 export const compareSnapshots = (a: ComparableSnapshot, b: ComparableSnapshot): number =>
   adminGeneration(a) - adminGeneration(b) ||

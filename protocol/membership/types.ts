@@ -13,7 +13,9 @@ import { envelopeSchema } from './envelope.ts';
 export const membershipPayloadType = 'application/vnd.isochron.membership+json';
 export const adminProofPayloadType = 'application/vnd.isochron.admin-proof+json';
 
-/** Maximum number of members. Larger fleets are enrolled with the validators instead (`keys.enrol`). */
+/**
+ * Maximum number of members. Further devices can register with the validators (`keys.enrol`) without becoming members.
+ */
 export const membersMax = 1000;
 const addressesMax = 16;
 const addressLengthMax = 256;

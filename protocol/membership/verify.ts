@@ -155,8 +155,8 @@ const assertIssuer = ({ adminProof, clusterId, issuerPeerId }: Snapshot): void =
 };
 
 /**
- * Checks that the snapshot is neither expired nor future-dated, and that its admin proof is valid now and was when it
- * was issued.
+ * Checks that the snapshot is neither expired nor future-dated. Its admin proof must be valid both now and at the
+ * snapshot's issue time.
  */
 const assertCurrent = ({ adminProof, expiresAtNs, issuedAtNs }: Snapshot, nowNs: bigint): void => {
   assertProofValidAt(adminProof, issuedAtNs);
@@ -347,7 +347,8 @@ const assertMember = (member: Member, index: number, peerIds: ReadonlySet<string
       `${member.name} is a ${member.role}; only validators have a rank`,
     );
   }
-  // NATS authentication signs any nonce that the server sends, so that key must never also sign messages.
+  // A NATS key must not double as a signing key. The client signs any nonce during NATS authentication, so a malicious
+  // server could use that to forge messages.
   if (peerIds.has(member.natsKey)) {
     throw new MembershipError('MEMBERSHIP_SHARED_KEY', `${path}.nats_key`, 'is also a member key; use separate keys', {
       value: member.natsKey,

@@ -1,11 +1,11 @@
 /**
  * The protocol with which a device and a validator agree on channel bits, in two requests (docs/hardware.md):
  *
- * 1. The device offers its measured windows and places. The validator answers with the common ones and its mask.
+ * 1. The device offers its measured windows and subcarriers. The validator answers with the common ones and its mask.
  * 2. The device sends its mask, a secure sketch and a proof of the common bits. The validator derives the keys.
  *
- * A window is a short period in which both ends measure the radio channel. A place is one subcarrier of one antenna
- * pair. A mask marks the places that an end keeps, because their amplitude gives a clear bit (`quantise.ts`). The
+ * A window is a short period in which both ends measure the radio channel. Subcarriers are counted per antenna
+ * pair. A mask marks the subcarriers that an end keeps, because their amplitude gives a clear bit (`quantise.ts`). The
  * sketch is error-correction data (`bch.ts`). Everything except the bits is public. Each message is authenticated with
  * the link secret, the epoch, a nonce, both MAC addresses and the feature configuration, so it cannot be modified,
  * replayed or reflected.
@@ -42,14 +42,14 @@ const agreedWindowsMax = 4;
 /** Maximum number of windows that a device offers. */
 const offeredWindowsMax = 8;
 /**
- * Minimum number of common bits, because fewer could match by chance. Even with 16, two unrelated channels pass in 26
- * of 3,000 single windows.
+ * Minimum number of bits that both ends must extract, because fewer could match by chance. Even with 16 bits, unrelated
+ * channels matched in 26 of 3,000 trials with one measurement window.
  */
 const commonBitsMin = 16;
 /**
- * Minimum fraction of the positions in this end's mask that the peer's mask must also contain. Otherwise, an attacker
- * could select only the few positions whose bits are easy to guess. Simulated links reach 0.6 at an SNR of 10 dB, but
- * real links may reach less even if all their bits match.
+ * Minimum fraction of the local key bits that the peer must also have extracted. Without this limit, an attacker could
+ * select only the few bits that are easy to guess. Simulated links reach 0.6 at an SNR of 10 dB, but real links may
+ * reach less.
  */
 const maskOverlapMin = 0.5;
 /**
@@ -160,7 +160,7 @@ export const recoverBits = (validator: AgreementParty, sketch: BitsSketch): Feat
   return featureBitsOf(bits);
 };
 
-// ── Places and bits of one end ───────────────────────────────────────────────
+// ── Subcarriers and bits of one end ───────────────────────────────────────────────
 
 /**
  * Returns this end's windows in the order of `ids`. Duplicates are rejected so that no bit counts twice.
@@ -172,7 +172,7 @@ const selectWindows = (party: AgreementParty, ids: readonly WindowId[]): readonl
   return ids.flatMap((id) => matchingWindows.filter((vector) => isSameWindow(vector, id)));
 };
 
-/** Returns the places where the channel was measured in all windows. */
+/** Returns the subcarriers where the channel was measured in all windows. */
 const findUsablePlaces = (windows: readonly LinkVector[]): Bits => {
   const places = Math.min(...windows.map(({ usable }) => usable.length));
   return Uint8Array.from({ length: places }, (_, place) =>
@@ -184,9 +184,9 @@ const countOnes = (bits: Bits): number => bits.reduce((sum, bit) => sum + bit, 0
 const bitwiseAnd = (a: Bits, b: Bits): Bits => a.map((bit, i) => bit & (b[i] ?? 0));
 
 /**
- * Returns the places that both ends have measured. Only antenna pairs that both ends can measure are expected, because
- * a single stream sent from several antennas appears to come from one. The length of `peerBitmap` gives the peer's
- * antenna count.
+ * Returns a mask of the subcarriers that both ends have measured. The ends may see different numbers of antennas, so
+ * the required overlap counts only the antenna pairs that they have in common. The peer's antenna count is inferred
+ * from the length of `peerBitmap`.
  * @throws AgreementError TOO_FEW_PLACES
  */
 const commonUsablePlaces = (windows: readonly LinkVector[], peerBitmap: Uint8Array): Bits => {
@@ -230,7 +230,7 @@ const quantiseAll = ({ config }: AgreementParty, windows: readonly LinkVector[],
 };
 
 /**
- * Returns this end's bits at the places that both masks keep.
+ * Returns the local key bits for the subcarriers on which both ends extracted a bit.
  * @throws AgreementError TOO_FEW_BITS, NOT_RECIPROCAL
  */
 const selectCommonBits = (localBits: { readonly mask: Bits; readonly bits: Bits }, peerBitmap: Uint8Array): Bits => {
@@ -268,7 +268,7 @@ const requireMac = (mac: Uint8Array, expected: Uint8Array): void => {
 
 // ── As JSON ──────────────────────────────────────────────────────────────────
 
-/** Base64 length of a bitmap with 65,536 places. */
+/** Base64 length of a bitmap with 65,536 bits. */
 const bitmapBase64LengthMax = 10_924;
 const bitmapSchema = z.base64().max(bitmapBase64LengthMax);
 const mac = z.base64().length(44).describe('HMAC-SHA256 with a key derived from the link secret.');

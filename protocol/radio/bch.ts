@@ -4,25 +4,24 @@
  * Error Control Coding, ch. 4 and 6). A word has up to 2ᵐ − 1 bits, one per element, highest power first. Shorter words
  * are treated as having leading zeros.
  *
- * A window is one measurement of the radio channel, a place is one subcarrier of one antenna pair, and a mask marks the
- * places at which an end has extracted a bit (`quantise.ts`). With both ends' masks applied, measured links have no bit
- * errors (docs/hardware.md), so a weak code is enough. An eavesdropper learns its parity (5 bits for up to 31, 6 for
- * 63, 7 for 127), and a window has only a few bits of entropy. One code over four windows leaks 7 bits, whereas four
- * codes leak about 20. Unrelated channels can pass one window by chance, but not several together. Cascade leaks
- * slightly less but needs many round trips. A stronger code such as (127, 99, 4) leaks 28 bits to correct errors that
- * do not occur.
+ * A window is one measurement of the radio channel, and a mask marks the subcarriers at which an end has extracted a
+ * bit (`quantise.ts`). With both ends' masks applied, measured links have no bit errors (docs/hardware.md), so a weak
+ * code is enough. An eavesdropper learns the parity bits (5 for a word of up to 31 bits, 6 for 63, 7 for 127), and a
+ * window has only a few bits of entropy. One code over four windows leaks 7 bits, whereas four codes leak about 20.
+ * Unrelated channels can pass one window by chance, but not several together. Cascade leaks slightly less but needs
+ * many round trips. A stronger code such as (127, 99, 4) leaks 28 bits to correct errors that do not occur.
  *
  * A window's entropy is estimated for an attacker who knows all earlier windows. The most-common-value estimate alone
  * would overstate it, because masks are public and a static room yields the same bits every time.
  *
- * Places are numbered by device antenna and then by validator antenna, independently of the antenna counts. Version 0.1
- * used another order, so a multi-antenna device paired with a 0.1 node keeps using keys from the link secret alone.
- * Single-antenna devices are compatible.
+ * Subcarriers are numbered by device antenna and then by validator antenna, independently of the antenna counts.
+ * Version 0.1 used another order, so a multi-antenna device paired with a 0.1 node keeps using keys from the link
+ * secret alone. Single-antenna devices are compatible.
  *
  * Trade-off: a link far below 10 dB often fails to agree and keeps using keys from the link secret alone. The first
  * agreement waits for about seven windows, because an estimate from fewer is meaningless. Anyone who has the link
  * secret can test guesses against the device's proof, although mismatched keys would reveal the same. Radios of
- * different makes must order and scale places identically.
+ * different makes must order and scale subcarriers identically.
  */
 import type { RandomBytes } from '../identity/identity.ts';
 import { type Bits, unpackBits } from './quantise.ts';

@@ -1,8 +1,8 @@
 /**
  * Estimates the min-entropy of a link's bits from measured windows rather than from a channel model.
  *
- * A window is one measurement of the radio channel, and a place is one subcarrier of one antenna pair. A window's mask
- * is public, and marks the places that yielded a bit (`quantise.ts`).
+ * A window is one measurement of the radio channel on the subcarriers of all antenna pairs. A window's mask
+ * is public, and marks the subcarriers that yielded a bit (`quantise.ts`).
  *
  * Four predictors that know all masks guess the bits of each window. They use the previous window, the earlier window
  * with the most similar mask (as when a door opens and closes), the average of all windows, and the mask alone. The
@@ -57,8 +57,8 @@ const patternEntropyBits = (patterns: readonly string[]): number => {
 export interface EntropyEstimate {
   readonly windows: number;
   /**
-   * A window's min-entropy according to the most-common-value estimate, including the mask. This widely used figure is
-   * an overestimate.
+   * A naive min-entropy estimate for one measurement window, in bits (NIST's most-common-value estimate). It is too
+   * high, because it treats the public mask as secret.
    */
   readonly plainBits: number;
   /** Min-entropy of a window for an attacker that knows all earlier windows and all masks, but is not nearby. */
@@ -69,7 +69,7 @@ export interface EntropyEstimate {
 
 /**
  * Estimates the min-entropy of one window, for each kind of attacker.
- * @param windows the amplitudes at the selected places of each window
+ * @param windows the amplitudes at the selected subcarriers of each window
  * @param correlation the channel correlation of a nearby attacker
  */
 export const estimateEntropy = (
@@ -100,7 +100,7 @@ export const estimateEntropy = (
   return { windows: quantisedWindows.length, plainBits, freshBits, nearBits: Math.min(freshBits, nearBits) };
 };
 
-/** A window's selected places, with their deviations from the mean amplitude and their bits. */
+/** A quantised measurement window, with each subcarrier's deviation from the mean amplitude. */
 interface QuantisedWindow extends Quantised {
   readonly deviations: Float64Array;
 }
@@ -145,7 +145,7 @@ const findMostSimilarWindow = (
   return best;
 };
 
-/** Sums each place's deviations over all windows. Only the sign is used, so the sum serves as the average. */
+/** Sums each subcarrier's deviations over all windows. Only the sign is used, so the sum serves as the average. */
 const sumDeviations = (quantisedWindows: readonly QuantisedWindow[]): Float64Array => {
   const sum = new Float64Array(quantisedWindows[0]?.deviations.length ?? 0);
   for (const { deviations } of quantisedWindows)
@@ -161,7 +161,7 @@ const nearbyAmplitudes = (window: QuantisedWindow, otherWindow: QuantisedWindow,
 
 // ── Predicting from the mask alone ──
 
-/** Longer gaps and runs are clamped to this length. */
+/** Maximum length of a run of subcarriers, or of a gap between runs, in the statistics. Longer ones are clamped. */
 const runLengthMax = 16;
 /** Below this correlation, neighbouring subcarriers are assumed to be on different antennas and independent. */
 const correlationMin = 0.5;
@@ -170,7 +170,7 @@ const correlationMin = 0.5;
 interface PlaceRun {
   readonly from: number;
   readonly to: number;
-  /** Number of places since the previous run, or 0 for an antenna's first run. */
+  /** Number of subcarriers since the previous run, or 0 for an antenna's first run. */
   readonly gap: number;
 }
 
@@ -224,9 +224,9 @@ const findRuns = (mask: Uint8Array, isCorrelatedWithPrevious: readonly boolean[]
 };
 
 /**
- * Guesses bits as an attacker who sees only the masks could. Neighbouring subcarriers are correlated, so adjacent kept
- * places have the same bit, and the bit usually flips across a gap. The flip probability, and the probability that a
- * run of a given length is high, are learned from all of the link's windows.
+ * Models an attacker who predicts key bits from the public masks, which show the subcarriers that yielded a bit. A run
+ * of adjacent subcarriers has the same bit, and the bit usually flips after a gap. The probabilities are learned from
+ * all of the link's measurement windows.
  */
 class MaskGuesser {
   readonly #isCorrelatedWithPrevious: readonly boolean[];
@@ -248,11 +248,11 @@ class MaskGuesser {
     }
   }
 
-  /** Returns the most likely bits (Viterbi algorithm), as 1 or −1 for each kept place. */
+  /** Returns the most likely bits (Viterbi algorithm), as 1 or −1 for each subcarrier in the mask. */
   guess(mask: Uint8Array): Int8Array {
     const runs = findRuns(mask, this.#isCorrelatedWithPrevious);
     const guessedBits = new Int8Array(mask.length);
-    /** Back pointers: for each run, the previous run's most likely bit given that this run is low or high. */
+    /** Viterbi back pointers: for each run and each of its two bit values, the most likely bit of the previous run. */
     const backPointers: (readonly [number, number])[] = [];
     let logLikelihoods: readonly [number, number] = [0, 0];
     for (const { from, to, gap } of runs) {
@@ -287,7 +287,7 @@ export interface AgreementEntropy extends EntropyEstimate {
   /** The number of windows used, and the number of common bits. */
   readonly usedWindows: number;
   readonly usedBits: number;
-  /** Bits that the sketch has revealed. */
+  /** Number of bits that the error-correction data has revealed to an eavesdropper. */
   readonly leakBits: number;
   /**
    * Key entropy from the channel alone: the entropy of all used windows for a nearby attacker, minus the leaked bits.

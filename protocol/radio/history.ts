@@ -1,11 +1,11 @@
 /**
  * The history of measured windows at one end of a link, used to derive keys and to estimate the channel's entropy.
- * Radios order places by receiver and transmitter, which are swapped at the other end, so amplitudes are rearranged
- * into one order for both ends. An end may receive on more antennas than it transmits on. The two ends then measure
- * different antenna pairs and have only some in common.
+ * Radios order subcarriers by receiver and transmitter, which are swapped at the other end, so amplitudes are
+ * rearranged into one order for both ends. An end may receive on more antennas than it transmits on. The two ends then
+ * measure different antenna pairs and have only some in common.
  *
- * A window is a short period in which both ends measure the radio channel. A place is one subcarrier (tone) of one
- * antenna pair. A mask marks the places that yielded a key bit (`quantise.ts`).
+ * A window is a short period in which both ends measure the radio channel. Subcarriers are counted per
+ * antenna pair. A mask marks the subcarriers that yielded a key bit (`quantise.ts`).
  */
 import { toHex } from '../bytes.ts';
 import { equalBytes, sha256 } from '../crypto.ts';
@@ -21,10 +21,10 @@ export interface MeasuredWindow {
   readonly receivers: number;
   readonly transmitters: number;
   /**
-   * One element per place, ordered by receiver, transmitter and subcarrier. It is 1 if most frames measured the place.
+   * One flag per receiver, transmitter and subcarrier, in that order. It is 1 if most frames measured that subcarrier.
    */
   readonly usable: Uint8Array;
-  /** The amplitudes of all places for each frame, normalised for each frame and pair of antennas. */
+  /** The amplitudes of all subcarriers for each frame, normalised for each frame and pair of antennas. */
   readonly frames: readonly Float64Array[];
   readonly snrDb: number | undefined;
 }
@@ -44,8 +44,8 @@ interface AntennaCounts {
 }
 
 /**
- * A window's mean amplitudes in the order that both ends share. There is one element per place, ordered by device
- * antenna, validator antenna (always eight) and subcarrier. The vector ends with the last measured pair.
+ * The mean amplitudes of one measurement window, in an order that is the same at both ends of the link: by device
+ * antenna, then validator antenna (always eight), then subcarrier. The vector ends with the last measured antenna pair.
  */
 export interface LinkVector extends WindowId {
   readonly tones: number;
@@ -55,7 +55,7 @@ export interface LinkVector extends WindowId {
 
 const antennaPairIndex = (validator: number, device: number): number => device * validatorAntennasMax + validator;
 
-/** Infers the antenna counts from the number of places in a vector. */
+/** Infers the antenna counts from the length of a `LinkVector`. */
 export const inferAntennaCounts = (places: number, subcarrierCount: number): AntennaCounts => {
   const lastPairIndex = Math.max(0, Math.floor(places / subcarrierCount) - 1);
   return {
@@ -64,11 +64,11 @@ export const inferAntennaCounts = (places: number, subcarrierCount: number): Ant
   };
 };
 
-/** Returns the number of places in a vector for these antenna counts. */
+/** Returns the length of a `LinkVector` for these antenna counts. */
 export const placeCountOf = ({ validator, device }: AntennaCounts, subcarrierCount: number): number =>
   subcarrierCount * (antennaPairIndex(validator - 1, device - 1) + 1);
 
-/** Checks whether a place belongs to an antenna pair within the given antenna counts. */
+/** Checks whether an index into a `LinkVector` belongs to an antenna pair within the given antenna counts. */
 export const isWithinAntennaCounts = (
   { validator, device }: AntennaCounts,
   place: number,
@@ -87,7 +87,7 @@ const distinctFrames = (frames: readonly Float64Array[]): readonly Float64Array[
 };
 
 /**
- * Computes the mean amplitude of each place over a window's frames.
+ * Computes the mean amplitude of each subcarrier over a window's frames.
  * @param framesMin the required number of distinct frames
  * @throws AgreementError TOO_FEW_FRAMES
  */
@@ -131,7 +131,10 @@ export const linkVectorOf = (
 
 // ── Recent windows ───────────────────────────────────────────────────────────
 
-/** Number of windows retained per link. They take 60 KB with two antennas and allow estimates of up to 5.2 bits. */
+/**
+ * Number of measurement windows retained per link. With two antennas, they take 60 KB. This sample size limits the
+ * entropy estimate to 5.2 bits.
+ */
 const historyWindowsMax = 128;
 /**
  * Minimum number of windows in an agreement. From the masks alone, an attacker can guess the bits of one window in 1 of
@@ -201,9 +204,9 @@ export class LinkHistory {
   }
 
   /**
-   * Records that the masks of these windows are revealed for these places. Call it before this end sends its masks or
-   * accepts a sketch. Each window may be revealed for only one set of places, because masks for several sets would leak
-   * bits.
+   * Records the set of subcarriers for which these windows' quantisation masks are disclosed to the peer. A later call
+   * with a different set throws, because comparing the masks would leak key bits. Call this method before sending masks
+   * or accepting the peer's error-correction data.
    * @throws AgreementError TOO_FEW_WINDOWS, WINDOW_UNKNOWN
    */
   revealOnce(ids: readonly WindowId[], usable: Uint8Array): void {
@@ -220,7 +223,7 @@ export class LinkHistory {
   }
 
   /**
-   * Estimates a window's entropy at the places that a configuration selects.
+   * Estimates a window's entropy at the subcarriers that a configuration selects.
    * @throws AgreementError TOO_FEW_PLACES
    */
   estimate(config: QuantiserConfig, usable: Uint8Array): EntropyEstimate {

@@ -1,7 +1,8 @@
 /**
  * Quantises amplitudes into bits (Mathur et al., MobiCom 2008): 1 above mean + α·σ and 0 below mean − α·σ. Each
- * amplitude belongs to a place, which is one subcarrier of one antenna pair. Amplitudes between the thresholds yield no
- * bit. A mask records which places have a bit, and only places in the masks of both ends of the link are used.
+ * amplitude belongs to one subcarrier of one antenna pair. Amplitudes between the thresholds yield no
+ * bit. A mask records which subcarriers have a bit, and only subcarriers in the masks of both ends of the link are
+ * used.
  *
  * With α = 0.8, the bits of simulated links were identical in all of 3,000 windows at 20 dB, and differed by at most
  * one bit in 99% of windows at 10 dB. With only one end's mask, 17% of the bits of real capture pairs differ.
@@ -48,8 +49,8 @@ export interface Quantised {
 }
 
 /**
- * Selects a configuration's places, in ascending order, from those that both ends have measured. If there are fewer
- * than the configuration requires, all are used.
+ * Selects the configured number of subcarriers from those that both ends have measured, or all of them if there are
+ * fewer. Returns their indices in ascending order.
  * @throws AgreementError TOO_FEW_PLACES
  */
 export const selectPlaces = (config: QuantiserConfig, usable: Uint8Array): readonly number[] => {
@@ -99,8 +100,8 @@ class FeatureVectorError extends IsochronError {
 }
 
 /**
- * Quantises a raw feature vector, which has one value per selected subcarrier. `selectSubcarriers` selects fewer than
- * the configured number on a radio that has fewer.
+ * Quantises a raw feature vector, which has one value per selected subcarrier. The vector may be shorter than
+ * configured if the radio has too few subcarriers.
  * @throws FeatureVectorError
  */
 export const quantiseVector = (

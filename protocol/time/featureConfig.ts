@@ -23,7 +23,10 @@ export const subcarriersMax = 65_536;
  * Minimum number of subcarriers needed to describe a channel. Even an Intel 5300 Wi-Fi card with one antenna has 30.
  */
 export const subcarriersMin = 24;
-/** Maximum number of pilots per epoch, which bounds the memory for another node's plan. The field preset has 6,000. */
+/**
+ * Maximum number of pilot transmissions per epoch, so that a received pilot plan cannot exhaust memory. The `field`
+ * preset has 6,000.
+ */
 export const pilotTimesMax = 1_000_000;
 
 /** A feature configuration is invalid. `details.field` identifies the invalid value. */

@@ -27,7 +27,7 @@ export class GroupKeyError extends IsochronError {
 
 // ── Dealing ──────────────────────────────────────────────────────────────────
 
-/** Maximum number of validators. It follows from the size of a rank, which is a u8. */
+/** Maximum number of validators, because validator ranks are stored in one byte. */
 const validatorsMax = 255;
 
 interface DealtGroupKey {
@@ -46,8 +46,8 @@ export const defaultThreshold = (validators: number): number => (validators <= 2
 const majorityOf = (validators: number): number => Math.floor(validators / 2) + 1;
 
 /**
- * The threshold after the number of validators has changed. A majority stays a majority. A threshold of 1 is never
- * raised, because validators need a restart before they can sign together, and no tokens would be issued until then.
+ * Returns the signing threshold for a new number of validators. A majority threshold remains a majority. A threshold of
+ * 1 is never raised, because switching to threshold signing would stop token issuance until the validators restart.
  */
 export const adjustThreshold = (oldThreshold: number, validatorsBefore: number, validators: number): number => {
   if (oldThreshold === 1 || oldThreshold < majorityOf(validatorsBefore)) return Math.min(oldThreshold, validators);
@@ -232,8 +232,8 @@ const parseFrostShare = (
 // ── Sealing shares for validators ──
 
 /**
- * Returns the encryption context of a share. It covers the shares' common bytes, so a share opens only for its own
- * group key.
+ * Returns the HPKE context for encrypting a key share. It includes the bytes that all shares have in common, which
+ * binds the ciphertext to this group key.
  */
 const shareSealContext = (template: Uint8Array): SealContext => ({
   info: utf8('isochron/token-share/v1'),

@@ -133,7 +133,8 @@ const mergedRevocationsMax = 2 * revocationsMax;
 const entryBytes = 20;
 
 /**
- * Entries are retained for one extra epoch, because a validator still in the previous epoch includes them in its hash.
+ * Revocations are retained for one extra epoch, so that hashes can still be compared with a validator that is one epoch
+ * behind.
  */
 const extraRetentionEpochs = 1;
 
@@ -144,6 +145,7 @@ const oldestRelevantEpoch = (epoch: number, tolerance: number): number => Math.m
 export const oldestRetainedEpoch = (epoch: number, tolerance: number): number =>
   Math.max(0, oldestRelevantEpoch(epoch, tolerance) - extraRetentionEpochs);
 
+/** The ID prefix of a cutoff, which is an entry that revokes all of a pseudonym's tokens issued before a given time. */
 const cutoffMarker = 'ffff';
 const cutoffHashBytes = 8;
 const cutoffTimeDigits = 12;
@@ -171,7 +173,7 @@ export class Revocations {
   readonly #epochTolerance: number;
   /** The epoch of each token, keyed by its ID in hex. */
   readonly #epochByTokenId = new Map<string, number>();
-  /** The latest cutoff time of each pseudonym, keyed by the prefix of its entries. */
+  /** For each revoked pseudonym, keyed by its hash prefix, the time before which all of its tokens are revoked. */
   readonly #cutoffMsByPrefix = new Map<string, number>();
   #version = 0;
   /** The cached hash. Gossip needs it far more often than the set changes. */
@@ -196,7 +198,7 @@ export class Revocations {
     if (this.#cutoffMsByPrefix.get(prefix) === beforeMs) this.#cutoffMsByPrefix.delete(prefix);
   }
 
-  /** Checks whether a token is revoked, by its ID or by a cutoff. */
+  /** Checks whether a token is revoked, either by its ID or together with all earlier tokens of its pseudonym. */
   covers({ devicePseudonym, issuedAtMs, matId }: Pick<Mat, 'devicePseudonym' | 'issuedAtMs' | 'matId'>): boolean {
     if (this.has(matId)) return true;
     return (

@@ -39,7 +39,7 @@ const issuedTokenSchema = matSchema.extend({
 });
 /** A token as validators record it. It has no signature, so it cannot be used for admission. */
 export type IssuedToken = z.infer<typeof issuedTokenSchema>;
-/** Maximum number of tokens per reply, which is about an eighth of the default NATS message limit. */
+/** Maximum number of tokens per reply. A full reply takes about an eighth of the default NATS message size limit. */
 export const tokensPerReplyMax = 400;
 
 const revokeRequestSchema = z
@@ -91,7 +91,7 @@ export const tokenVerbs = {
     askedBy: ['validator', 'device'],
     answeredBy: ['validator'],
     any: true,
-    // Retrying is safe: the caller receives one of the two tokens, and the other expires unused.
+    // Retrying is safe. If a retry issues a second token, the caller receives only one, and the other expires unused.
     repeats: true,
   },
   'mat.grant': {

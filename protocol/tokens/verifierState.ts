@@ -12,7 +12,7 @@ import { IsochronError } from '../errors.ts';
 import { epochAt, epochsAround } from '../time/epochs.ts';
 import { decodeMat, hasClusterPrefix, type MatReason, Revocations, validateMat } from './mats.ts';
 
-/** Maximum number of revocations per reply, which is about a third of the default NATS message limit. */
+/** Maximum number of revocations per reply. A full reply takes about a third of the default NATS message size limit. */
 export const revocationsPerReplyMax = 5_000;
 
 const requestSchema = z.object({
@@ -54,7 +54,7 @@ interface ReplicaOptions {
   readonly clock: { now(): number; elapsed(): number };
   /** Calls `mat.state` on a validator, or on `any`. */
   readonly fetchPage: (to: string, request: VerifierStateRequest) => Promise<VerifierStateReply>;
-  /** How old the copy may be before it rejects all tokens. Default: half of the token lifetime. */
+  /** Maximum age of the cached state, after which all tokens are rejected. Default: half of the token lifetime. */
   readonly maxAgeMs?: number | undefined;
 }
 

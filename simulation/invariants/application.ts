@@ -1,4 +1,6 @@
-/** The invariant of a run that includes an application's actors. Their supervisor would otherwise hide every crash. */
+/**
+ * The invariant that an application's actors do not crash. Without it, supervisor restarts would hide their crashes.
+ */
 import type { Invariant } from './invariant.ts';
 
 export const noApplicationCrash: Invariant = {

@@ -74,8 +74,8 @@ const runRound = async (round: KeyRequestRound): Promise<string | undefined> => 
   const keyRequest = { deviceMac: toHex(cluster.member(device).mac), epoch: cluster.epochNow(device) };
   const earlierKeys =
     roundNumber % 2 === 0 ? await localApiOf(cluster, device).generate_or_get_key_material(keyRequest) : undefined;
-  // Abandon a disturbed round here. If it was delayed, deriving keys now could replace them in the middle of the next
-  // round.
+  // Stop if a fault or a delay has affected this round of key requests. A late derivation could replace the keys that
+  // the next round is comparing.
   if (earlierKeys !== undefined && !isUndisturbed()) return undefined;
   const derivedKeys = await deriveOverNats(round, keyRequest);
   if (!isUndisturbed()) return undefined;

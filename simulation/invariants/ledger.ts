@@ -4,9 +4,8 @@ import { blockHash, headerAt } from '../../protocol/ledger/block.ts';
 import type { Invariant } from './invariant.ts';
 
 /**
- * A committed block is never replaced. Losing a block also counts, as soon as another block takes its height.
- * Validators are inspected before every fault, so this covers a block that was stored only on a disk that is then
- * destroyed.
+ * A committed block is never replaced by a different block at the same height. Block hashes are recorded before every
+ * fault, so a replacement is detected even if the fault destroys the only copy of the original block.
  */
 export const blocksAreFinal: Invariant = {
   promise: 'a committed ledger block is never replaced',

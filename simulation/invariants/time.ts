@@ -11,8 +11,8 @@ import type { Invariant, OutsideView } from './invariant.ts';
 // ── Beacons ──────────────────────────────────────────────────────────────────
 
 /**
- * Maximum real age of an accepted beacon, as a multiple of `beaconFreshnessMs`. It is 2 because the receiver judges the
- * age by its own clock, which may itself be off by that much.
+ * Maximum real age of an accepted beacon, as a multiple of `beaconFreshnessMs`. The factor is 2 because the receiver's
+ * clock may itself be off by up to `beaconFreshnessMs`.
  */
 const freshnessWindows = 2;
 
@@ -167,8 +167,8 @@ export const epochsNeverGoBack = neverDecreases('epoch', 'epochs never go back')
 export const termsPersist = neverDecreases('term', 'terms persist across crashes');
 
 /**
- * Maximum clock error at which agreement is checked. With a larger error, a validator that led alone may rejoin with a
- * later epoch, and disagrees with the others until they catch up. The liveness invariants cover that case.
+ * Maximum clock error at which nodes must agree on the epoch. With a larger error, a partitioned leader may rejoin with
+ * a later epoch than the other nodes. The liveness invariants check that they catch up.
  */
 const clockErrorMaxMs = 10_000;
 
@@ -202,8 +202,8 @@ export const followersAgree: Invariant<OutsideView> = {
 // ── Synchronisation ──────────────────────────────────────────────────────────
 
 /**
- * A node whose holdover has expired requests the time at the next beacon, or at the one after that if a request is
- * still pending. The check is skipped if a message is lost or late, or if a new fault occurs.
+ * A node whose holdover has expired resynchronises within two beacons. The check is skipped if a message is lost or
+ * late, or if a new fault occurs.
  */
 export const soonResynchronized: Invariant = {
   promise:
@@ -247,6 +247,7 @@ interface TimeRequestEvent {
   readonly nonce: Uint8Array;
 }
 
+/** A node rejects a replayed time request, which it recognises by the nonce. */
 export const refusedReplays: Invariant = {
   promise: 'a replayed nonce is refused',
   watch: ({ cluster }, reportViolation) => {

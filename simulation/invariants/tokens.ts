@@ -159,10 +159,7 @@ const gossipRoundsMax = 4;
  */
 const packetLossMax = 0.05;
 
-/**
- * Number of periodic checks between revocations. They are two minutes apart, so that the run also has periods without
- * any.
- */
+/** Number of periodic checks between two test revocations. The two-minute gap leaves periods with no revoked tokens. */
 const checksPerRevocation = 24;
 
 interface RevokedToken {

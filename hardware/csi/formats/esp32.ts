@@ -85,7 +85,7 @@ const parseInteger = (buffer: Buffer, from: number, to: number): number | undefi
  */
 const lineSuffixBytesMax = 8;
 const macTextBytes = 17;
-/** Minimum length of a PC timestamp, because Unix time in seconds has ten digits. */
+/** Minimum length of a timestamp added by the recording computer. Unix time in seconds has ten digits. */
 const pcTimeBytesMin = 10;
 
 /**
@@ -107,7 +107,8 @@ interface ParsedLine {
 }
 
 /**
- * Indices of the null tones in a legacy field, first for a 20 MHz channel and then for one with a secondary channel.
+ * Indices of the unused (null) subcarriers in the legacy training field. The first list is for a 20 MHz channel, and
+ * the second for a 40 MHz channel.
  */
 const nullToneIndices: readonly (readonly number[])[] = [
   Array.from({ length: 22 }, (_, i) => 54 + i),
@@ -116,8 +117,8 @@ const nullToneIndices: readonly (readonly number[])[] = [
 ];
 
 /**
- * Whether a list with half the stated length holds amplitudes or phases, one per complex value. A legacy field can also
- * have only non-negative values, but it is recognised by its null tones.
+ * Whether a list that is half as long as declared holds amplitudes or phases instead of complex values. A list with
+ * zeros at the null subcarriers does not: it is a valid legacy training field.
  */
 const holdsAmplitudesOrPhases = (csi: Float64Array): boolean => {
   if (csi.some((value) => !Number.isInteger(value))) return true;

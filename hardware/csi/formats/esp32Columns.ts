@@ -24,6 +24,9 @@ export interface ColumnIndices {
   readonly rssi: number;
   readonly noise: number;
   readonly channel: number;
+  /**
+   * The `secondary_channel` column, which tells whether a 40 MHz channel extends above or below the primary channel.
+   */
   readonly secondary: number;
   readonly bandwidth: number;
   /** Only chips up to Wi-Fi 4 report the signal mode. */
@@ -31,8 +34,8 @@ export interface ColumnIndices {
   readonly time: number;
   readonly length: number;
   /**
-   * The PC timestamp in files from esp-csi's radar tool. With ESP32-CSI-Tool it is the time set on the chip, or
-   * otherwise the time since boot.
+   * The timestamp column. esp-csi's radar tool writes the recording computer's time there. ESP32-CSI-Tool writes the
+   * chip's clock, which counts from boot unless it has been set.
    */
   readonly pcTime: number;
   /** Numeric columns for display. */
@@ -105,7 +108,7 @@ const normaliseTitle = (title: string): string => {
   return columnAliases[columnName] ?? columnName;
 };
 
-/** A header must name one of these columns, which distinguish an ESP32 table from other tables with a list. */
+/** A CSV header must contain at least one of these columns to be recognised as an ESP32 capture. */
 const essentialColumns: readonly string[] = ['mac', 'rssi'];
 
 /** Whether a line is the header of a table with a column of CSI lists, but without any of the essential columns. */
@@ -126,7 +129,7 @@ export interface ColumnLayout {
  */
 export class ColumnFinder {
   #header: (ColumnLayout & { readonly length: number; readonly list: number }) | undefined;
-  /** Number of columns before the list. Set only if the last header has a non-standard column order. */
+  /** Number of columns before the CSI values. It is set only if the last header has a non-standard column order. */
   #customColumnCount: number | undefined;
 
   /** Returns whether these cells are a header, and if so remembers its columns. */
@@ -152,7 +155,7 @@ export class ColumnFinder {
     return true;
   }
 
-  /** Returns the native layout that has this many columns before the list. */
+  /** Returns the firmware's standard layout that has `count` columns before the CSI values. */
   nativeLayout(count: number): ColumnIndices | undefined {
     return count === this.#customColumnCount ? undefined : layoutsByLength.get(count)?.columns;
   }

@@ -152,8 +152,8 @@ export const findPcTime = (text: string): string | undefined => {
 };
 
 /**
- * Returns a timestamp only if the cell starts with it. For example, `1,1400000000000001` is seconds since boot, not a
- * Unix time in 2014.
+ * Returns the timestamp at the start of a cell, if any. Later digits are ignored, so that the decimals of
+ * `1,1400000000000001` are not mistaken for a Unix time.
  */
 export const leadingPcTime = (cell = ''): string | undefined => {
   const timestamp = findPcTime(cell);

@@ -30,8 +30,8 @@ const stbcRanges: readonly ToneRange[] = [
 ];
 
 /**
- * Layouts of esp-csi's radar tool, which omits null tones from the legacy field and from the two fields that may follow
- * at 20 MHz.
+ * Returns the subcarrier layouts of esp-csi's radar tool, which omits the unused subcarriers. A 20 MHz frame has a
+ * legacy training field and up to two high-throughput (HT) training fields.
  */
 const layoutsWithoutNullTones = (legacy: Int16Array, highThroughput: Int16Array): readonly Int16Array[] => [
   legacy,
@@ -98,7 +98,8 @@ const areZero = (csi: Float64Array, indices: readonly number[]): boolean =>
   indices.every((index) => isZero(csi, index));
 
 /**
- * Indices that are zero if the list holds two fields: around each field's carrier, and at the boundary between them.
+ * Layouts of frames with two training fields. They are recognised by zeros around the centre of each field and between
+ * the fields.
  */
 const twoFieldLayouts = new Map([
   [128, { zeroIndices: [32, 61, 62, 66, 67, 96], tones: narrowTwoFieldTones }],
@@ -106,9 +107,9 @@ const twoFieldLayouts = new Map([
 ]);
 
 /**
- * Chips up to Wi-Fi 4, and some C6 firmware, write the carrier first. The positions of the zeros distinguish this order
- * from the ascending one. A carrier-first list has non-zero values at `ascendingEdgeIndices`, and zeros at
- * `carrierFirstEdgeIndices` or at the carrier.
+ * Indices of the unused band edges, whose zeros reveal the subcarrier order. In ascending order, the edges are at both
+ * ends of the list. Chips up to Wi-Fi 4 and some ESP32-C6 firmware start with the centre subcarrier, which puts the
+ * edges in the middle.
  */
 const ascendingEdgeIndices = [1, 2, 3, 61, 62, 63];
 const carrierFirstEdgeIndices = [29, 30, 31, 33, 34, 35];
@@ -119,15 +120,15 @@ const beginsWithCarrier = (csi: Float64Array): boolean =>
   (areZero(csi, carrierFirstEdgeIndices) || (csi.length === 128 && isZero(csi, 0)));
 
 /**
- * Number of byte pairs in a C5's legacy field if it has 12-bit values. Each pair is then one 16-bit word, and the last
- * is unused.
+ * Number of 16-bit words in the legacy training field of an ESP32-C5 that reports 12-bit values. The last word is
+ * unused.
  */
 const legacyWordCount = 53;
 const nibbleMax = 15;
 
 /**
- * Whether the pairs are 16-bit words. The high bytes of words are never negative, whereas an ordinary frame almost
- * always has a negative real part.
+ * Whether each pair of numbers is the two bytes of a 16-bit word, rather than a complex value. A word's high byte is
+ * never negative, whereas real parts often are.
  */
 const has16BitWords = (csi: Float64Array): boolean => {
   if (csi.length !== 2 * legacyWordCount) return false;
@@ -135,7 +136,7 @@ const has16BitWords = (csi: Float64Array): boolean => {
   return csi.some((value) => value !== 0);
 };
 
-/** Whether the words are intact. Firmware with gain compensation multiplies each byte, which destroys them. */
+/** Whether the 16-bit words can be decoded. Firmware with gain compensation corrupts them by scaling each byte. */
 const areWordsIntact = (csi: Float64Array): boolean =>
   csi.every((value, i) => (i % 2 === 0 ? value <= nibbleMax : value >= -128 && value <= 255));
 

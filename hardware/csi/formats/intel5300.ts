@@ -51,7 +51,7 @@ const bandwidth40MhzFlag = 0x800;
 /** Offset between RSSI and dBm (get_total_rss.m). */
 const rssiOffsetDb = 44;
 
-/** Returns the size of the CSI matrix. Each group is preceded by three unused bits. */
+/** Returns the size of the CSI matrix in bytes. Each subcarrier group is preceded by three unused bits. */
 export const intelCsiBytes = (antennaPairs: number): number => (toneGroupCount * (antennaPairs * 16 + 3) + 7) >> 3;
 
 /**

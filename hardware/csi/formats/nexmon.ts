@@ -38,7 +38,7 @@ const chips: ReadonlyMap<number, Chip> = new Map([
 
 /** Number of words that firmware since June 2020 overwrites with receiver state. */
 const receiverStateWords = 3;
-/** Index of the first overwritten word: among the unused tones at 20 MHz, otherwise at the carrier. */
+/** Returns the index of the first CSI value that the firmware overwrites with receiver state. */
 const receiverStateIndex = (chanspec: number): number => (bandwidthCodeOf(chanspec) === bandwidthCode20Mhz ? 28 : 0);
 
 /**
@@ -78,7 +78,7 @@ const guessChip = (view: DataView, offset: number, tones: number, chipId: number
   return { name, numberFormat };
 };
 
-/** Bits of the largest value after scaling, as in the scripts of the Nexmon project. */
+/** Each frame is scaled so that its largest value has this many bits, as in Nexmon's own scripts. */
 const scaledBits = 10;
 
 const scaleMantissa = (mantissa: number, isNegative: boolean, shift: number): number => {
@@ -173,7 +173,7 @@ export const chipMismatchReason = 'the chip ID does not match the values';
 export const unknownCoreReason = 'unknown core or stream';
 export const unknownHeaderReason = 'unknown header of Nexmon';
 
-/** No supported chip has more cores or spatial streams. */
+/** Maximum number of radio cores, and of spatial streams, on any supported chip. */
 const chainsMax = 4;
 /** After this many different invalid IDs, the field is assumed to hold something else, such as a counter. */
 const invalidIdsMax = 2;

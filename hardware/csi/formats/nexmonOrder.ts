@@ -11,8 +11,8 @@ import type { CsiFrame } from '../../ports.ts';
 import { isAlwaysUsedTone } from '../tones.ts';
 
 /**
- * Minimum timing offset, in samples at 20 Msps, for a packet to count as early or late. Multipath alone can look like a
- * shift of two.
+ * Minimum timing offset, in samples at 20 Msps, at which a packet is used to detect the real/imaginary order. Multipath
+ * alone can cause an apparent offset of two samples.
  */
 const timingOffsetMin = 2.5;
 /**
@@ -60,12 +60,12 @@ const swapRealAndImaginary = ({ csi }: CsiFrame): void => {
 const hasAmbiguousOrder = ({ details, rssiDbm, channel }: CsiFrame): boolean =>
   rssiDbm === undefined && channel !== undefined && (details.chip === '43455c0' || details.chip === '4339');
 
-/** `assumed`: the packets were inconclusive, so the order of the older firmware is used. */
+/** The order of the real and imaginary parts. `assumed` means that detection failed, so imaginary-first is used. */
 type IqOrder = 'unknown' | 'assumed' | 'imaginaryFirst' | 'realFirst';
 
 export class IqOrderDetector {
   #bufferedFrames: CsiFrame[] = [];
-  /** Number of early packets minus number of late packets, assuming that the imaginary part comes first. */
+  /** The number of packets that suggest imaginary-first order, minus the number that suggest real-first order. */
   #earlyVoteMargin = 0;
   #order: IqOrder = 'unknown';
 

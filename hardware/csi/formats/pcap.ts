@@ -126,8 +126,8 @@ class PcapReader extends PacketReader implements CaptureRecordReader {
   #lastSeconds: number | undefined;
 
   /**
-   * Resynchronisation may hit data that only looks like a record. Its timestamp must therefore be close to that of the
-   * last frame or, before the first frame, to that of the next record.
+   * Whether a record starts at `offset`. To rule out chance matches in corrupt data, its timestamp must be close to the
+   * previous frame's. If there is no previous frame, the next record's timestamp is used.
    */
   isRecordStart({ view, end }: CaptureBytes, offset: number): boolean {
     if (variantsByMagic.has(view.getUint32(offset))) return true;

@@ -195,7 +195,7 @@ const readSdr: CsiValuesReader = (
 interface Device {
   readonly name: string;
   readonly read: CsiValuesReader;
-  /** Returns the length of its values for a number of tones and antenna pairs. */
+  /** Returns the size of this device's CSI data in bytes, for a number of subcarriers and antenna pairs. */
   readonly csiBytes?: (tones: number, antennaPairs: number) => number;
 }
 
