@@ -2,8 +2,8 @@
  * Finds legacy preambles in IQ samples. A fast autocorrelation finds short training fields, and the slower search for
  * the long field (`estimate.ts`) runs only at those positions.
  *
- * Samples are grouped into *cells* of 16, the period of the short training field. A *window* is eight consecutive
- * cells.
+ * Samples are grouped into *blocks* of 16, the period of the short training field. A *window* is eight consecutive
+ * blocks.
  */
 
 import {
@@ -19,14 +19,14 @@ import { patternSigns, shortPeriod, fftSize } from './preamble.ts';
 
 const samplesPerBlock = shortPeriod;
 /**
- * Number of cells per window. The short field covers at least nine whole cells, and the first serves only as a
- * reference.
+ * Number of 16-sample blocks in a correlation window. The short training field spans at least nine whole blocks, and
+ * each block is correlated with its predecessor, which gives eight pairs.
  */
 const blocksPerWindow = 8;
 
 /**
  * Autocorrelation with a lag of 16 samples (Schmidl & Cox 1997), which is high in the short training field and low in
- * noise and data. Sums are computed per cell of 16 samples, and a window adds up 8 cells. Unlike a sliding sum, this
+ * noise and data. Sums are computed per block of 16 samples, and a window adds up 8 blocks. Unlike a sliding sum, this
  * cannot drift after a strong signal or get stuck at NaN.
  */
 class BlockAutocorrelator {
@@ -44,7 +44,7 @@ class BlockAutocorrelator {
     return this.#count;
   }
 
-  /** Computes the sums for all complete cells in the first `samples` complex samples. */
+  /** Computes the sums for all complete blocks in the first `samples` complex samples. */
   measure(iq: Float32Array, samples: number): void {
     const completeBlocks = Math.floor(samples / samplesPerBlock);
     for (let block = this.#count; block < completeBlocks; block++) {
@@ -110,7 +110,7 @@ class BlockAutocorrelator {
 
 // ── Preambles ────────────────────────────────────────────────────────────────
 
-/** Number of samples processed at once. They fit in the CPU cache, and memory use is independent of the block size. */
+/** Number of samples processed at once. They fit in the CPU cache, and memory use is independent of the input size. */
 const sliceSamples = 8192;
 /**
  * Minimum squared correlation for a window to be examined (0.4 before squaring). Preambles reach it down to −2 dB.
@@ -132,7 +132,7 @@ export type RejectReason = EstimateFailure | 'carrier' | 'without Q';
 
 export class PreambleDetector {
   readonly #estimator: ChannelEstimator;
-  /** Samples needed after the best window before it is examined. */
+  /** Number of samples that must follow a correlation peak before the preamble can be analysed. */
   readonly #lookaheadSamples: number;
   readonly #iq: Float32Array;
   readonly #autocorrelator: BlockAutocorrelator;
