@@ -80,7 +80,7 @@ export interface UdpBeaconFact {
   readonly beacon: Beacon;
   /** Arrival time on the monotonic clock. */
   readonly atMs: number;
-  /** Whether its arrival time is consistent with the previous beacon, which rules out a replay. */
+  /** Whether the beacon's arrival time is consistent with that of the previous beacon, which rules out a replay. */
   readonly isProved: boolean;
   /** Cluster time − monotonic time. */
   readonly baseMs: number;
@@ -90,8 +90,8 @@ export interface UdpBeaconFact {
 export const udpBeaconFact = fact<UdpBeaconFact>('air.beacon');
 
 /**
- * The last measured window of each link, keyed by the peer's MAC in hex. `sampler` updates it after every window. Each
- * window is used for keys only once.
+ * The latest radio channel measurement for each peer, keyed by the peer's MAC in hex. The `sampler` actor updates it
+ * after every measurement window. Each measurement is used for key derivation at most once.
  */
 export const featuresFact = fact<Readonly<Record<string, MeasuredWindow>>>('sampler.features', {
   orphaned: () => ({}),
@@ -102,7 +102,7 @@ interface CurrentKeysFact {
   readonly epoch: number;
   /** The validator with which a device shares the keys, or null on a validator. */
   readonly home: string | null;
-  /** Changes when a key agreement replaces the keys within an epoch. */
+  /** `sampler` if the keys include a radio measurement, otherwise `test`. It can change within an epoch. */
   readonly channel: 'test' | 'sampler';
 }
 export const currentKeysFact = fact<CurrentKeysFact | null>('keyRotation.current');
@@ -148,7 +148,7 @@ class EpochNotToleratedError extends IsochronError {
   }
 }
 
-/** Returns the two values that determine when every epoch starts. */
+/** Returns the genesis time and the epoch duration, which together determine when each epoch starts. */
 export const epochTiming = ({ config }: Pick<NodeActorWorld, 'config'>) => ({
   genesisMs: config.genesisMs,
   epochDurationMs: config.parameters.epochDurationMs,

@@ -106,7 +106,9 @@ const beaconSetup = setup({
   guards: {
     isDifferentTerm: ({ context, event }) => narrowEvent(event, 'leadership.won').term !== context.term,
     isNewEpoch: ({ context, event }) => epochToAnnounce(context, event) > context.epoch,
-    /** Compares for inequality, because increasing `configRotationEpochs` lowers the expected configuration version. */
+    /**
+     * Uses `!==` rather than `<`, because increasing `configRotationEpochs` lowers the expected configuration version.
+     */
     isRotationDue: ({ context }) => context.configVersion !== configVersionAt(context.epoch, context.timing),
   },
   delays: {

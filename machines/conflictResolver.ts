@@ -14,7 +14,7 @@ export type FileVersion = {
   readonly replica: string;
   readonly vectorClock: Readonly<Record<string, number>>;
   readonly content: 'present' | 'empty' | 'deleted';
-  /** Whether this version only changed the metadata of content that another version has since edited. */
+  /** True if this version changed only the file's metadata, and another version has edited the same content. */
   readonly isSuperseded: boolean;
 };
 export type FileConflict = {

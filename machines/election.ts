@@ -203,9 +203,9 @@ const election = setup({
     },
     isLaterTerm: ({ context, event }) => narrowEvent(event, 'term.seen').term > context.term,
     /**
-     * Checks whether a lower-priority candidate has seen a later term than this leader's. Members that have also seen
-     * that term will not follow this leader, so it must claim a new one. A candidate adds one round to its highest
-     * term.
+     * Checks whether a lower-priority candidate has seen a later term than this leader's. If so, the leader must claim
+     * a new term, or the members that saw the later term will not follow it. The `+ 1` allows for the round that every
+     * candidate adds when it starts an election.
      */
     isCandidateAhead: ({ context, event }) => {
       const { term, hasHigherPriority } = narrowEvent(event, 'candidacy.received');

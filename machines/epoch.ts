@@ -300,8 +300,8 @@ const epochSetup = setup({
     beaconTimeout: ({ context }) => context.timing.beaconTimeoutMs,
     answerTimeout: ({ context }) => context.timing.answerTimeoutMs,
     /**
-     * The first measurements are taken at short intervals, because they are the least accurate. A node in holdover
-     * keeps the long interval, since its leader is gone and the next beacon triggers a request anyway.
+     * Clock measurements are frequent at first, while the estimate is still inaccurate. A node in holdover uses the
+     * normal interval, because it has no leader to ask and the next beacon triggers a measurement anyway.
      */
     calibrationInterval: ({ context: { samples, holdoverStartEpoch, timing } }) =>
       samples.length < initialSampleCount && holdoverStartEpoch === null

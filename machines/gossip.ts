@@ -79,7 +79,7 @@ const sendRevocations = {
 const stayReachable = { target: 'reachable', reenter: true } as const;
 const confirmOnMatch = { guard: 'digestMatches', target: 'confirmed' } as const;
 const reconfirmOnMatch = { ...confirmOnMatch, reenter: true } as const;
-/** The `confirmationTimeout` timer does not run while the host is suspended, so the confirmation may be stale. */
+/** Timers do not run while the host is suspended, so the revocation list must be compared with a peer's again. */
 const unconfirmAfterSuspend = { guard: 'wasSuspended', target: 'unconfirmed' } as const;
 const pruneRevocations = {
   type: 'pruneRevocations',

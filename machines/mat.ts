@@ -22,7 +22,7 @@ export type SigningRound = { readonly requestId: number; readonly signers: reado
 /** Unused commitments by validator. */
 export type CommitmentPool = Readonly<Record<string, readonly Commitment[]>>;
 
-/** Why a signing round failed. If it lists no validator, the token itself cannot be signed. */
+/** Why a signing round failed. If `unresponsive` and `faulty` are both empty, the token itself was the cause. */
 export type RoundFailure = {
   readonly message: string;
   readonly unresponsive: readonly string[];
@@ -329,7 +329,7 @@ export const matMachine = matSetup.createMachine({
       { actions: confirmRevocation },
     ],
     'tokens.counted': { actions: 'addCounts' },
-    // The group keys decide which tokens are valid, so they do not wait for the rotation.
+    // Update the group keys now instead of in the deferred rotation, because token verification depends on them.
     'epoch.began': { actions: ['scheduleRotation', 'updateGroupKeys'] },
   },
   states: {

@@ -81,7 +81,7 @@ const applicableRanges = ({ ranges }: ParallelSyncContext): readonly TrackedRang
   return gapIndex < 0 ? ranges : ranges.slice(0, gapIndex);
 };
 
-/** Returns the blocks that are not planned yet, and the free space in the window, which bounds memory use. */
+/** Returns the next heights to split into ranges, and how many more ranges the sliding window can hold. */
 const nextPlanRequest = (context: ParallelSyncContext): PlanRequest => ({
   from: (context.ranges.at(-1)?.to ?? context.height) + 1,
   to: context.targetHeight,
@@ -117,9 +117,7 @@ const parallelSync = setup({
       height,
       ranges: context.ranges.filter(({ to }) => to > height),
     })),
-    /**
-     * Queues the planned ranges, except those whose blocks arrived through announcements while they were being planned.
-     */
+    /** Queues the planned ranges. It skips ranges whose blocks were announced and applied during the planning. */
     queueRanges: assign(({ context }, { ranges }: RangeList) => ({
       ranges: [...context.ranges, ...ranges.filter(({ to }) => to > context.height).map(queuedRange)],
     })),

@@ -21,7 +21,9 @@ export type SamplerInput = {
   readonly simulated?: true;
 };
 
-/** Faults that are detected while frames are being collected. */
+/**
+ * Capture faults: the window was read too late (`overrun`), the stream lost data (`gap`), or too few frames arrived.
+ */
 export type CaptureFault = 'overrun' | 'gap' | 'tooFewFrames';
 /** Faults that are detected from the contents of the frames. */
 export type EstimateFault = 'lowSnr' | 'antennaLost';

@@ -20,7 +20,7 @@ export type SyncInput = {
   /** Maximum delay while too few peers reply. Default: the maximum for other failures. */
   readonly peerRetryMsMax?: number;
   readonly defaultStrategy: StrategyName;
-  /** The state in which the previous incarnation was paused, until `sync.start` clears it. */
+  /** The paused state to restore after an actor restart. A `sync.start` event clears it. */
   readonly initialPause?: SyncPause | null;
 };
 /** A sync request from an operator or an application. Once it is fulfilled, the node follows the chain as usual. */
@@ -67,8 +67,8 @@ export type SyncEvent =
   | { readonly type: 'strategy.ended'; readonly strategy: StrategyName; readonly code: string | null };
 
 /**
- * `targetHeight` is the height to catch up to. Consensus pauses if the node is far behind it, or unconditionally if it
- * is null.
+ * Parameters for pausing consensus. Consensus pauses if the node is far behind `targetHeight`. If `targetHeight` is
+ * null, it always pauses.
  */
 export type PauseParams = { readonly targetHeight: number | null };
 export type StrategyParams = { readonly strategy: StrategyName | null };

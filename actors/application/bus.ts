@@ -55,8 +55,8 @@ export const createApplicationBus = ({ bus, clock }: NodeWorld, getNode: () => S
 };
 
 /**
- * Rejects an RPC method name that is neither built in nor has the application prefix. The NATS permissions would deny
- * it too, but without an explanation, and not in a simulation.
+ * Rejects an RPC method name that is not built in and lacks the application prefix. NATS permissions would also deny
+ * the request, but they give no explanation and do not apply in a simulation.
  */
 const checkVerbName = (verb: string): void => {
   if (!Object.hasOwn(verbs, verb) && !verb.startsWith(applicationVerbPrefix))

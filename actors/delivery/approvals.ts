@@ -64,7 +64,7 @@ export class ApprovalVerifier {
       this.#usedSignatures.clear();
       this.#challenge = random.bytes(challengeBytes);
     }
-    // Clients of release 0.3 omit the proof if it is the one in the membership.
+    // Version 0.3 clients omit the administrator's authorisation if the membership already contains it.
     const proof = admin_proof ?? findAdminProof(this.#world, peerId);
     const adminProof = proof === undefined ? null : JSON.stringify(proof);
     return {

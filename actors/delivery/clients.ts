@@ -186,7 +186,7 @@ export const removeClient = async (
       ...records.displayNames([...heldBackupIds, ...undelivered]),
     };
   });
-  // A resharing may have been waiting only for this client.
+  // A resharing may have been waiting only for the removed client's confirmation, so it may now be able to finish.
   await advanceReshares(server);
   return reply;
 };

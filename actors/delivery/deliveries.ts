@@ -77,8 +77,8 @@ export const deliveries = defineNodeActor({
     },
     handOver: async () => {
       isDrained.set(world, true);
-      // A load failure is only logged, because a restarted actor would repeat the drain and crash again. A service that
-      // never loaded holds no lease that would need releasing.
+      // Log a failure to load the service instead of throwing, because a restarted actor would drain again and crash
+      // again. A service that failed to load holds no lease, so there is nothing to hand over.
       const loadedService = await loadService(world).catch((error: unknown) => void logFailure(world, error));
       // The operator may have resumed this node while the service was loading.
       if (isDrained.of(world)) await loadedService?.primary.handOver();
@@ -172,7 +172,8 @@ const instrumentedHandler =
         server.keys.assertNoDataLoss();
         if (verb === 'delivery.deposit') primary.assertValidatorsUpgraded();
         const reply = await service.handlers[verb](server, request.payload);
-        // Removing a holder marks its deliveries as failed without reporting them, so refresh the live actors.
+        // Removing a holder fails its deliveries in the database without notifying their actors, so refresh those
+        // actors.
         if (verb === 'delivery.remove') service.refreshLiveDeliveries(server);
         return reply;
       });

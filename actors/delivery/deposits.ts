@@ -276,7 +276,10 @@ export const reseal = async (
   });
 };
 
-/** During a restore, keeps the shares that were resealed for a holder whose key was replaced after the backup. */
+/**
+ * Copies re-encrypted shares into a database backup that is being restored. If a holder's key was replaced after the
+ * backup was taken, the share in the backup is still encrypted for the old key.
+ */
 export const preserveResealedShares = ({ tables }: ServerContext, restoredTables: Tables): void => {
   const sql = `SELECT public_key, digest, origin, encrypted_share, sealed_at, sealing.delivery_id
     FROM sealing JOIN delivery USING (delivery_id) WHERE encrypted_share IS NOT NULL`;
@@ -310,7 +313,7 @@ export const readSealedShare = ({ tables }: ServerContext, delivery: Delivery, p
   return { encryptedShare: delivery.encryptedShare, sealedAt: delivery.sealedAt ?? 0, proof: null };
 };
 
-/** Returns the reply fields that tell the holder of a client-sealed share which system key to trust. */
+/** Returns the reply fields that tell a share's holder which system key (root of trust) the secret's owner uses. */
 export const systemKeyFields = ({ tables, world }: ServerContext, { deliveryId }: Pick<Delivery, 'deliveryId'>) => {
   const metadata = readSealMetadata(tables, deliveryId);
   return metadata === undefined

@@ -28,7 +28,7 @@ export class ServerKeys {
   #diskKey: Uint8Array;
   /** The previous disk key, while some data is still encrypted with it. */
   #previousDiskKey: Uint8Array | undefined;
-  /** Whether the delivery database was lost, and no operator has restored a backup or accepted the loss yet. */
+  /** True from the loss of the delivery database until an operator restores a backup or chooses to start empty. */
   readonly hasDataLoss: boolean;
   #signingKey: ServerKey | undefined;
   #signingKeySinceMs = 0;
@@ -165,14 +165,14 @@ export class ServerKeys {
       );
   }
 
-  /** Continues without the lost deliveries. */
+  /** Clears the data-loss marker, so that the service can run without restoring its lost database. */
   async acceptDataLoss(): Promise<void> {
     await this.#tables.write(() => runCommand(this.#tables, 'meta.remove', dataLostEntry));
   }
 
   /**
-   * Returns a function that decrypts the shares in a backup, or undefined if no key works. It tries the current disk
-   * key, and the disk keys that this node's key or one of the given keys can decrypt.
+   * Returns a function that decrypts the shares in a database backup, or undefined if no key works. It tries the
+   * current disk key, and the backup's own disk key, which it unwraps with this node's key or one of `extraKeys`.
    */
   createBackupDecryptor(
     backup: Tables,
@@ -324,7 +324,7 @@ const createDiskKey = async ({ backups, random, store }: KeyWorld, tables: Table
   // The first disk key is derived from an X25519 exchange between this ephemeral key and the node's `kex.key`. The
   // ephemeral private key is discarded, so only this node can repeat the derivation.
   const { publicKey } = createAgreer(random.bytes(32));
-  // A marker in the store or an existing backup shows that this node had a database before, which must have been lost.
+  // The database is new. If the store has the marker or a backup exists, an earlier database must have been lost.
   const isLost =
     store.get(hasDiskKeyStoreKey) === true ||
     backups?.names().some((name) => name.startsWith(deliveryTablesName)) === true;
@@ -368,5 +368,5 @@ const sealedDiskKeyEntry = (kexKey: Uint8Array): string => `${sealedDiskKeyPrefi
 
 /** Store key of the flag that is set once this node has created or received a disk key. */
 const hasDiskKeyStoreKey = 'delivery.kept';
-/** The meta entry that marks tables created in place of lost ones. */
+/** Name of the `meta` row that marks a database as the empty replacement for a lost database. */
 const dataLostEntry = 'lost';

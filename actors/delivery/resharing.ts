@@ -233,7 +233,7 @@ const endReshare = ({ tables }: ServerContext, { reshareId }: Reshare): void => 
   runCommand(tables, 'mark.end', reshareId);
 };
 
-/** Deletes everything that the server still has of a backup, except the record of who holds a share. */
+/** Marks a shared secret as retired and deletes its data. Only the record of who holds its shares remains. */
 const retireBackup = ({ now, tables }: ServerContext, backupId: string, nextId: string | null): void => {
   runCommand(tables, 'proof.forget', backupId);
   runCommand(tables, 'delivery.forget', backupId);
@@ -281,7 +281,7 @@ export const inviteHolder = (
 };
 
 /**
- * Returns the share that a holder can split.
+ * Returns the delivery record of the share that a holder contributes to a resharing, and the secret's commitments.
  * @throws DeliveryError
  */
 const requireContributorShare = (
@@ -458,7 +458,7 @@ const partAt = (sealed: Uint8Array, index: number): Uint8Array =>
 
 const retireIfConfirmed = async (server: ServerContext, resharing: Reshare, nextId: string): Promise<void> => {
   const { tables, world } = server;
-  // Counts the confirmed and the expected deliveries. A removed holder will never confirm, so it is not expected to.
+  // Count the confirmed deliveries and the total. Removed holders will never confirm, so they are not waited for.
   const sql = `SELECT count(*) FILTER (WHERE status = 'CONFIRMED'), count(*) FROM delivery
     WHERE backup_id = ? AND (status = 'CONFIRMED' OR client_id IN (SELECT client_id FROM client WHERE public_key <> x''))`;
   const isRetired = await tables.write(() => {

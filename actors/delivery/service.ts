@@ -191,8 +191,8 @@ const expireBatch = async (server: ServerContext): Promise<number> => {
     for (const delivery of expiredDeliveries) {
       const timer = timerForStatus(delivery.status);
       if (timer !== undefined) failedDeliveries.push(transitionDelivery(server, delivery, timer.event));
-      // A finished delivery still has the expiry at which 0.2 would have deleted it. Keep it: it records who holds a
-      // share.
+      // Version 0.2 scheduled finished deliveries for deletion. Extend the expiry instead, because the row is the
+      // record of who holds the share.
       else records.extendExpiry(delivery, now() + stateTimeoutMs(delivery.status));
     }
     return expiredDeliveries.length;

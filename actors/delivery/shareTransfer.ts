@@ -104,8 +104,8 @@ export const sendShare = async (server: ServerContext, request: ShareRequest): P
 };
 
 /**
- * Authenticates a client. If its key is registered under another name, the error tells it the name and cluster to sign
- * with.
+ * Authenticates a client. If the client's key is registered under another name, the error includes that name and the
+ * cluster ID, so that the client can sign its request again.
  * @throws DeliveryError
  */
 const authenticate = (
@@ -235,7 +235,8 @@ const sealForClient = (server: ServerContext, delivery: Delivery, { publicKey }:
   const sealedAt = server.now();
   const context = toShareContext({ ...delivery, sealedAt });
   const encryptedShare = sealShare(curve, publicKey, share, context, (length) => world.random.bytes(length));
-  // The holder assembles a reshared share from parts that are sealed for it, so the server does not know its proof.
+  // The server cannot compute the confirmation proof after a resharing, because only the holder can decrypt the
+  // sub-shares that make up the new share.
   return { encryptedShare, sealedAt, proof: isSubShareBundle(share) ? null : confirmationProof(share, deliveryId) };
 };
 
@@ -310,7 +311,7 @@ export const handleConfirmation = async (
   return { confirmed: false, message: 'the delivery has failed; request the share again' };
 };
 
-/** Checks the evidence that the holder of a reshared share knows its value. */
+/** Verifies a holder's cryptographic proof that it knows the share that it received in a resharing. */
 const isValidEvidence = (
   { tables }: ServerContext,
   { backupId, deliveryId, share }: Delivery,
@@ -321,8 +322,8 @@ const isValidEvidence = (
 };
 
 /**
- * Checks a proof against the stored one. Clients of 0.3 send no evidence for a reshared share, so their first proof is
- * accepted and later proofs must match it.
+ * Compares a confirmation proof with the stored proof, if there is one. After a resharing, the server cannot verify the
+ * proof of a version 0.3 client, so it trusts the first proof and requires later proofs to match.
  */
 const isExpectedProof = ({ proof: expectedProof }: Delivery, proof: Uint8Array): boolean =>
   expectedProof === null ? proof.length > 0 : equalBytes(expectedProof, proof);

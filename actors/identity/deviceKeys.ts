@@ -41,7 +41,7 @@ import { announceKeys, cacheKeys } from './peerKeys.ts';
 
 const nonceBytes = 16;
 
-/** The two ends of a link derived different keys. One of them is an impostor, or has different channel bits. */
+/** A device and its validator derived different keys. Either one is an impostor, or their radio measurements differ. */
 class KeysDifferError extends IsochronError {
   constructor(validator: string, field: string) {
     super('KEYS_DIFFER', 409, `${validator} and this device derived different keys (${field} differs)`, {

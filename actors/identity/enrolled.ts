@@ -21,7 +21,7 @@ export interface EnrolledDevice {
   readonly linkSecret: Uint8Array;
   /** The device's 32-byte public key. For a device enrolled by version 0.1, it is undefined until it is recovered. */
   readonly kexKey?: Uint8Array | undefined;
-  /** Enrolment time in cluster time (Unix ms). If a device has two keys, the later one wins. */
+  /** Enrolment time in cluster time (Unix ms). If a device was enrolled with two keys, the later enrolment wins. */
   readonly enrolledAtMs?: number;
 }
 
@@ -77,8 +77,8 @@ const fleet = memo('fleet', ({ store }: Pick<NodeActorWorld, 'store'>): Fleet =>
 });
 
 /**
- * Returns the public keys of a shard, or zeros (unknown) if they do not match it. A mismatch occurs after a rollback,
- * because version 0.1 updates the shard but not its keys entry.
+ * Returns the stored public keys of a shard's devices, or zeros (unknown) if the keys are out of date. That happens
+ * after a rollback to version 0.1, which updates the shard without updating its public keys.
  */
 const publicKeysForShard = (shard: Uint8Array, storedValue: StoreValue | undefined): Uint8Array => {
   const { of: shardCrc, keys } = (storedValue ?? {}) as { readonly of?: StoreValue; readonly keys?: StoreValue };

@@ -10,7 +10,7 @@ import type { ChannelName } from '../radio/links.ts';
 /** The keys of one device for one epoch, as derived by that device and one validator. */
 export interface KeyMaterial extends Pick<FeatureKeys, 'featureKey' | 'sessionKey' | 'digest'> {
   readonly epoch: number;
-  /** Both MACs are 6 bytes long. */
+  /** The device's 6-byte MAC address. */
   readonly deviceMac: Uint8Array;
   readonly validatorMac: Uint8Array;
   /** The 16-byte random input of the derivation. */
@@ -48,7 +48,7 @@ const offsets = {
   digest: 135,
 };
 const recordBytes = 167;
-/** Maximum number of superseded keys retained per device. Up to version 0.5, a device adds two per restart. */
+/** Maximum number of superseded key sets per device. Devices on version 0.5 or earlier add two at every restart. */
 const supersededKeysMax = 8;
 /** Initial capacity of a shard in records. It is small because most clusters have few devices. */
 const initialCapacity = 8;
@@ -117,7 +117,9 @@ export class EpochKeys {
   readonly #supersededSlots = new Map<string, readonly number[]>();
   /** Record indexes of the keys that an application may have received. */
   readonly #slotsInUse = new Set<number>();
-  /** The MACs of the devices whose nodes have fetched their keys, and so are past their first key agreement. */
+  /**
+   * MACs of the devices that have already fetched this epoch's keys. Requests need not wait for their key agreement.
+   */
   readonly prefetchedMacs = new Set<string>();
 
   constructor(epoch: number) {
@@ -242,7 +244,9 @@ export class EpochKeys {
     this.#supersededSlots.set(mac, slots);
   }
 
-  /** Returns the index of a device's erased record, or of its oldest record if it has reached the limit. */
+  /**
+   * Returns a slot to overwrite: the device's erased record, or its oldest record once `supersededKeysMax` is reached.
+   */
   #reusableSlot(mac: string): number | undefined {
     if (!this.has(mac)) return this.#slotsByMac.get(mac);
     const supersededSlots = this.#supersededSlots.get(mac) ?? [];

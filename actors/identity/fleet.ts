@@ -80,7 +80,7 @@ export const toEnrolledDevice = (
       mac: fromHex(deviceMac),
       linkSecret: identity.agree(fromHex(kexKey)),
       kexKey: fromHex(kexKey),
-      // The latest enrolment wins, so this one must be dated after the previous one, even if that was dated too late.
+      // The latest enrolment wins, so the timestamp must exceed the previous one, even if that lies in the future.
       enrolledAtMs: Math.max(clusterNow(world), previousEnrolmentMs + 1),
     };
   } catch (cause) {
@@ -101,9 +101,9 @@ const msPerDeviceDefault = 0.03;
 const msPerDeviceMin = 0.001;
 /** Minimum number of devices for a meaningful measurement. */
 const measuredDevicesMin = 1_000;
-/** Maximum fraction of an epoch for which devices may be without keys on an otherwise idle machine. */
+/** Maximum fraction of an epoch that deriving all device keys may take on an otherwise idle machine. */
 const keylessFractionWhenIdleMax = 0.15;
-/** Maximum fraction of an epoch for which devices may be without keys on a busy machine. */
+/** Maximum fraction of an epoch that deriving all device keys may take on a busy machine. */
 const keylessFractionWhenBusyMax = 0.5;
 
 /** Number of recent epochs used to estimate the derivation time per device. */
@@ -122,7 +122,7 @@ const quantile = (values: readonly number[], fraction: number): number | undefin
 const lateReason = memo('keys.late', (): string | undefined => undefined);
 export const lateKeysReason = (system: Pick<NodeActorWorld, 'memory'>): string | undefined => lateReason.of(system);
 
-/** Returns the number of devices, the number that fit in an epoch, and the shortest epoch that would fit them all. */
+/** Returns the device count, the maximum count that the epoch duration supports, and the minimum epoch duration. */
 export const estimateFleetCapacity = (world: CapacityWorld): VerbReply<'keys.fleet'> => {
   const { epochDurationMs } = world.config.parameters;
   const msPerDevice = quantile(derivationTimes.of(world), 0.5) ?? msPerDeviceDefault;
@@ -176,7 +176,7 @@ export const recordRotationTime = (
   lateReason.set(world, problem);
 };
 
-/** Describes the problem if epochs are long enough, but most recent rotations were slow because of other load. */
+/** Returns a warning if other load on the machine has made key derivation too slow in most of the recent epochs. */
 const describeOverload = (
   { devices, epochDurationMs }: VerbReply<'keys.fleet'>,
   recentTimes: readonly number[],

@@ -165,7 +165,7 @@ const serveCurrentKeys = async (
   return { ...reply, measurement: isDerivedFrom(world, keys, bits) ? 'used' : 'ignored' };
 };
 
-/** Returns the epochs whose keys have not expired. With an `epochTolerance` of 0, keys outlast their epoch's tokens. */
+/** Returns the epochs whose keys are still retained, which can include an epoch whose tokens have already expired. */
 const validKeyEpochs = (world: NodeActorWorld): readonly number[] => {
   const ownEpoch = currentEpoch(world);
   if (ownEpoch === undefined) throw new NotSynchronizedError();
@@ -243,7 +243,7 @@ export const keyHandlers = (world: NodeActorWorld): AnswersOf<typeof keyRotation
     assertAgreementAllowed(world, request.payload);
     const { bits, entropy } = confirmAgreedBits(world, request.payload);
     deriveAndCount(world, { epoch, mac: deviceMac, nonce: fromHex(nonce), features: { ...bits, channel: 'sampler' } });
-    // A device up to 0.5 sets no `prefetch` and passes the keys straight to its applications, so they count as in use.
+    // Devices on version 0.5 or earlier omit `prefetch` and give keys to applications at once, so mark the keys in use.
     if (!request.payload.prefetch) keyring.of(world).keysForEpoch(epoch).markInUse(deviceMac);
     world.metrics.count('keys_agreed_total');
     const reply = buildKeyReply(world, requireOwnKeys(world, { epoch, deviceMac }), member);

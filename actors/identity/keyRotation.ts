@@ -86,7 +86,7 @@ export const keyRotation = defineNodeActor({
     return [
       hears(resyncFact, (isForced) => (isForced ? { type: 'resync.forced' } : undefined)),
       hears(clockFact, createClockEventMapper(isValidator)),
-      // The device initiates a key agreement. A validator only records its windows.
+      // Only devices start a key agreement after a radio measurement. A validator just records the measurement.
       hears(featuresFact, (measurements) => {
         recordWindows(world, measurements);
         return isValidator ? undefined : { type: 'channel.measured' };

@@ -54,8 +54,8 @@ export const needsNewKeys = (world: NodeActorWorld, request: DeriveRequest): boo
 };
 
 /**
- * Rejects a key agreement that would replace keys in use. Devices up to version 0.5 send no `prefetch` and are exempt,
- * because their own requests look like an application's, and they would never get measured keys.
+ * Rejects a key agreement that would replace keys that an application is using. Devices on version 0.5 or earlier are
+ * exempt. They omit the `prefetch` flag, so their keys always count as in use and could never be replaced.
  * @throws KEYS_IN_USE
  */
 export const assertAgreementAllowed = (world: NodeActorWorld, request: DeriveRequest): void => {
@@ -83,16 +83,16 @@ const isAgreementExpected = (world: NodeActorWorld, request: KeyRequest): boolea
 };
 
 /**
- * Delays an application's request until the key agreement at the start of the epoch has finished. Otherwise, an
- * application that asks promptly would always get `test` keys.
+ * Delays an application's key request until the key agreement at the start of the epoch has finished. Otherwise, an
+ * early request would always get the placeholder (`test`) keys, which include no radio measurement.
  */
 export const awaitAgreement = async (
   world: NodeActorWorld,
   { any: anyTarget, payload }: BusRequest<DeriveRequest>,
   sender: Member,
 ): Promise<void> => {
-  // A device up to 0.5 fetches its keys with a direct request that has a nonce, and starts its agreement only after the
-  // reply. Delaying that request would only delay the agreement.
+  // A device on version 0.5 or earlier fetches its keys first, and only then starts the key agreement. Its request,
+  // which is sent directly and has a nonce, must therefore not wait for the agreement.
   const isOlderNode = sender.role === 'device' && anyTarget === undefined && payload.nonce !== undefined;
   if (payload.prefetch || isOlderNode || hasMeasurement(payload)) return;
   await pollUntil(world.clock, () => !isAgreementExpected(world, payload), {

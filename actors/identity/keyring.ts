@@ -76,8 +76,9 @@ export class Keyring {
   }
 
   /**
-   * Returns the newest received keys that a device shares with a validator, by default the one whose keys arrived last.
-   * @param mac in hex
+   * Returns the newest keys received for a device and validator. Without `validatorMac`, it uses the validator whose
+   * keys were received most recently.
+   * @param mac the device's MAC in hex
    */
   findReceivedKeys(epoch: number, mac: string, validatorMac?: Uint8Array): KeyMaterial | undefined {
     const deviceKeys = this.#receivedByDevice.get(epoch)?.get(mac) ?? [];

@@ -76,8 +76,8 @@ const askLeader = async (
       const options = { timeoutMs: isCacheEnough ? optionalRequestTimeoutMs : timeoutMs };
       return cacheKeys(world, await askVerb(bus, leader, verb, request, options));
     } catch (error) {
-      // Pass on a definite rejection, except `DEVICE_UNKNOWN`: a leader up to 0.2 reports that for a device that is
-      // enrolled only with other validators.
+      // Rethrow errors that are not retryable, except `DEVICE_UNKNOWN`. A leader on version 0.2 or earlier returns that
+      // code even if the device is enrolled with another validator.
       if (error instanceof IsochronError && !isRetryable(error) && error.code !== 'DEVICE_UNKNOWN') throw error;
       const mayBeBusy = error instanceof AskTimeoutError && facts.get(clockFact)?.synchronized === true;
       if (isCacheEnough || !mayBeBusy) break;
@@ -106,8 +106,8 @@ export const fetchKeysByPseudonym = async (
 };
 
 /**
- * Makes the other validators fetch keys, by requesting those keys from them. A validator that misses the announcement
- * fetches the keys when it first needs them.
+ * Replicates keys to the other validators. It requests the keys from each validator, whose cache miss then makes it
+ * fetch them. A validator that misses this request fetches the keys when it first needs them.
  */
 export const announceKeys = async ({ bus, facts }: NodeActorWorld, keys: KeyMaterial): Promise<void> => {
   const request = { deviceMac: toHex(keys.deviceMac), epoch: keys.epoch, pseudonym: toHex(keys.pseudonym) };

@@ -40,7 +40,7 @@ class FleetUnreachableError extends IsochronError {
 }
 
 interface FleetProgress {
-  /** Whether this node has tried to compare with every other validator since it connected. */
+  /** Whether this node has tried to compare its device list with every other validator since it connected. */
   isCurrent: boolean;
   /** Whether any other validator has replied since this node started. */
   hasCompared: boolean;
@@ -174,7 +174,8 @@ const renewSecrets = async (world: NodeActorWorld, signal: AbortSignal): Promise
   const localDevice = enrolledDevices(world).find(({ kexKey }) => kexKey !== undefined);
   const hasKeyChanged =
     localDevice?.kexKey !== undefined && !equalBytes(identity.agree(localDevice.kexKey), localDevice.linkSecret);
-  // After a key change, every secret with a known public key is outdated. Otherwise only missing public keys need work.
+  // If this validator's key has changed, recompute the secrets of the devices whose public keys are known. Otherwise,
+  // only recover the missing public keys.
   const outdatedDevices = enrolledDevices(world).filter(({ kexKey }) => hasKeyChanged === (kexKey !== undefined));
   for (let offset = 0; offset < outdatedDevices.length && !signal.aborted; offset += devicesPerYield) {
     const renewedDevices = outdatedDevices
@@ -202,7 +203,7 @@ const recomputeLinkSecret = (identity: NodeIdentity, device: EnrolledDevice): En
 
 export type KeyVerb = 'keys.get' | 'keys.derive';
 
-/** Timeout for each other validator. It may have to derive the keys, and the caller waits for each one in turn. */
+/** Timeout for forwarding a key request to one validator. Validators are tried in turn, so the timeouts add up. */
 const forwardTimeoutMs = 1_500;
 
 /**

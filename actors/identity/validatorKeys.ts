@@ -73,7 +73,7 @@ export const rotateKeys = async (world: NodeActorWorld, epoch: number, signal: A
         commitTimes.push(measureLap(devicesPerCommit));
       }
       if (derivedCount % devicesPerYield === 0) await delay(world.clock, 0, signal);
-      // Restart the lap, so that the time spent yielding is not counted.
+      // Reset the batch timer, so that the time spent yielding is not counted.
       measureLap(1);
     }
     persistKeys(world);
@@ -125,9 +125,7 @@ export const persistKeys = (world: Pick<NodeActorWorld, 'store' | 'memory' | 'lo
   if (nodeKeyring.isChanged) tryStore(world, () => nodeKeyring.save());
 };
 
-/**
- * Checks whether this validator derived keys from the given bits. The bits are not stored, so it derives them again.
- */
+/** Checks whether the keys were derived from the given channel bits, by deriving the keys again and comparing them. */
 export const isDerivedFrom = (world: NodeActorWorld, keys: KeyMaterial, bits: FeatureBits): boolean => {
   if (keys.channel !== 'request') return false;
   const { deriveKeys = deriveFeatureKeys } = world;

@@ -54,8 +54,7 @@ export class BlockStore {
     this.#entries = new BlockEntries(store, prefix, this.#lowestExpectedHeight);
     const lastHeader = store.get(`${prefix}.last`);
     if (lastHeader instanceof Uint8Array) this.#lastHeader = headerAt(lastHeader);
-    // If the chain should have blocks, require a corruption check even if no entries were found, because that means
-    // that all blocks were lost.
+    // A non-empty chain always needs an integrity check. If no block entries were found, all of its blocks were lost.
     if (this.height >= this.#lowestExpectedHeight) this.#entries.areChecked = false;
     const provenHeader = store.get(`${prefix}.proven`);
     if (provenHeader instanceof Uint8Array) this.#provenHeader = decodeProven(provenHeader);
@@ -218,7 +217,7 @@ export class BlockStore {
     return this.#entries.areChecked;
   }
 
-  /** Marks the store as checked. Call it after `findLost` has finished and its findings are repaired. */
+  /** Records that the integrity check has passed. Call it after repairing the ranges that `findLost` reported. */
   noteChecked(): void {
     this.#entries.areChecked = true;
   }

@@ -37,7 +37,7 @@ import { Voter } from './voter.ts';
 
 /** Timeout for a vote. It covers sending the block and two disk writes on each validator. */
 const voteTimeoutMs = 3_000;
-/** How long a sync attempt waits for the peers to send the origin. A later reply is used by the next attempt. */
+/** How long a sync waits for peers to send the cluster's first membership. The next attempt uses any late replies. */
 const originWaitMs = 1_000;
 const originKey = 'ledger.origin';
 
@@ -52,9 +52,9 @@ export class ClusterLedger {
   readonly voter: Voter;
   readonly #world: NodeActorWorld;
   readonly #proposer: Proposer;
-  /** The origin that each validator has sent, by validator name. */
+  /** Each validator's copy of the cluster's first membership, keyed by validator name. */
   readonly #receivedOrigins = new Map<string, SignedSnapshot>();
-  /** The validators whose origins were considered when the first validator set was chosen. */
+  /** The validators whose copies of the first membership were compared to choose the initial validator set. */
   readonly #originSources = new Set<string>();
 
   constructor(world: NodeActorWorld, notify: NotifyActor) {
@@ -64,8 +64,8 @@ export class ClusterLedger {
     const link: PeerLink = {
       discover: () => this.otherValidators(),
       ask: async (peer, request, options) => {
-        // Do not sync from a peer until its origin has been considered. With the wrong first validator set, its valid
-        // proofs would fail verification and it would be banned.
+        // Do not sync from a peer before checking its copy of the first membership. If this node had the wrong initial
+        // validator set, it would reject the peer's valid proofs and ban the peer.
         if (this.context.blocks.height === 0 && !this.#originSources.has(peer))
           throw new UselessReplyError("it has not sent the cluster's first membership");
         return askVerb(world.bus, peer, 'ledger.fetch', request, { ...options, format: 'cbor' });
@@ -181,7 +181,7 @@ export class ClusterLedger {
     sets.learn(chain, { proven, set: nextValidatorSet(set, validators) });
   }
 
-  /** Determines the validators of the next block. Sync learns only the sets that have already signed a block. */
+  /** Determines the validator set of the next block. Syncing only reveals the sets that have already signed a block. */
   async #findValidators(signal: AbortSignal): Promise<void> {
     const { height, proven } = this.context.blocks;
     if (height === 0) await this.#fetchFirstMembership(signal);
@@ -190,9 +190,9 @@ export class ClusterLedger {
   }
 
   /**
-   * Lifts the bans of new validators while the ledger needs a recovery. Peers are banned by name, so a replacement
-   * inherits the ban of the stolen validator that it replaces. A surviving validator with no other peer could then not
-   * sync or vote, which would block the recovery for up to a day.
+   * Lifts the bans on new validators while the ledger is waiting for a recovery. Bans apply to names, so a replacement
+   * for a compromised validator inherits its ban. If the replacement is this node's only peer, this node could neither
+   * sync nor vote until the ban expired, which can take a day.
    */
   #liftInheritedBans(): void {
     const { blocks, sets, peers } = this.context;

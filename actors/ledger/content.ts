@@ -172,7 +172,7 @@ const findContentFault = (world: NodeActorWorld, state: KeyValueMachine, delta: 
   for (const [key, value] of delta) {
     const expectedValue = changes.get(key);
     const isRevocation = key.startsWith(revokedPrefix);
-    // A block may add only a revocation that this validator has, and delete only one that it no longer has.
+    // A block may add a revocation only if it is in the local list, and may delete a revocation only if it is not.
     if (isRevocation && (value === null) === revocationList.has(key.slice(revokedPrefix.length)))
       return 'other_revocations';
     if (isRevocation || key === 'epoch') continue;

@@ -22,7 +22,9 @@ import type { BlockTransfer, DownloadedRange } from './sync/download.ts';
 import { type FetchRequest, fetchFromPeers, handlePeerError, requestFromPeer } from './sync/fetch.ts';
 import type { BlockSegment } from './sync/segment.ts';
 
-/** Builds a segment whose stored headers link to each other, regardless of how the chain computes its own hashes. */
+/**
+ * Builds a block segment for storage. Its headers form their own hash chain, independent of the custom block hashes.
+ */
 const buildSegment = (
   headers: readonly BlockHeader[],
   blocks: readonly Uint8Array[],
@@ -55,8 +57,8 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
   }
 
   /**
-   * Verifies a peer's chain tip. If unknown validators signed it, this bisects to an earlier block that can be
-   * verified, after which the new validators are known.
+   * Verifies a peer's chain tip. If the tip's signers are unknown, it bisects to find an earlier block that can be
+   * verified. Syncing to that block then reveals the newer validators.
    * @throws PeerFaultError if even the next block is not final, ConflictError
    */
   async verifyChainTip(bytes: Uint8Array, peer: PeerId, signal: AbortSignal): Promise<ChainTip> {
@@ -189,9 +191,9 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
   }
 
   /**
-   * Verifies the signatures of downloaded blocks, and applies them. They cannot be verified sooner, because their
-   * validators depend on the earlier blocks. If there is no database or state to track the validators, an unknown
-   * signature makes this skip to the chain tip, which is final and links to all earlier blocks.
+   * Verifies the signatures of downloaded blocks and applies the blocks. Verification must wait until now, because
+   * earlier blocks determine the validator set. Without a database or state machine, past validator sets are unknown. A
+   * signature failure then makes the sync skip to the final chain tip, and verify earlier blocks by their hashes.
    */
   async applyRanges(downloads: readonly ReceivedBlocks[], target: ChainTip, signal: AbortSignal): Promise<boolean> {
     const { feed, state } = this.#context;

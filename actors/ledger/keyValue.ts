@@ -41,7 +41,7 @@ const isBucketDirectory = (value: StoreValue | undefined): value is BucketDirect
 /** The on-disk layout of everything except small buckets. */
 interface DiskLayout {
   readonly largeBuckets: ReadonlyMap<number, readonly Piece[]>;
-  /** Pieces of earlier states that a snapshot still needs, with their bucket indices. */
+  /** Outdated pieces of large buckets, which are retained because a snapshot still refers to them. */
   readonly retainedPieces: readonly { readonly index: number; readonly piece: Piece }[];
   /** IDs of unused entries, which new pieces overwrite. */
   readonly freeIds: readonly number[];
@@ -206,9 +206,7 @@ export class KeyValueMachine implements StateMachine {
     );
   }
 
-  /**
-   * Releases the pieces of the last transaction from memory, because it has committed and they can be read from disk.
-   */
+  /** Frees the in-memory copies of the bucket pieces that the last transaction wrote to disk. */
   #releaseWrittenPieces(): void {
     this.#previousDiskLayout = undefined;
     for (const piece of this.#writtenPieces) {

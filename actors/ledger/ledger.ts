@@ -67,8 +67,8 @@ const syncHandlers =
       'ledger.stop': (_snapshot, request) => {
         audit(world.log, request, {});
         world.self.send({ type: 'sync.stop' });
-        // The statechart also persists the stop, but only logs a disk failure. Storing it here reports one to the
-        // operator.
+        // Persist the stop here, so that a disk error reaches the operator. The statechart also persists the stop, but
+        // would only log the error.
         storePause(world, 'stopped');
         return {};
       },

@@ -54,7 +54,7 @@ export const acceptRecovery = (world: NodeActorWorld, { chain, blocks, sets }: C
   world.store.put(recoveryKey, voters.authorisation);
 };
 
-/** Returns the voters that act in place of `set` for the next block, or undefined if the set itself votes. */
+/** Returns the voters that an administrator has authorised to replace `set`, or undefined if no recovery is active. */
 export const activeRecovery = (
   world: NodeActorWorld,
   { blocks, sets }: Chain,

@@ -59,7 +59,7 @@ interface ProposerOptions {
   readonly listElectors: (set: ValidatorSet) => readonly Elector[];
   /** Returns this validator's index in the set, or −1 if it is not in the set yet. */
   readonly index: (set: ValidatorSet) => number;
-  /** Returns the voters that an administrator has put in place of the set, if there are any. */
+  /** Returns the replacement voters that an administrator has authorised after a loss of quorum, if any. */
   readonly recovery?: (set: ValidatorSet) => RecoveryVoters | undefined;
   readonly draftBlock: (set: ValidatorSet) => BlockDraft | undefined;
   /** Called when another validator reports more blocks than this one has. */

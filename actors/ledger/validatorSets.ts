@@ -54,9 +54,9 @@ export class KnownSets {
   }
 
   /**
-   * Replaces the first set. Call it only while there are no blocks. Sets learned from a different first set are
-   * dropped, because they may have passed verification by chance. For example, if only one validator has a new key, the
-   * others' votes are still a quorum.
+   * Replaces the initial validator set. Call it only while there are no blocks. If the set changes, all later sets are
+   * dropped, because they were verified against the wrong initial set. They can pass that verification if the two
+   * initial sets have a quorum in common.
    */
   begin(firstValidators: readonly LedgerValidator[]): void {
     const set = new ValidatorSet(0, firstValidators);
@@ -88,7 +88,7 @@ export class KnownSets {
 
   readonly lookup: SetLookup = (number) => this.#sets[number];
 
-  /** Returns the voters that an authorisation puts in place of a set at this height, or undefined if it is invalid. */
+  /** Verifies a recovery authorisation and returns the replacement voters, or undefined if it is invalid. */
   readonly recoveryVoters = (recovery: Uint8Array, set: ValidatorSet, height: number): RecoveryVoters | undefined => {
     if (this.#trust === undefined) return undefined;
     try {

@@ -73,7 +73,7 @@ export class DuplicateDetector {
     }
   }
 
-  /** Returns the names to ping again, to learn whether there are still two machines and which one has stopped. */
+  /** Returns the duplicated member names that need another ping, to confirm which machines are still active. */
   unresolvedNames(): readonly string[] {
     const names: string[] = [];
     for (const [name, { responders, recentPings }] of this.#pingedMembers) {
@@ -131,8 +131,8 @@ const tieToleranceMs = 2_000;
 /** A stopped machine considers the other machine gone if no member has reported it for this long. */
 const reportExpiryBaseMs = 30_000;
 /**
- * An overlap shorter than this counts as a replacement, because some deployments start the new container before they
- * stop the old one.
+ * If two machines share a name for less than this time, the overlap counts as a planned replacement. Some deployments
+ * start the new container before they stop the old one.
  */
 const replacementOverlapMaxMs = 30_000;
 
@@ -204,7 +204,8 @@ type DuplicateWorld = Pick<NodeActorWorld, 'bus' | 'clock' | 'config' | 'facts' 
 const lastReportedStopReason = memo('presence.told', (): string | undefined => undefined);
 
 /**
- * Reports a change since the last call: the reason if this machine has stopped, null if it has resumed, or undefined.
+ * Returns the stop reason if this machine has stopped since the last call, null if it has resumed, and undefined if
+ * nothing has changed.
  */
 export const takeStopChange = (world: Pick<NodeActorWorld, 'memory'>): string | null | undefined => {
   const reason = duplicateStopReason(world);
@@ -218,8 +219,8 @@ export const duplicateStopReason = (world: Pick<NodeActorWorld, 'memory'>): stri
   stopState.of(world)?.reason;
 
 /**
- * When this machine last connected, on the monotonic clock. Using the connection time makes a laptop that resumes from
- * sleep newer than its replacement.
+ * Monotonic time at which this machine last connected. Duplicates are ranked by connection time rather than start time,
+ * so that a laptop that wakes from sleep does not displace the machine that replaced it.
  */
 const connectedAtMs = memo('presence.connected', (): number | undefined => undefined);
 

@@ -14,7 +14,7 @@ export const heartbeatIntervalMs = 30_000;
 const silenceTimeoutMs = 2.5 * heartbeatIntervalMs;
 /** Timeout for a ping. */
 const pingTimeoutMs = 3_000;
-/** Timeout for pinging back a caller that is waiting for the result. */
+/** Timeout for a reverse ping, which a caller requests to find out whether it is reachable. */
 const pingBackTimeoutMs = 2_000;
 const pingReplySchema = verbs['presence.ping'].reply;
 /** Maximum number of suspected members pinged in one round, so that a large cluster does not ping all at once. */
@@ -50,7 +50,7 @@ export class FailureDetector {
   readonly #reportedMissing = new Set<string>();
   /** Members that were suspected by other nodes. This node checks them but does not broadcast the result. */
   readonly #suspectedByOthers = new Set<string>();
-  /** The number of machines per name that was last logged and broadcast. */
+  /** The last reported number of machines running under each member name, used to report only changes. */
   readonly #reportedMachineCounts = new Map<string, number>();
   #nextPingIndex = 0;
   #isDisconnected = false;
@@ -135,8 +135,8 @@ export class FailureDetector {
   }
 
   /**
-   * Selects this round's share of the suspects. It differs between nodes and between rounds. Otherwise all nodes would
-   * ping the same few members, and a few hung members would hide the rest.
+   * Selects the suspected members to ping in this round. The selection varies by node and by round. Otherwise every
+   * node would keep pinging the same few hung members, and the other suspects would never be checked.
    */
   #selectSuspects(names: MemberNames): MemberNames {
     if (names.length <= suspectsMax) return names;

@@ -140,7 +140,7 @@ const isListed = ({ identity }: NodeActorWorld, localSnapshot: SignedSnapshot | 
 
 /** Interval between comparisons with other nodes. */
 const comparisonIntervalMs = 30_000;
-/** How often to check whether a comparison should run. While this node is not a member, every check runs one. */
+/** How often to check whether a snapshot comparison is due. A node that is not a member compares at every check. */
 const checkIntervalMs = 1_000;
 
 /**

@@ -97,7 +97,7 @@ export const links = memo(
   ({ identity }: Pick<NodeActorWorld, 'identity'>) => new Links(identity.role === 'validator' ? 'validator' : 'device'),
 );
 
-/** Adds the windows that the sampler has measured. */
+/** Adds the sampler's latest channel measurements to the history of each radio link. */
 export const recordWindows = (
   world: Pick<NodeActorWorld, 'memory' | 'identity' | 'facts'>,
   measurements: Readonly<Record<string, MeasuredWindow>>,
@@ -151,8 +151,8 @@ export const handleAgree = (world: NodeActorWorld, request: AgreeRequest) => {
 };
 
 /**
- * Recovers the agreed bits. The windows are consumed even if the bits are wrong, because otherwise an attacker could
- * try every combination.
+ * Reconstructs the device's channel bits from its error-correction data (`sketch`). The measurements are used up even
+ * if the bits turn out to be wrong, so that an attacker cannot keep guessing.
  */
 const recoverAgreedBits = (history: LinkHistory, party: AgreementParty, sketch: BitsSketch): FeatureBits => {
   try {
@@ -165,7 +165,7 @@ const recoverAgreedBits = (history: LinkHistory, party: AgreementParty, sketch: 
 };
 
 /**
- * Returns the bits that both ends agree on. Their windows are never used again.
+ * Returns the channel bits that the device and this validator agree on. The measurements are never reused.
  * @throws AgreementError
  */
 export const confirmAgreedBits = (world: NodeActorWorld, request: ConfirmRequest) => {

@@ -32,8 +32,8 @@ export class RadioReceiver {
   #source: CsiSource | undefined;
   #reportedDrops = 0;
   /**
-   * Maximum number of receive chains seen since the device was opened. It is taken from whole windows, because a single
-   * frame may be corrupt.
+   * Highest number of receive chains (antennas) seen since the radio was opened. It is updated per measurement window
+   * rather than per frame, because a single frame may be corrupt.
    */
   receiveChainCount = 0;
 

@@ -214,7 +214,7 @@ export class Sampling {
     // Raw IQ samples contain frames from all nearby stations, so ignore those that are not this cluster's pilots.
     if (frame.format === 'iq' && !isOwnPilot(frame)) return undefined;
     const configuredPeer = this.#world.config.hardware?.peer;
-    // The frame does not identify its sender, so attribute it to the configured peer, or else to the only one.
+    // The frame does not identify its sender, so assume the configured peer, or the sole peer if there is only one.
     const macs = [...peers.keys()];
     if (configuredPeer !== undefined) return macs.find((mac) => peers.get(mac)?.name === configuredPeer);
     return macs.length === 1 ? macs[0] : undefined;
@@ -252,7 +252,7 @@ export class Sampling {
     return createSimulatedRadio({ source, mac, pilots: (pilotSignal) => this.#awaitPilots(pilotSignal) });
   }
 
-  /** Simulated nodes send the pilots that the plan requires in each window, and none between windows. */
+  /** Waits for the reference frames (pilots) that the simulated peers send in the next measurement window. */
   async #awaitPilots(signal: AbortSignal): Promise<Pilots> {
     const { clock, config } = this.#world;
     const upcomingWindow = this.#nextWindowFrom(this.#now() + 1);

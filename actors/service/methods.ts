@@ -90,7 +90,7 @@ const toServiceKeys = (node: ServedNode, material: KeyMaterial): ServiceKeys => 
 
 type KeyRequest = ServiceRequest<'get_key_material'> & Pick<DeriveRequest, 'features' | 'featureVector'>;
 
-/** Timeout for a device that can fall back to cached keys. It allows for one hung validator. */
+/** Key request timeout on a device that has cached keys to fall back on. It leaves time to skip one hung validator. */
 const timeoutWithCacheMs = 1_500;
 
 /** Returns a device's cached keys, preferably those that it shares with the leader. */

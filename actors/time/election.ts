@@ -184,9 +184,9 @@ const electionEffects = (world: NodeActorWorld): EffectsOf<typeof electionMachin
 };
 
 /**
- * Number of beacons that a leader sends before another leader may claim a later term. Devices need only two beacons to
- * synchronise, plus some to cover losses. The value is much higher so that terms grow slowly: a node that was offline
- * for up to a month then still finds the current term plausible (`terms.ts`).
+ * Number of beacon intervals, per validator, that a leader waits before it preempts a competing leader. Devices need
+ * only two beacons to synchronise. The value is much higher so that terms grow slowly, and a node that was offline for
+ * a month still accepts the current term (see the rate limit in `terms.ts`).
  */
 const beaconsBeforeOvertake = 12;
 
@@ -212,8 +212,8 @@ const polledDevicesMax = 8;
 const ignoreFailure = <Reply>(reply: Promise<Reply>): Promise<Reply | undefined> => reply.catch(() => undefined);
 
 /**
- * Asks members for the term of their last accepted beacon. Validators are included, because their clock may have
- * accepted a beacon that their election has not seen.
+ * Asks members for the term of their last accepted beacon. Validators are asked too, because their `epoch` actor may
+ * know a later term than their `election` actor.
  */
 const askForTerms = (world: NodeActorWorld): Promise<readonly ({ readonly term: number } | undefined)[]> => {
   const timeoutMs = world.config.parameters.answerTimeoutMs;
@@ -253,9 +253,9 @@ const pollLeaderAndTerms = async (world: NodeActorWorld, ownTerm: number): Promi
   ]);
   const allReplies = [...replies, ...termReplies];
   const term = Math.max(ownTerm, highestTerm(world, allReplies));
-  // A leader counts as alive only if some validator has received a message from it within two heartbeat intervals. This
-  // excludes the heartbeat on which this validator has already timed out. A leader with an older term does not count,
-  // because this validator could not follow it.
+  // A leader counts as alive if any validator has heard from it within two heartbeat intervals. That is too short to
+  // include the last heartbeat before this validator's own timeout. A leader with an older term is ignored, because
+  // this validator could not follow it.
   const hasLiveLeader = ({ clusterHead, headSilentMs, term: followedTerm }: ElectionReply) =>
     clusterHead !== null &&
     clusterHead !== identity.name &&

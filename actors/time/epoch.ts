@@ -144,7 +144,7 @@ const epochEffects = (world: NodeActorWorld): EffectsOf<typeof epochMachine> => 
   };
 };
 
-/** Requests the configuration in the leader's last beacon. Returns undefined unless a valid one arrives. */
+/** Fetches the feature configuration that the last beacon refers to. Returns undefined if no valid reply arrives. */
 const fetchConfig = async (
   world: NodeActorWorld,
   { leader, configId }: FetchInput,

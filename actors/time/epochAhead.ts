@@ -32,7 +32,7 @@ const stepLimitMs = (world: NodeActorWorld, nowMs: number): number => {
 export interface EpochsAhead {
   /** Number of epochs by which this validator is ahead of the cluster time. */
   readonly epochs: number;
-  /** Whether the step to this validator's epoch is within the limits. */
+  /** Whether the cluster clock may jump forward to this validator's epoch. */
   readonly mayStep: boolean;
 }
 

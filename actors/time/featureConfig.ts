@@ -60,7 +60,7 @@ export const highestConfig = memo('config.highest', loadConfig);
 const isHigher = (candidate: FeatureConfig, current: FeatureConfig): boolean =>
   (candidate.version - current.version || compareBytes(candidate.configId, current.configId)) > 0;
 
-/** Checks whether rotation can have reached the configuration's version by the given epoch. */
+/** Checks that the configuration's version is no higher than periodic rotation could have made it by this epoch. */
 const isVersionReachable = (
   { config }: Pick<NodeActorWorld, 'config'>,
   { version }: FeatureConfig,
@@ -84,8 +84,8 @@ export const recordConfig = (world: NodeActorWorld, config: FeatureConfig, epoch
 };
 
 /**
- * Checks whether a configuration may be used in an epoch. Its digest must match, and rotation must have been able to
- * reach its version. Otherwise one leader with an inflated version could stop all rotation.
+ * Checks whether a configuration may be used in an epoch. Its digest must be correct, and its version must not be ahead
+ * of the rotation schedule. Otherwise a leader could block all later rotations by inflating the version.
  */
 export const isValidConfig = (world: NodeActorWorld, config: FeatureConfig, epoch: number): boolean =>
   isVersionReachable(world, config, epoch) && isFeatureConfigIntact(config);

@@ -27,9 +27,7 @@ import type { NodeActorWorld } from '../world.ts';
 
 /** Initial token-bucket balance: how many rounds a peer's term may be ahead of this node's. */
 export const initialRoundCredit = 8;
-/**
- * Cap on the credit, as a duration. It allows for a day of continuous elections, even if the node was down for longer.
- */
+/** Capacity of the token bucket that limits term growth, expressed as refill time: one day of continuous elections. */
 const creditMaxMs = 86_400_000;
 
 /**
@@ -54,7 +52,8 @@ type TermWorld = Pick<NodeActorWorld, 'store' | 'memory' | 'clock' | 'config'>;
 const termKey = 'election.term';
 
 /**
- * The term and its credit as stored. `atMs` is wall-clock time, so that the credit also grows while the node is off.
+ * The persisted term and token-bucket balance (`credit`). `atMs` is wall-clock time, so that the bucket also refills
+ * while the node is powered off.
  */
 interface StoredTerm {
   readonly term: number;
@@ -66,11 +65,11 @@ interface TermState {
   readonly term: number;
   /** The persisted term. It lags behind `term` while the disk is full. */
   readonly storedTerm: number;
-  /** The credit at `atMs` (see `roundCredit`). */
+  /** The token-bucket balance at `atMs`: the number of election rounds by which a peer's term may be ahead. */
   readonly credit: number;
   /** When `credit` was computed. It is monotonic time, so that setting the wall clock back does not stop its growth. */
   readonly atMs: number;
-  /** Whether a validator has since claimed a term beyond the credit (see `checkClaimedTerm`). */
+  /** Whether the credit may exceed its cap. It is set when a validator's term is rejected as too far ahead. */
   readonly isLimitLifted: boolean;
 }
 
@@ -81,7 +80,7 @@ const termState = memo('election.terms', ({ store, clock, config }: Omit<TermWor
   return { term, storedTerm: term, credit: currentCredit, atMs: clock.elapsed(), isLimitLifted: false };
 });
 
-/** Returns the credit capped at its maximum, which is the same on all nodes. */
+/** Returns the token-bucket balance, capped at the capacity that all nodes share. */
 const cappedCredit = ({ clock, config }: TermWorld, { credit, atMs }: TermState): number =>
   roundCredit(credit, clock.elapsed() - atMs, config.parameters.answerTimeoutMs);
 
@@ -111,8 +110,8 @@ export const checkClaimedTerm = (
   const state = termState.of(world);
   if (isPlausibleTerm(term, state.term, creditNow(world, state)))
     return term < minTerm ? refuse('stale_term') : undefined;
-  // Let the credit grow past its cap from now on. Otherwise a node that missed the last term within the limit would
-  // reject every later leader.
+  // The term is too far ahead, perhaps because this node missed earlier elections. Remove the cap on the credit, so
+  // that the node eventually accepts the term instead of rejecting every future leader.
   if (!state.isLimitLifted)
     termState.set(world, {
       ...state,
@@ -124,14 +123,14 @@ export const checkClaimedTerm = (
 };
 
 /**
- * Number of rounds of credit held in reserve when a term is only reported. One is for claiming the next round, and one
- * allows for small differences in credit between nodes.
+ * Safety margin, in election rounds, for a term that is only known second-hand. One round covers this validator's own
+ * claim of the next term, and the other covers small differences between the nodes' rate limits.
  */
 const reservedRounds = 2;
 
 /**
- * Checks whether this validator may claim the round after a term that others have merely reported. The others need
- * credit for that round too. Otherwise one false report could make it lead in a term that all other nodes reject.
+ * Checks whether this validator may claim the term that follows a term reported by a peer. The new term must be within
+ * the other nodes' limit on term growth. Otherwise one false report could create a leader that all nodes reject.
  */
 export const mayClaimAfter = (world: TermWorld, term: number): boolean => {
   const state = termState.of(world);

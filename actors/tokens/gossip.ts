@@ -32,8 +32,8 @@ const updateRounds = 10;
 /** Number of keep-alive digests that a validator sends per `peerTimeoutMs` while nothing changes. */
 const keepAlivesPerTimeout = 4;
 /**
- * `peerTimeoutMs` as a fraction of an epoch. It is below 1, so that a validator is isolated before its confirmation
- * expires.
+ * `peerTimeoutMs` as a fraction of an epoch. It is below 1, so that a partitioned validator notices that it has no
+ * peers before its revocation list counts as stale, which would make it reject all tokens.
  */
 const peerTimeoutEpochFraction = 0.75;
 /** A gap of this many epochs between two epoch starts means that the host was suspended. */
@@ -79,8 +79,8 @@ const gossipTimeouts = ({ epochDurationMs }: Parameters) => ({
 });
 
 /**
- * Creates a filter that decides whether to send in a round. It always sends while an update is spreading or the local
- * list is unconfirmed, and otherwise only occasionally.
+ * Creates a predicate that decides whether to gossip in a round. It passes every round while an update is spreading or
+ * no peer has confirmed the local revocation list. Otherwise it passes only occasional keep-alive rounds.
  */
 const createRoundFilter = (world: NodeActorWorld): ((tick: number) => boolean) => {
   const { parameters } = world.config;

@@ -37,8 +37,8 @@ const currentKey = ({ facts, identity }: TokenKeyWorld): GroupKey | undefined =>
 };
 
 /**
- * The last epoch in which other validators may accept a previous group key that this validator lacks. This applies to a
- * new validator, or to one with a new disk.
+ * The last epoch in which this validator asks its peers about tokens that it cannot verify. A validator that starts
+ * with an empty store lacks the previous group key, whose tokens may still be valid.
  */
 export const askPeersUntilEpoch = memo('mat.newUntil', () => -1);
 

@@ -41,7 +41,7 @@ interface TokenTime {
   readonly nowMs: number;
 }
 
-/** Another validator may already be in the next epoch, so tokens are retained one epoch longer than they are listed. */
+/** Extra epoch tolerance for retaining tokens in the index, because validators can be one epoch apart. */
 const extraRetentionEpochs = 1;
 
 const isValid = ({ epoch, issuedAtMs, ttlMs }: IssuedToken, now: TokenTime): boolean =>
@@ -192,9 +192,8 @@ export const pollValidators = async (world: NodeActorWorld, deviceMac?: string) 
 };
 
 /**
- * Checks whether a validator may have restarted within the lifetime of a token, without asking for its uptime. Its
- * sequence numbers start at the Unix time at which it created its index. This function sends the time one token
- * lifetime ago as a cursor. An older index has not reached that number, so it replies with a lower one.
+ * Checks whether a validator may have restarted within the last token lifetime. A validator's token sequence numbers
+ * start at the Unix time at which it created its index, so a high sequence number suggests a recent start.
  */
 export const hasRecentIndex = async (world: NodeActorWorld, name: string): Promise<boolean> => {
   const afterSequence = Math.floor(world.clock.now()) - world.config.parameters.matTtlMs;

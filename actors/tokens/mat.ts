@@ -146,8 +146,8 @@ const prepareCommitments = async (world: NodeActorWorld, count: number): Promise
 };
 
 /**
- * Computes a signature share for another validator. Every signer validates the token itself, and trusts the coordinator
- * only for tokens granted by an operator.
+ * Computes a signature share for the validator that coordinates the signing. Each signer validates the token
+ * independently. Only an operator's grant, which has no device proof, is accepted on the coordinator's word.
  */
 const createSignatureShare = async (
   world: NodeActorWorld,

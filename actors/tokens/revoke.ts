@@ -45,13 +45,14 @@ interface RevocationRequest {
   /** The token ID, device or pseudonym that the caller specified. */
   readonly subject: string;
   readonly matIds: readonly string[];
+  /** IDs of the revocation entries that each cover all tokens issued to one pseudonym so far. */
   readonly cutoffIds: readonly string[];
   readonly coverage: RevocationCoverage;
 }
 
 /** Timeout for a whole revocation. It exceeds the sum of the timeouts of the requests that a revocation sends. */
 const revocationTimeoutMs = 30_000;
-/** After this long, a revocation is repeated without the `mat` actor. Repeating one is harmless. */
+/** If the `mat` actor does not finish a revocation in this time, the caller performs it. Revocations are idempotent. */
 const matTimeoutMs = 250;
 
 const pendingRevocations = perIncarnation(
@@ -116,7 +117,7 @@ export const revokeTokens = async (
 };
 
 const revokeById = async (world: NodeActorWorld, matId: string): Promise<VerbReply<'mat.revoke'>> => {
-  // Every version enforces a revocation by ID, so the other validators need not be polled first.
+  // All Isochron versions support revocation by token ID, so the other validators need not be polled first.
   const coverage = { scope: 'token', unreachable: [], hasOlderValidator: false } as const;
   const isNew = await submitRevocation(world, { subject: matId, matIds: [matId], cutoffIds: [], coverage });
   if (!isNew) return { revoked: false, already: true };
@@ -186,8 +187,8 @@ export const revocationEffects = (world: NodeActorWorld, { send, onRevoked }: Re
 };
 
 /**
- * Returns the validators that may have lost the record of a valid token. This matters while any validator runs version
- * 0.5 or earlier, because it rejects tokens only by their ID.
+ * Returns the validators that restarted recently, and may therefore have forgotten the IDs of valid tokens. Validators
+ * on version 0.5 or earlier need those IDs, because they cannot reject tokens by pseudonym.
  */
 const findRecentlyStarted = async (world: NodeActorWorld): Promise<readonly string[]> => {
   const { bus, clock, config, identity } = world;

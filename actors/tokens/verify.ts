@@ -29,11 +29,11 @@ export const verifyToken = (world: VerifyWorld, token: Uint8Array): MatReason =>
   });
 };
 
-/** Asks whether another validator accepts a token, during the period in which this one may lack the signing key. */
+/** Asks the other validators to verify a token. It does so only while this node may lack the previous group key. */
 const isAcceptedByPeers = async (world: NodeActorWorld, { from, payload }: BusRequest<VerbRequest<'mat.verify'>>) => {
   const { bus, config, facts, identity } = world;
   const members = facts.get(membersFact);
-  // Requests from validators are not forwarded, because a validator asks only if it lacks the key too.
+  // Never forward a request from another validator, because that request has already been forwarded once.
   if ((currentEpoch(world) ?? 0) > askPeersUntilEpoch.of(world) || members?.byName(from)?.role === 'validator')
     return false;
   const peers = members?.validators.filter(({ name }) => name !== identity.name) ?? [];

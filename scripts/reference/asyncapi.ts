@@ -64,7 +64,7 @@ export const errorSchema: JsonObject = {
   },
 };
 
-/** zod adds JavaScript's integer limits, which are not part of the interface. */
+/** Recognises the safe-integer bounds that zod adds to integer schemas. They are omitted from the document. */
 const isSafeBound = (key: string, value: unknown): boolean =>
   (key === 'minimum' || key === 'maximum') && Math.abs(Number(value)) === Number.MAX_SAFE_INTEGER;
 

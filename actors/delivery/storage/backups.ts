@@ -21,9 +21,7 @@ const dayMs = 86_400_000;
 /** Number of backups to retain of each kind. The suffix of a backup's name determines its kind. */
 const retainedBackupsMax = 7;
 const beforeRestoreSuffix = '-before-restore';
-/**
- * Name suffix of a backup that saves changes which only this validator had, before the replicated log overwrote them.
- */
+/** Name suffix of the backup that is taken before the replicated log overwrites a validator's unreplicated changes. */
 export const unreplicatedSuffix = '-lost-elsewhere';
 
 /** Builds a backup name. Names sort chronologically. */
@@ -57,7 +55,7 @@ export const saveBackup = async (
 ): Promise<string | undefined> => {
   const { backups, clock, log } = world;
   if (backups === undefined) return undefined;
-  // Names have a resolution of one second, so a name that is taken is moved to the next second.
+  // Backup names contain the time in seconds. If a name already exists, try the next second.
   let nameTimeMs = clock.now();
   while (backups.names().includes(backupNameAt(nameTimeMs, suffix))) nameTimeMs += 1_000;
   const name = backupNameAt(nameTimeMs, suffix);
@@ -84,7 +82,7 @@ const removeFormerKeys = (backups: Backups): void => {
 
 // ── Restore ─────────────────────────────────────────────────────────────────
 
-/** The backup name that means "continue without the lost deliveries". */
+/** An operator passes this instead of a backup name to continue without restoring a lost delivery database. */
 const noBackup = 'none';
 
 /** Lists the backups. Given a name, it backs up the current deliveries and then replaces them with that backup. */
@@ -202,7 +200,7 @@ const restoredTables: readonly unknown[] = [
  */
 const mergedTables: readonly unknown[] = ['client', 'signed_key', 'name', 'event'];
 
-/** Keeps the current keys instead of those in the backup, so that a holder whose key was replaced keeps the new one. */
+/** Copies the current keys into the database being restored, so that a restore does not undo a key replacement. */
 const preserveKeys = (server: ServerContext, stagedTables: Tables): void => {
   const { tables } = server;
   const records = new DeliveryRecords(stagedTables);

@@ -53,6 +53,7 @@ const commands = {
   ],
   'delivery.step': ['iitit', 'INSERT INTO history VALUES (?, ?, ?, ?, ?)'],
   'delivery.setProof': ['bi', 'UPDATE delivery SET proof = ? WHERE number = ?'],
+  // Extends the expiry of a delivery's current state.
   'delivery.keep': ['ii', 'UPDATE delivery SET due_at = ? WHERE number = ?'],
   'delivery.keepShare': ['bi', 'UPDATE delivery SET kept_share = ? WHERE number = ?'],
   'delivery.reseal': [
@@ -63,14 +64,17 @@ const commands = {
   'delivery.delete': ['i', 'DELETE FROM delivery WHERE number = ?'],
   'sealing.put': ['tbbb', 'REPLACE INTO sealing VALUES (?, ?, ?, ?)'],
   'manifest.add': ['tt', 'INSERT INTO manifest VALUES (?, ?)'],
+  // The `dealing` table holds each encrypted secret and the commitments that verify its shares.
   'dealing.add': ['tbb', 'INSERT INTO dealing VALUES (?, ?, ?)'],
   'dealing.forget': ['t', 'DELETE FROM dealing WHERE backup_id = ?'],
+  // The `arriving` table holds the parts of incomplete uploads.
   'arriving.put': ['tibi', 'REPLACE INTO arriving VALUES (?, ?, ?, ?)'],
   'arriving.end': ['t', 'DELETE FROM arriving WHERE backup_id = ?'],
   'arriving.trim': ['i', 'DELETE FROM arriving WHERE backup_id IN (SELECT backup_id FROM arriving WHERE at < ?)'],
   'reshare.begin': ['ttit', 'INSERT INTO reshare VALUES (?, ?, ?, ?, NULL)'],
   'reshare.deliver': ['tt', 'UPDATE reshare SET next_id = ? WHERE reshare_id = ?'],
   'reshare.end': ['t', 'DELETE FROM reshare WHERE reshare_id = ?'],
+  // The `circle` table holds the signed list of new holders for each resharing.
   'circle.put': ['tt', 'REPLACE INTO circle VALUES (?, NULL, ?)'],
   'circle.deliver': ['tt', 'UPDATE circle SET next_id = ? WHERE reshare_id = ?'],
   'part.put': [
@@ -80,16 +84,19 @@ const commands = {
   'part.deliver': ['t', "UPDATE part SET sealed = x'' WHERE reshare_id = ? AND sealed IS NOT NULL"],
   'part.refuse': ['t', 'UPDATE part SET sealed = NULL WHERE reshare_id = ?'],
   'part.end': ['t', 'DELETE FROM part WHERE reshare_id = ?'],
+  // The `mark` table holds the MACs that tell new holders which system key to trust.
   'mark.put': ['tib', 'REPLACE INTO mark VALUES (?, ?, ?)'],
   'mark.end': ['t', 'DELETE FROM mark WHERE reshare_id = ?'],
   'proof.ask': [
     'it',
     "INSERT INTO proof (delivery, asked_at) SELECT number, ? FROM delivery WHERE status = 'CONFIRMED' AND ? IN ('', backup_id) AND backup_id NOT IN (SELECT backup_id FROM retired) AND client_id IN (SELECT client_id FROM client WHERE public_key <> x'') ON CONFLICT DO UPDATE SET asked_at = excluded.asked_at WHERE asked_at IS NULL OR proven_at >= asked_at",
   ],
+  // Records when a holder last proved that it still has its share.
   'proof.keep': [
     'ii',
     'INSERT INTO proof VALUES (?, NULL, ?) ON CONFLICT DO UPDATE SET proven_at = excluded.proven_at',
   ],
+  // Cancels the outstanding proof requests to a client.
   'proof.unask': [
     't',
     'UPDATE proof SET asked_at = NULL WHERE delivery IN (SELECT number FROM delivery WHERE client_id = ?)',
@@ -101,6 +108,7 @@ const commands = {
     'INSERT OR REPLACE INTO event (at, did, client_id, backup_id, who, more) VALUES (?, ?, ?, ?, ?, ?)',
   ],
   'event.trimHolders': ['i', 'DELETE FROM event WHERE at <= ? AND who = client_id'],
+  // Deletes operators' old audit events.
   'event.trimPeople': ['i', 'DELETE FROM event WHERE at <= ? AND who <> client_id'],
   'meta.add': ['t*', 'INSERT INTO meta VALUES (?, ?)'],
   'meta.diskKey': ['b', "INSERT INTO meta VALUES ('disk_key', ?)"],

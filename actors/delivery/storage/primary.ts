@@ -234,8 +234,8 @@ class LeasedPrimary implements DeliveryPrimary {
       await assertCaughtUp();
       await tables.restartLog(() => changeLog.remove());
       this.#erasure.recordErasure(this.#world.clock.elapsed(), tables.bytes);
-      // Make the replicas catch up now. A replica that sees the new stream while it is still empty need not download
-      // the snapshot.
+      // Make the replicas catch up before anything is appended to the new stream. A replica that does so does not need
+      // to download the snapshot.
       await this.#replicas.findLagging(tables.position);
     });
   }
@@ -304,9 +304,9 @@ class LeasedPrimary implements DeliveryPrimary {
 
   async #takeOver(): Promise<ServerContext> {
     const { tables } = await this.#replicatedTables.get();
-    // Another validator may have entries that the log has lost, so the one that is furthest ahead uploads its tables
-    // first. If nothing was ever logged, the lowest-ranked validator does, because it has the deliveries from before
-    // replication. A failure of this first catch-up is ignored, because the second one below reports it.
+    // The log may have lost entries, so the most up-to-date validator uploads its tables first. If the log has never
+    // been used, the lowest-ranked validator uploads them, because it was the primary before replication was enabled.
+    // An error in this first `catchUp` is ignored, because the second call below would report it.
     const isLogged = await tables.catchUp().catch(() => false);
     const initialSource = isLogged || tables.position ? undefined : lowestRankedValidator(this.#world);
     const source = (await this.#replicas.findFurthestAhead(tables.position)) ?? initialSource;

@@ -6,8 +6,8 @@ import { runCommand } from './commands.ts';
 import { additionalTables } from './schema.ts';
 
 /**
- * Creates the tables that were added after the first schema.
- * @param generation the administrator generation to which keys approved before `signed_key` existed are attributed
+ * Creates the tables that were added after the first schema version.
+ * @param generation the administrator generation to assume for old key approvals, whose signatures were not stored
  */
 export const createMissingTables = async (tables: Tables, generation = 0): Promise<void> => {
   if (tables.row("SELECT 1 FROM sqlite_schema WHERE name = 'event'") !== undefined) return;
@@ -32,12 +32,13 @@ export interface Delivery {
   readonly retryCount: number;
   readonly lastError: string;
   /**
-   * A share stored by release 0.2 or 0.3, or the parts of a reshared one, encrypted with the disk key. Null once
-   * confirmed.
+   * The share, encrypted with the validators' disk key. It is set only for shares that come from version 0.2 or 0.3 or
+   * from a resharing, and is cleared when the holder confirms receipt.
    */
   readonly shareUnderDiskKey: Uint8Array | null;
   /**
-   * The share sealed for its client. It is null once confirmed, and before it is sent if `shareUnderDiskKey` is set.
+   * The share, encrypted for its holder. It is cleared when the holder confirms receipt. If the delivery has a
+   * `shareUnderDiskKey`, this field is null until the share is sent.
    */
   readonly encryptedShare: Uint8Array | null;
   readonly sealedAt: number | null;

@@ -143,7 +143,7 @@ export class Replicas {
       const peerPosition = this.#positions.get(name);
       return peerPosition !== undefined && hasAllEntries(peerPosition, position);
     };
-    // The earlier request's caller handles its failure. Only the position that it reached matters here.
+    // Wait for the request in flight. Its error is ignored here, because the caller that sent it handles the error.
     await this.#pendingCatchUps.get(name)?.catch(() => undefined);
     if (!hasReachedPosition()) await (this.#pendingCatchUps.get(name) ?? this.#requestCatchUp(name));
     if (!hasReachedPosition()) throw new Error(`${name} has not caught up with the log`);

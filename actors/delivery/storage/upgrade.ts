@@ -58,7 +58,10 @@ export const removeBackups = (world: NodeActorWorld): void => {
   for (const name of listBackupNames(world)) world.backups?.remove(name);
 };
 
-/** @param purge recreates the log and deletes the other validators' backups, and returns those that were unreachable */
+/**
+ * Encrypts old shares for their holders, and deletes the copies that validators could decrypt.
+ * @param purge recreates the log, deletes the other validators' backups, and returns the unreachable validators
+ */
 export const upgrade = async (
   server: ServerContext,
   purge: () => Promise<readonly string[]>,

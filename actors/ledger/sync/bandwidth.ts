@@ -113,7 +113,7 @@ export class Downloads {
     this.#startedAtMs = this.clock.elapsed();
   }
 
-  /** The fraction of a full reply to request at once. It is reduced on a slow link, so that replies arrive in time. */
+  /** The request size, as a fraction of the maximum. It is reduced on a slow link, so that replies arrive in time. */
   get share(): number {
     return this.#requestFraction;
   }

@@ -43,7 +43,7 @@ export const findTarget = async (context: SyncContext, readTip: ReadTip, signal:
   const polledPeers = peers.selectOptimalPeers(peersToPoll(context));
   const requestTip = async (peer: PeerId) => {
     const tip = await requestProvenBlock(context, { peer, question: { want: 'head' }, read: readTip }, signal);
-    // A custom-format chain is verified in steps, and a later step may prove a lower height. Keep the highest one.
+    // With a custom block format, a later poll may verify a lower tip for the same peer, so keep the maximum height.
     const previousHeight = context.format === undefined ? 0 : peers.headOf(peer);
     if (typeof tip === 'object') peers.noteRange(peer, { head: Math.max(previousHeight, tip.header.height) });
     return tip;

@@ -169,14 +169,14 @@ export const isStateAtLastBlock = ({
 }: Pick<SyncContext, 'blocks' | 'state'>): boolean =>
   lastHeader === undefined || state === undefined || equalBytes(lastHeader.stateRoot, state.root);
 
-/** Lists the entries, including corrupt ones, that exist only if the ledger has had a chain tip. */
+/** Lists the store keys whose presence shows that the ledger has had blocks, even if their values are corrupt. */
 const listChainKeys = (store: SyncContext['store']): readonly string[] =>
   ['ledger.blocks.', 'ledger.first', 'ledger.last', 'ledger.proven'].flatMap((prefix) => store.keys(prefix));
 
 /** Returns the reason why a stored ledger has to be dropped, or undefined if it is usable. */
 export const findLedgerDamage = (context: Pick<SyncContext, 'blocks' | 'state' | 'store'>): string | undefined => {
   const { blocks, store } = context;
-  // A ledger that has lost only its tip would look new, and block 1 would be applied to the state of a later block.
+  // Without this check, a ledger whose tip record is lost would look empty and replay block 1 on top of newer state.
   if (blocks.last === undefined && listChainKeys(store).length > 0) return 'the chain tip is missing';
   return isStateAtLastBlock(context) ? undefined : 'the state does not match the last block';
 };

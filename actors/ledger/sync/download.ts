@@ -56,8 +56,8 @@ export class HeadersFirstTransfer implements BlockTransfer<DownloadedSegment> {
   async applyRanges(downloads: readonly DownloadedSegment[], target: ChainTip): Promise<boolean> {
     const lastHeight = downloads.at(-1)?.to ?? 0;
     applySegments(this.#context, downloads, lastHeight === target.header.height ? target : undefined);
-    // Drop headers only up to these ranges, even if announced blocks have taken the chain further, because the strategy
-    // may still request the ranges in between.
+    // Drop only the headers of the applied ranges. Announced blocks may have advanced the chain further, but the sync
+    // strategy may still request those heights and would need their headers.
     this.#headers.dropUpTo(lastHeight);
     return true;
   }

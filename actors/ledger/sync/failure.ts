@@ -73,7 +73,7 @@ export class FailureTracker {
   readonly #context: Pick<SyncContext, 'blocks' | 'feed' | 'log' | 'peers'>;
   /** The most recent error. The statecharts carry only its code. */
   last: unknown;
-  /** Number of consecutive failures without a new block, either stored or in the database. */
+  /** Number of consecutive failures during which neither the block store nor the application's database advanced. */
   #stalledFailures = 0;
   #lastHeight = 0;
 

@@ -38,7 +38,7 @@ export const ledgerMetrics = {
   },
 } as const satisfies MetricTable;
 
-/** Besides the reasons for a ban, `away` means that the peer refused the request and `silent` that it did not reply. */
+/** A ban reason, `away` (the peer refused the request), `useless` (an unusable reply) or `silent` (no reply). */
 export type PeerFailureType = BlacklistReason | 'away' | 'useless' | 'silent';
 
 export class SyncPerformanceMonitor {

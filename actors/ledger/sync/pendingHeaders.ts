@@ -32,7 +32,7 @@ interface ReceivedHeaders {
 export class PendingHeaders {
   readonly #context: SyncContext;
   readonly #memoryBytes: number;
-  /** Header pieces, keyed by their highest height. */
+  /** The verified header ranges, keyed by their last height. */
   readonly #pieces = new Map<number, HeaderPiece>();
   /** Block hashes that are known to be final because a proven block descends from them, keyed by height. */
   readonly #finalHashes = new Map<number, Uint8Array>();
@@ -67,7 +67,7 @@ export class PendingHeaders {
     );
   }
 
-  /** Returns the headers from this height to the end of their piece. */
+  /** Returns the headers from this height to the end of the downloaded range that contains it. */
   from(height: number): HeaderBatch {
     for (const piece of this.#pieces.values()) {
       if (height < piece.from || height > piece.to) continue;
@@ -125,7 +125,7 @@ export class PendingHeaders {
     const highestPiece = piecesInMemory.reduce((a, b) => (b.to > a.to ? b : a));
     const bytes = piecesInMemory.reduce((sum, piece) => sum + (piece.headers?.bytes.length ?? 0), 0);
     if (bytes <= this.#memoryBytes || highestPiece.headers === undefined) return;
-    // Spill the highest piece, because it is needed last.
+    // Spill the highest range of headers to disk, because it is needed last.
     this.#context.store.put(spillKey(highestPiece), highestPiece.headers.bytes);
     highestPiece.headers = undefined;
   }

@@ -178,7 +178,7 @@ const fetchLeaves = async (context: SyncContext, offer: SnapshotOffer, signal: A
   );
 };
 
-/** Number of buckets whose chunks are fetched sequentially. Several such regions are downloaded at once. */
+/** Minimum number of state buckets per download task. Tasks run concurrently, and each fetches its chunks in order. */
 const bucketsPerRegion = 64;
 
 const fetchChunks = async (
@@ -198,7 +198,7 @@ const fetchChunks = async (
     onProgress(staging.stagedPercent);
     return bucket + chunk.bucketCount;
   };
-  // Fetch the first chunk alone, because it may contain all of a small state. Its length determines the region size.
+  // Fetch the first chunk on its own, because it may hold the whole state. Its bucket count sets the size of each task.
   const regionSize = Math.max(bucketsPerRegion, await fetchNext(0, totalBuckets, signal));
   staging.dropOtherSnapshots();
   await workInOrder(
@@ -216,7 +216,7 @@ const fetchChunks = async (
   );
 };
 
-/** Maximum size of a chunk. Even a bucket of a 1 GB state with the largest values is smaller. */
+/** Maximum size of a snapshot chunk. It is enough for one bucket of a 1 GB state, even with maximum-size values. */
 const longChunkBytesMax = 33_554_432;
 
 const fetchChunk = (

@@ -95,7 +95,7 @@ export class StagedSnapshot {
     for (const [i, leaf] of leaves.entries()) this.#leaves.set(firstBucket + i, leaf);
   }
 
-  /** Reuses the staged buckets of other snapshots that are identical in this one. */
+  /** Reuses buckets from unfinished downloads of other snapshots, if their hashes match those of this snapshot. */
   reuseOtherSnapshots(leaves: readonly Uint8Array[] | undefined): void {
     if (leaves === undefined) return;
     for (const part of this.#parts(this.#isFromOtherSnapshot)) {

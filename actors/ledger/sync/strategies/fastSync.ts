@@ -48,8 +48,8 @@ export const defineFastSync = (getRun: GetSyncRun) =>
         demoteOfferingPeers: () => currentDownload().demotePeers(),
         discardChunks: () => currentDownload().discard(),
         startCatchUp: (heights) => {
-          // Do not start `parallelSync` if this attempt was cancelled. It may already have handled its
-          // `strategy.reset`, so nothing would stop it.
+          // Do not start `parallelSync` after this attempt was cancelled. That actor may already have received the
+          // cancellation (`strategy.reset`), so nothing would stop it again.
           if (run.activeStrategy === 'fast') world.actor('parallelSync').send({ type: 'strategy.start', ...heights });
         },
       };
