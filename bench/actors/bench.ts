@@ -7,8 +7,8 @@ import { observation } from './observation.ts';
 import { population, restart, throughput } from './throughput.ts';
 
 /**
- * Rounds are spread over several sets of processes, because performance varies between processes. A full run takes two
- * minutes.
+ * Performance varies between processes, so the benchmark starts fresh processes `generations` times and measures each
+ * set `rounds` times. A full run takes two minutes.
  */
 const fullRun = { generations: 3, rounds: 3 };
 const quickRun = { generations: 1, rounds: 2 };

@@ -18,7 +18,7 @@ export interface ContestantOptions {
   readonly comparisonManifest: string;
   /** Uses a bus over NATS instead of the in-memory bus. */
   readonly nats?: { readonly servers: string; readonly seed: string };
-  /** The address that an inspected application reports to. */
+  /** The URL of the inspector server to which the benchmarked actor sends its events. */
   readonly viewer?: string;
 }
 

@@ -33,8 +33,8 @@ export const openSupervised = async ({ isMetered }: { readonly isMetered: boolea
   const options = { tree, metered: isMetered, attributeErrors: isMetered };
   const system = await createSystem(options);
   const counterRef = system.actor(counter);
-  // This system uses a silent log, because its actor crashes deliberately. It is separate because a custom log costs
-  // two clock reads per message.
+  // The crashing actor needs a silent logger. It runs in a separate actor system, because a custom logger adds two
+  // clock reads per message and would distort the throughput measurement.
   const crashingRef = (await createSystem({ ...options, log })).actor(counter, 'crashing');
   return {
     send: (messages) => {
@@ -53,7 +53,7 @@ export const openSupervised = async ({ isMetered }: { readonly isMetered: boolea
   };
 };
 
-/** Disables the check for viewers, to measure the cost of that check. */
+/** Disables the runtime's check for attached inspectors, as a baseline for measuring the cost of that check. */
 export const openUnwatchable: OpenContestant = () => {
   Object.defineProperty(Instance.prototype, 'watched', { get: () => false });
   return openSupervised({ isMetered: false });

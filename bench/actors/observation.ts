@@ -31,7 +31,7 @@ const measureSample = async (participant: Participant, viewer: Bus): Promise<Sam
   const watched = await participant.runTask('pace', sampleDurationMs);
   unwatch();
   if (eventCount === 0) throw new BenchError('the viewer received no events');
-  // The lease must end before the next measurement without a viewer.
+  // Wait for the viewer's subscription to expire, so that it does not affect the next baseline measurement.
   await new Promise((resolve) => setTimeout(resolve, leaseMs - sampleDurationMs));
   return { unwatched, watched };
 };

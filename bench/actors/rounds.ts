@@ -13,7 +13,7 @@ import type { ContestantKind, ParticipantReply, ParticipantRequest, Task, Tasks 
 interface MeasurementPlan<K extends ContestantKind, S> {
   readonly kinds: readonly K[];
   readonly comparisonManifest: string;
-  /** Number of sets of processes. */
+  /** How many times fresh benchmark processes are started. */
   readonly generations: number;
   /** Number of rounds per set of processes. */
   readonly rounds: number;
@@ -46,7 +46,7 @@ export const measureInterleaved = async <K extends ContestantKind, S>(
 export const rotate = <T>(items: readonly T[], offset: number): readonly T[] =>
   items.map((_, i) => items[(i + offset) % items.length] as T);
 
-/** Returns the ratio within each round. On a busy machine, values from different rounds are not comparable. */
+/** Divides each sample by the baseline sample of the same round, because machine load varies between rounds. */
 export const ratios = (samples: readonly number[], baseline: readonly number[]): readonly number[] =>
   samples.map((value, round) => value / (baseline[round] ?? Number.NaN));
 

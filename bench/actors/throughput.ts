@@ -16,7 +16,7 @@ import {
 import type { ContestantKind, PopulationSample } from './participant.ts';
 import { measureInterleaved, pairedRatio } from './rounds.ts';
 
-/** The number of measurements. `--quick` takes only enough to show that the benchmark works. */
+/** Options that control how many samples are taken. `--quick` takes just enough for a smoke test. */
 export interface ComparisonOptions {
   readonly comparisonManifest: string;
   readonly generations: number;
@@ -102,7 +102,7 @@ export const population = async ({ logProgress, ...scale }: ComparisonOptions): 
         await participant.runTask('spawn', smallPopulation, largePopulation / smallPopulation);
         await participant.runTask('spawn', largePopulation, 1);
       },
-      // The order alternates, so that neither size always pays for the other's garbage collection.
+      // Alternate the order of the small and large runs, because the second run collects the garbage of the first.
       measure: async (participant) => {
         const isManyFirst = turn++ % 2 === 1;
         const earlyLargeSample = isManyFirst ? await participant.runTask('spawn', largePopulation, 1) : undefined;

@@ -16,7 +16,7 @@ import {
 } from '../report.ts';
 import { type RealCluster, startCluster } from './realCluster.ts';
 
-/** This many kills take less than three minutes. */
+/** Default number of times that the leader is killed, chosen to keep the run under three minutes. */
 const killsDefault = 14;
 const failoverTimeoutMs = 30_000;
 const settleTimeoutMs = 60_000;

@@ -58,7 +58,8 @@ export const cliMainPath: string = join(root, import.meta.url.endsWith('.ts') ? 
 export const startCluster = async (dir?: string): Promise<RealCluster> => {
   const stateDirectory = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
   const env = { ...process.env, XDG_STATE_HOME: stateDirectory };
-  // The temporary cluster of a plain `up` also runs radios and synced folders, which would distort the figures.
+  // Use an explicit cluster directory. Without one, `isochron up` also starts simulated radios and synced folders,
+  // which would distort the results.
   const defaultDirectory = join(stateDirectory, 'cluster');
   if (dir === undefined)
     execFileSync(process.execPath, [cliMainPath, 'init', defaultDirectory, '--validators', '2', '--devices', '1'], {

@@ -11,10 +11,13 @@ const memberCountsDefault = [10, 100, 1_000];
 const validatorCount = 3;
 /** Enough virtual time for the first election, clock synchronisation and key delivery. */
 const startUpMs = 12_000;
-/** One epoch of the `field` preset, which is also one interval of the presence heartbeats. */
+/** The measurement window, equal to one epoch of the `field` preset and to one heartbeat interval. */
 const windowMs = 30_000;
 const windowSeconds = windowMs / 1_000;
-/** Without jitter, a million heartbeats would arrive at one instant, which the virtual clock treats as a loop. */
+/**
+ * Jitter spreads out the heartbeats. The virtual clock would mistake a million simultaneous events for an infinite
+ * loop.
+ */
 const network = { loss: 0, duplication: 0, delayMs: 1, jitterMs: 1 };
 
 /** @throws BenchError unless every node has the cluster time and can reach all other members */

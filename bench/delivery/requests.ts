@@ -38,7 +38,7 @@ interface Holder {
 }
 
 const startDeliveryCluster = async (directory: string) => {
-  // The validator splits the secrets itself here, because the holders' keys are unsigned.
+  // Allow the validator to split secrets into shares itself, because the benchmark's share holders have unsigned keys.
   const settings = ['--validators', '1', '--devices', '0', '--set', 'onlySealedSecrets=false'];
   execFileSync(process.execPath, [cliMainPath, 'init', directory, ...settings]);
   const [port, grpcPort] = await findFreePorts(random);
@@ -112,8 +112,7 @@ const measureLatency = async (
     const dueMs = startMs + (1_000 * index) / perSecond;
     await delay(clock, Math.max(0, dueMs - clock.elapsed()));
     const sentAtMs = clock.elapsed();
-    // Limit the requests in flight, because a validator rejects more than 1,024, which can accumulate if the machine
-    // stalls for a second.
+    // Limit the requests in flight. A validator accepts at most 1,024, and a one-second stall would exceed that limit.
     while (pendingCount >= pendingMax) await delay(clock, 1);
     pendingCount += 1;
     await transport.request(buildRequest(), requestOptions).finally(() => {

@@ -147,7 +147,7 @@ const bytesPerSample = 4;
 /** The source counts the bytes of decoded samples, which are pairs of 32-bit floats. */
 const bytesPerDecodedSample = 8;
 
-/** A tenth of a second of signal is written repeatedly, because generating noise is slower than reading it. */
+/** Frames in the 0.1 s chunk that is repeated to fill the file. Generating the whole signal would be too slow. */
 const framesPerChunk = 99;
 
 const neverAborted = new AbortController().signal;

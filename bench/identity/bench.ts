@@ -56,8 +56,8 @@ const pollIntervalMs = 5;
 const bytesPerMb = 1e6;
 
 /**
- * Enrols the devices. Only the first secret comes from key agreement, because doing that for all would dominate the run
- * time.
+ * Enrols the devices. Key agreement runs only for the first device, because running it for every device would dominate
+ * the run time.
  */
 const enrolFleet = (store: Store, { agree }: Identity): void => {
   const random = createRandom();
@@ -243,7 +243,7 @@ const measureVerification = async (rounds: number) => {
   return samples;
 };
 
-/** Returns the durations of `mat.grant` in ms. It needs the same signatures as `mat.issue`, but no device keys. */
+/** Measures token issuance in ms. It calls `mat.grant`, which signs like `mat.issue` but needs no device keys. */
 const measureIssuance = async (rounds: number): Promise<readonly number[]> => {
   const clock = createClock();
   const random = createRandom();

@@ -16,8 +16,8 @@ import { type RealCluster, startCluster } from '../cluster/realCluster.ts';
 import { checkThreshold, figure, type PartResult, type RunOptions } from '../report.ts';
 
 /**
- * With two validators, one signature is enough for a token. With three, two must sign together, which is much slower,
- * so that setup has fewer devices.
+ * The cluster sizes to measure. A two-validator cluster signs a token with one validator. A three-validator cluster
+ * needs a much slower 2-of-3 threshold signature, so it gets fewer devices.
  */
 const setups = [
   { validators: 2, devices: 500 },
@@ -25,9 +25,9 @@ const setups = [
 ] as const;
 const roundsMax = 2;
 const callOptions = { timeoutMs: 20_000 };
-/** Tokens outlive a burst, so that they can all be counted afterwards. */
+/** Keeps tokens valid for extra epochs, so that none expires before the benchmark counts them. */
 const parameters = { epochTolerance: 10 };
-/** How long to wait for surplus tokens that are still being signed. */
+/** Delay before the issued tokens are counted, so that the count includes duplicates that are still being signed. */
 const drainMs = 1_000;
 
 const enrolDevices = async ({ bus, nodes }: RealCluster, count: number): Promise<readonly Uint8Array[]> => {
@@ -75,7 +75,7 @@ const measure = async (dir: string, devices: number, rounds: number) => {
   const cluster = await startCluster(dir);
   const clients: Client[] = [];
   try {
-    // Enrolled devices have no credentials, so the validators' applications make their requests.
+    // The enrolled devices have no NATS credentials, so clients with the validators' credentials act on their behalf.
     for (const node of cluster.nodes) clients.push(await connectClient({ login: join(dir, 'nodes', node) }));
     const macs = await enrolDevices(cluster, devices);
     // The first burst is a warm-up.

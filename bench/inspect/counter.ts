@@ -3,7 +3,7 @@ import type { AnyActor } from 'xstate';
 import { type Contestant, createPacedSender } from '../actors/contestant.ts';
 import { countEvent, counterMachine } from '../actors/counterMachine.ts';
 
-/** An inspected counter, which is measured only at a steady event rate that its viewer can sustain. */
+/** Creates a counter actor with an inspector. It is measured only at a fixed event rate, to avoid overload. */
 export const inspectedCounter = (create: (machine: typeof counterMachine) => AnyActor): Contestant => {
   const actor = create(counterMachine).start();
   const send = () => actor.send(countEvent);

@@ -19,7 +19,7 @@ const fullSize: WorkloadSize = {
   checkpointWaitMs: 12_000,
 };
 
-/** A quick run shows that everything works. It is too short for figures worth quoting. */
+/** The workload for `--quick`: a smoke test that is too short to give reliable results. */
 const quickSize: WorkloadSize = {
   rounds: 1,
   warmUpMs: 100,

@@ -15,8 +15,8 @@ import { warmKeys } from './workloads.ts';
 const overloadFactor = 10;
 const goodputMin = 0.8;
 /**
- * The CPU time of each event. Without it, generating ten times the peak load would itself need more CPU time than
- * the actors.
+ * Simulated CPU time per event. It lowers the peak throughput, so that the load generator can offer ten times that rate
+ * without becoming the bottleneck.
  */
 const workMs = 0.5;
 /** A queue capacity of about one second of work, as docs/retries.md recommends for a service. */

@@ -6,7 +6,7 @@ export interface WorkloadSize {
   readonly measureMs: number;
   /** The number of timers that are due within one second. */
   readonly timers: number;
-  /** The numbers of stored keys that `scale` compares. */
+  /** The small and large key counts that the scalability benchmark (scale.ts) compares. */
   readonly keyCounts: readonly [few: number, many: number];
   /** The number of events in one measurement of `scale`. Each goes to a different passivated actor. */
   readonly scatteredEvents: number;

@@ -83,7 +83,7 @@ export const contestants: Readonly<Record<string, Contestant>> = {
   },
 };
 
-/** A limit for the ratio of a figure to the best of its baselines. */
+/** A performance target: a limit on the ratio between a measurement and its best baseline. */
 interface Target {
   readonly name: string;
   readonly baselines: readonly string[];

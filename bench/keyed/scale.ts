@@ -10,10 +10,10 @@ import { createCartClient, openShop, passivatingCart, type Storage, type Usage }
 import { retry } from './testbed.ts';
 import { runOnStorages } from './trials.ts';
 
-/** This prime divides no key count, so stepping by it visits different keys all over the store. */
+/** The step between key indexes. It is coprime with every key count, so the keys are visited without repeats. */
 const stride = 104_729;
 const processesMax = 3;
-/** The growth that still counts as flat, because single runs vary by about a third. */
+/** Maximum allowed ratio of the large run's cost to the small run's. It allows for about 30 % of noise. */
 const growthMax = 1.5;
 
 const formatLabel = (keys: number, processes: number): string =>

@@ -91,7 +91,7 @@ export const monitorChild = (name: string, child: ChildProcess): ChildProcess =>
 export const startProcess = (directory: string, command: string, args: readonly string[]): ChildProcess =>
   monitorChild(command, spawn(command, args, { cwd: directory, stdio: ['ignore', 'pipe', 'pipe'] }));
 
-/** Starts a cluster whose servers sync every write. Returns the URL of one, once all of them can hold a stream. */
+/** Starts a NATS cluster that fsyncs every write. Waits until JetStream is ready, and returns one server's URL. */
 export const startNatsCluster = async (directory: string, size: number): Promise<string> => {
   const ports = await pickPorts(2 * size);
   const routes = ports.slice(size).map((port) => `nats://127.0.0.1:${port}`);
@@ -144,7 +144,7 @@ export const retry = async (description: string, attempt: () => unknown, interva
   throw new BenchError(`timed out after a minute waiting for ${description}${lastError}`);
 };
 
-/** Returns a JSON client for a local port. It uses `node:http`, because `fetch` would charge the rivals more CPU time. */
+/** Returns a JSON client for a local port. It avoids `fetch`, whose CPU overhead would penalise HTTP-based systems. */
 export const httpClient = (port: number) => {
   const agent = new Agent({ keepAlive: true, timeout: idleConnectionMs });
   return <T>(path: string, body: object = {}): Promise<T> =>

@@ -47,7 +47,7 @@ export const measureEvents = async (carts: CartClient, size: WorkloadSize): Prom
 /** Returns the 99th percentile of the lateness of timers that are all due within one second. */
 export const measureTimerLateness = async (carts: CartClient, { timers: count }: WorkloadSize): Promise<number> => {
   const range = new KeyRange(carts, 'timer', count);
-  // Creating the actors shows how long it will take to set their timers.
+  // Use the rate at which the actors are created to estimate how long setting their timers will take.
   const { perSecond } = await runClosedLoop(range.add, { callers, count });
   const firstDueMs = Math.round(Date.now() + (2 * 1_000 * count) / perSecond + 2 * timerLeadMs);
   const remind = (i: number) =>
@@ -57,7 +57,7 @@ export const measureTimerLateness = async (carts: CartClient, { timers: count }:
     throw new BenchError('setting the timers took too long; run the benchmark on an idle machine');
   await sleep(firstDueMs + timerSpreadMs - Date.now());
   const lateness: number[] = [];
-  // One slow reader starts with the last timer, so that reading does not compete with timers that are still to fire.
+  // Read the results one at a time, latest timer first, so that the reads do not delay timers that have yet to fire.
   for (let i = count - 1; i >= 0; i--) {
     const hasFired = async (): Promise<boolean> => {
       const lateMs = (await carts.read(range.keyAt(i)))?.lateMs;

@@ -105,8 +105,11 @@ const isChanged = (path: string, offset: number): boolean => {
 };
 
 interface SyncMeasurements {
+  /** Seconds to sync many small files. */
   readonly small: number;
+  /** Seconds to sync one large file. */
   readonly large: number;
+  /** Seconds to sync a small edit to the large file. */
   readonly change: number;
   readonly changeMb: number;
 }

@@ -66,7 +66,7 @@ const parseBracket = (text: string, offset: number): { readonly bytes: ReadonlyS
   while (text[bracketMemberPattern.lastIndex] !== ']' || bracketMemberPattern.lastIndex === first) {
     const [, name, from = '', to = from] = bracketMemberPattern.exec(text) ?? [];
     if (name === undefined && from === '') throw new SyntaxError('it has an unclosed [');
-    // The first byte is also added as a range of its own, so that a reversed range such as `z-a` still matches `z`.
+    // Each pair of characters is a range. The extra pair `from`-`from` makes a reversed range such as `z-a` match `z`.
     const ranges = name === undefined ? `${from}${from}${from}${to}` : characterClasses.get(name);
     if (ranges === undefined) throw new SyntaxError(`[:${name}:] is not a character class`);
     for (const byte of expandByteRanges(ranges)) members.add(byte);

@@ -153,7 +153,10 @@ export const readIgnoreFile = (file: string): string | FileError => {
   }
 };
 
-/** Grace period for relaxed rules. While an editor saves the file, it may briefly be empty, partial or missing. */
+/**
+ * Delay before a removed ignore rule stops applying. While an editor saves the ignore file, the file may briefly be
+ * empty, partial or missing.
+ */
 const gracePeriodMs = 5_000;
 /** Maximum number of superseded rule sets retained during repeated saves. */
 const supersededRuleSetsMax = 20;
@@ -179,7 +182,7 @@ export class EffectiveRules {
     this.#rules = parseIgnore(this.#texts);
   }
 
-  /** Milliseconds until looser rules take effect, or 0 if none are pending. */
+  /** Milliseconds until removed ignore rules stop applying, or 0 if no removal is pending. */
   get waitMs(): number {
     if (this.#clock === undefined || this.#supersededRules.length === 0) return 0;
     return Math.max(1, this.#changedAtMs + gracePeriodMs - this.#clock.elapsed());

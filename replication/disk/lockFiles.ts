@@ -84,8 +84,8 @@ export class DiskLockFiles implements LockFiles {
   }
 
   /**
-   * Whether the lock is stale: the machine has rebooted since it was written, or no running LibreOffice is old enough
-   * to own it.
+   * Whether the lock is stale: it was written before the last reboot, or before any running LibreOffice process
+   * started.
    */
   #isStale(name: string, { data, sinceMs }: Pick<LockFile, 'data' | 'sinceMs'>, bootMs: number): boolean {
     if (sinceMs < bootMs - toleranceMs) return true;

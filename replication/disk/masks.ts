@@ -49,7 +49,7 @@ export class MaskTracker {
     this.#readMountPoints = listMountPoints;
   }
 
-  /** Recomputes the masks. Returns whether they have changed. */
+  /** Recomputes which paths are hidden by mounts or symlinks. Returns whether the result has changed. */
   refresh(): boolean {
     const previousJson = JSON.stringify(this.masks);
     const mountedDisks = this.#findMountedDisks();
@@ -83,7 +83,7 @@ export class MaskTracker {
     this.refresh();
   }
 
-  /** Removes all masks after the user has confirmed them, so that the next scan treats the hidden files as deleted. */
+  /** Accepts the current mounts and symlinks, so that the next scan treats the files that they hide as deleted. */
   acceptAll(): void {
     const unmountedPaths = new Set(this.masks.flatMap(({ cause, path }) => (cause === 'unmounted' ? [path] : [])));
     this.disks = new Map([...this.disks].filter(([path]) => !unmountedPaths.has(path)));
@@ -93,7 +93,7 @@ export class MaskTracker {
     this.refresh();
   }
 
-  /** Records a symlink that has replaced a file or directory. Returns false if it masks nothing. */
+  /** Records a symlink that has replaced a file or directory. Returns false if it hides no synced files. */
   trackLink(path: string): boolean {
     if (!this.isMaskingLink(path)) return false;
     this.#maskingLinks.set(path, this.#readLinkTarget(path) ?? '');

@@ -87,7 +87,7 @@ export class StagingArea {
       ftruncateSync(fd, offset + bytes.length);
       if (bytes.length < pieceBytes) await this.#fsync(fd);
     } catch (error) {
-      // Undo the partial write, because on a full disk the database could not even record a deletion that frees space.
+      // Undo the partial write to release its space. On a full disk, the database cannot even record file deletions.
       ftruncateSync(fd, offset);
       throw error;
     } finally {

@@ -56,8 +56,8 @@ export const storageLimitMb = ({ capacityBytes }: Capacity): number =>
   Math.min(limitMaxMb, Math.floor(capacityBytes / bytesPerMb));
 
 /**
- * Whether the limit `limitMb` must change. The limit is raised even when usage is low, because a rejected upload is
- * rolled back and does not count as usage.
+ * Whether the server's storage limit must change to match the free disk space. Low usage does not prevent an increase,
+ * because the server may have rejected and rolled back an upload that was too large.
  */
 export const needsNewLimit = (limitMb: number, capacity: Capacity): boolean => {
   const { isDiskLow, usedBytes } = capacity;

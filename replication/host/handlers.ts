@@ -39,7 +39,7 @@ const updateShare = (host: Host, share: string, changes: Partial<ServedShare>): 
 // ── Members ─────────────────────────────────────────────────────────────────
 
 /**
- * Handles a request from a share member.
+ * Handles a request from a sync group member.
  * @param accessLevel the caller's access level, derived from its credentials
  */
 export const handleMemberRequest = (
@@ -70,8 +70,8 @@ const buildHostState = (host: Host, share: string, accessLevel: AccessLevel): Ho
 });
 
 /**
- * Registers an invitation and creates the share if necessary. Only the server's operator can create an invitation for a
- * share that does not exist yet.
+ * Registers an invitation and creates the sync group if necessary. Only the server's operator can create an invitation
+ * for a group that does not exist yet.
  */
 export const handleInvite = (
   host: Host,
@@ -132,7 +132,7 @@ export const handleJoin = (host: Host, invitationKey: string, payload: unknown):
     const { isForAll: isReusable = false, shareKey, usedBy } = invitation;
     if (usedBy !== undefined && usedBy !== key) break;
     const region = assignMemberName(share, members, key, requestedName, isNameExplicit);
-    // The caller does not prove that it owns `key`, so joining must never reduce a member's access.
+    // Never downgrade an existing member's access, because any invitee could send that member's public key as `key`.
     const member = members[region];
     const accessLevel = member?.may === 'write' && !member.isRemoved ? 'write' : invitation.may;
     const redeemedInvitation = { ...invitation, ...(isReusable ? {} : { usedBy: key }) };

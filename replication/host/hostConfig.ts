@@ -30,13 +30,13 @@ const shareAccountName = (share: string): string => `share-${share}`;
 const shareStreamNames = (share: string): readonly string[] =>
   ['', 'KV_', 'OBJ_'].map((kind) => `${kind}replication-${share}`);
 
-/** Returns the subjects that the host requests to check whether a share's streams still respond. */
+/** Returns the subjects on which the server process probes whether a sync group's streams still respond. */
 export const streamProbeSubjects = (share: string): readonly string[] =>
   shareStreamNames(share).map((name) => `$JS.API.STREAM.INFO.${name}`);
 
 /**
- * Returns the exports that a read-only replica needs to read the share's three streams and subscribe to its changes and
- * announcements.
+ * Returns the exports that a read-only replica needs to read the sync group's three streams and subscribe to its
+ * changes and announcements.
  */
 const readOnlyExports = (share: string): readonly AccountExport[] => [
   serviceExport('$JS.API.INFO'),
@@ -48,15 +48,15 @@ const readOnlyExports = (share: string): readonly AccountExport[] => [
 ];
 
 /**
- * The subject on which a replica serves content. Both accounts import it per replica, because nats-server rejects
- * overlapping imports as a cycle.
+ * Exports the subject on which a replica serves content. The reader and writer accounts import each replica's subject
+ * separately, because nats-server rejects overlapping imports as a cycle.
  */
 const peerServiceExport = (share: string, region: string): AccountExport =>
   serviceExport(`replication.${share}.${region}.asked`);
 /** nats-server gives a request from another account a reply subject with this prefix. */
 const importedReplySubject = '_R_.>';
 
-/** The subjects on which a replica publishes its own state, in plain and encrypted shares. */
+/** The subjects on which a replica publishes its own state, in plain and encrypted sync groups. */
 const stateServiceExports = (share: string, region: string): readonly AccountExport[] =>
   ['', 'encrypted.'].flatMap((prefix) =>
     ['state', 'clock'].map((entryKind) => serviceExport(`$KV.replication-${share}.${prefix}${entryKind}.${region}`)),

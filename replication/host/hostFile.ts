@@ -31,13 +31,13 @@ const memberSchema = z.object({
   isRemoved: z.boolean().optional(),
 });
 const shareSchema = z.object({
-  /** The members, by region name. */
+  /** The members, by replica name. */
   people: z.record(nameSchema, memberSchema),
   /** `usedBy` is the public key of the replica that redeemed the invitation, which makes joining idempotent. */
   invitations: z.array(invitationSchema.extend({ usedBy: z.string().optional() })),
   /**
    * The secret of the first invitation in hex, so that it can be printed at every start. It is not stored for an
-   * encrypted share.
+   * encrypted sync group.
    */
   secret: z.string().optional(),
   isEncrypted: z.boolean().optional(),

@@ -94,7 +94,7 @@ export const isSameFile = (left: FileMetadata, right: FileMetadata): boolean =>
 
 // ── Wire format
 
-/** Valid region and share names. They are used in subjects and stream names. */
+/** Valid replica and sync group names. They are used in subjects and stream names. */
 export const regionPattern = /^[a-z0-9](?:[a-z0-9-]{0,30}[a-z0-9])?$/;
 
 const linkTargetCharsMax = 4_096;
@@ -121,8 +121,9 @@ const wireChangeSchema = z.tuple([
   z.number(),
   z.boolean(),
   /**
-   * The version IDs in `ChangeEvent.spares`, followed by markers for the permissions (since 0.3) and `contentClock`
-   * (since 0.4). Earlier releases read a marker as a version ID that matches nothing, so they ignore it.
+   * IDs of the versions that this change leaves in conflict (`ChangeEvent.spares`). The list ends with `#`-prefixed
+   * strings that encode the permissions (since 0.3) and `contentClock` (since 0.4). Earlier releases ignore those
+   * strings as unknown IDs.
    */
   z.array(z.string()),
 ]);
@@ -244,8 +245,8 @@ const checkContent = ({ file }: ChangeEvent): void => {
 const signatureBytes = 64;
 
 /**
- * The signed bytes include the share and region, so that a message cannot be replayed in another share or under another
- * name.
+ * The signed bytes include the sync group and replica names, so that a message cannot be replayed in another group or
+ * under another name.
  */
 const bytesToSign = (share: string, region: string, body: Uint8Array): Uint8Array =>
   signedBytes(`replication ${region}`, share, body);
@@ -262,7 +263,7 @@ export const signBody = (
   return message;
 };
 
-/** Verifies a message and returns its body, or undefined if the signature is not from that region. */
+/** Verifies a message and returns its body, or undefined if the signature is not from that replica. */
 export const verifyBody = (
   share: string,
   region: string,

@@ -10,10 +10,11 @@ const statusByCode = {
   HASH_MISMATCH: 422,
   /** A replica's clock is far ahead of the server's. */
   CLOCK_AHEAD: 409,
-  /** Another folder has already joined under this region name. */
+  /** Another folder has already joined under this replica name. */
   REGION_TAKEN: 409,
+  /** This replica uses a different conflict strategy from the rest of its sync group. */
   STRATEGY_DIFFERS: 409,
-  /** The share is encrypted and this folder lacks its key, or vice versa. */
+  /** The sync group is encrypted and this folder lacks its key, or vice versa. */
   KEY_DIFFERS: 409,
   /** The replica has not joined the sync group yet, or no writer has created the group on the server. */
   SHARE_MISSING: 404,
@@ -21,6 +22,7 @@ const statusByCode = {
   INVITATION_OVER: 409,
   /** This folder is read-only, or the operation requires a server run by `isochron replicate serve`. */
   NOT_ALLOWED: 403,
+  /** The sync group has no replica with this name. */
   REGION_UNKNOWN: 404,
   /** The `isochron replicate serve` server does not accept this folder's key. */
   LOGIN_OVER: 403,

@@ -43,7 +43,7 @@ export const inlineLines = ({ data }: FileMetadata): readonly string[] | undefin
 /** Whether the path is a repository file other than a branch. Git rewrites these files in the background. */
 export const isGitInternal = (path: string): boolean => repositoryOf(path) !== undefined && !isGitBranch(path);
 
-/** Whether nothing is lost when `winner` replaces this version of a file that git writes. */
+/** Whether this version of a git-internal file can be replaced by `winner` without losing user data. */
 export const isDisposable = (file: FileMetadata, winner: FileMetadata): boolean => {
   const { kind, path, size } = file;
   if (!isGitInternal(path)) return false;

@@ -36,7 +36,7 @@ export const invitationExpiredText =
   'this invitation is no longer valid: it was used, or is more than a day old. Create a new one with: isochron replicate invite';
 
 const accessLevelSchema = z.enum(['write', 'read']);
-/** A replica's access level in a share. */
+/** A replica's access level in a sync group. */
 export type AccessLevel = z.infer<typeof accessLevelSchema>;
 
 const nameSchema = z.string().regex(regionPattern);
@@ -52,7 +52,7 @@ export const invitationSchema = z.object({
   untilMs: z.number(),
   /** Whether more than one folder may use the invitation. */
   isForAll: z.boolean().optional(),
-  /** The key of an encrypted share, encrypted with the invitation secret. */
+  /** The key of an encrypted sync group, encrypted with the invitation secret. */
   shareKey: z.string().max(1_000).optional(),
 });
 export type HostInvitation = z.infer<typeof invitationSchema>;
@@ -80,7 +80,7 @@ const hostStateSchema = z.object({
   may: accessLevelSchema,
   /** The server's current `host:port` addresses. */
   addresses: z.array(z.string().regex(/^[!-~]+$/)),
-  /** The members of the share, each with its access level and public key. */
+  /** The members of the sync group, each with its access level and public key. */
   people: z.array(z.object({ region: nameSchema, may: accessLevelSchema, key: publicNkeySchema })),
   /** Remaining storage capacity in bytes. */
   freeBytes: z.number(),

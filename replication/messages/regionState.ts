@@ -38,7 +38,7 @@ const regionStateSchema = z.object({
   conflicts: z.number(),
   /** Number of changes and files that were rejected. */
   refused: z.number(),
-  /** Number of files in the share that this replica skips because of an ignore rule or `--only`. */
+  /** Number of files in the sync group that this replica skips because of an ignore rule or `--only`. */
   ignored: z.number().optional(),
   /** Number of large files that this replica has but the server does not have yet. */
   unstored: z.number().optional(),
@@ -57,15 +57,15 @@ const regionStateSchema = z.object({
    */
   seen: z.record(z.string(), z.number()).optional(),
   /**
-   * Whether the replica supports parts that are shared between blobs. Version 0.2 would delete a shared part along with
-   * the first unused blob, so its garbage collection plans are never acknowledged.
+   * Whether the replica's garbage collector preserves chunks that several blobs share. Version 0.2 would delete such
+   * chunks while they are in use, so other replicas never acknowledge its garbage collection plans.
    */
   keepsShared: z.boolean().optional(),
   /** Sizes of the blobs that this replica needs but the server has lost, by hash. */
   lacks: z.record(z.string(), z.number()).optional(),
   /** Whether the replica supports peer-to-peer transfers (peerTransfer.ts). */
   takes: z.boolean().optional(),
-  /** Whether the replica supports key rotation in an encrypted share (server/keyring.ts). */
+  /** Whether the replica supports key rotation in an encrypted sync group (server/keyring.ts). */
   learnsKeys: z.boolean().optional(),
   /** Documents that are open on the replica's machine. */
   locks: z.array(openDocumentSchema).optional().catch(undefined),

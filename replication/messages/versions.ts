@@ -59,7 +59,7 @@ export const withContentClock = (source: ChangeEvent, change: ChangeEvent): Chan
   contentClock: source.contentClock ?? source.clock,
 });
 
-/** If a local change affects only the mtime or permissions, sets its `contentClock`, so that concurrent edits win. */
+/** Sets `contentClock` on a change that affects only the mtime or permissions, so that it loses to concurrent edits. */
 export const markIfMetadataOnly = (change: ChangeEvent, knownVersions: Versions | undefined): ChangeEvent => {
   const source =
     change.type === 'METADATA' ? knownVersions?.find(({ file }) => isSameContent(file, change.file)) : undefined;
@@ -98,10 +98,10 @@ export const withMergedPermissions = (versions: Versions, { file }: ChangeEvent)
 
 // ── Conflict copies
 
-/** Separates the file name from the region name in a conflict copy. */
+/** Separates the file name from the replica name in a conflict copy. */
 const conflictInfix = '.conflict-';
 
-/** Returns the path of a region's copy under the `fork` strategy. */
+/** Returns the path of a replica's copy under the `fork` strategy. */
 export const forkCopyPath = (path: string, region: string): string => withSuffix(path, `${conflictInfix}${region}`);
 
 /** Matches a file extension, including one such as `.db-wal`. */
@@ -132,14 +132,13 @@ export const originalPathOf = (path: string): string => {
   return infixIndex < 0 ? path : path.slice(0, infixIndex);
 };
 
-/** Chooses the path for a copy, without overwriting a different version that has the same name. */
+/** Chooses the path of a conflict copy, avoiding paths that already hold a different version. */
 type ChooseCopyPath = (path: string, version: ChangeEvent) => string;
 
 /**
- * Returns the changes with which `region` gives every version in a conflict its own name, such as
- * `report.txt.conflict-eu`. Replicas may resolve at different times and so see different versions. Each publishes its
- * copies, and all converge on the union. If a copy is itself edited concurrently, the winner keeps its name and the
- * losers are renamed.
+ * Returns the changes that resolve a conflict with the `fork` strategy, which saves each version as a separate file
+ * such as `report.txt.conflict-eu`. Each replica publishes copies of the versions that it knows, so all replicas
+ * converge on the union. If the conflicting file is itself a conflict copy, only the losing versions are renamed.
  */
 export const createForkChanges = (
   versions: Versions,
@@ -181,8 +180,8 @@ export const republishedAs = (version: ChangeEvent, region: string): ChangeEvent
 
 const copyIdChars = 24;
 /**
- * Creates a conflict copy with its own synthetic clock. Creating the copy is idempotent, and no other version replaces
- * it. Editing or deleting it also replaces the duplicates that other replicas created.
+ * Returns the change that creates a conflict copy. Its vector clock is derived from `uniqueKey`, so all replicas create
+ * the same version, and a later edit or deletion of the copy supersedes that version everywhere.
  */
 export const createCopyChange = (
   version: ChangeEvent,

@@ -52,6 +52,7 @@ export const controlRequestSchema = z.discriminatedUnion('ask', [
   z.object({ ask: z.literal('conflicts') }),
   /** One conflict, with the text of each version. */
   z.object({ ask: z.literal('conflict'), path: z.string() }),
+  /** Resolves a conflict. `take` selects the winning version, by replica name or version ID. */
   z.object({ ask: z.literal('resolve'), path: z.string(), take: z.string().optional() }),
   /** Old versions of a file, or of all files in a directory whose paths contain the words in `name`, newest first. */
   z.object({ ask: z.literal('versions'), path: z.string(), name: z.string().optional() }),
@@ -68,7 +69,7 @@ export const controlRequestSchema = z.discriminatedUnion('ask', [
   /** A dry run of `restore`. */
   z.object({ ask: z.literal('preview'), path: z.string(), atMs: z.number(), to: z.string().optional() }),
   z.object({ ask: z.literal('allowDeletions') }),
-  /** The members of the share. This request and the following ones contact the server. */
+  /** The members of the sync group. This request and the following ones contact the server. */
   z.object({ ask: z.literal('people') }),
   z.object({ ask: z.literal('invite'), region: z.string().optional(), mayOnlyRead: z.boolean().optional() }),
   z.object({ ask: z.literal('remove'), region: z.string() }),
@@ -77,6 +78,7 @@ export type ControlRequest = z.input<typeof controlRequestSchema>;
 
 export interface ControlReplies {
   readonly status: RegionStatus;
+  /** The feed of recent file changes. */
   readonly news: readonly FolderActivity[];
   readonly conflicts: readonly Conflict[];
   readonly conflict: Conflict;

@@ -78,7 +78,7 @@ const resolveConnectionOptions = (
 };
 
 /**
- * Creates the coordinator for a share.
+ * Creates the coordinator for a sync group.
  * @throws what `createJetStreamAccess` throws
  */
 export const createShareCoordinator = (
@@ -97,7 +97,7 @@ export const createShareCoordinator = (
   return withEncryption(coordinator, regionFile, caller.random, onKeys);
 };
 
-/** Wraps a coordinator with encryption if the folder has a share key. */
+/** Wraps a coordinator with encryption if the folder has a sync group key. */
 export const withEncryption = (
   coordinator: Coordinator,
   { key, oldKeys = [], region, share, shareKey }: Omit<RegionFile, 'nats'>,

@@ -53,7 +53,7 @@ export const planDryRun = async (options: DryRunOptions): Promise<readonly Plann
       disk: new NodeDisk(folder, { isReadOnly: true }),
     };
     const noopActor = { id: 'nobody', send: () => false };
-    // The sync steps use only these parts of a World.
+    // A partial actor environment is enough, because the sync steps use only these dependencies.
     const world = { clock, log: silentLog, metrics: createMetrics(), actor: () => noopActor } as unknown as ActorWorld;
     await checkJoinable(context);
     await scanAll(world, context, signal);

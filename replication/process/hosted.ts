@@ -1,4 +1,4 @@
-/** Joins a share on a server run by `isochron replicate serve`, where every replica gets its own credentials. */
+/** Joins a sync group on a server run by `isochron replicate serve`, where every replica gets its own credentials. */
 import { hostname } from 'node:os';
 import { BusDeniedError, BusUnavailableError } from '../../bus/errors.ts';
 import { createConnector } from '../../bus/nats/credentials.ts';
@@ -27,7 +27,7 @@ interface JoinParameters {
   readonly secret: Uint8Array;
 }
 
-/** Returns the default region name, which is derived from the host name. */
+/** Returns the default replica name, which is derived from the host name. */
 export const defaultRegionName = (): string => toClusterName(hostname().split('.')[0] ?? '');
 
 /**

@@ -31,7 +31,7 @@ export interface Invitation {
   readonly region?: string | undefined;
   /** The server addresses, without credentials. */
   readonly nats: string;
-  /** Unlocks the key of an encrypted share, or derives the credentials for joining. */
+  /** Unlocks the key of an encrypted sync group, or derives the credentials for joining. */
   readonly secret?: Uint8Array | undefined;
   /** The pinned CA key (`extractCompressedPublicKey`) of a server run by `isochron replicate serve`. */
   readonly authority?: Uint8Array | undefined;
@@ -85,7 +85,7 @@ export const parseInvitation = (text: string): Invitation => {
   const { field: secret, rest } = readLengthPrefixed(body);
   const { field: caKey, rest: fields } = version === '1' ? { field: emptyBytes, rest } : readLengthPrefixed(rest);
   const [share = '', region = '', nats = ''] = fromUtf8(fields).split(' ');
-  // Validate the share name and the servers, because they are untrusted input that is later printed in messages.
+  // Validate the sync group name and the servers, because they are untrusted input that is later printed in messages.
   if (!regionPattern.test(share) || !/^[!-~]+$/.test(nats)) throw new UsageError(notAnInvitationMessage);
   const undefinedIfEmpty = (bytes: Uint8Array) => (bytes.length === 0 ? undefined : bytes);
   return {
@@ -108,18 +108,18 @@ const keepAlphanumerics = (text: string): string => text.toLowerCase().replace(/
 // ── Inviting ────────────────────────────────────────────────────────────────
 
 const keyPurpose = 'share key';
-/** The current and previous keys of an encrypted share. */
+/** The current and previous keys of an encrypted sync group. */
 type ShareKeys = Pick<RegionFile, 'shareKey' | 'oldKeys'>;
 export const createInvitationSealer = (secret: Uint8Array, share: string, random: Random): Sealer =>
   new Sealer(secret, share, (length) => random.bytes(length));
 export const invitationEntryKey = (sealer: Sealer): string =>
   `${invitationPrefix}${toHex(sealer.fingerprint('invitation', emptyBytes)).slice(0, 2 * secretBytes)}`;
 
-/** Encrypts the share's keys. Returns undefined for an unencrypted share. */
+/** Encrypts the sync group's keys. Returns undefined for an unencrypted sync group. */
 const sealKeys = (sealer: Sealer, { oldKeys = [], shareKey }: ShareKeys): string | undefined =>
   shareKey && toBase64(sealer.seal(keyPurpose, fromHex([shareKey, ...oldKeys].join(''))));
 
-/** Generates the key for a new encrypted share, sealed with the secret of its first invitation. */
+/** Generates the key for a new encrypted sync group, sealed with the secret of its first invitation. */
 export const generateSealedKeys = (secret: Uint8Array, share: string, random: Random): string | undefined =>
   sealKeys(createInvitationSealer(secret, share, random), { shareKey: toHex(random.bytes(shareKeyBytes)) });
 
@@ -187,7 +187,7 @@ export const createInvitation = async (
   await coordinator.setEntry(key, sealKeys(sealer, regionFile) ?? '', 0);
   const nowMs = (await coordinator.getEntry(key))?.storedMs ?? 0;
   await removeOldInvitations(coordinator, nowMs);
-  // Version 0.3 supports only one key, so a rotated share needs the `isochron2` format.
+  // Version 0.3 supports only one key, so a rotated sync group needs the `isochron2` format.
   const line = encodeInvitation({
     ...target,
     share,
@@ -216,7 +216,7 @@ export const inviteHosted = async (
 };
 
 /**
- * Checks that a region name is unused.
+ * Checks that a replica name is unused.
  * @param publicKey the replica's public key, if it already has one
  */
 export const checkNameAvailable = async (

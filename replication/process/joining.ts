@@ -51,7 +51,7 @@ interface JoinOptions extends Pick<ReplicaContext, 'strategy'> {
 }
 
 export interface PreparedJoin {
-  /** The region file that the folder will have after joining. */
+  /** The replica configuration that the folder will have after joining. */
   readonly regionFile: RegionFile;
   /**
    * Redeems the invitation.
@@ -76,7 +76,7 @@ export const prepareJoin = async (options: JoinOptions): Promise<PreparedJoin> =
   const region = chosenRegion ?? (existingFile === undefined && caKey !== undefined ? defaultRegionName() : undefined);
   const regionFile = { ...readOrBuildRegionFile(folder, { region, share }, random), nats };
   if (existingFile !== undefined && hasSynced(options, existingFile)) {
-    // Join again, because the folder may have been removed from the share and then reinvited.
+    // Join again, because the folder may have been removed from the sync group and then reinvited.
     if (isSameHostedShare(existingFile, invitation))
       return prepareHostedJoin(options, { ...existingFile, nats }, { isNameExplicit: true, wasMember: true });
     if (caKey === undefined && existingFile.nats === nats)
@@ -116,9 +116,7 @@ const serverUrlsOf = ({ authority: caKey, nats }: Invitation): string =>
 const isSameHostedShare = (existingFile: RegionFile, { authority: caKey, share }: Invitation): boolean =>
   caKey !== undefined && existingFile.share === share && existingFile.authority === toHex(caKey);
 
-/**
- * Joins through the host, which issues credentials and the keys of an encrypted share.
- */
+/** Prepares a join through `isochron replicate serve`, which issues credentials and any encryption keys. */
 const prepareHostedJoin = (
   options: JoinOptions,
   regionFile: RegionFile,
@@ -148,7 +146,10 @@ const prepareHostedJoin = (
   return { regionFile, join };
 };
 
-/** Whether the folder has ever synced. Returns false for a folder that was rejected because it lacked the share key. */
+/**
+ * Whether the folder has ever synced. Returns false for a folder that was rejected because it lacked the sync group
+ * key.
+ */
 const hasSynced = ({ clock, folder }: JoinOptions, { region }: RegionFile): boolean => {
   const tables = new NodeTables(databasePathIn(folder), clock);
   try {
@@ -158,7 +159,7 @@ const hasSynced = ({ clock, folder }: JoinOptions, { region }: RegionFile): bool
   }
 };
 
-/** Returns the keys of an encrypted share, and a function that redeems the invitation. */
+/** Returns the keys of an encrypted sync group, and a function that redeems the invitation. */
 const prepareRedemption = async (
   plainCoordinator: Coordinator,
   options: JoinOptions,

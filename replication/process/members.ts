@@ -37,7 +37,7 @@ export interface ShareMembers {
 
 export interface RemovalResult {
   readonly region: string;
-  /** What was revoked: the member's credentials (`login`), the share key (`key`), or both. */
+  /** What was revoked: the member's credentials (`login`), the sync group key (`key`), or both. */
   readonly ended: readonly ('login' | 'key')[];
   /** Notes for the user on what the removed member still has and what remains to be done. */
   readonly notes: readonly string[];
@@ -85,7 +85,7 @@ export const fetchMembers = async (
 
 /**
  * Removes a member: revokes its credentials if `isochron replicate serve` runs the server, and rotates the key of an
- * encrypted share.
+ * encrypted sync group.
  * @throws ReplicationError `REGION_UNKNOWN`, `REGIONS_OUTDATED`, `NOT_ALLOWED`
  */
 export const removeRegion = async (

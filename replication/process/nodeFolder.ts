@@ -59,8 +59,8 @@ export const startNodeFolder = (options: NodeFolderOptions): Promise<RunningRegi
 };
 
 /**
- * Gives the coordinator its own JetStream connections. It closes them when it is done, so it cannot share the node's
- * connection.
+ * Opens dedicated JetStream connections for folder sync. The node's connection cannot be reused, because the sync
+ * coordinator closes every connection that it is given.
  */
 const createNodeJetStreamAccess = ({
   files: { config, dir, memberSeed },

@@ -23,7 +23,7 @@ const regionFileSchema = z.object({
   share: z.string().regex(regionPattern),
   /** Seed of the replica's Ed25519 key, in hex. */
   key: z.string().regex(/^[0-9a-f]{64}$/),
-  /** The key of an encrypted share, in hex. All its replicas have the same one. */
+  /** The key of an encrypted sync group, in hex. All its replicas have the same one. */
   shareKey: z
     .string()
     .regex(/^[0-9a-f]{64}$/)
@@ -79,7 +79,7 @@ export const findReplicatedFolder = (path: string): string | undefined => {
   return parent === path ? undefined : findReplicatedFolder(parent);
 };
 
-/** @throws FileError if the folder is not replicated or its region file is damaged */
+/** @throws FileError if the folder is not replicated or its replica configuration is damaged */
 export const readRegionFile = (folder: string): RegionFile => {
   const file = regionFilePath(folder);
   if (!existsSync(folder)) throw new FileError(folder, '', 'expected a synced folder, but the path does not exist');
@@ -92,7 +92,7 @@ export const readRegionFile = (folder: string): RegionFile => {
 export interface RegionSettings {
   readonly region: string | undefined;
   readonly share: string | undefined;
-  /** Whether to generate a key for a new share. */
+  /** Whether to generate a key for a new sync group. */
   readonly isEncrypted?: boolean;
   /** The value of `--nats`. */
   readonly nats?: string | undefined;
@@ -109,7 +109,7 @@ export const resolveHostedServers = (
 };
 
 /**
- * Returns the folder's region file, or a new, unsaved one if it has none.
+ * Returns the folder's replica configuration, or a new, unsaved one if it has none.
  * @throws UsageError, FileError
  */
 export const readOrBuildRegionFile = (folder: string, settings: RegionSettings, random: Random): RegionFile => {
@@ -166,11 +166,11 @@ export const saveAddresses = (folder: string, addresses: readonly string[]): voi
   if (currentUrls.some((url) => !storedUrls.includes(url))) writeRegionFile(folder, { ...regionFile, nats });
 };
 
-/** Saves the keys of an encrypted share, current key first. */
+/** Saves the keys of an encrypted sync group, current key first. */
 export const saveShareKeys = (folder: string, [shareKey, ...oldKeys]: readonly string[]): void =>
   writeRegionFile(folder, { ...readRegionFile(folder), shareKey, oldKeys });
 
-/** Removes the region file after a failed join. */
+/** Removes the replica configuration after a failed join. */
 export const removeRegionFile = (folder: string): void => rmSync(regionFilePath(folder), { force: true });
 
 export const writeRegionFile = (folder: string, regionFile: RegionFile): void => {

@@ -1,6 +1,6 @@
 /**
- * Implements `restore --to` for a destination outside the share. The share is not modified. Files outside it have no
- * version history, so an existing file is never overwritten.
+ * Implements `restore --to` for a destination outside the synced folder, which is not modified. Files outside the
+ * folder have no version history, so an existing file is never overwritten.
  */
 import { lstatSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { open } from 'node:fs/promises';

@@ -53,7 +53,7 @@ class AccessKeyError extends IsochronError {
 
 /** @throws FileError if one of the folders is not replicated */
 export const createFolderHub = ({ as: role, clock, folders: paths, random }: FolderOptions): FolderHub => {
-  // The search starts at the parent of its argument, so a dummy child makes it include the path itself.
+  // `findReplicatedFolder` checks only ancestors, so append a dummy name to make it check `path` too.
   const folders = [...new Set(paths.map((path) => findReplicatedFolder(join(path, 'x')) ?? path))];
   for (const folder of folders) readRegionFile(folder);
   const key = toHex(random.bytes(accessKeyBytes));

@@ -133,8 +133,8 @@ const defineReplicationActor = (context: ReplicaContext) =>
         // version.
         if (context.link.backlogSinceMs !== undefined) return { hasMoreWork: true };
         const hasMoreWork = hasDisk(context) && (await applyPendingWrites(world, context, timeSliceMs, signal));
-        // Writing files also rechecks the mounts. If they have changed, trigger a scan, because the watcher does not
-        // report changes on a disk that has not been accepted yet.
+        // Rescan if the mounts or ignore rules changed during the writes. The file watcher does not cover a newly
+        // mounted disk until a scan has added that disk to the folder.
         if (hasDisk(context) && context.scannedRulesRevision !== context.disk.rulesRevision)
           world.actor('folder').send({ type: 'disk.changed' });
         const hasBlockedWrites = !hasMoreWork && context.replica.records.pendingWrites('', 1).length > 0;

@@ -1,7 +1,7 @@
 /** Batches SQLite inserts into multi-row statements. */
 import type { Row, SqlValue, Tables } from '../../storage/store.ts';
 
-/** Maximum rows per INSERT statement. A statement's overhead equals about one row, so larger batches gain little. */
+/** Maximum rows per INSERT. The per-statement overhead is about the cost of one row, so larger batches gain little. */
 const batchRowsMax = 16;
 
 /** A table's INSERT statements, one for each row count from 1 to `batchRowsMax`. */

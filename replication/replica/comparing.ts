@@ -53,7 +53,7 @@ export const baseClockOf = ({ conflict, disk, versions, writeState }: FileRecord
   return coveredVersions.reduce((clock, version) => mergeClocks(clock, version.clock), disk.clock);
 };
 
-/** Carries over the known permissions unless they changed on this disk, because some file systems cannot store them. */
+/** Keeps a file's replicated permissions unless they were changed locally. Some file systems cannot store them. */
 export const withPermissions = ({ isPrivate, ...file }: FileMetadata, record: FileRecord | undefined): FileMetadata => {
   const previousFile = record?.versions[0].file;
   const disk = previousFile?.kind === file.kind ? record?.disk : undefined;
@@ -68,9 +68,9 @@ export const withPermissions = ({ isPrivate, ...file }: FileMetadata, record: Fi
 };
 
 /**
- * Updates the record if the file on disk is not a new local change, and returns undefined if it is one. Two cases are
- * not new changes. The file may be the previous version, possibly touched while a newer one is pending. Or it may be
- * the winning version, if the process died before recording the write.
+ * Returns the updated record if the scanned file matches a known version, or undefined if the file is a new local edit.
+ * The known version is either the one last seen on disk, or a remote version that was written just before a crash and
+ * never recorded.
  */
 export const reconcileIfUnchanged = (record: FileRecord, scannedFile: ScannedFile): FileRecord | undefined => {
   const { disk: diskRecord, versions, writeState } = record;
@@ -109,7 +109,7 @@ export const changeTypeOf = (file: FileMetadata, record: FileRecord | undefined)
   return file.hash === record.disk.hash && file.kind === record.disk.kind ? 'METADATA' : 'UPDATE';
 };
 
-/** Returns the conflict state. A conflict is undecided if it has a new losing version. */
+/** Returns a file's conflict state. A new losing version makes the conflict `undecided` (awaiting resolution). */
 export const conflictStateOf = (record: FileRecord | undefined, versions: Versions): FileRecord['conflict'] => {
   const losers = losingVersions(versions);
   if (losers.length === 0) return 'none';

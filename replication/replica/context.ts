@@ -53,7 +53,7 @@ interface ReplicaContextOptions {
   /** Undefined for a replica that stores only metadata. */
   readonly disk?: Disk | undefined;
   readonly strategy: ConflictStrategy;
-  /** The name of the share. Several shares can use one server. */
+  /** The name of the sync group. Several sync groups can use one server. */
   readonly share: string;
   /** Disables the mass-deletion guard. */
   readonly allowsManyDeletions?: boolean;
@@ -70,7 +70,7 @@ interface ReplicaContextOptions {
   readonly onRound?: () => void;
   /** Called with an error that blocks syncing. The replica retries automatically. */
   readonly onFailure?: (error: unknown) => void;
-  /** Called when the server has lost data of the share, which the replicas then upload again. */
+  /** Called when the server has lost the sync group's data, which the replicas then upload again. */
   readonly onDataLost?: () => void;
   /** Called with the host's status, if `isochron replicate serve` runs the server. */
   readonly onHost?: (host: HostState) => void;
@@ -116,7 +116,7 @@ export interface StreamingTransfer extends ServedFile {
   readonly file: Omit<FileContentRef, 'hash'>;
 }
 
-/** The offset of each piece by hash, and the piece list if there are several pieces. */
+/** The index of a file that is served to peers: each chunk's offset by hash, and the encoded list of chunk hashes. */
 interface ServedBlob {
   readonly size: number;
   readonly offsets: ReadonlyMap<string, number>;
@@ -179,7 +179,7 @@ export interface IncomingFile {
 }
 
 interface IncomingTransfers {
-  /** The transfer that each other replica is currently sending, by region. */
+  /** The transfer that each other replica is currently sending, by replica name. */
   readonly incoming: Map<string, IncomingFile>;
   /** Partial downloads, with the hashes of the pieces received so far. */
   readonly stagedPieces: Map<string, string[]>;
@@ -255,8 +255,8 @@ export interface ReplicaContext extends ReplicaContextOptions {
   /** The latest status from `isochron replicate serve`, if it runs the server. */
   host: HostState | undefined;
   /**
-   * When this replica last published its state (monotonic time), and the JSON of the fields whose change triggers an
-   * immediate update.
+   * The last publication of this replica's status. `atMs` is on the monotonic clock. `urgentJson` holds the fields that
+   * must be republished as soon as they change.
    */
   readonly lastPublished: { atMs: number; urgentJson: string };
   /** The pending garbage collection plan, and the monotonic time of the last planning run. */

@@ -6,8 +6,8 @@
 /** Minimum number of deletions that can trigger the guard. */
 const guardedDeletionsMin = 10;
 /**
- * From this many deletions on, the guard triggers if more than half of the files are deleted. With fewer deletions, it
- * triggers only if all files are deleted.
+ * With at least this many deletions, losing more than half of the files counts as a mass deletion. Below this number,
+ * only losing all files does.
  */
 const majorityRuleThreshold = 100;
 /**
@@ -51,7 +51,7 @@ export class DeletionGuard {
     this.#isDisabled = isDisabled;
   }
 
-  /** Confirms the deletions up to and including the next full scan. */
+  /** Records the user's approval of a mass deletion. The approval expires when used, or after the next full scan. */
   confirm(): void {
     this.#isConfirmed = true;
   }
@@ -61,7 +61,7 @@ export class DeletionGuard {
     const recentCount = this.#countRecentDeletions(fileCount, nowMs);
     const isMassDeletion = (count: number, total: number): boolean => {
       if (count < guardedDeletionsMin) return false;
-      // While deletions are held, newly added files do not lift the hold.
+      // Deletions that already await confirmation stay blocked, even if new files have raised the total.
       if (this.heldCount > 0 || count >= total) return true;
       const countInWindow = count + recentCount;
       return countInWindow >= majorityRuleThreshold && countInWindow > (total + recentCount) / 2;

@@ -15,7 +15,7 @@ export interface DiskEntry {
   readonly size: number;
   readonly modifiedMs: number;
   readonly isExecutable: boolean;
-  /** Whether only the owner may read it. */
+  /** Whether only the owner may read the file. */
   readonly isPrivate: boolean;
   /** Target of a link; empty otherwise. */
   readonly target: string;
@@ -108,7 +108,7 @@ export interface Disk {
   isIgnored(path: string, isFolder?: boolean): boolean;
   /** A counter that increases whenever the set of ignored paths changes. */
   readonly rulesRevision: number;
-  /** Milliseconds until looser ignore rules take effect, or 0 if none are pending. */
+  /** Milliseconds until removed ignore rules stop applying, or 0 if no removal is pending. */
   readonly pendingRulesDelayMs: number;
   /** IDs of the disks that belong to the folder, by mount point. */
   readonly knownDisks: ReadonlyMap<string, string>;
@@ -120,7 +120,7 @@ export interface Disk {
   acceptDisk(path: string): void;
   /** Stops protecting the files hidden by mounts and symlinks, so that the next scan treats them as deleted. */
   acceptMasks(): void;
-  /** Registers a symlink that has replaced a file or directory. Returns whether it masks that path. */
+  /** Registers a symlink that has replaced a file or directory. Returns whether it hides synced files. */
   trackMaskingLink(path: string): boolean;
   /** @throws a system error if the path cannot be replaced */
   checkWritable(path: string): void;
@@ -138,8 +138,8 @@ export interface Disk {
   /** Returns the number of bytes staged so far. The last piece may be incomplete. */
   stagedBytes(hash: string): number;
   /**
-   * Writes bytes to a staged download. A write shorter than a piece ends the file, so it is fsynced before the promise
-   * resolves. After a full piece, call `flushStaged` to make the download durable.
+   * Writes bytes to a download's temporary file. A write of less than one 4 MB piece is the final write, and is fsynced
+   * before the promise resolves. If the file ends with a full piece, the caller must call `flushStaged`.
    */
   stage(hash: string, offset: number, bytes: Uint8Array): Promise<void>;
   /** Waits until a staged download is durable. */

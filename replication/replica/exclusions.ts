@@ -8,7 +8,7 @@ import type { Mask } from './disk.ts';
 import { paginate } from './pagination.ts';
 import type { Yielder } from './yielder.ts';
 
-/** The key under which masked paths are reported in `ReplicaContext.failures`. */
+/** The key in `ReplicaContext.failures` for paths that are hidden by a mount, a missing disk or a symlink. */
 const maskedFailureKey = 'disk_away';
 /**
  * Metadata keys for the disks mounted inside the folder. The first holds only their paths, as version 0.3 expects, and
@@ -103,7 +103,7 @@ const maskDescriptions: Readonly<Record<Mask['cause'], string>> = {
   link: 'it was replaced by a link that points outside the folder',
 };
 
-/** Reports the masked paths to the user, with a suggested fix. */
+/** Reports the paths that are hidden by a mount, a missing disk or a symlink, with a suggested fix. */
 export const reportMasks = ({ disk, failures }: FolderContext): void => {
   const descriptions = disk.masks.map(({ cause, path }) => `${path}: ${maskDescriptions[cause]}`);
   if (descriptions.length === 0) failures.delete(maskedFailureKey);

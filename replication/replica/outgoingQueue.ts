@@ -24,8 +24,8 @@ export interface QueuedChange {
 export const retryMaxMs = 60_000;
 
 /**
- * A deletion waits for the files detected up to this long before it, because one of them may replace the deleted file,
- * as with `gzip` or `git gc`.
+ * A deletion is sent only after the file writes detected within this window before it. One of those files may replace
+ * the deleted file, as `a.gz` replaces `a`.
  */
 export const replacementWindowMs = 60_000;
 const attemptsMax = 3;
@@ -39,8 +39,8 @@ const lastDetectedAtSql = (type: ChangeType, extraCondition = ''): string =>
 const queuedEarlierSql = 'AND other.number < queue.number';
 
 /**
- * SQL condition that allows a queued deletion to be sent only when no possible replacement is still queued. Git refs
- * have METADATA priority and are requeued with every commit, so refs queued after the deletion also count.
+ * SQL condition that delays a deletion while a file that may replace the deleted one is still queued. METADATA changes
+ * delay it even if they were queued later, because they include git refs, which every commit requeues.
  */
 const noPendingReplacementSql = [
   lastDetectedAtSql('CREATE', queuedEarlierSql),
@@ -85,7 +85,7 @@ export class OutgoingQueue {
     // Ignore retry times beyond the maximum backoff, in case the clock was set back.
     const sql = `SELECT number, change, at, attempts FROM queue WHERE next_at NOT BETWEEN ? AND ? AND (priority > ${priorityOf('DELETE')} OR ${noPendingReplacementSql}) ORDER BY ${sortOrder} LIMIT ? OFFSET ?`;
     const now = Math.floor(nowMs);
-    // Blocked changes must not hold up those behind them, so page past them.
+    // If every change on a page is blocked, continue with the next page to avoid head-of-line blocking.
     for (let offset = 0; ; offset += limit) {
       const queuedChanges = this.#tables.rows(sql, now + 1, now + retryMaxMs, limit, offset).map(toQueuedChange);
       const readyChanges = this.#withoutBlocked(queuedChanges);

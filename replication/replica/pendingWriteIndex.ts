@@ -17,7 +17,7 @@ export class PendingWriteIndex {
   readonly #lowestGitOrders = new Map<string, number>();
   /** Paths whose conflict copies are still pending. */
   readonly #pathsWithPendingCopies = new Set<string>();
-  /** One key for each replica and minute in which that replica detected a file that is still pending. */
+  /** The one-minute time buckets that contain pending writes, as keys made of the author and the detection minute. */
   readonly #pendingMinutes = new Set<string>();
   /** For each replica, the time at which it detected the newest git ref that is still pending. */
   readonly #newestRefTimes = new Map<string, number>();
@@ -25,7 +25,7 @@ export class PendingWriteIndex {
   readonly #replacedDirectories: string[] = [];
 
   constructor(records: ReplicaRecords) {
-    // A git object blocks its refs even if it failed permanently, because a ref must never point to missing objects.
+    // A failed git object always counts as pending, so that refs are never written before their objects.
     const isPermanentFailure = ({ code, path }: Rejection): boolean =>
       permanentErrorPattern.test(code) && !isGitObject(path);
     const failedPaths = new Set(
@@ -40,8 +40,8 @@ export class PendingWriteIndex {
     if (repository !== undefined)
       this.#lowestGitOrders.set(repository, Math.min(gitOrder(path), this.#lowestGitOrders.get(repository) ?? 2));
     this.#pathsWithPendingCopies.add(originalPathOf(path));
-    // A file that replaces a directory must wait until the directory is empty. It is tracked separately, because it
-    // would deadlock with the deletions if they also waited for it.
+    // A file that replaces a directory waits for the directory's contents to be deleted. Track it separately, because
+    // making those deletions wait for the file would cause a deadlock.
     if (disk?.kind === 'folder' && winner.file.kind !== 'folder') this.#replacedDirectories.push(path);
     else this.#pendingMinutes.add(detectionMinuteKey(winner, 0));
     if (repository !== undefined && !isGitObject(path))
@@ -56,7 +56,7 @@ export class PendingWriteIndex {
     return (this.#lowestGitOrders.get(repositoryOf(path) ?? '') ?? 2) < gitOrder(path);
   }
 
-  /** Whether a possible replacement for this deleted file is still pending. */
+  /** Whether a deletion must wait because a file that may replace the deleted one has not been written yet. */
   hasPendingReplacement({ path, versions: [winner] }: FileRecord): boolean {
     const repository = repositoryOf(path);
     if (repository !== undefined && this.#replacedDirectories.some((folder) => isWithin(path, folder)))

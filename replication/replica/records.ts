@@ -4,7 +4,7 @@
  * one other table.
  *
  * Storage format (since version 0.2):
- * - `.isochron/region.json` holds the region, share and key. `shareKey` and `nats` are optional.
+ * - `.isochron/region.json` holds the replica name, sync group and key. `shareKey` and `nats` are optional.
  * - `.isochron/replication.sqlite` has the tables of `user_version` 1, plus a `version` table that 0.2 ignores.
  * - Version 0.4 added `isIgnored` to the `disk` column, and these `meta` keys: `knownDisks` (disk IDs by mount point),
  *   `serverLostAt`, `clockRightAt` (when the server last confirmed the clock, in Unix ms) and `lockCopies` (hashes of
@@ -73,6 +73,7 @@ export interface DiskRecord {
 
 /** These states are stored as their index in the list. */
 const conflictStates = ['none', 'undecided', 'decided'] as const;
+/** `due` means that the write is pending, and `held back` that the path is excluded from syncing. */
 const writeStates = ['done', 'due', 'held back'] as const;
 
 export interface FileRecord {
@@ -119,7 +120,7 @@ export class ReplicaRecords {
   readonly queue: OutgoingQueue;
   readonly rejections: RejectionLog;
   readonly #tables: BatchingTables;
-  /** Prefetched file records that have not changed since. */
+  /** A cache of prefetched file records, by path. An entry is valid until its record is updated. */
   readonly #prefetchedRecords = new Map<string, FileRecord | undefined>();
   /** The last encoded change, cached because it is stored first in its file row and then in the queue. */
   #lastEncoded: { readonly change: ChangeEvent; readonly wire: Uint8Array } | undefined;
@@ -183,7 +184,7 @@ export class ReplicaRecords {
     this.#tables.change(sql, JSON.stringify(paths));
   }
 
-  /** Makes held-back writes pending again after the exclusions have changed. */
+  /** Requeues the writes that were skipped for excluded paths, after the ignore rules or mounts have changed. */
   releaseHeldBack(): void {
     this.#tables.change(`UPDATE file SET due = ${writeStates.indexOf('due')} WHERE ${heldBackSql}`);
   }
@@ -208,7 +209,8 @@ export class ReplicaRecords {
   }
 
   /**
-   * Whether a local file of this size exists, excluding inlined files. The size is matched inside the `stamp` column.
+   * Whether a local file of this size exists, excluding small files whose content is inlined. The query searches the
+   * stat fingerprint (`stamp`), which contains the size.
    */
   hasFileOfSize(size: number): boolean {
     const sql = 'SELECT 1 FROM file WHERE disk_hash IS NOT NULL AND stamp GLOB ? LIMIT 1';
@@ -259,6 +261,7 @@ export class ReplicaRecords {
     return Number(this.#tables.rows(sql, prefix, `${prefix}\u{10ffff}`)[0]?.[0] ?? 0);
   }
 
+  /** Counts files by status. `due` is the number of pending writes, and `refused` the number of sync errors. */
   counts(): { files: number; due: number; conflicts: number; ignored: number; refused: number } {
     const countSql = (condition: string): string => `(SELECT count(*) FROM file WHERE ${condition})`;
     const files = ['live = 1', pendingWriteSql, inConflictSql, `${heldBackSql} AND +live = 1`].map(countSql).join(', ');

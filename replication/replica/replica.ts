@@ -157,8 +157,8 @@ export class Replica {
       this.#createChange(withPermissions(scannedFile.file, record), record, clock),
       record?.versions,
     );
-    // A DELETE waits in the queue for its possible replacement. Here the replacement is a file that cannot be written
-    // until the directory is empty, so the deletion is sent as an UPDATE, which does not wait.
+    // If a file has replaced the parent directory, send this deletion as an UPDATE to avoid a deadlock. A DELETE would
+    // wait for the new file, which cannot be written until the directory is empty.
     const change = this.#keepConflictOpen(
       scannedFile.isParentReplaced === true ? { ...localChange, type: 'UPDATE' } : localChange,
       record,
@@ -172,7 +172,7 @@ export class Replica {
     return change;
   }
 
-  /** Keeps a conflict open when git rewrites one of its internal files, because the user has not reviewed it. */
+  /** Stops git's automatic rewrite of an internal file from closing a conflict that the user has not reviewed. */
   #keepConflictOpen(change: ChangeEvent, record: FileRecord | undefined): ChangeEvent {
     if (record?.disk === undefined || change.file.kind !== 'file' || !isGitInternal(record.path)) return change;
     const { disk, versions } = record;
@@ -338,11 +338,11 @@ export class Replica {
     });
   }
 
-  /** Withdraws the new files that have never been sent. Returns whether there were any. */
+  /** Removes newly created files from the send queue if they were never sent. Returns whether any were removed. */
   withdrawUnsent(queued: readonly QueuedChange[]): Promise<boolean> {
     return this.tables.write(() => {
-      // Withdraw nothing after the server has lost its data. The queue then also holds resent files, which other
-      // replicas already know and which look the same as new files.
+      // After data loss on the server, keep the queue intact. It then also holds previously synced files that must be
+      // resent, and they cannot be distinguished from new files.
       if (this.records.metadata(serverDataLostAtKey) !== undefined) return false;
       const unsentChanges = queued.filter(({ change }) => {
         const versions = this.records.file(change.file.path)?.versions ?? [];
@@ -359,8 +359,7 @@ export class Replica {
     return this.tables.write(() => {
       this.records.queue.remove(queued);
       const { position } = this;
-      // If no other message was stored in between, skip past this one, so that the replica does not read its own
-      // message back.
+      // If the sent message is next in the stream, advance the read position past it to avoid reading it back.
       if (position !== undefined && sequence === position.sequence + 1)
         this.records.setMetadata('position', { ...position, sequence });
     });
@@ -519,7 +518,7 @@ export class Replica {
       : conflictCopyPath(path, version, `-${hashOf(utf8(hash)).slice(0, disambiguationChars)}`);
   }
 
-  /** Whether the copy of a losing version is still in the share. */
+  /** Whether the conflict copy of a losing version still exists. */
   hasConflictCopy(version: ChangeEvent): boolean {
     return this.records.file(this.conflictCopyPathOf(version))?.versions[0].file.kind === 'file';
   }

@@ -49,7 +49,8 @@ export const scheduleRescan = (world: ActorWorld, context: ReplicaContext, path:
 };
 
 /**
- * Refreshes the ignore rules, and schedules a rescan for when pending rules take effect. Returns whether they changed.
+ * Reloads the ignore rules and returns whether they changed. If a rule change is delayed by the grace period, schedules
+ * a rescan for the end of that period.
  */
 const refreshIgnoreRules = async (world: ActorWorld, context: FolderContext, yielder: Yielder): Promise<boolean> => {
   const haveRulesChanged = await refreshRules(context, yielder);
@@ -82,8 +83,8 @@ export const scanAll = async (world: ActorWorld, context: FolderContext, signal:
 /** Scans the changed paths and everything below them. */
 export const scanChanged = async (world: ActorWorld, context: FolderContext, signal: AbortSignal): Promise<void> => {
   const haveRulesChanged = await refreshIgnoreRules(world, context, new Yielder(world.clock, signal));
-  // Fall back to a full scan if the rules have changed, if files whose deletion is held may have reappeared, or if the
-  // watcher may have dropped events.
+  // Fall back to a full scan if the ignore rules changed, if deletions await confirmation (the files may be back), or
+  // if so many paths changed that the watcher may have dropped events.
   if (haveRulesChanged || context.deletionGuard.heldCount > 0 || context.dirtyPaths.size >= changedPathsMax)
     return scanAll(world, context, signal);
   const paths = [...context.dirtyPaths];
@@ -400,8 +401,8 @@ class Scan {
   }
 
   /**
-   * Verifies a consistent snapshot of a log's first `size` bytes. If two reads match, the file held exactly that
-   * content between them.
+   * Whether the first `size` bytes of a growing log file were read consistently. It rereads those bytes and compares
+   * their hash with `hash`.
    */
   async #isConsistentSnapshot(path: string, size: number, hash: string): Promise<boolean> {
     const read = (offset: number, length: number) => this.#context.disk.read(path, offset, length);

@@ -38,7 +38,7 @@ export const stateKeyPrefix = 'state.';
 /**
  * Publishes this replica's state and reads those of the others. No upload may be in flight during the call, because
  * garbage collection relies on that (transfer/garbageCollection.ts).
- * @throws ReplicationError `REGION_TAKEN` if another folder has published under this region name
+ * @throws ReplicationError `REGION_TAKEN` if another folder has published under this replica name
  */
 export const exchangeState = async (
   world: ActorWorld,
@@ -51,15 +51,15 @@ export const exchangeState = async (
   const urgentState = buildUrgentState(context, clock.now());
   const hasUrgentChange = JSON.stringify(urgentState) !== context.lastPublished.urgentJson;
   if (!isJoining && !hasUrgentChange && clock.elapsed() < context.lastPublished.atMs + intervalMs) return;
-  // Record the time before the exchange. An announcement that arrives meanwhile resets it, and so triggers another
-  // exchange.
+  // Set the timestamp before the exchange. A peer's notification clears it to request another exchange, and setting it
+  // afterwards would lose that request.
   if (!isJoining) context.lastPublished.atMs = clock.elapsed();
   if (!isJoining) await refreshHostState(context);
   checkHostDisk(context);
   const localUpdateCount = (replica.records.metadata('turn') ?? 0) as number;
   let serverUpdateCount = 0;
   const keys = await coordinator.listEntryKeys(stateKeyPrefix);
-  // Drop the replicas that have been removed from the share.
+  // Drop the replicas that have been removed from the sync group.
   for (const region of context.peers.keys())
     if (!keys.includes(`${stateKeyPrefix}${region}`)) context.peers.delete(region);
   for (const key of keys) {

@@ -69,7 +69,7 @@ export interface VersionView {
   readonly size: number;
   readonly hash: string;
   readonly modifiedMs: number;
-  /** Whether its content is available locally. */
+  /** Whether the version's content is available on this machine. */
   readonly isHere: boolean;
 }
 
@@ -92,15 +92,17 @@ export interface RegionStatus extends RegionView {
   readonly may: AccessLevel;
   /** The server's remaining capacity, if `isochron replicate serve` runs it. */
   readonly server?: { readonly freeBytes: number; readonly isNearlyFull: boolean };
+  /** The status of the other replicas. */
   readonly others: readonly RegionView[];
   /** The progress of the large files that are being transferred. */
   readonly moving: readonly TransferProgress[];
-  /** The first few `unstored` files, which exist on replicas but not on the server. */
+  /** The first few files that exist on replicas but have not been uploaded to the server yet. */
   readonly unstoredFiles: readonly Pick<PendingUpload, 'path' | 'size'>[];
   /** The number, size and retention period of the old versions on this disk. */
   readonly versions: {
     readonly count: number;
     readonly bytes: number;
+    /** The retention period, in ms. */
     readonly keptMs: number;
     /** The size limit of the archive, if there is one. */
     readonly bytesMax?: number;

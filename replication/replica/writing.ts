@@ -63,9 +63,9 @@ class FolderWriter {
   }
 
   /**
-   * Applies changes in an order that keeps the folder consistent at every moment. Git refs are created after their
-   * objects and deleted before them, and deletions follow their possible replacements. Large files come last, so that
-   * they delay nothing else.
+   * Applies changes in an order that keeps the folder consistent. Git refs are created after their objects and deleted
+   * before them. A file is deleted only after the new files that may replace it have been written. Large files come
+   * last, so that they delay nothing else.
    */
   async run(): Promise<boolean> {
     const { records } = this.#context.replica;
@@ -258,7 +258,7 @@ class FolderWriter {
     const { file } = winner;
     const { path } = record;
     const currentEntry = disk.stat(path);
-    // While a mass deletion is held, remote changes to the vanished files are still written.
+    // While a local mass deletion awaits confirmation, remote changes to the missing files are still written.
     const isHeldDeletion = currentEntry === undefined && this.#context.deletionGuard.heldCount > 0;
     if (currentEntry?.stamp !== record.disk?.stamp && !isHeldDeletion) {
       // Scan the local change first, unless the file is known to be unreadable.

@@ -105,11 +105,11 @@ export interface Coordinator {
   loadBlob(hash: string, deltaBase?: Uint8Array): Promise<Uint8Array | undefined>;
   /** Sends a request to `isochron replicate serve`. Undefined for any other server. */
   readonly askHost?: RequestHost | undefined;
-  /** For an encrypted share, returns the public keys of the replicas that hold or will receive the current key. */
+  /** For an encrypted sync group, returns the public keys of the replicas that hold or will receive the current key. */
   members?(): Promise<ReadonlyMap<string, string>>;
   /**
-   * Rotates the key of an encrypted share and distributes it to these replicas. Resolves to false if another rotation
-   * won the race.
+   * Rotates the key of an encrypted sync group and distributes it to these replicas. Resolves to false if another
+   * rotation won the race.
    */
   rotateKey?(members: ReadonlyMap<string, string>): Promise<boolean>;
   close(): Promise<void>;

@@ -1,6 +1,6 @@
 /**
  * A `Coordinator` decorator for end-to-end encryption. It transparently encrypts messages, entries, blobs and blob
- * names with the share key. The server sees only region names, sizes and times.
+ * names with the sync group key. The server sees only replica names, sizes and times.
  */
 import { BytesTextError, fromBase64, fromUtf8, toBase64, toHex, utf8 } from '../../protocol/bytes.ts';
 import { DecryptionError } from '../../protocol/cryptoTypes.ts';
@@ -21,8 +21,8 @@ import type { ShareKeyring } from './keyring.ts';
 import type { PeerSource, PeerTransferStatus } from './peerProtocol.ts';
 
 /**
- * The key of the first entry that every replica reads. In an encrypted share its value starts with a plain-text notice,
- * so that even version 0.2, which cannot decrypt it, prints a useful error.
+ * The key of the first entry that every replica reads. In an encrypted sync group its value starts with a plain-text
+ * notice, so that even version 0.2, which cannot decrypt it, prints a useful error.
  */
 const strategyEntryKey = 'strategy';
 const encryptedNotice =
@@ -32,8 +32,8 @@ const keyRotationEntryKey = 'keys';
 /** Prefix of encrypted entries. It stops a replica that tries to join without the key from overwriting them. */
 const encryptedPrefix = 'encrypted.';
 /**
- * Prefix of invitation entries. They bypass this class's encryption, because the invitee does not have the share key
- * yet.
+ * Prefix of invitation entries. They bypass this class's encryption, because the invitee does not have the sync group
+ * key yet.
  */
 export const invitationPrefix = 'invitation.';
 
@@ -51,7 +51,7 @@ export const removeOldInvitations = async (coordinator: Coordinator, nowMs: numb
 
 const joinHint = "join it with an invitation: run 'isochron replicate invite' in a folder that already replicates it";
 
-/** @throws ReplicationError `KEY_DIFFERS` if the strategy entry shows that the share is encrypted */
+/** @throws ReplicationError `KEY_DIFFERS` if the strategy entry shows that the sync group is encrypted */
 export const checkNotEncrypted = (share: string, strategy: string): void => {
   if (strategy.startsWith(encryptedNotice))
     throw new ReplicationError(

@@ -40,7 +40,7 @@ export const noQuorumError = (cause?: unknown): BusUnavailableError =>
     { cause },
   );
 
-/** A rejection handler for stream creation. A full server and a timeout are left to `rethrowWithAdvice`. */
+/** Translates and rethrows a stream creation error. `rethrowWithAdvice` explains storage-full errors and timeouts. */
 export const rethrowStreamCreationError = (error: unknown): never => {
   throw error instanceof JetStreamApiError && !isOutOfSpace(error) ? openError(error) : error;
 };
@@ -53,8 +53,8 @@ export const rethrowWithAdvice = async (
 ): Promise<never> => {
   const name = error instanceof Error ? error.name : '';
   if (name === 'TimeoutError') {
-    // Probe the server to tell an outage from a full disk, on which some versions stall JetStream but answer other
-    // requests.
+    // Probe the server to distinguish an outage from a full disk. With a full disk, some nats-server versions stall
+    // JetStream but still answer core NATS requests.
     if (connection === undefined || !(await isResponsive(connection)))
       throw new BusUnavailableError('the NATS server is not responding', { cause: error });
     throw stalledError(isHosted);

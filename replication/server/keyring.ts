@@ -23,7 +23,7 @@ export interface KeyOwner {
   readonly region: string;
   /** Seed of this replica's key, in hex. */
   readonly key: string;
-  /** The share's keys in hex, current key first. */
+  /** The sync group's keys in hex, current key first. */
   readonly keys: readonly string[];
   readonly random: Random;
   /** Called to persist new keys. */
@@ -31,12 +31,12 @@ export interface KeyOwner {
 }
 
 const rotationSchema = z.object({
-  /** The region that rotated the key. */
+  /** The replica that rotated the key. */
   by: z.string(),
   sequence: z.number(),
   /** A fingerprint of the new key. */
   mark: z.string(),
-  /** The share's keys, encrypted for each member, by region. */
+  /** The sync group's keys, encrypted for each member, by replica. */
   sealed: z.record(z.string(), z.string()),
 });
 type KeyRotation = z.infer<typeof rotationSchema>;

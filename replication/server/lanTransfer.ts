@@ -25,8 +25,8 @@ const retryMs = 60_000;
 /** The port is closed after this long without a request. */
 const listenerIdleMs = 30_000;
 /**
- * Maximum lifetime of a port and its key. A member that was removed from the share may still know the key, but cannot
- * get a new one.
+ * Maximum lifetime of a port and its key. A member that was removed from the sync group may still know the key, but
+ * cannot get a new one.
  */
 const listenerLifetimeMs = 60_000;
 /** Node.js supports pre-shared keys only with TLS 1.2. */

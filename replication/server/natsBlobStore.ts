@@ -24,8 +24,8 @@ import type { fetchLeaderInfo } from '../../storage/jetstream/leaderInfo.ts';
 import { acquirePieceBuffer, partBytes, pieceBytes } from '../messages/content.ts';
 
 /**
- * Number of parts or messages in flight. A connection that is unresponsive for six seconds counts as lost, so a slow
- * link must not queue more.
+ * Maximum number of messages in flight. On a slow link, more could delay replies beyond the six-second limit after
+ * which the connection is considered lost.
  */
 const partConcurrency = 4;
 
@@ -106,7 +106,7 @@ const splitWords = (text = ''): readonly string[] => text.match(/[^ ]+/g) ?? [];
 const partsByHash = ({ metadata: { parts, sums: partHashes = '' } = {} }: ObjectInfo): ReadonlyMap<string, string> =>
   new Map(splitWords(parts).map((seq, i) => [partHashes.slice(i * partHashChars, (i + 1) * partHashChars), seq]));
 
-/** The blob store of one share, with deduplication of parts. */
+/** The blob store of one sync group, with deduplication of parts. */
 export abstract class NatsBlobStore {
   /** The name of the change stream, from which the bucket names are derived. */
   protected readonly stream: string;
@@ -149,8 +149,8 @@ export abstract class NatsBlobStore {
     const { connection, manager } = await this.getHandles();
     const object = await this.#findObject(hash);
     if (object?.revision !== revision) return;
-    // Erasing makes a deletion durable on older servers, but it is slow, so only the metadata is erased. Parts that
-    // reappear after a crash have no metadata, so the next garbage collection removes them.
+    // Older nats-server versions make a deletion durable only with a secure erase. That is slow, so only the metadata
+    // message is erased. If data chunks reappear after a crash, garbage collection removes them as orphans.
     const mustErase = !isAtLeast(connection.info?.version ?? '0', durableDeletionVersionMin);
     // Deleting by sequence affects only this revision, and works on a full server.
     const isDeleted = await manager.streams.deleteMessage(this.contentStream, revision, mustErase).catch(ignoreMissing);
@@ -265,9 +265,9 @@ export abstract class NatsBlobStore {
       isInfoSent = true;
       await this.#writeInfo(hash, JSON.stringify(info), existingObject?.revision ?? 0);
     } catch (error) {
-      // Delete the parts only if the write definitely failed. If just the reply was lost, the server has the whole
-      // object. After a timeout, another request would only delay the error, so the parts are left to garbage
-      // collection.
+      // Delete the uploaded chunks only if the write definitely failed, because a lost reply may hide a successful
+      // write. After a timeout, leave the chunks to garbage collection, because a cleanup request would only delay the
+      // error.
       if (error instanceof JetStreamApiError || !(isInfoSent || error instanceof TimeoutError))
         await this.#removeParts(id);
       // A write conflict is not a failure, because it means that another replica has stored the same blob.

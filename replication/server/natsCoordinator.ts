@@ -1,5 +1,5 @@
 /**
- * The JetStream implementation of `Coordinator`, with one stream, key-value bucket and object store per share.
+ * The JetStream implementation of `Coordinator`, with one stream, key-value bucket and object store per sync group.
  * coordinator.ts describes the stored format.
  */
 
@@ -79,7 +79,7 @@ const toStoredMessage = ({ data, seq, subject, time }: StoredMsg): StoredMessage
   storedMs: time.getTime(),
 });
 
-/** The parts of the World that direct LAN transfers need. */
+/** The injected dependencies that direct LAN transfers need. */
 type CoordinatorWorld = Pick<World, 'clock' | 'random'>;
 
 class NatsCoordinator extends NatsBlobStore implements Coordinator {
@@ -254,8 +254,8 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
   async removeEntry(key: string, revision: number): Promise<boolean> {
     if ((await this.getEntry(key))?.revision !== revision) return false;
     const { manager, entries } = await this.getHandles();
-    // An invitation is written only once, so it needs no tombstone. Deleting its message also erases the share keys in
-    // it from the server's disk.
+    // An invitation is written only once, so it needs no tombstone. Deleting its message also erases the sync group
+    // keys in it from the server's disk.
     if (key.startsWith(invitationPrefix))
       return manager.streams.deleteMessage(`KV_${this.stream}`, revision).catch(ignoreMissing);
     // Other entries need a tombstone. If only their latest message were deleted, an older value could reappear after a
@@ -268,7 +268,7 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
 
   async close(): Promise<void> {
     this.#lanPeers.close();
-    // Wait for a pending attempt, so that its connection is closed too. Its caller receives any error.
+    // Wait for a pending connection attempt, so that it can be closed too. Errors go to the caller that started it.
     await this.#handlesPromise?.catch(() => undefined);
     if (this.#connection?.isClosed() === false) await this.#connection.close();
   }
@@ -458,7 +458,7 @@ const watchMessagesAndStatus = (
 };
 
 /**
- * Creates the coordinator for a share. `access.open` is called on first use, and again after a failure.
+ * Creates the coordinator for a sync group. `access.open` is called on first use, and again after a failure.
  * @param isHosted whether `isochron replicate serve` runs the server
  */
 export const natsCoordinator = (

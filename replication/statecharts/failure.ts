@@ -1,4 +1,4 @@
-/** The action with which both statecharts of this folder report the error of a failed task. */
+/** The error-reporting action that the `folder` and `replication` statecharts run when an invoked task fails. */
 
 export type Failure = { readonly error: unknown };
 

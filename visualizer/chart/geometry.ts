@@ -112,7 +112,7 @@ export const textPosition = ({ children, header, width }: Box, bounds: Rect, rou
 /** The space available for a statechart in a typical browser window, in pixels. */
 const windowSize = { width: 1_400, height: 950 };
 
-/** Returns the scale at which a diagram fits that window. */
+/** Returns the scale at which a diagram fits a typical browser window. */
 export const scaleToFitWindow = ({ width, height }: Pick<Rect, 'width' | 'height'>): number =>
   Math.min(windowSize.width / width, windowSize.height / height);
 

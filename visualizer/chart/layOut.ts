@@ -58,16 +58,17 @@ interface LayoutOptions {
   readonly onFirstLayout?: (layout: Layout) => void;
 }
 
-/** The number of seeds tried for the first layout, and for each layout after edges were turned into text. */
+/** The number of random seeds tried for the initial layout. Repeated layouts use `retrySeedsMax`. */
 const seedsMax = 8;
 const retrySeedsMax = 3;
 /**
- * Limits on the states and edges that ELK processes, across all attempts and in a single attempt. Limiting size instead
- * of time makes the result independent of machine load. One attempt takes at most about five seconds.
+ * The budget of states and edges for all layout attempts together, so larger charts get fewer attempts. Unlike a
+ * timeout, this budget makes the result independent of machine load.
  */
 const elementsTotalMax = 400;
+/** Charts with more states and edges use the fallback layout. At this size, ELK takes about five seconds. */
 const elementsMax = 500;
-/** The maximum number of rounds in which edges that cross text are turned into text themselves. */
+/** Maximum number of times that the layout is repeated after replacing overlapping edges with text rows. */
 const correctionRoundsMax = 4;
 
 /** Lays out a statechart. If ELK fails or the statechart is too large, transitions are listed inside their states. */

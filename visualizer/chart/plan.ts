@@ -42,7 +42,7 @@ interface Label {
   readonly height: number;
 }
 
-/** A state, or an `any state` marker for transitions that a parent takes in all of its children. */
+/** A box in the diagram: a state, or an `any state` pseudostate from which a parent's transitions are drawn. */
 export interface Box {
   readonly id: string;
   readonly state: State | undefined;
@@ -98,7 +98,7 @@ export interface TransitionTarget {
   readonly displayMode: 'line' | 'inner' | 'text';
 }
 
-/** A transition back to an earlier state is listed as text instead of being drawn if this many states have it. */
+/** If this many states have the same transition to an earlier state, it is listed as text to reduce clutter. */
 const sharingStatesMin = 3;
 
 /** Decides how each transition is shown. The result is keyed by the path of the source state. */
@@ -129,15 +129,15 @@ const classifyTransitions = (
 };
 
 /**
- * Returns a predicate that detects jumps. A jump is a transition back to an earlier state that several states have in
- * common. Its target must also be reachable by a drawn edge, or it would look unreachable.
+ * Returns a predicate for back edges that are listed as text because several states have the same transition. An edge
+ * is still drawn if its target would otherwise look unreachable.
  */
 const createJumpDetector = (tree: StateTree): ((transition: Transition) => boolean) => {
   const transitions = tree.states.flatMap((state) => state.transitions);
   const isShared = createSharedTransitionDetector(
     transitions.filter((transition) => isSingleTargetBackEdge(transition, tree)),
   );
-  // If one guarded branch of an event is a jump, so are the other branches that have the same target.
+  // Guarded branches with the same event and target are treated alike: if one is a shared back edge, all are.
   const isPartOfJump = (transition: Transition): boolean =>
     transition.to.length === 1 &&
     tree

@@ -26,7 +26,7 @@ const layoutInputs = ({ id, state, rows, children }: Box): unknown => [
   children.map(layoutInputs),
 ];
 
-/** The digest omits the title, which is the actor's id if the statechart belongs to a running actor. */
+/** Hashes a statechart. The title is excluded, because it holds the actor's id and so differs between instances. */
 const digestOf = (chart: Statechart): string => {
   const { root, links } = buildChartPlan(chart);
   return toHex(sha256(utf8(JSON.stringify([layoutInputs(root), links.map(({ id, label }) => [id, label])]))));

@@ -146,7 +146,9 @@ export const widthOf = (line: Line): number => drawnWidth(line) * widthSafetyFac
 export const isMeasured = (line: Line): boolean =>
   line.every(({ text }) => [...text].every((letter) => widthTables[400].has(letter)));
 
-/** Wraps words at `widthMax` pixels, then balances the lines by narrowing them without adding another. */
+/**
+ * Wraps words at `widthMax` pixels, then balances the lines by reducing the width while the line count is unchanged.
+ */
 export const wrapWords = (words: readonly Word[], widthMax: number, indent = 0): readonly Line[] => {
   const step = 8;
   let lines = wrapAt(words, widthMax, indent);

@@ -56,7 +56,7 @@ export class BrowserBus {
     const { role, seed } = login;
     const connection = await wsconnect({
       servers: `${location.origin.replace(/^http/, 'ws')}/nats`,
-      // Without a cluster there is no key, and the web UI server adds the credentials.
+      // For a standalone NATS server, the browser has no NKey seed, and the web UI server adds the credentials.
       ...(seed !== '' && { authenticator: nkeyAuthenticator(new TextEncoder().encode(seed)) }),
       inboxPrefix: inboxPrefix === undefined ? `${inboxRoot}${role}` : `${inboxPrefix}.${role}`,
       // Browsers cannot reach the advertised servers. The web UI server handles failover instead.
@@ -106,7 +106,7 @@ export class BrowserBus {
     ]).catch(() => false);
   }
 
-  /** Lists the applications connected to a NATS server that has no cluster. */
+  /** Lists the standalone Isochron applications that are connected to the NATS server. */
   async programs(): Promise<readonly { readonly name: string; readonly role: 'validator' }[]> {
     return (await findProcesses(this.#connection)).map((name) => ({ name, role: 'validator' }));
   }

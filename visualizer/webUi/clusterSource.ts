@@ -29,8 +29,8 @@ const parseActorId = (id: string) => {
 };
 
 /**
- * Appends the current state to a keyed actor's stored steps if it is newer. Step numbers are removed, because live
- * steps have none.
+ * Appends a keyed actor's current state to its stored history, if the state is newer than the last step. Sequence
+ * numbers are removed to match the live updates, which are unnumbered.
  */
 const withCurrentState = (
   steps: HistoryReply['steps'],
@@ -56,6 +56,7 @@ const stepsToEnvelopes = (steps: HistoryReply['steps']): readonly InspectionEnve
   }));
 
 interface HistoryReply {
+  /** Whether history is recorded for this actor. */
   readonly isKept: boolean;
   readonly steps: readonly (InspectionEnvelope & { readonly number: number })[];
 }

@@ -14,7 +14,7 @@ interface ServerInfo {
   readonly systemKey: string | null;
   /** The address of a plain NATS server, if the UI was started without a cluster. */
   readonly server?: string;
-  /** The prefix of the reply subjects that the user of that server may subscribe to. */
+  /** The inbox prefix to use on a plain NATS server, whose permissions may restrict reply subjects. */
   readonly inboxPrefix?: string;
   /** Whether the UI shows synced folders. */
   readonly hasFolders: boolean;
@@ -52,7 +52,7 @@ export class Session {
     const onChange = (connectionState: ConnectionState): void => {
       if (attempt !== this.#attempt) return;
       if (connectionState !== 'up') this.connected?.watch.connection.markLost();
-      // Logging in again either reconnects or reports that the cluster was replaced by one that rejects this key.
+      // Log in again after the connection closes. If a new cluster now rejects the key, this shows the login error.
       if (connectionState === 'ended') void this.logIn(login);
     };
     try {

@@ -60,7 +60,7 @@ export interface Usage {
 export const measureUsage = (system: ActorSystem): Usage => {
   globalThis.gc?.();
   const { heapUsed, external, rss } = process.memoryUsage();
-  // The state of a keyed child begins with its number of active actors.
+  // For keyed actors, the `state` text in the supervision tree starts with the number of active instances.
   const activeActors = system.tree().children.reduce((sum, { state }) => sum + Number.parseInt(String(state), 10), 0);
   return { heapMb: (heapUsed + external) / 1e6, rssMb: rss / 1e6, activeActors };
 };

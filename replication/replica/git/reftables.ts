@@ -1,8 +1,8 @@
 /**
- * Conflicts in git repositories that use the reftable format. All refs are stored in immutable tables, and
- * `tables.list` names the current ones, so any two concurrent commits conflict in that file. The losing list is kept as
- * a conflict copy. It is usable only with all its tables, which git deletes during compaction, so they are restored for
- * as long as the conflict is open.
+ * Handles conflicts in git repositories that use the reftable format. Refs are stored in immutable table files, and
+ * `tables.list` names the current tables, so any two concurrent commits conflict in that file. The losing `tables.list`
+ * is kept as a conflict copy. Git may delete the tables in that list during compaction, so this module restores them
+ * until the conflict is resolved.
  */
 import type { FileMetadata } from '../../messages/change.ts';
 import { hashOf, inlineBytesMax } from '../../messages/content.ts';

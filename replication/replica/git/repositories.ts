@@ -69,8 +69,8 @@ const wasPackedLocally = (record: FileRecord | undefined, packedRefs: Uint8Array
 };
 
 /**
- * Whether the local git pruned this loose ref after packing it. Pruning can happen after the scan that saw the new
- * `packed-refs`. Git prunes only refs that match `packed-refs`, so if any other ref disappears, the repository is being
+ * Whether a loose ref is missing because the local git pruned it after packing, possibly after the last scan. Git
+ * prunes only refs whose value is in `packed-refs`. A missing ref with another value means that the repository is being
  * deleted.
  */
 const wasPrunedLocally = (branch: FileRecord | undefined, refContent: Uint8Array): boolean =>

@@ -16,7 +16,7 @@ export interface OldVersion {
   readonly file: FileMetadata;
   /** When the version was replaced, in Unix ms. */
   readonly untilMs: number;
-  /** The replica that replaced it and the type of that change. Both are empty if unknown. */
+  /** The replica whose change replaced this version, or an empty string if unknown. */
   readonly region: string;
   readonly type: ChangeType | '';
   /** The file name in `.isochron/versions/`, or undefined if the content is not archived. */
@@ -51,7 +51,7 @@ const toOldVersion = ([path, until, region, type, file, name, stamp]: Row): OldV
   stamp: (stamp ?? undefined) as string | undefined,
 });
 
-/** How often the retention period of a version is restarted, at most, while a conflict still needs that version. */
+/** Minimum interval between retention extensions for a version that is part of an open conflict. */
 const retentionRefreshIntervalMs = 3_600_000;
 /** Only the first version within this interval is kept, because some applications save every second. */
 const coalesceWindowMs = 10_000;
@@ -170,8 +170,8 @@ export class VersionHistory {
   }
 
   /**
-   * Writes immediately instead of waiting for a transaction, so that a kill cannot separate a file from its row. Rows
-   * lost to a power cut or a full disk are rebuilt by the next scan of `.isochron/versions/`.
+   * Writes to the database immediately, without batching, so that a crash cannot leave an archived file without its
+   * history row. Rows lost to a power cut or a full disk are rebuilt by the next scan of `.isochron/versions/`.
    */
   #writeNow(change: () => void): void {
     try {
@@ -248,8 +248,8 @@ export class VersionHistory {
   }
 
   /**
-   * Returns the archived files that have not been needed since this time, and deletes the expired rows that have no
-   * file.
+   * Expires the versions whose retention period began before `timeMs`. Rows without an archived file are deleted, and
+   * the remaining versions are returned so that the caller can delete their files.
    */
   expireBefore(timeMs: number): readonly { readonly name: string; readonly hash: string }[] {
     this.#writeNow(() => this.#tables.change('DELETE FROM version WHERE needed < ? AND name IS NULL', timeMs));

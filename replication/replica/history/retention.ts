@@ -56,7 +56,7 @@ export const maintainArchive = async (
   await expireVersions(context, yielder);
 };
 
-/** Recovers the recently archived files that an application has written to since. It is cheap enough for every scan. */
+/** Moves recently archived files back to the folder if an application has written to them since they were archived. */
 export const recoverRecentLateWrites = async (
   world: ActorWorld,
   context: FolderContext,

@@ -23,7 +23,7 @@ export interface RestoreRequest {
   readonly only?: readonly string[] | undefined;
   /** The destination. Default: the original path. */
   readonly to?: string | undefined;
-  /** Whether to move files that were created later to the archive. */
+  /** Whether to archive the files that were created after `atMs`. */
   readonly removeLater?: boolean | undefined;
 }
 
@@ -47,8 +47,9 @@ export interface RestorePreview {
   readonly missing: readonly string[];
   /** Files that currently have different content. */
   readonly changed: readonly string[];
+  /** Number of files that are already in the requested state. */
   readonly same: number;
-  /** Files that were created later. They are kept unless `removeLater` is set. */
+  /** Files created after the restore point. They are kept unless `removeLater` is set. */
   readonly later: readonly string[];
   /** Number of files whose content must come from another machine. */
   readonly elsewhere: number;
@@ -58,7 +59,7 @@ export interface RestorePreview {
 
 export interface PointInTimeView {
   readonly files: readonly FileMetadata[];
-  /** Files and directories created later, with children before their parent. */
+  /** Files and directories created after the restore point, with children before their parent. */
   readonly later: readonly FileMetadata[];
   readonly repositories: readonly string[];
 }
@@ -127,13 +128,13 @@ const findFilesWithoutHistory = async (
   return matches;
 };
 
-/** Returns when a file was added to the share, or 0 if that is unknown because it has changed since. */
+/** Returns when a file was added to the sync group, or 0 if a later change has overwritten that information. */
 const addedAtMs = ({ versions: [winner] }: FileRecord): number =>
   winner.type === 'CREATE' ? Math.max(detectedAtMs(winner), winner.updatedAt.ms) : 0;
 
 /**
- * Returns when the sync group was created. The files of its first scan existed before then, so a restore to an earlier
- * time must not treat them as new.
+ * Returns when the sync group was created. Files found by the initial scan predate the group, so a restore to an
+ * earlier time must not treat them as newly added.
  */
 const findShareCreationTime = async ({ records }: Replica, yielder: Yielder): Promise<number> => {
   let earliestMs = Number.POSITIVE_INFINITY;
@@ -173,7 +174,7 @@ export const previewRestore = async (
   };
 };
 
-/** Moves files that were created later to the archive, and returns their paths. */
+/** Archives the files that were created after the restore point, and returns their paths. */
 export const archiveNewerFiles = async (
   context: RestoreContext,
   newerFiles: readonly FileMetadata[],

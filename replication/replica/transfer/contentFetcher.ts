@@ -10,7 +10,7 @@ import { Yielder } from '../yielder.ts';
 import { streamingStageName } from './streamingUpload.ts';
 
 const concurrencyMax = 6;
-/** If a piece takes longer than this, concurrency drops to one, so that a slow link still responds in time. */
+/** If a chunk transfer takes longer than this, concurrency drops to one to avoid timeouts on a slow link. */
 const slowTransferMs = 2_000;
 
 /**

@@ -34,7 +34,7 @@ export const inactiveAfterMsDefault = 30 * 86_400_000;
 const collectorTakeoverMs = 300_000;
 const messagesPerRead = 32;
 
-/** Whether another replica has a pending plan that may delete blobs. */
+/** Whether another replica has announced a garbage collection that may still delete blobs. */
 export const isGarbageCollectionPending = ({ peers }: ReplicaContext): boolean =>
   [...peers.values()].some((peer) => peer.mark !== undefined && peer.keepsShared === true);
 
@@ -126,7 +126,8 @@ const executePlan = async (
         });
   const neededHashes = await collectBlobHashes(context, recentlyReferenced);
   for (const [hash, revision] of blobs) if (!neededHashes.has(hash)) await coordinator.removeBlob(hash, revision);
-  // Every replica has been idle since the plan was made, so an upload that is still incomplete was abandoned.
+  // Every replica has been idle at least once since this collection was planned, so any of these uploads that is still
+  // incomplete was abandoned.
   await coordinator.removeOrphanedUploads(orphanedUploads);
   await coordinator.deleteMessages(messages);
   world.log.info('server_cleared', { changes: messages.length, contents: blobs.size });

@@ -25,7 +25,8 @@ export const peerTransferBytesMin = 8 * pieceBytes;
 const idleTimeoutMs = 5_000;
 const pollMs = 20;
 /**
- * If a piece takes longer than this with several peers, the link is slow, and uploading once to the server is cheaper.
+ * Maximum average time per chunk when sending to several peers. On a slower link, the file is uploaded once to the
+ * server instead.
  */
 const slowPieceMs = 2_000;
 

@@ -16,7 +16,7 @@ const pendingUploadsKey = 'unstored';
 export const listPendingUploads = ({ records }: Replica): readonly PendingUpload[] =>
   (records.metadata(pendingUploadsKey) ?? []) as readonly PendingUpload[];
 
-/** Returns the listed files that are still in the folder, with their current paths. */
+/** Returns the pending uploads whose files are still in the folder, with their current paths. */
 export const listLocalPendingUploads = (replica: Replica): readonly PendingUpload[] =>
   listPendingUploads(replica).flatMap((upload) => {
     const path = findLocalCopy(replica, upload)?.path;
@@ -27,7 +27,7 @@ export const listLocalPendingUploads = (replica: Replica): readonly PendingUploa
 export const findLocalCopy = ({ records }: Replica, { hash, size }: PendingUpload): FileRecord | undefined =>
   records.findByContent(hash, size);
 
-/** Adds files to the list without changing existing entries. */
+/** Adds files to the list of pending uploads, without changing existing entries. */
 export const addPendingUploads = (replica: Replica, files: readonly PendingUpload[]): Promise<void> =>
   replica.tables.write(() => {
     const uploadsByHash = new Map(listPendingUploads(replica).map((upload) => [upload.hash, upload]));

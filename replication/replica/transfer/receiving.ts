@@ -27,13 +27,13 @@ export const regionEntryKey = (region: string): string => `region.${region}`;
 const strategyEntryKey = 'strategy';
 
 /**
- * Creates the share on the server if necessary, and registers this replica under its region name.
+ * Creates the sync group on the server if necessary, and registers this replica under its name.
  * @throws ReplicationError `REGION_TAKEN`, `KEY_DIFFERS`, `STRATEGY_DIFFERS`, `CLOCK_AHEAD`
  */
 export const joinShare = async (world: ActorWorld, context: ReplicaContext): Promise<void> => {
   const { coordinator, replica, strategy } = context;
   const { hasLostBlobs = false } = await coordinator.open();
-  // An empty stream ID matches no stream, so the next fetch reports the loss and resends everything.
+  // Clear the stored stream ID, so that the next fetch detects the server's data loss and resends all local changes.
   if (hasLostBlobs && replica.position !== undefined)
     await replica.tables.write(() => replica.records.setMetadata('position', { stream: '', sequence: 0 }));
   await refreshHostState(context);
@@ -56,7 +56,7 @@ export const joinShare = async (world: ActorWorld, context: ReplicaContext): Pro
   const publishInitialState = async (): Promise<void> => {
     checkHostDisk(context);
     await checkClock(world, context);
-    // Other replicas must know about this one before it uses data that they might garbage-collect.
+    // Publish this replica's state first, so that other replicas do not garbage-collect data that it is about to use.
     await exchangeState(world, context, { isJoining: true });
   };
   await publishInitialState().catch((error: unknown) => {
@@ -68,7 +68,7 @@ export const joinShare = async (world: ActorWorld, context: ReplicaContext): Pro
 type JoinContext = Pick<ReplicaContext, 'coordinator' | 'share' | 'strategy'>;
 
 /**
- * Checks that this replica's key and strategy match the share's.
+ * Checks that this replica's key and strategy match the sync group's.
  * @throws ReplicationError `KEY_DIFFERS`, `STRATEGY_DIFFERS`
  */
 export const checkJoinable = async (context: JoinContext): Promise<void> => {
@@ -177,7 +177,7 @@ const resolveStartPosition = async (
   const { position } = replica;
   if (position !== undefined && position.stream === state.id && position.sequence <= state.last) return position;
   if (position !== undefined) await replica.requeueOwnVersions();
-  // An empty ID means that the stream is still missing. The loss is reported only after the stream has been recreated.
+  // An empty ID means that the stream does not exist. Report the server's data loss only once the stream is recreated.
   if (position !== undefined && state.id !== '') {
     log.warn('share_data_lost', { share });
     onDataLost?.();

@@ -12,8 +12,8 @@ import { serverDataLostAtKey } from '../replica.ts';
 import { fetchLiveVersions } from './garbageCollection.ts';
 
 /**
- * Delays that let the active replicas resend their own changes first. One replica has a shorter delay than the rest, so
- * that they do not all republish at once.
+ * Delay before republishing other replicas' changes, which lets their authors resend them first. The active replica
+ * whose name sorts first uses this shorter delay, so that the replicas do not all republish at once.
  */
 const firstReplicaDelayMs = 10_000;
 const republishDelayMs = 60_000;

@@ -93,7 +93,7 @@ export const pushQueued = async (
   return { hasMoreWork: true };
 };
 
-/** Withdraws new files that became ignored before they were sent. Returns whether there were any. */
+/** Dequeues new files that an ignore rule has excluded since they were queued. Returns whether there were any. */
 const withdrawIgnored = async (
   { disk, replica }: ReplicaContext,
   queuedChanges: readonly QueuedChange[],
@@ -143,12 +143,12 @@ export const blobsMissingOnPeers = ({ peers }: ReplicaContext): ReadonlyMap<stri
 export const isServerFull = (error: unknown): boolean =>
   error instanceof ReplicationError && error.code === 'STORE_FULL';
 
-/** Rolls back incomplete uploads by deleting their pieces, unless they have been used since. */
+/** Rolls back incomplete uploads by deleting their chunks from the server, except chunks that have been reused. */
 export const rollBackUploads = async (context: ReplicaContext): Promise<void> => {
   const { coordinator, sending } = context;
   const { unfinishedPieces, uploads } = sending;
   const pieces = [...unfinishedPieces];
-  // Peers may be online by the next attempt, so allow a new offer.
+  // Reset the peer-to-peer transfer, so that the next attempt can offer the file to peers that have come online.
   context.sending.peerTransfer = undefined;
   unfinishedPieces.clear();
   uploads.clear();

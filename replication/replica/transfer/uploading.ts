@@ -33,8 +33,8 @@ import { fetchPieceList, isServerFull, rollBackUploads, storePiece } from './sen
 /** Delay after a peer-to-peer transfer, so that the recipients can finish writing the file, in ms. */
 const uploadDelayMs = 3_000;
 /**
- * Additional delay for a recipient, in ms. It gives the recipient time to learn whether the author is uploading the
- * file.
+ * Extra delay before a replica uploads a file that it received from a peer, in ms. This gives it time to learn whether
+ * the file's author is already uploading the file.
  */
 const recipientExtraDelayMs = 5_000;
 /** Initial backoff after a failed upload, in ms. A read-only replica uses the same backoff between checks. */
@@ -101,7 +101,7 @@ const backfillPendingUploads = async ({ replica }: FolderContext, yielder: Yield
   const largeFiles: PendingUpload[] = [];
   for (const page of paginate((after, limit) => records.diskRecordsBelow('', after, limit))) {
     await yielder.yieldIfDue();
-    // Skip queued changes. They are sent with their content, or not at all if the replica is read-only.
+    // Skip files with queued changes, because sending a change uploads its content anyway.
     largeFiles.push(
       ...page.filter(({ path, size }) => size >= peerTransferBytesMin && records.queue.listForPath(path).length === 0),
     );
@@ -154,7 +154,7 @@ const processUpload = async (timeSlice: TimeSlice, file: PendingUpload): Promise
   return outcome === 'inProgress' ? 0 : postpone(timeSlice, upload);
 };
 
-/** Whether the file is about to be written. It is added to the upload list just before it is moved into the folder. */
+/** Whether the file's write to disk is still pending. Downloaded files join the upload list just before that write. */
 const isAboutToBeWritten = ({ replica }: FolderContext, { hash, path }: PendingUpload): boolean => {
   const record = replica.records.file(path);
   return record?.writeState === 'due' && record.versions[0].file.hash === hash;

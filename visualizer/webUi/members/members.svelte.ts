@@ -169,7 +169,10 @@ export const applyEdits = (fields: SnapshotFields, edits: readonly Edit[]): Snap
   return editedFields;
 };
 
-/** Returns the validators that these edits remove. They retain their token key shares, so the key must be replaced. */
+/**
+ * Returns the validators that are missing from `next`. They still hold shares of the token signing key, so that key
+ * must be rotated.
+ */
 export const removedValidators = ({ members }: SnapshotFields, next: SnapshotFields): readonly Member[] =>
   members.filter(({ name, role }) => role === 'validator' && next.members.every((member) => member.name !== name));
 

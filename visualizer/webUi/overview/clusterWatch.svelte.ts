@@ -27,15 +27,12 @@ export class ClusterWatch {
   #timer: ReturnType<typeof setTimeout> | undefined;
   #closed = false;
 
-  /**
-   * `hasMembers` is false for applications that run without a cluster, which are discovered on the server instead.
-   * @param hasMembers false for applications that run without a cluster
-   */
+  /** `hasMembers` is false for standalone applications, which have no member list and are discovered through NATS. */
   constructor(bus: BrowserBus, { hasMembers }: { readonly hasMembers: boolean }) {
     this.#bus = bus;
     const find = hasMembers ? undefined : () => bus.programs();
     this.#gatherer = new Gatherer({ bus, clock: Date, find });
-    // If `isochron up` serves the UI, it also provides the earlier timeline.
+    // Load the timeline from before this page was opened. It is available only if `isochron up` serves the UI.
     void bus.fetchHistory('timeline').then((history) => {
       if (history !== undefined) this.timeline.prependHistory(history as TimelineHistory);
       return this.#poll();

@@ -1,4 +1,4 @@
-/** Token and delivery counts for the cluster view. The health report already has the ledger height and the routes. */
+/** Fetches the numbers of admission tokens and secret-share deliveries for the cluster overview. */
 import { type Asker, askVerb } from '../../../bus/requester.ts';
 import type { ClusterView } from '../../../cluster/status/view.ts';
 import { IsochronError, ignoreIsochronError } from '../../../protocol/errors.ts';

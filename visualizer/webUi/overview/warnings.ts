@@ -20,7 +20,7 @@ export interface Warning {
 
 /** Returns warnings for actors that have failed, are blocked, have a backlog or were restarted. */
 export const actorWarnings = (rows: readonly ActorRow[]): readonly Warning[] => {
-  // A program's exit warning already covers the actor that caused it.
+  // Skip an actor that caused its application to exit, because the application's own warning already reports it.
   const coveredIds = new Set(rows.map(({ lastActor }) => lastActor));
   return rows
     .filter((row) => severityOf(row) > 0 && !coveredIds.has(row.id))

@@ -63,13 +63,16 @@ export class Programs implements ActorDataSource {
   /** The current state of each actor, as an `@xstate.actor` envelope. */
   readonly #actors = new Map<string, ProgramEnvelope>();
   readonly #listeners = new Map<string, Set<Listener>>();
-  /** The position of each actor that was opened while running, used to find it in the next run. */
+  /**
+   * The path of each running actor that the user has viewed, used to find that actor after its application restarts.
+   */
   readonly #openedActorPaths = new Map<string, string>();
-  /** For each run, the numbers of the messages that announced its start and its end. */
+  /** The sequence number of the server message that announced each run's start, by run id. */
   readonly #startMessageNumbers = new Map<string, number>();
+  /** The sequence number of the server message that announced each run's end, by run id. */
   readonly #endMessageNumbers = new Map<string, number>();
   #messageCount = 0;
-  /** The promise below resolves when the first message arrives. */
+  /** Resolves `#firstMessage` when the first server message arrives. */
   #resolveFirstMessage: () => void = () => {};
   readonly #firstMessage = new Promise<void>((resolve) => {
     this.#resolveFirstMessage = resolve;
@@ -199,7 +202,7 @@ export class Programs implements ActorDataSource {
     };
   }
 
-  /** Finds the counterpart of an opened actor in a later run, which started after the actor's own run ended. */
+  /** Returns the id of the actor at the same path after its application has restarted, if there is one. */
   nextRunOf(id: string): string | undefined {
     void this.#structureChangeCount;
     if (!this.#openedActorPaths.has(id) || this.#runs.get(runIdOf(id))?.isConnected === true) return undefined;

@@ -21,7 +21,7 @@ export const describeRunEnd = ({
   return runtime === 'browser' ? 'ended because its browser tab was closed or reloaded' : 'ended';
 };
 
-/** Whether the run exited with an error code, or disappeared although it normally reports its exit. */
+/** Whether the process exited with a non-zero code, or disconnected without sending its expected exit report. */
 export const endedAbnormally = ({ end, isCutOff: outlivedServer, tellsEnd: reportsExit }: ProgramView): boolean =>
   outlivedServer !== true && (end === undefined ? reportsExit === true : end.code !== 0);
 
@@ -29,7 +29,7 @@ export const endedAbnormally = ({ end, isCutOff: outlivedServer, tellsEnd: repor
 
 export const isSameProgram = (a: ProgramView, b: ProgramView): boolean => a.name === b.name && a.runtime === b.runtime;
 
-/** Selects all active runs, plus the latest run of each stopped program unless it was restored from disk. */
+/** Selects all active runs and the latest run of each stopped application. Runs loaded from disk are excluded. */
 export const selectLatestRuns = (runs: readonly ProgramView[]): readonly ProgramView[] =>
   runs.filter(
     (run) =>

@@ -135,7 +135,7 @@ const buildRow = (
     name: id.slice(id.lastIndexOf('/') + 1),
     lastExit: lastExit?.detail ?? lastExit?.type,
     problem,
-    // The process id distinguishes this restart from one with the same number in a later process.
+    // Include the process id, because incarnation numbers start again when the node's process restarts.
     noticeKey: problem?.rank === 1 ? `${id} ${child.incarnation} ${pid}` : undefined,
     hasChart: id.includes('/'),
   };

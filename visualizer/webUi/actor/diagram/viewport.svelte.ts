@@ -117,7 +117,7 @@ const scaleMin = 0.05;
 const scaleMax = 4;
 /** The margin around a fitted diagram, in pixels. */
 const margin = 12;
-/** Fitting never enlarges a small diagram. */
+/** Maximum zoom for fit-to-window, so that a small diagram is never enlarged. */
 const fitScaleMax = 1;
 
 export const fitCamera = (chart: Size, viewportSize: Size): Camera => {

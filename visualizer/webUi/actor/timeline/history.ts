@@ -50,7 +50,7 @@ export class StepHistory {
 
   add(envelope: InspectionEnvelope): void {
     const { type, atMs, event, snapshot, refusal, dropped = 0, isRecorded = false } = envelope;
-    // The flight recorder stores no transitions. Its empty list is discarded, or the event would appear unhandled.
+    // Recorded history always has an empty transition list. Discard that list, or the event would appear unhandled.
     const taken = isRecorded ? undefined : envelope.taken;
     // Only `@xstate.event` names the sender, which is saved for the `@xstate.snapshot` that completes the step.
     if (type === '@xstate.event') this.#pendingSender = envelope.sender ?? envelope.source;
@@ -60,7 +60,7 @@ export class StepHistory {
     // `xstate.init` is not listed as an event, because it adds nothing to the initial snapshot.
     const handledEvent = type === '@xstate.snapshot' && event?.type !== 'xstate.init' ? event : undefined;
     const isReread = handledEvent === undefined && next.snapshot.status === lastStep?.snapshot.status;
-    // A re-read snapshot with a different context means that events were missed, so it becomes a step of its own.
+    // If a refreshed snapshot has a different context, events were missed, and it is added as a separate step.
     const hasNoMissedEvents =
       type === '@xstate.snapshot' || lastStep?.isContextStale || next.snapshot.context === lastStep?.snapshot.context;
     if (lastStep !== undefined && isReread && hasNoMissedEvents && next.snapshot.value === lastStep.snapshot.value) {
@@ -77,7 +77,7 @@ export class StepHistory {
     this.#evict();
   }
 
-  /** Merges a re-read snapshot into the last step, which fills in a context that was omitted. */
+  /** Merges a refreshed snapshot into the last step, supplying the context if throttling had omitted it. */
   #mergeIntoLast(lastStep: Step, next: Pick<Step, 'snapshot' | 'isContextStale' | 'bytes'>): void {
     this.#steps.pop();
     this.#bytes -= lastStep.bytes;
@@ -122,8 +122,8 @@ interface SharedValue {
 }
 
 /**
- * Returns a value equal to `current` that reuses every unchanged part of `previous`. This saves memory, and makes
- * reference equality a deep comparison. Both arguments must be plain data without cycles.
+ * Structural sharing: returns a value equal to `current` that reuses every unchanged part of `previous`. This saves
+ * memory and lets callers detect changes with `===`. Both arguments must be plain data without cycles.
  */
 const shareUnchanged = (previous: unknown, current: unknown): SharedValue => {
   if (typeof current === 'string')

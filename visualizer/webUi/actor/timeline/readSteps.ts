@@ -126,7 +126,10 @@ export const fieldAt = (value: unknown, path: string): unknown =>
 
 // ── Filtering ───────────────────────────────────────────────────────────────
 
-/** Builds a filter that requires every word in the event, payload or state. A word such as `-tick` excludes events. */
+/**
+ * Builds a search filter for steps. Every word must occur in the event, payload or state. A `-` prefix, as in `-tick`,
+ * excludes matching events.
+ */
 export const createStepFilter = (words: string): ((step: Step) => boolean) => {
   const allWords = words.toLowerCase().split(/\s+/);
   const excludedWords = allWords.filter((word) => /^-./.test(word)).map((word) => word.slice(1));

@@ -99,7 +99,7 @@ const measureLastDelay = (
   event: string,
 ): number | undefined => {
   const expiryIndex = steps.findLastIndex((step, i) => i <= untilIndex && i > 0 && step.event?.type === event);
-  // The flight recorder omits self-transitions, which restart a delay, so its steps cannot be used to measure one.
+  // A delay cannot be measured from recorded history, which omits the self-transitions that restart timers.
   if (expiryIndex < 1 || steps[expiryIndex]?.isRecorded) return undefined;
   const entryIndex = lastEntryIndex(chart, steps, expiryIndex - 1, path);
   return entersState(chart, steps, entryIndex, path)
