@@ -16,7 +16,7 @@ import {
 import type { SubjectKind, PerActorCost } from './participant.ts';
 import { measureInterleaved, pairedRatio } from './rounds.ts';
 
-/** The number of measurements. `--quick` takes only enough to show that the benchmark works. */
+/** Options that control how many samples are taken. `--quick` takes just enough for a smoke test. */
 export interface ComparisonOptions {
   readonly comparisonManifest: string;
   readonly generations: number;
@@ -102,7 +102,7 @@ export const measureSpawnCosts = async ({ logProgress, ...scale }: ComparisonOpt
         await participant.runTask('spawn', smallActorCount, largeActorCount / smallActorCount);
         await participant.runTask('spawn', largeActorCount, 1);
       },
-      // The order alternates, so that neither size always pays for the other's garbage collection.
+      // Alternate the order of the small and large runs, because the second run collects the garbage of the first.
       measure: async (participant) => {
         const isLargeCountFirst = measurementIndex++ % 2 === 1;
         const earlyLargeSample = isLargeCountFirst ? await participant.runTask('spawn', largeActorCount, 1) : undefined;

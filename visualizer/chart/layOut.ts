@@ -58,12 +58,12 @@ interface LayoutOptions {
   readonly onFirstLayout?: (layout: Layout) => void;
 }
 
-/** The number of seeds tried for the first layout, and for each layout after edges were turned into text. */
+/** The number of random seeds tried for the initial layout. Repeated layouts use `retrySeedsMax`. */
 const seedsMax = 8;
 const retrySeedsMax = 3;
 /**
- * Limits on the states and edges that ELK processes, across all attempts and in a single attempt. Limiting size instead
- * of time makes the result independent of machine load. One attempt takes at most about five seconds.
+ * The budget of states and edges for all layout attempts together, so larger charts get fewer attempts. Unlike a
+ * timeout, this budget makes the result independent of machine load.
  */
 const totalElementBudget = 400;
 const graphElementsMax = 500;
