@@ -1,6 +1,6 @@
 /**
- * The parsed arguments of a command. Their type is inferred from its declaration in the manifest, so a misspelt name
- * does not compile.
+ * The parsed arguments of a command. The argument types are inferred from the command's declaration in the manifest, so
+ * a misspelt argument name does not compile.
  */
 import { UsageError } from '../cluster/errors.ts';
 import type { Context } from './context.ts';

@@ -25,7 +25,7 @@ export const exitCodeOf = (error: unknown): ExitCode => {
   return exitCodeBySystemCode[systemCodeOf(error)] ?? exitCodes.failure;
 };
 
-/** Error codes whose exit code does not follow from their status. */
+/** Exit codes for specific error codes. They override the default mapping from an error's HTTP status. */
 const exitCodeByErrorCode: Readonly<Record<string, ExitCode>> = {
   // The target actor or node is not running.
   UNIT_STATE: exitCodes.inactive,

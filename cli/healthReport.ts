@@ -13,8 +13,8 @@ import { pollUntil } from '../timing/waiting.ts';
 import type { Context } from './context.ts';
 
 /**
- * How long to wait for pending checks. It exceeds the grace periods after which nodes turn a pending check into a
- * result.
+ * How long to wait for pending health checks. This is longer than the checks' grace periods, so they should all have a
+ * result by then.
  */
 const settleTimeoutMs = 12_000;
 const pollIntervalMs = 500;
@@ -35,7 +35,7 @@ export const pollUntilSettled = async <T extends Pick<HealthReport, 'settling'>>
   return lastReport as T;
 };
 
-/** Timeout for a health request. It allows for the node itself waiting one second for the other nodes. */
+/** Timeout for a health request. It includes the second that the node spends waiting for replies from its peers. */
 const timeoutMs = 8_000;
 
 /**

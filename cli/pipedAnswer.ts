@@ -14,7 +14,7 @@ import { isDedicatedPipe, pushBack, readAvailable } from './pipes.ts';
  * ever writing to it.
  */
 const answerTimeoutMs = 500;
-/** The timeout in `producer | isochron …`, where the pipe most likely exists to carry the answer. */
+/** The longer timeout for `producer | isochron …`, where the producer probably will write an answer. */
 const dedicatedPipeTimeoutMs = 60_000;
 const pollIntervalMs = 10;
 /** The maximum length of a line that can be a yes or no answer. */
@@ -47,8 +47,8 @@ const readFromFile = async (context: Context, fd: number): Promise<boolean | und
   const length = readSync(fd, buffer, 0, buffer.length, position);
   const line = buffer.subarray(0, buffer.indexOf(lineFeed) + 1 || length);
   if (parseAnswer(line.toString()) === undefined) return undefined;
-  // Consume the line and parse it again. Outside Linux it may differ from the peeked line, which an earlier
-  // confirmation may have consumed.
+  // Consume the line and parse it again. On systems other than Linux, the peek read the file's first line, which may
+  // not be the next unread line.
   return parseAnswer((await readLine(context, fd, answerBytesMax, 0)).bytes.toString());
 };
 

@@ -45,7 +45,8 @@ export const pushBack = (fd: number, bytes: Buffer, random: Context['random']): 
   try {
     let unreadBytes = bytes;
     for (;;) {
-      // Padding the write to a whole page makes a full pipe refuse it, before any more input is removed.
+      // The marker pads the write to a whole page. If the pipe is full, the write then fails before this function has
+      // consumed any more input.
       const marker = random.bytes(Math.max(markerBytesMin, atomicWriteBytes - unreadBytes.length));
       const block = Buffer.concat([marker, unreadBytes]);
       const writtenLength = trySystemCall(() => writeSync(writeFd, block));
@@ -56,7 +57,7 @@ export const pushBack = (fd: number, bytes: Buffer, random: Context['random']): 
 
       const content = Buffer.concat([frontBytes, readAvailable(fd, pipeBytesMax) ?? noBytes]);
       const blockStart = content.indexOf(block.subarray(0, writtenLength));
-      // The block is missing only if another process is reading the pipe at the same time.
+      // The bytes just written can be missing only if another process is reading the pipe at the same time.
       if (blockStart < 0) return Buffer.concat([unreadBytes, content]);
       unreadBytes = Buffer.concat([
         unreadBytes,
@@ -84,9 +85,9 @@ const findCallerPid = (): number => {
 };
 
 /**
- * Returns whether a shell created the pipe for this command alone, as in `producer | isochron …`. The shell then has
- * neither end open, whereas a script that passes on its own stdin, or a program that writes to its child, has one.
- * Returns false if this cannot be determined.
+ * Returns whether a shell created the pipe for this command alone, as in `producer | isochron …`. In that case, the
+ * parent process holds neither end of the pipe. A parent that passes on its own stdin, or writes to this process
+ * itself, holds one end. Returns false if this cannot be determined.
  */
 export const isDedicatedPipe = (fd: number): boolean => {
   const pipeName = trySystemCall(() => readlinkSync(`/proc/self/fd/${fd}`));

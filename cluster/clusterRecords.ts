@@ -28,7 +28,7 @@ export interface ClusterRecord {
   readonly health: string | null;
   /** The process ID of the `up` that runs the cluster. */
   readonly pid: number;
-  /** `ProcessIdentity.start` of that process. Versions before 0.5 did not record it. */
+  /** The process's start time (`ProcessIdentity.start`), to detect PID reuse. Releases before 0.5 omit it. */
   readonly processStart?: string | undefined;
   /** Whether the directory was created for this run and is removed afterwards. */
   readonly temporary: boolean;
@@ -184,8 +184,8 @@ export const isRecordedProcessAlive = ({ pid, processStart }: Pick<ClusterRecord
   const identity = readProcessIdentity(pid);
   if (identity === undefined) return false;
   if (processStart !== undefined) return identity.start === processStart;
-  // Releases before 0.5 recorded no start time. Such a record cannot belong to this process, and is considered live if
-  // the process's command line looks like `isochron up`.
+  // Records written before release 0.5 have no start time, so check whether the command line looks like `isochron up`.
+  // This process is excluded, because it would have recorded a start time.
   return pid !== process.pid && identity.args.includes('up') && identity.args.some((arg) => cliScriptPattern.test(arg));
 };
 
@@ -195,8 +195,8 @@ export const temporaryPrefix = 'isochron-up-';
 export const shortTemporaryFolder = '/tmp';
 
 /**
- * Checks whether `up` could have created this directory. A record may have been edited, so no other directory is ever
- * removed.
+ * Checks whether the path looks like a temporary directory created by `up`. Only such directories are deleted, so that
+ * an edited record cannot cause data loss.
  */
 const isTemporaryDir = (dir: string): boolean => {
   try {

@@ -80,7 +80,8 @@ const connectOverNats = async (caller: Caller): Promise<OperatorConnection> => {
 };
 
 /**
- * Finds the cluster. If there is none but a server was named, it returns an error that contains the server's URL.
+ * Finds the cluster. If the user specified a NATS server that belongs to no known cluster, it returns (rather than
+ * throws) a `NoClusterError` with that server's URL.
  * @throws what `findCluster` throws
  */
 export const tryFindCluster = (caller: Caller): FoundCluster | NoClusterError => {
@@ -168,8 +169,8 @@ const authenticate = async (
   const { connectNats } = await import('../bus/nats/transport.ts');
   const { config } = readClusterFiles(dir);
   const { servers = [], tls: tlsFiles } = config.nats;
-  // If the URL belongs to one of the cluster's servers, the others serve as fallbacks. The URL in the record of `up`
-  // counts too, because it is not updated when that server moves.
+  // If the URL is one of the cluster's servers, the other servers are used as fallbacks. The URL that `up` recorded
+  // also counts as a cluster server, because it may be the old address of a server that has moved.
   const isClusterServer = servers.includes(nats) || (servers.length > 0 && nats === record?.nats);
   const { formerOperator, key, sealed: sealedKeysFile } = clusterPaths(dir);
   if (existsSync(sealedKeysFile) && !existsSync(key('operator')))

@@ -11,7 +11,10 @@ const inspectionHint = 'to reach an application without NATS, start it with ISOC
 
 const selectsServer = ({ globals }: Caller): boolean => globals.dir !== undefined || globals.nats !== undefined;
 
-/** Whether a command may use applications after this error, because the user did not mean a particular cluster. */
+/**
+ * Whether a command that found no cluster may fall back to local applications. It may not if the user meant a specific
+ * cluster or server.
+ */
 export const allowsApplications = (caller: Caller, error: ClusterUnavailableError): boolean =>
   !selectsServer(caller) && !caller.env.ISOCHRON_DIR && !(error instanceof ClusterStoppedError);
 
@@ -35,7 +38,7 @@ export const withServerOrApplications = async <T>(
     if (!(error instanceof ClusterUnavailableError) || !allowsApplications(caller, error)) throw error;
     let hint = inspectionHint;
     const applications = await connect().catch((failure: unknown) => {
-      // The user may be looking for a cluster, so an unusable socket directory must not hide the first error.
+      // Report an unusable socket directory only as a hint, so that it does not hide the "no cluster" error.
       if (failure instanceof UsageError) throw failure;
       hint = messageOf(failure);
     });

@@ -116,11 +116,11 @@ export class InMemoryClusterError extends ClusterUnavailableError {
   }
 }
 
-/** No known cluster uses this NATS server, although standalone applications with actors may. */
+/** No known cluster uses this NATS server. Standalone applications may still be running actors on it. */
 export class NoClusterError extends UsageError {
   readonly url: string;
 
-  /** @param reason why no applications were found there either */
+  /** @param reason why no standalone applications were found on that server */
   constructor(url: string, reason?: string) {
     const message = `no running cluster is registered for ${withoutCredentials(url)}: pass the cluster directory with --dir`;
     super(reason === undefined ? message : `${reason}. Also, ${message}`);
@@ -156,7 +156,7 @@ const listClusterDirs = (cwd: string): readonly string[] => {
   try {
     return readdirSync(cwd).filter((name) => isClusterDir(join(cwd, name)));
   } catch {
-    // An unreadable folder only costs the suggestion.
+    // The error is ignored, because the list is only used for a suggestion.
     return [];
   }
 };
@@ -192,7 +192,7 @@ const isFoundWithoutDir = (
     const globals = { dir: undefined, nats: undefined, yes: false };
     return records.live().length <= 1 && findCluster({ cwd, env, globals }, records).dir === dir;
   } catch {
-    // The command would fail in the same way, so it needs `--dir`.
+    // The lookup fails without `--dir`, so the suggested command must include that option.
     return false;
   }
 };

@@ -40,7 +40,7 @@ export const connectLocalApplications = async (
     for (const { socket } of links.values()) socket.destroy();
   });
 
-  /** Links the new applications, and returns those whose name is already taken. */
+  /** Connects newly started applications to the hub, and returns those whose name is already taken. */
   const scan = async (): Promise<readonly ApplicationSocket[]> => {
     const duplicates: ApplicationSocket[] = [];
     for (const application of listSockets(socketDirectory(env))) {

@@ -68,8 +68,8 @@ const probeRetryMs = 2_000;
 /** Number of consecutive failures after which the node reconnects. */
 const failuresMax = 3;
 /**
- * A peer's report that it cannot reach this node is trusted only if it arrives within this time, which includes the 2 s
- * that the peer waits for its ping. A later report may just mean that the peer is overloaded.
+ * A peer's report that it cannot reach this node is trusted only if it arrives within this time. This includes the
+ * peer's 2 s ping timeout. A later report may just mean that the peer is overloaded.
  */
 const negativeReplyWithinMs = 3_000;
 const probeTimeoutMs = 5_000;

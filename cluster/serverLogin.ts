@@ -79,7 +79,7 @@ export const resolveServerLogin = (settings: Settings, servers: string): Command
   };
 };
 
-/** Returns the message of a connection failure, followed by the options that help. */
+/** Returns the message of a connection failure, followed by the command-line options that could fix it. */
 export const loginFailureText = (error: unknown): string => {
   const text = errorText(error);
   if (error instanceof BusDeniedError) return `${text}; pass --creds FILE, or set NATS_USER and NATS_PASSWORD`;

@@ -44,7 +44,7 @@ import { readBytes } from './files/read.ts';
 import { jetStreamServers, readServerFile } from './files/servers/serverFile.ts';
 import { readLogLevel } from './logs/logLevel.ts';
 
-/** Rejections for the same reason within this window count as one burst, which produces two log lines. */
+/** Messages rejected for the same reason within this window count as one burst, which produces only two log lines. */
 const burstWindowMs = 5_000;
 
 type Env = Readonly<Record<string, string | undefined>>;
@@ -158,7 +158,7 @@ const storeLockRetryMs = 50;
 /** Opens the store. If a damaged one was moved away, a new one is created and the node resyncs from the others. */
 const openNodeStore = async ({ clock, files, signal }: NodeWorldOptions, log: Log): Promise<Store> => {
   const { serviceToken, store: file } = nodePaths(files.dir);
-  // A missing store was lost if the node has run before, which the service token from its first run shows.
+  // The service token is created on the node's first run. If it exists but the store does not, the store was lost.
   const isStoreLost = !existsSync(file) && existsSync(serviceToken);
   const endMs = clock.elapsed() + storeLockTimeoutMs;
   for (let attempt = 1; ; attempt++) {

@@ -38,7 +38,7 @@ export class FrameArrays {
   readonly #rows: BufferedFrame[] = [];
   /** Maps each tone name to its subcarrier number, its offset from the carrier and its index in the output array. */
   readonly #tones = new Map<string, { readonly tone: number; readonly hz: number; readonly index: number }>();
-  /** Caches the tone indices by the frames' shared `tones` array and the channel bandwidth. */
+  /** Caches the tone indices. The keys are the `tones` array, which many frames share, and the channel bandwidth. */
   readonly #toneIndexCache = new WeakMap<Int16Array, Map<number | undefined, Int32Array>>();
   readonly #isScaled: boolean;
   #receivers = 0;

@@ -105,7 +105,7 @@ export class CsvRows {
   readonly #withPhases: boolean;
   /** The metadata columns, which precede the tone columns. */
   readonly #metadataColumns: readonly Column[];
-  /** Caches the column names by the frames' shared `tones` array and their antenna counts. */
+  /** Caches the column names. The keys are the `tones` array, which many frames share, and the antenna counts. */
   readonly #columnNameCache = new WeakMap<Int16Array, Map<string, readonly string[]>>();
   /** Maps each tone column's name to its index among the tone columns. */
   #toneColumnIndices = new Map<string, number>();
@@ -159,7 +159,7 @@ export class CsvRows {
     this.#hasHeader = true;
     this.headerRows++;
     const fullNames = [...this.#toneColumnIndices.keys()];
-    // The suffix is dropped if every column has it, because it then distinguishes nothing.
+    // The 802.11ax suffix is only needed to tell frame types apart, so it is dropped if all columns are 802.11ax.
     const columnNames = fullNames.every((columnName) => columnName.endsWith(denseSuffix))
       ? fullNames.map((columnName) => columnName.slice(0, -denseSuffix.length))
       : fullNames;

@@ -81,6 +81,7 @@ class FilesSource implements CsiSource {
     return sumCounts(this.#sources.map(({ counts }) => counts));
   }
 
+  /** Warnings about values that were assumed because the files' metadata is incomplete. */
   get remarks(): readonly string[] {
     return [...new Set(this.#sources.flatMap(({ remarks }) => remarks ?? []))];
   }
@@ -189,7 +190,7 @@ export class FrameFilter {
 
   accepts(frame: CsiFrame): boolean {
     const seconds = this.#elapsed.at(frame);
-    // Every predicate is evaluated, so that each one records which fields exist.
+    // `filter` avoids short-circuiting: each predicate must run, because it records the field names that it sees.
     return this.#predicates.filter((predicate) => !predicate(frame, seconds)).length === 0;
   }
 }

@@ -42,7 +42,10 @@ interface FrameGroup {
   readonly frames: { readonly frame: CsiFrame; readonly seconds: number }[];
 }
 
-/** Returns the frames of the most frequent sender and shape, or undefined if no frame has a timestamp. */
+/**
+ * Reads the frames that have the most common sender and layout (antennas and subcarriers). Returns undefined if no
+ * frame has a timestamp.
+ */
 export const readRecording = async (source: CsiSource, signal: AbortSignal): Promise<ChannelRecording | undefined> => {
   const elapsed = new ElapsedTimeTracker();
   const groups = new Map<string, FrameGroup>();
@@ -263,7 +266,7 @@ const runAgreement = (
   });
 };
 
-/** The number of windows per agreement, as in a cluster. */
+/** The number of measurement windows used for one key agreement. A real cluster uses the same number. */
 const windowsPerAgreement = 4;
 
 /** Returns the bit count of each successful agreement, and the number of failures by reason. */
@@ -287,8 +290,11 @@ export interface KeyAgreementStats {
   /** The number of windows that both ends measured. */
   readonly windows: number;
   readonly tones: number;
+  /** The estimated clock offset between the two recordings. */
   readonly shiftSeconds: number;
+  /** The number of key agreements attempted. */
   readonly agreements: number;
+  /** The number of key agreements that succeeded. */
   readonly agreed: number;
   /** The mean number of bits per successful agreement. */
   readonly commonBits: number;

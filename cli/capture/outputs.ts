@@ -19,7 +19,10 @@ import type { FrameTally } from './tally.ts';
  */
 const npzHeader = `\x14\0\b\b\0\0\0\0!${'\0'.repeat(13)}\x07\0\0\0csi.npy`;
 
-/** The file types that are written at the end, each with the marker that identifies it as written by `capture`. */
+/**
+ * The output formats that are written after the last frame. Each maps to a marker string that identifies files written
+ * by `capture`.
+ */
 const fileMarkers = { npz: npzHeader, mat: 'written by isochron', svg: 'data-by="isochron"' } as const;
 type OutputKind = keyof typeof fileMarkers;
 

@@ -41,7 +41,7 @@ export interface SenderStats {
   readonly rssi: RunningMean;
   last: CsiFrame;
   readonly shapes: Map<string, ShapeGroup>;
-  /** The shape selected for the entropy estimate and the plot, with its history and last frame. */
+  /** The sender's most common frame layout (antennas and tones), which the entropy estimate and the plot use. */
   dominantShape: { readonly shape: ShapeGroup; readonly history: ChannelHistory; last: CsiFrame } | undefined;
 }
 
@@ -61,8 +61,8 @@ export class RunningMean {
 }
 
 /**
- * Adds a window to the history if it has the dominant shape. Another shape becomes dominant only once it has twice as
- * many frames, because switching discards the history.
+ * Adds a window to the sender's history if its frame layout (shape) is the dominant one. Changing the dominant layout
+ * discards the history, so another layout takes over only once it has twice as many frames.
  */
 const recordWindow = (sender: SenderStats, shape: ShapeGroup, last: CsiFrame, window: ChannelWindow): void => {
   const { dominantShape } = sender;
@@ -102,7 +102,7 @@ export class FrameTally {
     return [...this.senders.values()].sort((a, b) => b.frames - a.frames)[0];
   }
 
-  /** Returns the frame's shape, creating it if necessary. Shapes beyond `shapesMax` are not stored. */
+  /** Gets or creates the group of frames with this frame's layout. At most `shapesMax` groups are stored. */
   #ensureShape({ shapes }: SenderStats, frame: CsiFrame): ShapeGroup {
     const key = frameShapeKey(frame);
     const existingShape = shapes.get(key);

@@ -108,7 +108,7 @@ const restore: Handler<'delivery'> = async (context, args) => {
   return exitCodes.ok;
 };
 
-/** Wraps a subcommand so that the locally stored shares are re-encrypted or deleted after it has run. */
+/** Wraps a subcommand so that `maintainLocalShares` runs after it. */
 const withShareMaintenance =
   (action: Handler<'delivery'>): Handler<'delivery'> =>
   async (context, args) => {

@@ -66,8 +66,8 @@ const authorise = async (
 };
 
 /**
- * Sends the authorisation to every validator, and returns the first failure. A failure is not final, because a
- * validator also refuses an authorisation once the recovery has succeeded.
+ * Sends the authorisation to every validator, and returns the first error message. An error does not mean that the
+ * recovery failed, because validators also reject the authorisation after a successful recovery.
  */
 const distributeAuthorisation = async (
   bus: Bus,
@@ -90,8 +90,8 @@ export const recoverLedger = async (context: Context, args: Arguments<'ledger'>)
   if (connection === undefined) throw new RecoveryError('the cluster is not running; start its validators first');
   const admin = loadAdministrator(context, args, membership);
   await ensurePermission(context, membership, 'ledger.recover');
-  // Recovery first completes any half-committed block. That block may introduce another validator set with lost keys,
-  // which then needs its own authorisation.
+  // Recovery first completes any half-committed block. That block may switch to a new validator set that has also lost
+  // its keys, so each validator set needs its own authorisation.
   const authorisationsBySet = new Map<number, Envelope>();
   let deadlineMs = clock.elapsed() + timeoutMs;
   let lastReason = '';

@@ -67,7 +67,7 @@ const requestToken = async (
   let lastError: unknown;
   const tryGrant = async () => {
     const { clusterHead: leader, epoch } = await askVerb(bus, validator, 'epoch.get', {});
-    // Devices derive their keys with the leader, so the leader is the first to know a pseudonym.
+    // Ask the leader if possible. Devices derive their keys with it, so it learns their new pseudonyms first.
     const issuer = 'device' in grantee ? (leader ?? validator) : validator;
     const request = { ...grantee, epoch: args.epoch ?? epoch, by: callerName() };
     try {
@@ -167,8 +167,8 @@ const unknownTokenText =
   'is not a currently valid token (it may have expired); its id was added to the revocation list anyway';
 
 /**
- * Describes a revocation that listed no token ids. It may still have set a cutoff, which revokes every token issued so
- * far, including tokens whose records were lost when their issuer restarted.
+ * Describes a revocation whose reply lists no token ids. The validator may still have set a cutoff, which revokes all
+ * of the subject's earlier tokens, even those that the issuer lost track of in a restart.
  */
 const noListedTokensText = (subject: string, cutoffCount = 0): string =>
   cutoffCount > 0

@@ -31,8 +31,8 @@ export const connectDeliveryService = async (context: Context): Promise<Delivery
 };
 
 /**
- * Loads the administrator key from `--admin-key` or `keys/admin.nk`. An unauthorised `keys/admin.nk` is ignored unless
- * `--replace` is set, in which case the server reports the problem.
+ * Loads the administrator key from `--admin-key` or `keys/admin.nk`. If `keys/admin.nk` is no longer authorised, it is
+ * ignored. With `--replace` it is used anyway, so that the server reports the problem.
  * @throws FileError
  */
 export const loadAdministratorKey = (

@@ -41,7 +41,10 @@ const confirmUnsignedKeys = (context: Context, keys: readonly HolderKey[]): Prom
   );
 };
 
-/** Creates a dealer that signs as the administrator if that key is available, and as the operator otherwise. */
+/**
+ * Creates the dealer, which splits secrets into shares. It signs with the administrator key if that is available, and
+ * with the operator key otherwise.
+ */
 export const createDealer = (context: Context, args: Arguments<'delivery'>, connection: DeliveryConnection): Dealer => {
   const { ask, dir, login } = connection;
   const { clock, random } = context;
@@ -113,7 +116,8 @@ export const create: Handler<'delivery'> = async (context, args) => {
     output.message(
       `only the validators vouch for the administrator signature on the key for ${formatHoldersWithStatus('claimed')}; compare the fingerprint with the one the holder gets from 'isochron delivery key', then register the key again`,
     );
-  // The backup is named after the result is printed, so that the user knows the secret was shared even if naming fails.
+  // The result is printed before `--name` is applied, so that the user knows the secret was shared even if setting the
+  // name fails.
   const name = args.name?.trim();
   if (name !== undefined)
     await connection.ask('delivery.name', () => ({ backup_id: backupId, name, by: callerName() }));
@@ -121,8 +125,8 @@ export const create: Handler<'delivery'> = async (context, args) => {
 };
 
 /**
- * Re-encrypts or deletes the locally stored shares (dealings). It runs after commands that may have changed a key or
- * confirmed deliveries.
+ * Updates the local copies of shares in `keys/dealings`. They are re-encrypted if a holder's key has changed, and
+ * deleted once enough holders have confirmed receipt.
  */
 export const maintainLocalShares = async (context: Context, args: Arguments<'delivery'>): Promise<void> => {
   const { output } = context;

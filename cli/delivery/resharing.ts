@@ -54,8 +54,8 @@ interface ResharePlan {
 }
 
 /**
- * Signs the new holder list if an administrator key is available. It can also sign an unsigned resharing started by
- * 0.3 or earlier.
+ * Signs the list of new share holders if an administrator key is available. This also works for a resharing that
+ * release 0.3 or earlier started without a signature.
  */
 const signHolderSet = async (
   context: Context,

@@ -169,7 +169,10 @@ const saveSystemKey = ({ cwd, output }: Context, args: Arguments<'delivery'>, { 
   }
 };
 
-/** Returns the share if it was already saved. An earlier request may have been interrupted before confirming it. */
+/**
+ * Returns the share if it is already in the file. This happens when an earlier run saved the share but was interrupted
+ * before it confirmed receipt.
+ */
 const readSavedShare = (file: string, backupId: string): Share | undefined => {
   if (!existsSync(file) || isPipe(file)) return undefined;
   try {
@@ -258,7 +261,10 @@ export const printShare: Handler<'delivery'> = async (context, args) => {
   return exitCodes.ok;
 };
 
-/** Returns the distinct shares of the only backup that has enough of them, or undefined if none or several do. */
+/**
+ * Groups the shares by secret, and returns the group that has enough distinct shares to recover its secret. Returns
+ * undefined unless there is exactly one such group.
+ */
 const sufficientShares = (candidates: readonly NamedShare[]): readonly NamedShare[] | undefined => {
   const backups = new Map<string, Map<number, NamedShare>>();
   for (const candidate of candidates) {

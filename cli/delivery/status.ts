@@ -157,7 +157,7 @@ export const holdersToConfirm = async (context: Context): Promise<readonly strin
   const { bus, names } = connection;
   const hasDeliveries = async (name: string): Promise<boolean> =>
     (await askVerb(bus, name, 'actor.snapshot', { id: `${name}/deliveries` })).value !== 'idle';
-  // The holders are not queried if no validator uses deliveries, because the query would create their databases.
+  // Skip the query if secret sharing is not in use, because it would make the validators create their databases.
   const usageResults = await Promise.allSettled(names.map(hasDeliveries));
   if (usageResults.every((result) => result.status === 'fulfilled' && !result.value)) return [];
   return (await fetchAllHolders(connection)).filter((holder) => holder.is_former).map((holder) => holder.client_id);

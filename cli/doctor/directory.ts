@@ -169,7 +169,7 @@ const nodeChecks = async (files: ClusterFiles, clock: Clock): Promise<readonly C
   const { dir, config, parameters } = files;
   const paths = clusterPaths(dir);
   const { snapshot } = tryRead(() => readMembership(paths.membership, config)) ?? { snapshot: undefined };
-  // If the membership and the configuration disagree on the epoch length, `membershipCheck` reports that once, so the
+  // `membershipCheck` already reports a mismatched epoch length. To avoid repeating that error for every node, the
   // nodes are then checked without the cluster's configuration.
   const isConsistent = snapshot?.deltaTMs === parameters.epochDurationMs;
   const names = (snapshot?.members ?? []).map(({ name }) => name).filter((name) => existsSync(paths.node(name)));
@@ -209,10 +209,7 @@ const formerValidatorChecks = ({ dir, config }: ClusterFiles): readonly CheckRes
 
 const redealHint = (dir: string): string => `; rotate the secrets with: ${commandText(['mat', 'redeal', dir])}`;
 
-/**
- * Returns whether the directory has a share of the current token key. Devices have none, and a damaged share cannot
- * sign.
- */
+/** Returns whether the node directory holds a readable share of the current token signing key. */
 const hasCurrentKeyShare = (dir: string, { groupKey }: Snapshot): boolean => {
   const share = tryReadShareHeader(dir);
   return share !== undefined && equalBytes(share.groupKey, groupKey);

@@ -20,8 +20,8 @@ export const secretsCheck = async (connection: OperatorConnection): Promise<read
 ];
 
 /**
- * Warns if the cluster accepts unsealed secrets. It reads the setting from the signed membership, because that is what
- * validators use.
+ * Warns if the cluster accepts secrets without end-to-end encryption. The setting is read from the signed membership,
+ * as the validators do.
  */
 const sealingCheck = (dir: string): readonly CheckResult[] => {
   if (dir === '') return [];

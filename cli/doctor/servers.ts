@@ -19,7 +19,7 @@ import { nodesChecks } from './nodes.ts';
 import { secretsCheck } from './secrets.ts';
 import { clusterStorageChecks } from './storage.ts';
 
-/** The server reports a rejected message within one round trip. */
+/** How long to wait for the server to reject a forbidden message. This normally takes one round trip. */
 const rejectionTimeoutMs = 1_000;
 /** The topic for testing permissions: operators may not publish on it, and it has no subscribers. */
 const forbiddenTopic = 'doctor.probe';

@@ -22,9 +22,7 @@ export interface CommandSpec extends HelpTopic {
   readonly subcommands?: readonly SubcommandSpec[];
   /** Accepts options that belong to another subcommand, for compatibility with scripts written for 0.1 to 0.4. */
   readonly ignoresUnrelatedOptions?: true;
-  /**
-   * For a command that prints a list: the words that replace the argument `list`, so that `<command> list` works too.
-   */
+  /** Makes `<command> list` an alias: the parser replaces `list` with these arguments. */
   readonly listAliasArgs?: readonly string[];
   /** Set for long-running commands such as `up`, which exit 0 after a signal. Other commands exit 130. */
   readonly runsUntilSignal?: true;

@@ -38,7 +38,7 @@ export const duration = { kind: 'duration' } as const;
 /** Matches the placeholder of an option whose value is a network address, such as `<url>` or `<address:port>`. */
 const addressPlaceholder = /\b(?:address|host|url)\b/;
 
-/** Returns the parsed value, or what was expected instead. */
+/** Returns the parsed value or, for invalid input, a description of the expected format. */
 export const parseValue = (
   spec: ValueSpec | undefined,
   text: string,

@@ -124,7 +124,8 @@ const emptyRow: Omit<ChildRow, 'id'> = {
 export const nodeRows = ({ nodes }: ClusterView): readonly ChildRow[] => nodes.map(nodeRow);
 
 /**
- * Returns rows for all processes and actors: first the other children of `host`, then each node followed by its actors.
+ * Returns rows for all processes and actors. Processes that are not nodes, such as nats-servers, come first. Then each
+ * node is followed by its actors.
  */
 export const allRows = (view: ClusterView): readonly ChildRow[] => {
   const otherChildren = (view.host?.children ?? []).filter(({ id }) => !view.nodes.some(({ name }) => name === id));

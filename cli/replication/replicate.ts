@@ -59,8 +59,8 @@ export const run = async (context: Context, args: Arguments<'replicate'>): Promi
 };
 
 /**
- * Returns whether the word names a folder rather than a subcommand. This keeps older folder names working: 0.1 had only
- * the subcommand `status`, and 0.4 had no `list`.
+ * Returns whether the first argument is a folder that happens to have a subcommand's name. Such folders must keep
+ * working, because they may predate the subcommand: release 0.1 had only `status`, and release 0.4 had no `list`.
  */
 const shadowsSubcommand = (firstArgument: string, folder: string, args: Arguments<'replicate'>): boolean =>
   firstArgument === 'list'
@@ -108,7 +108,10 @@ const replicaSettings = ({ globals }: Context, args: Arguments<'replicate'>): Re
   nats: globals.nats,
 });
 
-/** Creates the coordinator. The NATS client is loaded lazily, so that local queries start quickly. */
+/**
+ * Creates the client for the sync group's server-side storage. The NATS client is loaded lazily, so that local queries
+ * start quickly.
+ */
 const createCoordinator = async (
   context: Context,
   args: Arguments<'replicate'>,

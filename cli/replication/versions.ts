@@ -23,7 +23,8 @@ export interface FileInFolder {
 /** Resolves a path relative to `folder` if that is given, and relative to the working directory otherwise. */
 export const locateFile = (cwd: string, path: string, folder?: string): FileInFolder => {
   const file = resolve(cwd, folder ?? '.', path);
-  // The search starts at the parent of its argument, so a dummy child makes it include the path itself.
+  // `findReplicatedFolder` searches upwards from its argument's parent. Appending a dummy name makes it check `file`
+  // itself too.
   const root =
     folder === undefined ? (findReplicatedFolder(resolve(file, 'x')) ?? dirname(file)) : resolve(cwd, folder);
   return { folder: root, path: toReplicatedPath(root, file) };
@@ -171,7 +172,7 @@ const showPreview = (
   if (lines.length === 0) output.message(`${plain(pathArgument)} has not changed since then`);
 };
 
-/** Maps the `would` values of the JSON output, which scripts rely on, to the text output. */
+/** The text label for each planned action. The keys are the values of the `would` field in the JSON output. */
 const previewLabels = {
   'would come back': 'would recreate',
   'would be as it was': 'would revert',

@@ -161,5 +161,6 @@ const byzantineLabels: Readonly<Record<ByzantineBehaviour, string>> = {
   lie: 'lies',
 };
 
+/** Returns a short label for a fault. A `traitor` is a Byzantine node, and `deed` is its behaviour. */
 const faultLabel = (fault: Fault): string =>
   fault.type === 'traitor' ? byzantineLabels[fault.deed] : faultLabels[fault.type];

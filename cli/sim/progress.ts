@@ -36,7 +36,7 @@ export class SimulationProgress {
     this.#activeRuns.delete(seed);
   }
 
-  /** Runs that have failed and are still being shrunk. */
+  /** The failed runs whose scenarios are still being shrunk to a minimal failing case. */
   get shrinkingRuns(): readonly (readonly [seed: number, outcome: SimulationOutcome])[] {
     return [...this.#activeRuns].flatMap(([seed, { progress }]) =>
       progress.failed === undefined ? [] : [[seed, progress.failed]],

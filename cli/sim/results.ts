@@ -10,6 +10,7 @@ import { formatDuration, formatSimulationTime } from '../times.ts';
 
 export interface CompletedRun {
   readonly result: RunResult;
+  /** For a failed run, the smallest scenario that shrinking found to still fail. */
   readonly shortest?: Scenario | undefined;
   /** The arguments of the command that reproduces the run. */
   readonly reproductionArgs: readonly string[];

@@ -72,7 +72,7 @@ const pollIntervalMs = 250;
 const requestTimeout = { timeoutMs: 5_000 };
 /** Exit codes that indicate a temporary failure, after which the command is retried. */
 const transientCodes: ReadonlySet<ExitCode> = new Set([exitCodes.timeout, exitCodes.unavailable]);
-/** Suppresses warnings about an expired inspection lease. The expectation that then fails gives a better error. */
+/** Suppresses warnings about an interrupted event stream. The tour step then times out with a clearer error. */
 const silentOutput = { warn: () => undefined, message: () => undefined };
 
 export class Scene {
@@ -145,7 +145,7 @@ export class Scene {
     return runRepair;
   }
 
-  /** Prints the shell command for something that the step does itself. */
+  /** Prints, without running it, the shell equivalent of an action that the tour step performs in code. */
   showCommand(command: string): void {
     this.#printLine({ command: this.#substituteVariables(command) });
   }

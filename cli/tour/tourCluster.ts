@@ -13,7 +13,7 @@ const tourCluster: TemporaryCluster = {
   // With fewer than four validators, the ledger cannot commit while one of them falls behind.
   validators: tourValidators.length,
   devices: 1,
-  // No step needs a second nats-server, and each one takes CPU time and a JetStream election.
+  // One nats-server is enough for the tour. More would cost CPU time and require a JetStream election.
   servers: 1,
   parameters: {
     // Short epochs and a short holdover keep the tour brief.

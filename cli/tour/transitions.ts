@@ -15,7 +15,7 @@ export interface ObservedTransition {
   /** The top-level state before and after the event; empty for a parallel machine. */
   readonly from: string;
   readonly to: string;
-  /** The innermost state before and after the event. Regions of a parallel state are not entered. */
+  /** The innermost state before and after the event. A parallel state counts as innermost. */
   readonly fromLeaf: string;
   readonly toLeaf: string;
   readonly tags: readonly string[];

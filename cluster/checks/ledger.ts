@@ -36,8 +36,8 @@ export class LedgerMonitor implements Monitor {
   /** Why the last probe failed. */
   #probeError = '';
   /**
-   * The error code of the last failed proposal at the current height. The leader keeps it until a block is committed.
-   * An absence of new failures proves nothing, because the leader also stops proposing when a pending change expires.
+   * The error code of the last failed block proposal at the current height. It is kept until a block is committed. The
+   * failures may stop without a recovery, because the leader stops proposing once its pending change expires.
    */
   #proposalError: string | null = null;
 
@@ -110,8 +110,8 @@ export class LedgerMonitor implements Monitor {
   }
 
   /**
-   * Returns why the ledger actors are down, if they are. The supervision tree is authoritative, so no grace period
-   * applies.
+   * Returns the cause and a fix if the ledger actors are down. This is reported without a grace period, because the
+   * supervision tree shows their status reliably.
    */
   #diagnoseOutage(): { readonly cause: string; readonly fix: Fix } | undefined {
     const { name } = this.#node.world.identity;

@@ -68,7 +68,7 @@ export class RadioMonitor implements Monitor {
     const isSilent =
       this.#lastFault === 'deviceLost' || (this.#lastFault === 'tooFewFrames' && frames <= this.#lastFrameCount);
     this.#lastFrameCount = frames;
-    // A rising frame count does not clear a confirmed failure, because it includes frames from unknown senders.
+    // A confirmed outage persists even if the frame count rises, because unknown senders also add to that count.
     this.#silence.observe(isSilent || (this.#silence.isConfirmed && this.#lastFault === 'tooFewFrames'));
     this.#unusableWindows.observe(reason !== null);
     if (this.#silence.isConfirmed) return problem('failed', `the radio delivers nothing: ${reason}`, radioFix);

@@ -35,8 +35,8 @@ const createRoutesMonitors = (
 };
 
 /**
- * Returns the number of servers that the cluster was created with. An original validator has a route to each of the
- * others, and the configuration of a validator that joined later lists all of them plus its own.
+ * Returns the number of servers that the cluster was created with. On an original validator, this is its number of
+ * routes plus one. On a validator that joined later, it is the number of configured servers other than its own.
  */
 const countInitialServers = ({ config, dir }: NodeFiles, url: string): number => {
   const count = (readServerFile(dir)?.routes.others.length ?? 0) + 1;

@@ -34,7 +34,7 @@ type RequestTracker = Pick<Connections, 'beginRequest'>;
 const serverOptions = {
   'grpc.max_receive_message_length': deliveryMessageBytesMax,
   'grpc.max_concurrent_streams': 64,
-  // Lets gRPC close idle connections itself, because it notifies the client first, unlike `Connections`.
+  // Let gRPC close idle connections. It notifies the client first, whereas `Connections` would just drop the socket.
   'grpc.max_connection_idle_ms': 20_000,
   // Keepalives detect when the client of a long-running call has disappeared.
   'grpc.keepalive_time_ms': 30_000,

@@ -61,7 +61,8 @@ export const createDeliveryHealth = ({ askOwn, system, world }: HealthContext): 
 };
 
 /**
- * Detects a validator of release 0.1 or 0.2. It does not support the method, but its error shows that it is running.
+ * Detects the "unknown method" error from a validator that runs release 0.1 or 0.2. That reply still proves that the
+ * validator is up.
  */
 const isUnknownMethodError = (error: unknown): boolean =>
   error instanceof IsochronError && error.code === 'UNKNOWN_VERB';

@@ -87,8 +87,8 @@ interface ProtocolServer {
 }
 
 /**
- * Per-protocol settings. REST offers only HTTP/1.1 through ALPN, because many clients would prefer HTTP/2, which it
- * does not support. gRPC has no reply timeout because health watchers stay connected.
+ * Per-protocol settings. The REST server does not support HTTP/2, so it offers only HTTP/1.1 through ALPN. gRPC has no
+ * response timeout, because health watch streams stay open.
  */
 const protocols = {
   rest: { alpn: 'http/1.1', responseMsMax: requestMsMax },

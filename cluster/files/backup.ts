@@ -57,6 +57,7 @@ const backupSchema = z.object({
   cluster: z.string(),
   /** The absolute path of the original directory. */
   dir: z.string(),
+  /** The time at which the backup was created. */
   madeAt: z.iso.datetime(),
   /** The sequence number of the membership. */
   seq: z.int(),
@@ -115,8 +116,8 @@ const toDeduplicatedEntry = (file: string, mode: number, bytes: Uint8Array, firs
 /** Public files that describe the cluster's members and addresses. */
 const publicFilePattern = /^(isochron\.json|membership\.json|ca\.pem|dns\.txt|\.gitignore)$/;
 /**
- * Files needed to reach the servers, create new ones and, with the system key, change the members. Keys used only by
- * the nodes are excluded, because `isochron replace` generates new ones.
+ * Matches the files that a custodian backup encrypts: those needed to connect to the servers, add servers and change
+ * the membership. Node keys are excluded, because `isochron replace` generates new ones.
  */
 const sealedFilePattern =
   /^(nats\.conf|keys\/((operator|operator\.before|viewer|host)\.nk|ca\.key)|nodes\/[^/]+\/(isochron\.json|membership\.json|server\.json|nats\.nk|ca\.pem|cert\.pem))$/;
@@ -268,8 +269,7 @@ const recordBackup = (dir: string, lastBackup: LastBackup): void => {
   try {
     writeFileAtomic(readableFile(lastBackupPath(dir), jsonText(lastBackup)));
   } catch {
-    // Ignore the error, because the backup itself succeeded. The only loss is the reminder when the backup becomes
-    // outdated.
+    // Ignore the error, because the backup itself succeeded. The user just gets no reminder when it becomes outdated.
   }
 };
 

@@ -143,8 +143,8 @@ let membershipCache:
   | undefined;
 
 /**
- * Reads and verifies `membership.json`. Without `nowMs`, it is verified as of its issue time, as a starting node does
- * before it can trust its clock.
+ * Reads and verifies `membership.json`. If `nowMs` is omitted, validity is checked at the membership's issue time.
+ * Nodes do this at startup, when they cannot trust their clock yet.
  * @throws FileError
  */
 export const readMembership = (

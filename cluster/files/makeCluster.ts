@@ -1,7 +1,6 @@
 /**
  * Creates the keys and directory of a new cluster, for `init` and for the temporary cluster of `up`. The directory is
- * written atomically, and only the owner can read the secrets. A draft is a file's path, content and mode, prepared but
- * not yet written.
+ * written atomically, and only the owner can read the secrets.
  */
 import { mkdtempSync, readdirSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -212,7 +211,7 @@ const prepareClusterFiles = (cluster: ClusterToWrite): readonly FileDraft[] => {
     secretFile(paths.natsConf, natsConfText(cluster)),
     secretFile(paths.adminBundle, `${buildAdminBundle(cluster)}\n`),
     readableFile(paths.dns, sampleDnsRecords(cluster)),
-    // The directory ignores itself, so that `git add .` in an enclosing repository does not add the keys.
+    // This `.gitignore` excludes everything, so that `git add .` in an enclosing repository does not add the keys.
     readableFile(join(dir, '.gitignore'), '*\n'),
     readableFile(paths.config, jsonText(clusterConfig(cluster))),
   ];
@@ -258,7 +257,7 @@ const serverTls = { certFile: 'tls/cert.pem', keyFile: 'tls/key.pem' };
 
 const isTls = ({ url }: Pick<PlannedServer, 'url'>): boolean => url.startsWith('tls://');
 
-/** Generates `nats.conf`, for running the only or first server without `up`. */
+/** Generates `nats.conf`, with which the cluster's first nats-server can be run without `isochron up`. */
 const natsConfText = (plan: ClusterToWrite): string => {
   const { dir, cluster, nats, material, credentials } = plan;
   const membership = {

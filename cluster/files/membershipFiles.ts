@@ -2,10 +2,9 @@
  * Updates the files that depend on the membership: `membership.json`, `nats.conf` for a single server, and each
  * validator's `server.json`, which holds the operator credentials and the route secret. A removed validator knows the
  * old route secret, so the membership carries a new one, encrypted for each remaining validator. It is also written to
- * the files, because releases 0.1 to 0.3 read only those.
+ * the files, because releases 0.1 to 0.3 do not read it from the membership.
  *
- * A draft is a file that is prepared but not yet written. The route secret authenticates the nats-servers to each
- * other.
+ * The route secret authenticates the nats-servers to each other.
  */
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -51,7 +50,8 @@ const withRouteSecret = (file: ServerJson, { logins }: MembershipSecrets, secret
 });
 
 /**
- * Returns undefined if the membership has no route secret for this validator, or only one sealed for a previous key.
+ * Decrypts the NATS route secret. Returns undefined if the membership has none for this validator, or if the secret was
+ * encrypted for the validator's previous key.
  */
 const decryptRouteSecret = (
   { tokenShares }: MembershipSecrets,
@@ -98,7 +98,7 @@ export const readRouteSecret = (dir: string, membership: MembershipInfo): string
 
 /**
  * Prepares the `server.json` updates for all servers in a cluster directory.
- * @param earlierDrafts drafts that are written before these
+ * @param earlierDrafts pending files whose content takes precedence over the files on disk
  * @param routeSecret the route secret, if known. A directory restored by custodians has no key to decrypt it. By
  * default it is decrypted from the membership.
  */
@@ -130,7 +130,7 @@ const serverFileDrafts = (
 /**
  * Prepares `membership.json` for the cluster and for each node directory in it, and the resulting `server.json`
  * updates.
- * @param earlierDrafts drafts that are written first and may create a node directory
+ * @param earlierDrafts pending files that are written first and may create a node directory
  */
 export const membershipDrafts = (
   dir: string,
@@ -161,7 +161,7 @@ export const singleServerDrafts = (files: ClusterFiles, snapshot: Snapshot): rea
   const { operator, viewer } = readLoginPublicKeys(files.dir);
   const publicKeys = { operator, viewer, host: host.publicKey, store: hostStoreKey(host.seed).publicKey };
   const text = natsConfig(singleServerConfig(files, serverUsers(snapshot, publicKeys), host.seed));
-  // Files written by 0.1 have no handshake timeout. None is added, because a running server would reject the reload.
+  // Release 0.1 wrote no handshake timeout. Adding that setting would make a running server reject the reload.
   const timeoutPattern = /^ *handshake_timeout: .*\n/m;
   return [secretFile(natsConf, timeoutPattern.test(readText(natsConf)) ? text : text.replace(timeoutPattern, ''))];
 };

@@ -121,7 +121,8 @@ export const checkSourceModule = async (configFile: string, source: string | und
 };
 
 /**
- * Checks the modules of a cluster's configuration, so that an error names that file rather than a node's copy.
+ * Checks the modules named in the cluster's `isochron.json`, so that errors point to that file rather than to a node's
+ * copy of it.
  * @throws FileError
  */
 export const checkClusterModules = async ({ dir, config }: ClusterFiles): Promise<void> => {

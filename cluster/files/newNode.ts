@@ -6,7 +6,7 @@
  * four it needs every one of them to commit a block. The node still gets a new rank, because it may have forgotten
  * terms that it claimed, and JetStream does not readmit a server that has lost its log.
  *
- * A rank is a validator's election priority. A draft is a file that is prepared but not yet written.
+ * A rank is a validator's election priority.
  */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -83,7 +83,9 @@ export const keyDrafts = (
   ];
 };
 
-/** Saves a copy of a validator's old `kex.key`, which decrypts its stored deliveries until they are re-encrypted. */
+/**
+ * Backs up a validator's old `kex.key`, which it needs to read its stored secret shares until they are re-encrypted.
+ */
 export const formerKeyDrafts = (
   { dir }: ClusterFiles,
   { kex, name, role }: NodeMaterial,

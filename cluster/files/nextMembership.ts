@@ -31,7 +31,7 @@ import { readText, withFileErrors } from './read.ts';
 import { type DealtShares, dealShares } from './tokenKey.ts';
 import { type FileDraft, secretFile } from './write.ts';
 
-/** The signer: an administrator's key, and its proof if the file contains one. */
+/** An administrator's signing key, and its authorisation by the system key if the key file contains one. */
 export interface Administrator extends Nkey {
   /** The file that the key was read from, for error messages. */
   readonly file?: string;
@@ -74,7 +74,7 @@ interface SigningRequest {
   readonly people?: LoginKeys;
   /** Settings that override those in the files. */
   readonly settings?: Partial<Settings>;
-  /** The token key, dealt to the validators of the next membership. */
+  /** A new token signing key, split into one share for each validator of the next membership. */
   readonly tokenKey?: DealtShares | undefined;
 }
 
@@ -100,8 +100,8 @@ export const signNextMembership = (request: SigningRequest, change: Partial<Snap
   const snapshot = checkNextMembership(paths, admin.file, () =>
     verifySuccessor(envelope, expectations, currentMembership.snapshot),
   );
-  // Throws if the nodes would reject this snapshot. A stopped cluster has no node that could do so before the files are
-  // replaced.
+  // Throws if the nodes would reject this snapshot. It is checked here because, if the cluster is stopped, no node can
+  // reject it before the files are overwritten.
   isSuccessor(snapshot, currentMembership.snapshot);
   const bundleChanges = {
     ...(newProof === undefined ? {} : { adminSeed: admin.seed, adminProof: newProof }),
@@ -155,8 +155,8 @@ const credentialDrafts = (dir: string, userKeys: LoginKeys | undefined): readonl
   const { formerOperator, key } = clusterPaths(dir);
   const { operator, viewer } = userKeys;
   return [
-    // If the keys change several times while the cluster is stopped, its servers still know only the first key, so an
-    // existing copy is not replaced.
+    // Back up the previous operator key, unless a backup exists. After several rotations in a stopped cluster, the
+    // servers still accept only the oldest key.
     ...(existsSync(formerOperator) || !existsSync(key('operator'))
       ? []
       : [secretFile(formerOperator, readText(key('operator')))]),
@@ -180,8 +180,8 @@ export const loadSystemKey = (files: ClusterFiles): Nkey => {
 };
 
 /**
- * Issues a new administrator proof. Returns undefined without the system key, or for an admin key from outside this
- * directory, which may have been replaced.
+ * Issues a new administrator proof (an authorisation signed with the system key). Except in a handover, it returns
+ * undefined if the system key is unavailable, or if the admin key is not this directory's and may thus be outdated.
  */
 const renewAdminProof = (
   { admin, files, isHandOver = false, present: currentMembership }: SigningRequest,
@@ -263,6 +263,7 @@ export interface RedealResult {
   /** The new group key in hex. */
   readonly groupKey: string;
   readonly threshold: number;
+  /** The signing threshold before the rotation, or null if it is unknown. */
   readonly thresholdBefore: number | null;
   readonly validators: number;
   /** How long validators still accept tokens signed with the old key. */
@@ -273,6 +274,7 @@ export interface RedealResult {
 
 interface RedealRequest {
   readonly files: ClusterFiles;
+  /** The current membership. */
   readonly present: VerifiedMembership;
   /** The signing time in Unix milliseconds. */
   readonly nowMs: number;

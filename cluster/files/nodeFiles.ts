@@ -47,7 +47,7 @@ export const nodePaths = (dir: string) => ({
   /** The socket of the service for local applications (docs/client.md). */
   serviceSocket: join(dir, 'service.sock'),
   serviceToken: join(dir, 'service.token'),
-  /** The socket that `up` uses to reach the node while it proxies the node's service addresses. */
+  /** The node's private socket, to which `isochron up` proxies the requests of local applications. */
   nodeSocket: join(dir, 'node.sock'),
 });
 
@@ -175,8 +175,8 @@ const readOwnKey = <T extends { readonly publicKey: string }>(
 };
 
 /**
- * Reads the group key share from its file, or from the membership if that has a newer share. An operator may have
- * copied only the membership here.
+ * Reads this validator's share of the token signing key from its file. If the membership contains a newer share, that
+ * share is used, because an operator may have copied `membership.json` without the share file.
  */
 const readGroupShare = async (
   { kexKey, matShare: file }: ReturnType<typeof nodePaths>,

@@ -26,7 +26,8 @@ export interface DealtShares extends DealtTokenKey {
   /** The previous threshold, or undefined if no share was available to read it from. */
   readonly thresholdBefore: number | undefined;
   /**
-   * Share files for the validators whose directories are here. All validators also find their share in the membership.
+   * The key share files to write for validators whose directories are on this machine. Every validator can also decrypt
+   * its share from the membership.
    */
   readonly drafts: readonly FileDraft[];
   /** The NATS route secret in hex. */

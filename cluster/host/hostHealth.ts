@@ -23,8 +23,8 @@ export interface HostHealth {
   /** Starts reporting this cluster's health. */
   follow(cluster: RunningCluster): void;
   /**
-   * Records that the nodes have reached their first agreement. From then on, readiness depends on the tree and the
-   * nodes' checks.
+   * Records that all nodes have agreed on a leader and epoch for the first time. From then on, readiness depends on the
+   * supervision tree and the nodes' health checks.
    */
   markAgreed(): void;
 }

@@ -34,8 +34,8 @@ const backoffByPreset: Readonly<Record<Preset, Backoff>> = {
   field: { minMs: 100, maxMs: 10_000, jitter: 0.2, resetAfterMs: 30_000 },
 };
 /**
- * The restart limit of `host`. Restart backoff makes it unreachable on purpose, because one crashing node must not stop
- * the others. `up` exits only if a node's very first start fails (see `RunningCluster.failed`).
+ * The restart limit of `host`. It is deliberately too high to reach with the restart backoff, because one crashing node
+ * must not stop the others. `up` exits only if a node's very first start fails (see `RunningCluster.failed`).
  */
 export const hostRestartBudget = { intensity: 10_000, periodMs: 60_000 } as const;
 

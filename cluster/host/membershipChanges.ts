@@ -58,7 +58,7 @@ export const followMembership = ({ loadedCluster, bus, clock, log, onChange }: F
         : verifyAllowingSlowClock(envelope, timedExpectations);
     if (from === 'admin') assertBuiltOn(nextSnapshot, currentSnapshot);
     if (!isSuccessor(nextSnapshot, currentSnapshot)) return false;
-    // The snapshot is stored before it takes effect, because the next start and the next change read it from the files.
+    // Persist the snapshot before applying it, because restarts and later membership changes read it from disk.
     storeMembership(loadedCluster.dir, nextSnapshot, envelope, log);
     const previous = currentSnapshot;
     currentSnapshot = nextSnapshot;

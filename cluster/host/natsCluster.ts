@@ -235,7 +235,8 @@ const nodeProcessFactory = (
           : serverUrlList(config),
       clock,
       hungAfterMs,
-      // A node reads only its own isochron.json, so a radio from the cluster's file is passed through the environment.
+      // A node reads only its own isochron.json, so the cluster-wide radio setting is passed in an environment
+      // variable.
       env:
         hardware === undefined || hardware !== loadedCluster.config.hardware
           ? env

@@ -31,7 +31,8 @@ import { duplicateNameCheckPrefix, findStoppedChildren, startChildFix, summarize
 import { formatNameList } from '../status/view.ts';
 
 /**
- * Returns the address of the health server, or undefined for none. `port` comes from the flag and overrides the file.
+ * Returns the address of the health server, or undefined if it is disabled. `port` comes from the command line and
+ * overrides the configured port.
  */
 export const healthAddress = (
   configuredAddress: HealthJson | undefined,
@@ -49,7 +50,7 @@ export const setHealthGauges = (
     components.map(({ name, status }) => ({ labels: { component: name }, value: componentStatuses.indexOf(status) })),
   );
 
-/** Lets other nodes read this process's health checks, because they are not permitted to read its whole tree. */
+/** Serves this process's health checks to other nodes, which are not permitted to read its supervision tree. */
 export const registerHealthResponder = (
   { bus, clock }: Pick<NodeWorld, 'bus' | 'clock'>,
   system: Pick<System, 'tree'>,
@@ -99,7 +100,7 @@ export const runNodeChecks = (
   { dir, server }: NodeResources,
 ): readonly HealthCheck[] => {
   const members = system.facts.get(membersFact);
-  // Deleted or replaced database files are checked only for a node with a data directory, since others own no files.
+  // Detect deleted or replaced database files. A node without a data directory has no such files.
   const fileLoss = dir === undefined ? undefined : findAnyFileLoss();
   const commonChecks = [
     checkTree(system.tree()),
@@ -166,7 +167,7 @@ const stoppedActorEffects: Readonly<Record<string, string>> = {
   resync: 'the clock cannot be resynchronized',
   keyRotation: 'keys are not rotated',
 };
-/** Devices also report a stopped `identity` supervisor, which the signing check covers on validators. */
+/** On devices, a stopped `identity` supervisor is reported here too. On validators, `checkSigning` reports it. */
 const stoppedDeviceActorEffects = { ...stoppedActorEffects, identity: 'keys are not rotated' };
 
 const checkStoppedActors = ({ identity }: HealthCheckWorld, system: NodeSystem): readonly HealthCheck[] => {

@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { runTool, type ToolOptions } from './executables.ts';
 
 /**
- * Overrides for the machine's apt configuration. Its hooks change the system: in container images, for example, they
- * empty /var/cache/apt. The sandbox user `_apt` could not enter the private directory. Only the package lists are
- * fetched, and the network limits let an offline machine fail quickly.
+ * Overrides for the machine's apt configuration. Hooks are disabled because they change the system, for example by
+ * emptying /var/cache/apt. The sandbox user `_apt` is not used because it cannot enter the private directory. Updates
+ * fetch only the package lists, and the network limits let an offline machine fail quickly.
  */
 const overrides = `
 #clear APT::Update::Pre-Invoke;
@@ -73,7 +73,7 @@ const download = async (name: string, { source, ...options }: UnpackOptions): Pr
   mkdirSync(join(cwd, 'lists', 'partial'), { recursive: true });
   settings.push(`Dir::State::Lists=${cwd}/lists`);
   const updateError = await tryApt('update');
-  // The download is tried even if the update failed, because a single broken third-party source is enough for that.
+  // Try the download even if the update failed, because one broken third-party source fails the whole update.
   const downloadError = await tryApt('download', name);
   if (downloadError !== undefined) throw updateError ?? downloadError;
 };

@@ -55,7 +55,7 @@ export const ensureNatsServer = async (
     } catch (error) {
       signal?.throwIfAborted();
       failures.push(messageOf(error));
-      // The package manager would fail for the user too, so the error suggests a command that does not need it.
+      // The package manager has just failed, so suggest an installation command that does not use it.
       if (!(error instanceof UnusableCacheError)) command = installCommand(env, []);
     }
   }

@@ -1,4 +1,4 @@
-/** Finds executables that npm cannot provide, and runs the package managers that can. */
+/** Finds executables that are not available from npm, and runs system package managers to obtain them. */
 import { execFile } from 'node:child_process';
 import { accessSync, constants, statSync } from 'node:fs';
 import { basename, delimiter, resolve } from 'node:path';

@@ -10,7 +10,7 @@ import { findExecutable, isExecutable, searchPath } from './executables.ts';
 const versionTimeoutMs = 30_000;
 /** The release that the suggested download command fetches. */
 const suggestedVersion = 'v2.10.27';
-/** The architecture names in NATS release archives, by Node's names. */
+/** Maps Node.js architecture names to the names used in NATS release archives. */
 const releaseArchitectures: Readonly<Record<string, string>> = { x64: 'amd64', arm64: 'arm64', arm: 'arm7' };
 
 export const cachedNatsServer = (env: Env): string => join(userCacheDirectory(env), 'bin', 'nats-server');

@@ -169,7 +169,7 @@ const parseFields = (text: string): LogFields | undefined => {
   }
 };
 
-/** Whether a line was written by the actor or names it as a child, as a supervisor's exit report does. */
+/** Whether a log line was written by the actor or is about it, such as its supervisor's report of its exit. */
 const isAboutActor = ({ action, actor, strategy, unit: childId }: LogFields, node: string, id: string): boolean => {
   if (id === `${node}/${String(actor)}` || id === childId) return true;
   if (actor !== 'chain' || childId !== undefined) return false;

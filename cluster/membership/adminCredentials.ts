@@ -38,7 +38,7 @@ export const connectIfRunning = (
 
 // ── Connecting after the operator key was replaced ──
 
-/** Deletes the previous operator key. Returns false if the servers do not know the new one yet. */
+/** Deletes the previous operator key if this connection uses the new key, and returns whether it does. */
 const deletePreviousOperatorKey = ({ dir, login }: OperatorConnection): boolean => {
   const { formerOperator, key } = clusterPaths(dir);
   const usesNewKey = login.seed === readNkey(key('operator')).seed;
@@ -112,7 +112,8 @@ const connectAsNode = async (
   const { clock, random } = caller;
   const { nats, record } = findCluster(caller);
   const nodes = snapshot.members.map(({ name, role }) => ({ name, role }));
-  // Try device keys first. A connection cannot reach the node whose name it uses, and reaching validators matters more.
+  // Prefer device keys. A connection that logs in as a node cannot send requests to that node, and all validators
+  // should stay reachable.
   for (const { name, role } of nodes.toSorted((a, b) => Number(a.role !== 'device') - Number(b.role !== 'device'))) {
     const keyFile = nodePaths(clusterPaths(dir).node(name)).natsKey;
     if (!existsSync(keyFile)) continue;

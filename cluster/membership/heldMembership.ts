@@ -40,8 +40,8 @@ export const fetchMembership = async (
 };
 
 /**
- * Returns the newest of the local membership and the snapshots that its validators hold. The local one is ignored if
- * it was signed with a clock so far ahead that nodes would reject it.
+ * Compares the local membership with the validators' copies, and returns the newest. The local membership is ignored if
+ * its signing time is so far in the future that nodes would reject it.
  */
 export const fetchNewestMembership = async (
   bus: Requester,
@@ -87,8 +87,8 @@ export class ClockOffError extends IsochronError {
 }
 
 /**
- * Returns the time with which to sign a change: this machine's time, clamped to the current epoch if it is slightly
- * off. The cluster time may be ahead of its machines' clocks, so a clock that agrees with theirs is also accepted.
+ * Returns the timestamp for signing a membership change: this machine's time, clamped to the current epoch. The local
+ * clock must be close to either the cluster time or the replying validator's system clock, which can differ.
  * @throws ClockOffError
  */
 export const signingTime = (nowMs: number, time: ClusterTime | undefined): number => {
@@ -146,7 +146,7 @@ export const pushToNode = async (
   }
 };
 
-/** Lists `host` and the validators whose version would ignore a change to this field. */
+/** Lists the processes (validators and `host`) whose release is too old to support this membership field. */
 export const listOutdatedNodes = async (
   bus: Requester,
   { envelope, snapshot }: VerifiedMembership,
@@ -162,7 +162,9 @@ export const listOutdatedNodes = async (
 
 const matContextSchema = z.object({ threshold: z.int().min(1) });
 
-/** Returns the token threshold that these members will have, or undefined if no validator replies. */
+/**
+ * Returns how many validators will have to co-sign a token with this member list, or undefined if no validator replies.
+ */
 export const fetchTokenThreshold = async (
   bus: Requester,
   currentSnapshot: Snapshot,

@@ -63,7 +63,7 @@ export const openMembership = async (caller: Caller): Promise<Membership> => {
   };
 };
 
-/** Writes the newest membership to the directory if it has an older one, and returns whether it did. */
+/** Updates the cluster directory if its membership is older than the nodes' membership. Returns whether it did. */
 export const saveNewestMembership = ({
   files,
   present: currentMembership,
@@ -143,8 +143,8 @@ export const replaceMembership = async (
 };
 
 /**
- * Retries the push with the new operator key, because the servers may have disconnected the old one before all nodes
- * replied.
+ * Retries the push with the new operator key, because the servers may have closed the old key's connection before all
+ * nodes replied.
  */
 const retryWithNewKey = async (caller: Caller, push: MembershipPush, nodes: readonly PushResult[]) => {
   const { bus } = await reconnectWithNewKey(caller);

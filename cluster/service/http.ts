@@ -43,8 +43,8 @@ export const createServiceServer = (options: HttpServiceOptions): Server => {
     routes: createRoutes(options),
     bodyBytesMax: serviceBodyBytesMax,
     checkRequest: async ({ body, request }) => {
-      // Read the body first, because a client that is still sending would not see a rejection. If that fails, the
-      // route reports it after checking the token.
+      // Read the body first, because a client that is still sending would not see a rejection. A read error is reported
+      // later by the route handler, after the token check.
       await Promise.allSettled([body()]);
       rejectBrowserRequests(request.headers);
     },

@@ -21,7 +21,7 @@ const backlogMin = 100;
 const growingMailboxMin = 20;
 /** How long after a restart the actor is still listed as restarted. */
 const restartNoticeMs = 600_000;
-/** The same period for a restart after a deliberate kill. It is shorter, because such a restart is expected. */
+/** How long an actor is listed as restarted after a deliberate kill. This is short, because the restart is expected. */
 const killNoticeMs = 60_000;
 /** Exit reasons that are intentional and need no report. */
 const intentionalExits: readonly string[] = ['normal', 'shutdown'];

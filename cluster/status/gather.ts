@@ -113,7 +113,7 @@ export class Gatherer {
     const { find: discoverMembers } = this.#options;
     if (discoverMembers !== undefined) this.#members = await discoverMembers();
     if (discoverMembers !== undefined || this.#roundsUntilRefetch-- > 0) return this.#members;
-    // Also ask nodes by name, because `any` has no responder while no validator is ready.
+    // Also query nodes by name, because the load-balanced address `any` has no responder until a validator is ready.
     const sources = this.#members.slice(0, membershipSourcesMax).map(({ name }) => name);
     const members = await this.#fetchMembers(['any', ...sources]);
     if (members.length > 0) this.#members = members;
@@ -194,6 +194,7 @@ export class Gatherer {
   }
 }
 
+/** The reply to a request (`value`), or the reason why the request failed (`trouble`). */
 type RequestResult<T> =
   | { readonly value: T; readonly trouble?: undefined }
   | { readonly value?: undefined; readonly trouble: RequestFailure };

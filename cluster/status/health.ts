@@ -126,7 +126,7 @@ const groupFindings = (reports: readonly ReportedCheck[]): readonly Finding[] =>
   return [...groups].flatMap(([reason, group]) => {
     const [firstReport] = group;
     if (firstReport === undefined) return [];
-    // Reports from `host` and about duplicates already name the affected nodes, so they get no prefix.
+    // Reports from `host` and duplicate-name reports already name the affected nodes, so no node names are prepended.
     const reasonNamesNodes = firstReport.reporter === 'host' || firstReport.name.startsWith(duplicateNameCheckPrefix);
     return {
       status: group.some((report) => checkStatus(report) === 'failed') ? 'failed' : 'warning',
@@ -203,7 +203,7 @@ const nodesHealth = (view: ClusterView, withCodes: boolean): ComponentResult => 
   ];
   if (nodes.length === 0)
     findings.push({ status, cause: 'no nodes are known', fix: { advice: 'check the cluster', command: ['doctor'] } });
-  // Nodes keep running without `up`, so no other check would notice that it is unresponsive.
+  // Report an unresponsive `isochron up` process here. The nodes keep running without it, so no other check fails.
   if (hostPid !== undefined && hostFailure !== undefined) {
     const cause = `isochron up (process ${hostPid}) is not responding, so failed nodes are not restarted`;
     findings.push({ status, cause, fix: showLogFix('host') });
@@ -266,7 +266,7 @@ const ledgerHealth = (view: ClusterView): ComponentResult => {
   const reports = collectReports(view, 'ledger');
   const validators = listValidators(view);
   const findings = [...groupFindings(reports)];
-  // Each validator knows only about its own vote, so several warnings can add up to a lost quorum.
+  // A validator that is not voting reports only a warning. Count those warnings to detect a lost quorum.
   const voterCount = validators.length - reports.filter((report) => checkStatus(report) === 'warning').length;
   const quorum = ledgerQuorum(validators.length);
   if (findings.length > 0 && voterCount < quorum) {
@@ -281,8 +281,8 @@ const ledgerHealth = (view: ClusterView): ComponentResult => {
 
 const deliveriesHealth = (view: ClusterView): ComponentResult => {
   const reports = collectReports(view, 'deliveries');
-  // A validator reports a detail only while it is serving deliveries. If none does, any of them might hold the data, so
-  // all must report.
+  // Only the validator that serves secret shares sets `detail`. If no report has it, any validator might hold the
+  // shares, so a report from every validator is required.
   const isServed = reports.some(({ detail }) => detail !== undefined);
   const fallback = statusWithoutFindings(reports, isServed ? [] : listValidators(view));
   return toComponentResult(groupFindings(reports), { ...fallback, detail: fallback.detail || 'not in use' });

@@ -15,9 +15,12 @@ const observersMax = 32;
 export interface MemberPresence {
   readonly name: string;
   readonly role: MemberRole;
-  /** The state that most observers report, or `here` if only the member itself replied. */
+  /** The state that most observers report, or `here` (online) if only the member itself replied. */
   readonly state: PeerState;
-  /** When any observer last received a message from it, in Unix ms on that observer's clock, or null if none has. */
+  /**
+   * When any observer last received a message from this member, in Unix ms on the observer's clock, or null if no
+   * observer has received one.
+   */
   readonly heardMs: number | null;
   /** The state reported by each observer, by observer name. */
   readonly seenBy: Readonly<Record<string, PeerState>>;

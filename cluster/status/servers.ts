@@ -31,7 +31,7 @@ export interface ServersView {
   readonly servers: readonly ServerView[];
   /** Problems that need an operator's attention. */
   readonly problems: readonly string[];
-  /** Why clients and routes are unknown, or null if they are known. */
+  /** Why the servers reported no statistics about clients and routes, or null if they did report them. */
   readonly silence: string | null;
 }
 

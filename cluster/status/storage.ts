@@ -54,8 +54,8 @@ const fetchStorageReport = async (
         ...(isUnavailable(error) && { isUnavailable: true as const }),
       }),
     );
-    // An old server cannot fsync every write. With a JetStream domain, the version proves nothing, because other
-    // servers hold the data.
+    // Old nats-server versions cannot fsync every write. The version is not checked with a JetStream domain, because
+    // the data is then stored on other servers than the connected one.
     const canSync = login.domain !== undefined || isAtLeast(version, isClustered ? fsyncVersionMin : [2, 10]);
     const syncSettings = canSync ? await readSyncSettings() : [false];
     return { ...health, version, isClustered, fsync: syncSettings.length === 0 ? null : syncSettings.every(Boolean) };
@@ -171,7 +171,7 @@ export const unknownStorage = (reason: string): StorageReport => ({
   error: reason,
 });
 
-/** Describes the problems, with one line for all streams that have the same one. */
+/** Describes the storage problems. Streams with the same problem share one line. */
 export const describeStorageProblems = ({ error, nearlyFull, underReplicated }: StorageReport): readonly string[] => [
   ...(error === null ? [] : [`the streams cannot be listed: ${error}`]),
   ...[...new Set(underReplicated.map(({ problem }) => problem))].map((problem) => {

@@ -44,6 +44,7 @@ const sampleGapMsMax = 90_000;
 export interface TimelineHistory {
   readonly spans: readonly (readonly [node: string, spans: readonly Span[]])[];
   readonly changes: readonly TimelineChange[];
+  /** The range of the nodes' clock offsets at each sample. */
   readonly spreads?: readonly ClockOffsetRange[];
   /** The restart count of each actor at the last poll, so that the browser detects a restart since that poll. */
   readonly restarts?: readonly (readonly [id: string, count: number])[];
@@ -74,7 +75,7 @@ export class Timeline {
     return { spans: [...this.#spans], changes: this.#changes, spreads: this.#spreads, restarts: [...this.#restarts] };
   }
 
-  /** Prepends the history from before the first view that was added. */
+  /** Prepends history that was recorded before this timeline's first sample. */
   prependHistory({ spans, changes, spreads = [], restarts = [] }: TimelineHistory): void {
     this.#restarts = new Map(restarts);
     this.#spreads = [...spreads, ...this.#spreads];
@@ -123,7 +124,7 @@ export class Timeline {
   }
 }
 
-/** If `host` did not reply, reuses its previous processes. Otherwise old exits would be reported again. */
+/** Reuses the previous process list if `host` did not reply, so that old process exits are not reported again. */
 const withLastKnownProcesses = (view: ClusterView, previousView: ClusterView): ClusterView => {
   if (view.host !== undefined) return view;
   const findProcess = (name: string) => previousView.nodes.find((node) => node.name === name)?.process;

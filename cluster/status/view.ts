@@ -78,8 +78,8 @@ export const natsServerName = 'nats-server';
 export const isNatsServer = (id: string): boolean => /^nats-server(-\d+)?$/.test(id);
 
 /**
- * Maximum skew between cluster clocks, as a fraction of an epoch. Nodes with more skew disagree, even within the same
- * epoch.
+ * Maximum skew between cluster clocks, as a fraction of an epoch. Nodes with more skew are reported as out of sync,
+ * even if they are in the same epoch.
  */
 const skewEpochFractionMax = 0.1;
 
@@ -160,7 +160,7 @@ export const disagreements = (view: ClusterView, withCodes = true): readonly str
   ];
 };
 
-/** Describes how the nodes that report their time differ from the leader. */
+/** Describes how each responding node's view of the cluster time differs from the leader's. */
 export const timeDisagreements = (view: ClusterView): readonly string[] => {
   const { head: leader, term } = leaderOf(view);
   const referenceEpoch =
@@ -174,8 +174,8 @@ export const timeDisagreements = (view: ClusterView): readonly string[] => {
 };
 
 /**
- * Explains why nodes report no time, skipping nodes on the other side of a partition. `node` is the first node that
- * each text refers to.
+ * Explains why nodes did not report their epoch, skipping nodes on the other side of a partition. Each result has a
+ * message and the first node that the message mentions.
  */
 export const describeAbsentNodes = (view: ClusterView, withCodes: boolean) => {
   const partitionedNames = new Set((view.remotePartitions ?? []).flatMap(({ nodes }) => nodes.map(({ name }) => name)));
@@ -261,7 +261,7 @@ export const partitionProblems = (view: ClusterView): readonly string[] => {
   return [`network partition, or ${unreachableServers.length} machines are down: query the other side with ${servers}`];
 };
 
-/** Describes whether that side can issue tokens, according to its validators. */
+/** Describes whether the other side of a partition can issue tokens, according to its validators. */
 const describeTokenAvailability = ({ nodes }: RemotePartition): string => {
   const signingChecks = nodes.flatMap(({ tree }) => tree?.checks?.filter(({ name }) => name === 'signing') ?? []);
   if (signingChecks.length === 0) return '';
@@ -316,7 +316,7 @@ export const formatClockOffset = (offsetMs: number): string => {
   return `${Math.round(distanceMs / unitMs)} ${unit} ${offsetMs > 0 ? 'ahead of' : 'behind'}`;
 };
 
-/** The error code for other nodes in a view that a node has gathered without a NATS connection. */
+/** The error code that a node reports for all its peers when it has no NATS connection itself. */
 export const offlineCode = 'NODE_OFFLINE';
 
 /** Whether a child is running and, if it is a node process, has also started its actors. */

@@ -62,7 +62,7 @@ interface ActorHistory {
   readonly steps: { readonly envelope: ProgramEnvelope; readonly size: number }[];
   size: number;
   count: number;
-  /** The sender of the event whose snapshot is expected next. */
+  /** The sender of the last event. It is attached to the snapshot that follows that event. */
   sender: string | undefined;
 }
 
@@ -146,8 +146,8 @@ export class ProgramRegistry {
     }
     this.#notify({ definitions, envelopes: ownSteps });
     this.#enforceLimits(run);
-    // A run without an open inbox is ended here: its last report may arrive after the disconnect, and a short-lived
-    // application never opens an inbox at all.
+    // End the run if the application is not connected. Its last report may arrive after the disconnect, and a
+    // short-lived application never opens its event stream at all.
     if (run.deliver === undefined && (end ?? run.endedAtMs) !== undefined) this.#endRun(run);
     else this.#evictFinishedRuns();
   }
@@ -329,7 +329,7 @@ export class ProgramRegistry {
     this.#histories.delete(id);
   }
 
-  /** Evicts old finished runs, including those of applications that sent reports but never opened an inbox. */
+  /** Evicts old finished runs, including those of applications that sent reports but never opened an event stream. */
   #evictFinishedRuns(): void {
     const finishedRuns = this.#finishedRuns();
     const exceedsLimit = (run: Run, index: number): boolean =>

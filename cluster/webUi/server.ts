@@ -127,7 +127,7 @@ interface ClusterHistory {
   logs(id: string, sinceMs: number): readonly LogLine[];
 }
 
-/** A part of the server that checks and answers its requests itself. */
+/** A sub-application of the HTTP server that does its own authorisation and routing. */
 interface RequestHandler {
   handle(request: IncomingMessage, response: ServerResponse): Promise<unknown>;
 }
@@ -145,7 +145,10 @@ interface WebUiOptions {
     | undefined;
   /** A plain NATS server whose applications are shown instead of a cluster. */
   readonly server?: ServerLogin;
-  /** Returns the in-memory bus of the applications without NATS, once there is one. It is shown instead of a cluster. */
+  /**
+   * Returns the in-memory bus of local applications that run without NATS, or undefined until one has started. The web
+   * UI shows those applications instead of a cluster.
+   */
   readonly getLocalHub?: () => MemoryHub | undefined;
   /** The hub for inspected applications. */
   readonly programs: ProgramHub;

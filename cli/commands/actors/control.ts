@@ -157,7 +157,8 @@ const confirmTargets = async (
 const recoveryTimeoutMs = 20_000;
 
 /**
- * Sends the control request, and retries it if an earlier target of this command may have taken this one down.
+ * Sends the control request. When the command has several targets, acting on an earlier one may have taken this target
+ * down temporarily, so the request is retried.
  * @throws the last error if the target does not recover in time
  */
 const applyAction = async (

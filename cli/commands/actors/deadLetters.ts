@@ -120,7 +120,8 @@ const queryNode = async ({ bus }: Connection, node: string, limit: number): Prom
 });
 
 /**
- * Returns the dead letters for one id. An actor is looked up on its node, and a child such as a nats-server on `host`.
+ * Returns the dead letters for one id. The request goes to the actor's node or, for a process such as a nats-server, to
+ * the `host` supervisor.
  */
 const queryTarget = async (connection: Connection, text: string, limit: number): Promise<NodeReply> => {
   const address = parseActorAddress(text);

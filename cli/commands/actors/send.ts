@@ -57,8 +57,8 @@ export const run = async (context: Context, args: Arguments<'send'>): Promise<Ex
 };
 
 /**
- * Handles `--dry-run` with `--key`, which `actor.preview` does not support. An actor without keys is still previewed,
- * with a warning.
+ * Rejects `--dry-run` for keyed actors, which `actor.preview` does not support. For any other actor, it only warns that
+ * `--key` is ignored.
  * @throws UsageError for a keyed actor
  */
 const checkKeyedPreview = async ({ output }: Context, connection: Connection, address: ActorAddress): Promise<void> => {

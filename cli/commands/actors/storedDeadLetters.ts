@@ -89,7 +89,10 @@ class DeadLetterClient {
 }
 
 const pageSize = 100;
-/** Timeout for resending one dead letter. It exceeds the time an application needs to detect that no owner responds. */
+/**
+ * Timeout for resending one dead letter. It gives the application enough time to detect that the process that owns the
+ * actor is not responding.
+ */
 const resendTimeoutMs = 30_000;
 
 const printPage = ({ output }: Context, page: DeadLetterPage): ExitCode => {

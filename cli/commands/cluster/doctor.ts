@@ -118,8 +118,8 @@ const clusterChecks = async (context: Context): Promise<readonly CheckResult[]> 
 };
 
 /**
- * Returns the result for an unreachable cluster. A stopped local cluster is only a warning, because it may be
- * intentional.
+ * Returns the check result for an unreachable cluster. A stopped local cluster is only a warning, because the user may
+ * have stopped it on purpose.
  */
 const unreachableResult = (error: unknown, { record }: FoundCluster): CheckResult => {
   if (error instanceof ClusterStoppedError)

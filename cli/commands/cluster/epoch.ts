@@ -51,8 +51,8 @@ const pollWithinOneEpoch = async ({ gatherer }: ClusterObserver): Promise<Cluste
 };
 
 /**
- * Prints the epochs and returns `inactive` if the nodes disagree. The caller uses that as the exit code only with
- * `--check`.
+ * Prints each node's epoch. Returns the exit code `inactive` if the nodes disagree, which the caller ignores unless
+ * `--check` is set.
  */
 const showEpochs = async ({ output }: Context, observer: ClusterObserver): Promise<ExitCode> => {
   const view = await pollWithinOneEpoch(observer);

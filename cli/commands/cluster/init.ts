@@ -111,7 +111,7 @@ const describeCluster = (
   ].join('\n');
 };
 
-/** Describes the cluster's timing, because some of it cannot be changed later. */
+/** Describes the cluster's timing parameters. They are shown because some cannot be changed later. */
 const timingText = (preset: Preset, parameters: Partial<Parameters>): string => {
   const { beaconIntervalMs, epochDurationMs } = parseParameters(preset, parameters);
   const timing = `Epochs of ${epochDurationMs / 1_000} s, a beacon every ${beaconIntervalMs / 1_000} s`;

@@ -163,8 +163,7 @@ const createActors = async (
   serveCounters(world);
   registerHealthResponder(world, system, checks);
   if (health !== undefined) onExit((await serveNodeHealth(world, health, checks)).close);
-  // Certificate updates are subscribed to before server updates, so that the server starts with the newest
-  // certificates.
+  // Register the certificate listener first, so that the nats-server always starts with the newest certificates.
   followCertificates(files, world, system);
   server?.follow(system);
   followTokenKey(files, world, system);

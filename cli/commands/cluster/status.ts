@@ -132,8 +132,8 @@ const storageLines = (storage: StorageReport | undefined, paint: Paint): readonl
 // ── The cluster ─────────────────────────────────────────────────────────────
 
 /**
- * Fetches the report. With `--check`, it waits for pending checks or the first problem, because an exit code cannot
- * express "unknown". It also gives a storage problem time to pass, because replicas lag after every start.
+ * Fetches the health report. With `--check`, it polls until all checks have finished or one has failed, because an exit
+ * code cannot express "unknown". A storage problem is polled again too, because replicas lag briefly after every start.
  */
 const fetchHealthReport = async <T extends HealthReport>(
   context: Context,

@@ -18,7 +18,7 @@ import { clusterEndedError, type OpenedCluster, obtainServerBinary, openCluster 
 import { isDetached, notifyParent, upDetached } from './upDetached.ts';
 import { readyLine, readyMessage } from './upReady.ts';
 
-/** After this long without agreement between the nodes, `up` prints that it is still waiting. */
+/** If the nodes have not agreed on a leader and epoch after this long, `up` prints that it is still waiting. */
 const slowStartMs = 20_000;
 
 export const run = async (context: Context, args: Arguments<'up'>): Promise<ExitCode | undefined> => {
@@ -98,7 +98,7 @@ const runUntilStopped = async (
   const reportingAbort = new AbortController();
   void reportStartup(context, openedCluster, reportingAbort.signal)
     .catch((error: unknown) => {
-      // Stopping the cluster aborts the report, and a failed start is reported below through `cluster.ended`.
+      // Two errors are expected: the abort when the cluster stops, and a failed start, which `cluster.ended` reports.
       if (!reportingAbort.signal.aborted && !(error instanceof StartFailedError)) reportStrayError(error);
     })
     .finally(() => {

@@ -90,7 +90,7 @@ export const openCluster = async (
   const cluster = await startNatsCluster({ loadedCluster: files, clock, random, env, metrics: health.metrics });
   context.onExit(() => cluster.stop());
   const webUiUrl = await serveWebUi(context, files, cluster);
-  // Other commands connect to the server in the record, so it is updated after every reconnect.
+  // Other commands read the server URL from the cluster record, so the record is updated after every reconnect.
   const updateRecord = (): void => {
     try {
       records.update({

@@ -9,7 +9,10 @@ import { formatCount } from '../../render/text.ts';
 
 export type ReadyLine = ReturnType<typeof readyLine>;
 
-/** The only line that `up --json` prints. `console` includes the viewer key, so that scripts can open the web UI. */
+/**
+ * Builds the only line that `up --json` prints. Its `console` field is the web UI's URL, including the viewer key, so
+ * that scripts can open it.
+ */
 export const readyLine = ({ dir, nats, nodes }: RunningCluster, webUiUrl: string | null) =>
   ({ ready: true, dir, nats, console: webUiUrl, nodes }) as const;
 

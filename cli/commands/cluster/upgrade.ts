@@ -194,7 +194,8 @@ const upgradeStopped = async (
 // ── New certificates ────────────────────────────────────────────────────────
 
 /**
- * Distributes new certificates with the membership. Nodes on 0.3 or earlier install theirs once they are upgraded.
+ * Sends new TLS certificates to the nodes as part of a membership update. Nodes that run release 0.3 or earlier install
+ * their certificates only after they are upgraded.
  */
 const renewCertificates = async (context: Context): Promise<ExitCode> => {
   const membership = await openMembership(context);

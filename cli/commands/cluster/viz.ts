@@ -87,7 +87,10 @@ const showRunningActors = async (context: Context, access: AccessOptions): Promi
   }
 };
 
-/** Serves the inspector now, and adds the applications that use the actor runtime as soon as the first one starts. */
+/**
+ * Serves the XState inspector immediately. Applications that use the actor runtime are added to the web UI once one of
+ * them starts.
+ */
 const serveWhileAwaitingApplications = async (context: Context, port: number | undefined): Promise<string> => {
   const { clock, env, onExit, output } = context;
   let hub: MemoryHub | undefined;

@@ -17,7 +17,7 @@ export const run = async (context: Context, args: Arguments<'enrol'>): Promise<E
   const devices = await readDevices(context, args.file);
   const connection = await connectOperator(context);
   const validators = validatorNames(connection);
-  // The validators are called in parallel, because each one computes its own secrets.
+  // The validators are called in parallel, because each computes its own per-device secrets independently.
   const outcomes = await Promise.all(validators.map((name) => enrolWithValidator(connection, name, devices)));
   const rejections = new Map(outcomes.flatMap((outcome) => [...outcome.refused]));
   for (const reason of rejections.values()) output.warn(reason);
@@ -103,7 +103,10 @@ const warnIfEpochTooShort = async ({ output }: Context, { bus }: OperatorConnect
 
 const fleetTimeout = { timeoutMs: 1_500 };
 
-/** Returns each validator's fleet statistics, or undefined if it does not respond or runs 0.1. */
+/**
+ * Returns each validator's fleet statistics. The entry is undefined for a validator that does not respond or runs
+ * release 0.1.
+ */
 const fetchFleetStats = (
   bus: Asker,
   validators: readonly string[],

@@ -126,7 +126,10 @@ const validateAll = (texts: readonly string[], isValid: (text: string) => boolea
   return [...texts];
 };
 
-/** Returns the servers from `--nats`, or resolves `--bootstrap`. The node resolves it again at every start. */
+/**
+ * Returns the server URLs from `--nats`, or looks them up from the `--bootstrap` address. The node repeats that lookup
+ * at every start.
+ */
 const resolveServers = async (
   { globals }: Context,
   bootstrap: readonly string[],

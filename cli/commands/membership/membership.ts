@@ -165,6 +165,7 @@ const fetchStatus = async (connection: OperatorConnection | undefined, name: str
 
 type Status = VerbReply<'membership.status'>;
 
+/** A node's reply to a status request. The state is `silent` if the node did not respond. */
 type SelfReportedStatus = Status | { readonly state: 'silent' | 'unconfigured'; readonly reason: string };
 
 /** A node's own status, combined with how the other nodes see it. */

@@ -2,8 +2,8 @@
  * Subcommands that sign a new membership: `membership add|remove|revoke|push|renew|hand-over|new-logins`.
  *
  * Validators know two secrets that may have to be rotated with a change: their shares of the token key, which signs
- * admission tokens, and the route secret, with which their nats-servers authenticate each other. A draft is a file that
- * is written only after the user has confirmed the change.
+ * admission tokens, and the route secret, with which their nats-servers authenticate each other. Changed files are
+ * collected in `drafts`, and written only after the user has confirmed the change.
  */
 
 import { existsSync } from 'node:fs';
@@ -174,7 +174,7 @@ const removeOrRevoke = async (
   const admin = loadAdministrator(context, args, membership);
   if (currentMembership.snapshot.members.every((member) => member.name !== name || member.role !== 'validator'))
     return confirmAndReplace(context, membership, signChange(context, membership, admin, fields));
-  // A departing validator still has its token key share, so the others need a new key.
+  // A departing validator keeps its share of the token signing key, so that key must be rotated.
   const outdatedNodes = (await findOutdatedNodes(membership, 'routes')).filter(
     (node) => node !== 'host' && node !== name,
   );
@@ -186,8 +186,8 @@ const removeOrRevoke = async (
     });
   }
   const { members } = fields;
-  // Decide whether the other servers disconnect the departing server immediately. They wait if JetStream must first
-  // move data off it.
+  // The departing validator's nats-server is disconnected immediately, unless JetStream must first move replicas off
+  // that server.
   const disconnectsImmediately = isRevoked ? keepsJetStreamQuorum(files, members) : !hasJetStream(files, name);
   const tokenKey = await dealShares(membership, members, context.random, { keepsRoutes: !disconnectsImmediately });
   const signedMembership = signChange(context, membership, admin, fields, { tokenKey });
@@ -319,7 +319,10 @@ const handOverCluster = async (context: Context, args: Arguments<'membership'>):
 /** Maximum number of revoked keys to retain, so that the list cannot grow without bound. The oldest are dropped. */
 const revokedKeysMax = 2_000;
 
-/** Warns about holder keys that need a new signature, because a former administrator could have signed a forged one. */
+/**
+ * Warns that the public keys of share holders must be signed again. The former administrator's signatures are no longer
+ * trusted, because that administrator could have signed a forged key.
+ */
 const warnAboutHolders = async (context: Context): Promise<void> => {
   const { holdersToConfirm } = await import('../../delivery/status.ts');
   // The hand-over has already succeeded, so if the holders cannot be listed, the warning just omits their names.

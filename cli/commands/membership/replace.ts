@@ -104,8 +104,8 @@ const explainUnmovable = ({ name, role }: Member, { nats }: ClusterConfigJson): 
 interface ServerRelocation {
   readonly server: NewServer;
   /**
-   * Returns the files that mention the old address, rewritten with the new one. `pendingDrafts` are the unwritten file
-   * changes to build on.
+   * Returns updated versions of the files that contain the server's old address. The argument lists file changes that
+   * have not been written yet, which the updates must preserve.
    */
   readonly drafts: (pendingDrafts: readonly FileDraft[]) => readonly FileDraft[];
 }

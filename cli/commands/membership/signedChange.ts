@@ -29,7 +29,10 @@ import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { formatCount } from '../../render/text.ts';
 
-/** Returns the validators whose version would ignore a change to this field, and `host` if the `up` process would. */
+/**
+ * Returns the validators whose release is too old to support this membership field. The list includes `host` if the
+ * `isochron up` process is too old as well.
+ */
 export const findOutdatedNodes = async (
   { connection, present: currentMembership }: Membership,
   changedField: ExtensionField,
@@ -46,8 +49,8 @@ export const rejectIfOutdated = async (membership: Membership, changedField: Ext
 };
 
 /**
- * What goes wrong if a node ignores each field. Nodes support `logins` and `token_shares` since 0.3, and `routes` since
- * 0.4.
+ * For each membership field, the consequence for a node that is too old to support it. Release 0.3 added `logins` and
+ * `token_shares`, and release 0.4 added `routes`.
  */
 const incompatibilities: Readonly<Record<ExtensionField, string>> = {
   logins: 'would not accept the new operator and viewer keys',

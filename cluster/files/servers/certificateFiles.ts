@@ -113,7 +113,7 @@ export const reissueCertificates = (files: ClusterFiles): Pick<Required<Settings
   return { ca: authority.cert, certificates: Object.fromEntries(certificates) };
 };
 
-/** Prepares the renewed certificates in the cluster directory, for nodes that are copied from there. */
+/** Prepares the renewed certificates in the cluster directory, so that node directories copied from it are current. */
 export const renewedCertificateDrafts = (
   { dir }: ClusterFiles,
   nodes: readonly string[],

@@ -38,7 +38,7 @@ const createAddressReplacer = (from: PlannedServer, to: PlannedServer): ((text: 
 /**
  * Prepares new contents for every file that contains the server's old address.
  * @param name the validator whose server has moved; its own `server.json` is written elsewhere
- * @param otherDrafts drafts that are written together with these and may contain a newer admin bundle
+ * @param otherDrafts other files of the same change, which may include a newer admin bundle
  */
 export const movedServerDrafts = (
   { config: { nats }, dir }: ClusterFiles,
@@ -48,8 +48,8 @@ export const movedServerDrafts = (
 ): readonly FileDraft[] => {
   const { adminBundle, config, dns, node, nodes } = clusterPaths(dir);
   const replaceAddresses = createAddressReplacer(from, to);
-  // The cluster's `isochron.json` holds only the first server's WebSocket port, so it changes only if that server
-  // moved.
+  // The cluster's `isochron.json` stores only the first server's WebSocket port, so that setting changes only if the
+  // first server has moved.
   const portSetting = (server: PlannedServer): string =>
     nats.url === from.url ? `"websocketPort": ${server.websocketPort}` : '';
   const replaceAddressesAndPort = (text: string): string =>

@@ -21,6 +21,7 @@ export interface NewServer {
   readonly url: string;
   readonly addresses: readonly string[];
   readonly tls: NodeConfigJson['nats']['tls'];
+  /** The certificate and configuration files to write for this server. */
   readonly drafts: readonly FileDraft[];
 }
 
@@ -80,9 +81,9 @@ const pickLocalUrl = async ({ url }: ServerJson, random: Random): Promise<string
 };
 
 /**
- * Returns the routes for a server's `server.json`. An initial server, which the cluster was created with, lists all
- * other initial servers, and derives their number from that list. A server added later lists at most one and discovers
- * the rest through the membership.
+ * Returns the routes for a server's `server.json`. Each of the cluster's original servers lists all other original
+ * servers, so the list's length also tells how many there are. A server added later lists at most one route, and
+ * discovers the other servers through the membership.
  */
 const chooseRoutes = (name: string, { file, name: initialValidator }: KnownServer): string[] => {
   const { others: peerRoutes, port } = file.routes;

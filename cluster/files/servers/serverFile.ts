@@ -39,6 +39,7 @@ const serverSchema = z.strictObject({
     /** The route addresses of the other servers. */
     others: z.array(z.string(addressExpected).regex(/^\S+:\d{1,5}$/, addressExpected)),
   }),
+  /** The public keys of the NATS users that are not cluster members. */
   logins: z.strictObject({ host: publicKeySchema, operator: publicKeySchema, viewer: publicKeySchema }),
 });
 export type ServerJson = z.infer<typeof serverSchema>;
@@ -96,7 +97,7 @@ export const deriveSystemAccountKey = (seed: string): Nkey =>
 /** The public keys of NATS users that are not members. */
 interface NonMemberKeys extends Readonly<Record<keyof Logins, string | undefined>> {
   readonly host: string;
-  /** The public `hostStoreKey`, or undefined where `host` does not run. */
+  /** The public key with which `isochron up` authenticates to JetStream, or undefined for a server run without `up`. */
   readonly store?: string | undefined;
 }
 
@@ -143,7 +144,10 @@ export const withMembership = (config: ServerConfig, membership: AccessMembershi
   };
 };
 
-/** Returns the current route addresses of the initial servers. Those in this server's file may be outdated. */
+/**
+ * Returns the route addresses of the cluster's original servers. Addresses in the membership take precedence, because
+ * `server.json` may be outdated.
+ */
 const currentRoutes = (
   { members }: AccessMembership,
   { others: peerRoutes, server }: Pick<Routes, 'others' | 'server'>,

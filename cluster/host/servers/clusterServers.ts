@@ -197,8 +197,8 @@ export const manageServers = (
 };
 
 /**
- * Monitors the routes, because validators cannot query servers that `up` runs. With a single server, the validators
- * report the status themselves.
+ * Monitors the routes between the nats-servers that `up` runs, because validators cannot query those servers. A single
+ * server has no routes, so no monitor is started for it.
  */
 const monitorRoutes = (
   loadedCluster: LoadedCluster,

@@ -20,7 +20,8 @@ const sparesPerValidator = replicasMax - 1;
 export type Members = Pick<Snapshot, 'members' | 'rankMax'>;
 
 /**
- * Whether the server with this store is a JetStream peer. A server deletes this directory when it is removed as a peer.
+ * Whether the server that uses this store directory is a JetStream peer. nats-server deletes the `_meta_` directory
+ * when it is removed as a peer.
  */
 export const isJetStreamPeer = (store: string): boolean =>
   existsSync(join(store, 'jetstream', '$SYS', '_js_', '_meta_'));
@@ -39,8 +40,8 @@ export const withCurrentServerName = (config: ServerConfig, members: Members['me
 };
 
 /**
- * Lets only one new server start with JetStream at a time, and leaves the others for later starts. Two new servers
- * could elect each other with an empty state, which the others would then adopt.
+ * Enables JetStream on at most one new server. Other new servers run without it until a later start. Otherwise, two
+ * empty servers could form a Raft majority, and the existing servers would adopt their empty state.
  */
 export const limitNewJetStreamPeers = <T extends { readonly config: ServerConfig }>(
   plans: readonly T[],
@@ -122,7 +123,8 @@ export const planPeerChanges = (
     validator === firstValidator && !ids.has(id) && Number(/\d+$/.exec(server)) >= firstUnusedNumber;
   const runningServers = servers.filter(({ name }) => respondingNames.has(name));
   const activeValidators = new Set(runningServers.map(({ validator }) => validator));
-  // A validator that was added again keeps only its running server. While it is down, all of its servers are kept.
+  // A validator that was removed and added again has several server names. Only the running server is retained. If none
+  // is running, the current name is unknown, so all are retained.
   const retainedServers = [
     ...spares,
     ...runningServers,

@@ -257,9 +257,9 @@ export class JetStreamServers {
   }
 
   /**
-   * Restores the quorum after too many validators were removed. Their servers run here again, with their old data if it
-   * is on this machine, until they can be removed as peers. The caller waits until all remaining validators respond, so
-   * that the newest data wins.
+   * Restores the JetStream quorum after too many validators were removed. It runs the removed validators' servers on
+   * this machine, with their old data if available, until they can be removed as Raft peers. The caller first waits for
+   * all remaining validators, so that a server with the newest data wins the election.
    */
   async #startReplacementServers(hostServer: OwnedServer, removedServers: readonly KnownServer[]): Promise<void> {
     for (const { server, store, validator } of removedServers) {

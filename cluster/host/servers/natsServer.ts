@@ -93,7 +93,7 @@ export const startNatsServer = async (options: ManagedServerOptions): Promise<Ma
     const nameSuffix = typeof config === 'string' ? undefined : config.routes?.life;
     // A running server cannot be renamed. If the name changes, the server is stopped and its supervisor restarts it.
     const reload = (newConfig: ServerConfig): void => {
-      // An exited server is not reloaded: its file may now belong to its successor, and its PID to another process.
+      // Skip the reload after an exit: a new server may be using the configuration file, and the PID may be reused.
       if (hasExited) return;
       if (newConfig.routes?.life === nameSuffix) reloader.scheduleReload(newConfig);
       else void serverProcess.stop();
@@ -101,7 +101,7 @@ export const startNatsServer = async (options: ManagedServerOptions): Promise<Ma
     return { ...listeningServer, configFile, exited: serverProcess.exited, reload, stop: () => serverProcess.stop() };
   } catch (error) {
     await serverProcess.stop();
-    // The port may be held by another server that uses this file, so the previous content is restored.
+    // Restore the previous configuration, because the start may have failed while another server is using this file.
     if (previousContent !== undefined) writeConfig(previousContent);
     throw error;
   }

@@ -32,7 +32,10 @@ import { defineNatsProcess, parseLogLine, validatorServerConfig } from './superv
 
 /** The interval between checks for a free port, in ms. */
 const pollMs = 1_000;
-/** The retry interval in ms when an operator must act first, by stopping their own server or installing nats-server. */
+/**
+ * The retry interval in ms for problems that need an operator: an externally run server, or a missing nats-server
+ * binary.
+ */
 const slowPollMs = 30_000;
 const probeTimeoutMs = 2_000;
 
@@ -70,7 +73,8 @@ export class OwnServer {
   }
 
   /**
-   * Resolves when the server is running or has to wait, or with undefined if the node has no `server.json`.
+   * Starts the server. Resolves once it is running, or once it has to wait, for example for a free port. Resolves with
+   * undefined if the node has no `server.json`.
    * @throws FileError; an error of `startNatsServer` that waiting cannot fix
    */
   static async start(files: NodeFiles, clock: Clock): Promise<OwnServer | undefined> {

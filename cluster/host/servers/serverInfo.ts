@@ -47,7 +47,7 @@ export const probeServerInfo = async (
   const socket = connect({ host: host.replace(/^\[|\]$/g, ''), port });
   const abortController = new AbortController();
   const timer = clock.after(timeoutMs, () => abortController.abort());
-  // An error only ends the wait. The listener also keeps a late error from crashing the process.
+  // A socket error aborts the probe. This listener also prevents a late error from crashing the process.
   socket.on('error', () => abortController.abort());
   socket.on('close', () => abortController.abort());
   try {

@@ -37,7 +37,7 @@ const reloadAfterMs = 250;
 const renewRoutesAfterMs = 2_000;
 /** How long a server drops its routes. The other servers retry a lost route after a second. */
 const routesDroppedMs = 2_000;
-/** The interval between two servers' turns, which is long enough to drop the routes and restore them. */
+/** The delay between the route renewals of consecutive servers. It lets one server finish before the next starts. */
 const routeRenewalStaggerMs = 2_500;
 
 /** The delay before retrying a failed reload, for example on a full disk. */
@@ -51,9 +51,9 @@ export const routeRecoveryMs = (serverCount: number): number =>
   reloadAfterMs + renewRoutesAfterMs + (serverCount - 1) * routeRenewalStaggerMs;
 
 /**
- * Returns this server's position in the order in which servers renew their routes. The last server is skipped, because
- * all of its routes are new by then. Spare JetStream servers, which have no users, are skipped too, because no server
- * would reconnect to them. The server of a removed validator goes last.
+ * Returns this server's position in the rolling route renewal, or undefined if it is skipped. The last server is
+ * skipped because its peers have already renewed all of its routes. Spare JetStream servers, which have no users, are
+ * skipped because no peer would reconnect to them. The server of a removed validator goes last.
  */
 const routeRenewalIndex = ({ routes, users }: ServerConfig): number | undefined => {
   const validators = users.filter(({ role }) => role === 'validator').map(({ name }) => name);
@@ -65,9 +65,9 @@ const routeRenewalIndex = ({ routes, users }: ServerConfig): number | undefined 
 };
 
 /**
- * Leaves only a route to the server itself, which nats-server ignores. The list must not be empty: a reload restarts
- * JetStream if the server has disabled it, as a removed validator's server does. Without any route that restart fails,
- * and version 2.15.1 then panics.
+ * Replaces all routes with one route to the server itself, which nats-server ignores. An empty list could crash
+ * nats-server 2.15.1: on a removed validator's server, a reload tries to re-enable JetStream, which fails without any
+ * route.
  */
 const withoutPeerRoutes = (config: ServerConfig): ServerConfig => {
   const { routes, host = '127.0.0.1' } = config;

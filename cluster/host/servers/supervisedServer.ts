@@ -139,7 +139,7 @@ class SupervisedNatsServer implements ChildHandle {
   }
 
   #requestStop(reason: 'stopped' | 'killed' | 'hung'): void {
-    // SIGKILL has already been sent, so the first reason stands.
+    // SIGKILL has already been sent, so keep the original stop reason.
     if (this.#stopReason === 'killed' || this.#stopReason === 'hung') return;
     this.#stopReason = reason;
     // Probing ends here, because the supervisor's shutdown timeout now handles a hung server.
