@@ -68,7 +68,7 @@ export class RadioMonitor implements Monitor {
     const hasNoFrames =
       this.#lastFault === 'deviceLost' || (this.#lastFault === 'tooFewFrames' && frames <= this.#lastFrameCount);
     this.#lastFrameCount = frames;
-    // A rising frame count does not clear a confirmed failure, because it includes frames from unknown senders.
+    // A confirmed outage persists even if the frame count rises, because unknown senders also add to that count.
     this.#noFramesFault.observe(hasNoFrames || (this.#noFramesFault.isConfirmed && this.#lastFault === 'tooFewFrames'));
     this.#unusableDataFault.observe(reason !== null);
     if (this.#noFramesFault.isConfirmed) return problem('failed', `the radio delivers nothing: ${reason}`, radioFix);
