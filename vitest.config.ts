@@ -65,7 +65,8 @@ export default defineConfig(async ({ mode }) => {
   // Even unit tests wait for the disk, so one extra worker keeps the cores busy.
   const unitWorkerOptions = { maxWorkers: availableParallelism() + 1 };
   // Integration tests mostly wait for other processes. The few in the quick tier share the unit tests' workers.
-  const integrationWorkerOptions = mode === 'quick' ? unitWorkerOptions : { maxWorkers: 4, sequence: { groupOrder: 1 } };
+  const integrationWorkerOptions =
+    mode === 'quick' ? unitWorkerOptions : { maxWorkers: 4, sequence: { groupOrder: 1 } };
 
   return {
     test: {

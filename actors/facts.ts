@@ -160,7 +160,10 @@ export const epochTiming = ({ config }: Pick<NodeActorWorld, 'config'>) => ({
 export const keyValidityPeriod = (world: Pick<NodeActorWorld, 'config'>, epoch: number) => {
   const epochSchedule = epochTiming(world);
   const validFromMs = epochStart(epoch, epochSchedule);
-  return { validFromMs, validUntilMs: epochStart(epoch + 1 + keyRetentionEpochs(world.config.parameters), epochSchedule) };
+  return {
+    validFromMs,
+    validUntilMs: epochStart(epoch + 1 + keyRetentionEpochs(world.config.parameters), epochSchedule),
+  };
 };
 
 /** Returns the current epoch, or undefined while it is unknown. */

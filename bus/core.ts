@@ -23,12 +23,12 @@ import type {
   Unsubscribe,
 } from './bus.ts';
 import {
+  buildHeaders,
   checkSize,
   contentTypeOf,
   decodeFrame,
   encodePayload,
   frameFormat,
-  buildHeaders,
   traceparentOf,
 } from './codec.ts';
 import { InboundQueue } from './inbound.ts';
@@ -36,8 +36,8 @@ import { Requester, randomToken } from './requester.ts';
 import { Responder } from './responder.ts';
 import {
   actorPathToSubject,
-  createAnonymousSenderReader,
   checkCustomSubject,
+  createAnonymousSenderReader,
   createSenderReader,
   type SenderReader,
   type Subjects,

@@ -16,7 +16,7 @@
 import type { RpcMethodTable } from '../protocol/declaration.ts';
 import type { Role } from '../protocol/roles.ts';
 import { verbs as verbTable } from '../protocol/verbs.ts';
-import { validatorQueueGroup, discoveryKinds, discoveryPrefix } from './discovery.ts';
+import { discoveryKinds, discoveryPrefix, validatorQueueGroup } from './discovery.ts';
 import { applicationMethodPrefix, subjectsOf } from './subjects.ts';
 
 export interface Permissions {
@@ -35,13 +35,21 @@ const nodeRoles: ReadonlySet<Role> = new Set(['validator', 'device', 'client', '
 const watcherRoles: ReadonlySet<Role> = new Set(['host', 'operator', 'viewer']);
 /** The roles of the nodes that run an application's actors, and may call their RPC methods. */
 const applicationRoles: ReadonlySet<Role> = new Set(['validator', 'device']);
-const discoverySubjects = discoveryKinds.flatMap((kind) => [`${discoveryPrefix}${kind}`, `${discoveryPrefix}${kind}.>`]);
+const discoverySubjects = discoveryKinds.flatMap((kind) => [
+  `${discoveryPrefix}${kind}`,
+  `${discoveryPrefix}${kind}.>`,
+]);
 
 /**
  * Returns the permissions of one user. Operators and viewers use their role as their name.
  * @throws BusNameError if the cluster or node name cannot be used in a subject
  */
-export const permissionsFor = (cluster: string, node: string, role: Role, verbs: RpcMethodTable = verbTable): Permissions => {
+export const permissionsFor = (
+  cluster: string,
+  node: string,
+  role: Role,
+  verbs: RpcMethodTable = verbTable,
+): Permissions => {
   const { prefix, live, unicastPrefix, requestPrefix, anyRequestPrefix, inbox } = subjectsOf(cluster, node);
   const isNode = nodeRoles.has(role);
   const isWatcher = watcherRoles.has(role);

@@ -6,7 +6,7 @@ import type { RpcMethodTable } from '../protocol/declaration.ts';
 import { type GivenRequest, type Verb, type VerbReply, verbs } from '../protocol/verbs.ts';
 import type { Clock } from '../timing/clock.ts';
 import type { AskOptions, Bus, BusRandom, Frame, HeaderList, Transport } from './bus.ts';
-import { checkSize, contentTypeHeader, decodeFrame, encodePayload, frameFormat, buildHeaders } from './codec.ts';
+import { buildHeaders, checkSize, contentTypeHeader, decodeFrame, encodePayload, frameFormat } from './codec.ts';
 import { Deadlines, type Expirable } from './deadlines.ts';
 import {
   AskTimeoutError,

@@ -23,32 +23,32 @@ import type {
   Unsubscribe,
 } from './bus.ts';
 import {
+  buildHeaders,
   checkSize,
   contentTypeOf,
   decodeFrame,
   encodePayload,
   frameFormat,
-  buildHeaders,
   traceparentOf,
   unsupportedFormatError,
 } from './codec.ts';
 import {
-  validatorQueueGroup,
   createEndpoint,
-  discoveryReply,
   discoveryPrefix,
+  discoveryReply,
   type Endpoint,
   parseDiscoveryKind,
-  type ServiceIdentity,
   type RequestRoute,
+  type ServiceIdentity,
+  validatorQueueGroup,
 } from './discovery.ts';
 import { BadRequestError, errorReply, UnknownVerbError } from './errors.ts';
 import { parseTimeoutHeader } from './failoverRequests.ts';
 import { isHedge } from './hedgedRequests.ts';
 import {
-  createAnonymousSenderReader,
   applicationMethodPrefix,
   checkDottedName,
+  createAnonymousSenderReader,
   createSenderReader,
   type SenderReader,
   type Subjects,

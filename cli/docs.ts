@@ -86,7 +86,9 @@ export const renderCliReference = (): string =>
     '',
     '| Code | Meaning |',
     '|---|---|',
-    ...Object.entries(exitCodes).map(([name, code]) => `| ${code} | ${exitCodeDescriptions[name as keyof typeof exitCodes]} |`),
+    ...Object.entries(exitCodes).map(
+      ([name, code]) => `| ${code} | ${exitCodeDescriptions[name as keyof typeof exitCodes]} |`,
+    ),
     '',
     ...Object.keys(commandGroups).flatMap((group) => [
       `## ${group}`,

@@ -30,7 +30,13 @@ const queryCounts = async ({ bus }: Pick<Connection, 'bus'>, { id, hasKeys }: Tr
   try {
     deadLetters = (await askVerb(bus, processName, 'actor.letters', { id, limit: 1 }, scanRequestOptions)).total;
     if (!hasKeys) return { id, unreadable: 0, deadLetters };
-    const { statuses } = await askVerb(bus, processName, 'actor.keys', { id, limit: 1, details: true }, scanRequestOptions);
+    const { statuses } = await askVerb(
+      bus,
+      processName,
+      'actor.keys',
+      { id, limit: 1, details: true },
+      scanRequestOptions,
+    );
     return { id, unreadable: statuses?.unreadable ?? null, deadLetters };
   } catch (error) {
     return { id, unreadable: null, deadLetters, error: errorText(error) };

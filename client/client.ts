@@ -9,7 +9,7 @@ import { RemoteError } from '../bus/errors.ts';
 import { connectNats } from '../bus/nats/transport.ts';
 import { fromBase64, fromHex, toBase64, toHex } from '../protocol/bytes.ts';
 import { createKeyAgreement } from '../protocol/crypto.ts';
-import { type FeatureBits, computeTokenRequestProof, pseudonymOf } from '../protocol/identity/featureKeys.ts';
+import { computeTokenRequestProof, type FeatureBits, pseudonymOf } from '../protocol/identity/featureKeys.ts';
 import { MacError, parseMac } from '../protocol/identity/identity.ts';
 import { openKeys, type SealRecipient } from '../protocol/identity/seal.ts';
 import { type KeyRequest, measurementField } from '../protocol/identity/verbs.ts';

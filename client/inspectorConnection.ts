@@ -65,7 +65,9 @@ export class InspectorConnection {
     };
     const encodedProcessInfo = encodeURIComponent(JSON.stringify(this.#processInfo));
     try {
-      await http.listen(`${this.#url}/programs/inbox?program=${encodedProcessInfo}`, onOpen, (text) => this.#receive(text));
+      await http.listen(`${this.#url}/programs/inbox?program=${encodedProcessInfo}`, onOpen, (text) =>
+        this.#receive(text),
+      );
     } catch {
       // The web UI server is not running; retry below.
     }

@@ -188,7 +188,10 @@ const pingTimeoutMs = 1_000;
  * that stayed on its cut-off server could hold the delivery lease while no other validator can reach it.
  * @param quorumServer the `host:port` of the server with the quorum
  */
-export const reconnectToQuorumServer = async (context: Omit<ProbeContext, 'random'>, quorumServer: string): Promise<void> => {
+export const reconnectToQuorumServer = async (
+  context: Omit<ProbeContext, 'random'>,
+  quorumServer: string,
+): Promise<void> => {
   const { bus, log, peerNames, reconnect, servers } = context;
   const names = peerNames();
   const pings = names.map((name) => askVerb(bus, name, 'presence.ping', {}, { timeoutMs: pingTimeoutMs }));

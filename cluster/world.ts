@@ -15,7 +15,7 @@ import type { BusCore, BusOptions } from '../bus/core.ts';
 import { splitServerUrls } from '../bus/nats/servers.ts';
 import { connectNats, type NatsBus } from '../bus/nats/transport.ts';
 import { tracedBus } from '../bus/traced.ts';
-import { type DatagramTransport, openUdp, parseUdpAddress, invalidUdpAddressMessage } from '../bus/udp.ts';
+import { type DatagramTransport, invalidUdpAddressMessage, openUdp, parseUdpAddress } from '../bus/udp.ts';
 import { toHex } from '../protocol/bytes.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import { validatorNamesOf } from '../protocol/membership/types.ts';

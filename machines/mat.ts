@@ -103,7 +103,10 @@ export type DeliverTokenParams = { readonly requestId: number; readonly token: U
 export type RejectTokensParams = { readonly requestIds: readonly number[]; readonly reason: string };
 export type SignerResultParams = { readonly requestId: number; readonly outcome: unknown };
 type RequestParams = { readonly requestId: number };
-export type IncompleteRevocationParams = RequestParams & { readonly validators: readonly string[]; readonly reason: string };
+export type IncompleteRevocationParams = RequestParams & {
+  readonly validators: readonly string[];
+  readonly reason: string;
+};
 type ExcludeSignersParams = Pick<RoundFailure, 'unresponsive' | 'faulty'>;
 
 /** The assumed time per token until it has been measured. */

@@ -119,7 +119,8 @@ const sync = setup({
   guards: {
     wasPaused: ({ context }, { pause }: StoredPause) => context.initialPause === pause,
     hasAllBlocks: (_, { height, targetHeight }: ChainTipPollResult) => height >= targetHeight,
-    isConfirmedInSync: (_, { height, targetHeight, isCertain }: ChainTipPollResult) => height >= targetHeight && isCertain,
+    isConfirmedInSync: (_, { height, targetHeight, isCertain }: ChainTipPollResult) =>
+      height >= targetHeight && isCertain,
     isStrategyRequested: ({ context }) => context.requestedStrategy !== null,
     needsSnapshot: (_, { needsSnapshot }: ChainTipPollResult) => needsSnapshot,
     isNearTip: (_, { isNearTip }: ChainTipPollResult) => isNearTip,

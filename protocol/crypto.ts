@@ -21,11 +21,11 @@ import {
   verify,
 } from 'node:crypto';
 import {
-  type KeyAgreement,
   assertBytes,
   DecryptionError,
   type Hasher,
   isSafeEd25519Key,
+  type KeyAgreement,
   KeyAgreementError,
   type KeySigner,
 } from './cryptoTypes.ts';

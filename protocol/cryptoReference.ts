@@ -10,11 +10,11 @@ import { scrypt as nobleScrypt } from '@noble/hashes/scrypt.js';
 import { sha256 as nobleSha256, sha512 } from '@noble/hashes/sha2.js';
 import { concatBytes, toHex, utf8 } from './bytes.ts';
 import {
-  type KeyAgreement,
   assertBytes,
   DecryptionError,
   type Hasher,
   isSafeEd25519Key,
+  type KeyAgreement,
   KeyAgreementError,
   type KeySigner,
 } from './cryptoTypes.ts';
@@ -100,7 +100,7 @@ export const x25519Agree = (secret: Uint8Array, publicKey: Uint8Array): Uint8Arr
   }
 };
 
-export const createAgreer = (secret: Uint8Array): KeyAgreement => {
+export const createKeyAgreement = (secret: Uint8Array): KeyAgreement => {
   const keyCopy = Uint8Array.from(assertBytes(secret, 32, 'secret'));
   return { publicKey: x25519Public(keyCopy), agree: (publicKey) => x25519Agree(keyCopy, publicKey) };
 };

@@ -110,7 +110,8 @@ const findDuplicateKey = (json: string): string | undefined => {
 // ── Pasted text ──
 
 /** Removes the invisible characters that web pages and chat applications insert. */
-export const stripInvisibleCharacters = (text: string): string => text.replace(/[\u00ad\u200b-\u200f\u2060\ufeff]+/g, '');
+export const stripInvisibleCharacters = (text: string): string =>
+  text.replace(/[\u00ad\u200b-\u200f\u2060\ufeff]+/g, '');
 
 /**
  * Splits a line from a list or table into words, dropping separators, quotes, full stops and email quote marks (`>`).

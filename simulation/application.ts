@@ -23,7 +23,10 @@ const withoutIsolation = (child: ChildDefinition): ChildDefinition => {
     return { ...child, options: { ...options, isolation: 'inline' } };
   }
   const { children, template } = child.definition;
-  const inlinedChildren = { children: children.map(withoutIsolation), template: template && withoutIsolation(template) };
+  const inlinedChildren = {
+    children: children.map(withoutIsolation),
+    template: template && withoutIsolation(template),
+  };
   return { ...child, definition: { ...child.definition, ...inlinedChildren } };
 };
 

@@ -155,7 +155,7 @@ export interface Broker {
    * cluster of nats-server before 2.10.
    */
   readonly fencesSubjects: boolean;
-  /** Whether consistent reads are available: the server supports `Stream.lastOfEach`, and this user may call it. */
+  /** Whether consistent reads are available: the server supports `Stream.lastPerSubject`, and this user may call it. */
   readonly provesReads: boolean;
   /** Whether more than one server may answer a read. */
   readonly mayBeClustered: boolean;

@@ -156,7 +156,9 @@ const writeObject = (offset: number, value: object, depth: number): number => {
   if (isStrict && depth > strictDepthMax) return notPlainSentinel;
   if (Array.isArray(value)) return writeList(offset, value, depth);
   if (value instanceof Uint8Array)
-    return isStrict && Buffer.isBuffer(value) ? notPlainSentinel : writeRaw(writeHead(offset, bytesMajorType, value.length), value);
+    return isStrict && Buffer.isBuffer(value)
+      ? notPlainSentinel
+      : writeRaw(writeHead(offset, bytesMajorType, value.length), value);
   if (isStrict) {
     const prototype: unknown = Object.getPrototypeOf(value);
     if (prototype !== Object.prototype && prototype !== null) return notPlainSentinel;

@@ -4,7 +4,7 @@
  * A fact is a retained value that is shared within one node. `facts.state` publishes it, and `facts.hear` subscribes.
  */
 import { startPolling } from '../../bus/polling.ts';
-import { type RequestSender, askVerb } from '../../bus/requester.ts';
+import { askVerb, type RequestSender } from '../../bus/requester.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { VerifierStateReplica } from '../../protocol/tokens/verifierState.ts';
@@ -35,7 +35,11 @@ export const publishNodeFacts = (node: PublishingNode): (() => void) => {
   return publishRevocations(node);
 };
 
-const findOwnPseudonym = (node: PublishingNode, epoch: number, homeValidatorName: string | null): string | undefined => {
+const findOwnPseudonym = (
+  node: PublishingNode,
+  epoch: number,
+  homeValidatorName: string | null,
+): string | undefined => {
   const validator = node.facts.get(membersFact)?.byName(homeValidatorName ?? '');
   const keys = keyring.of(node).findReceivedKeys(epoch, toHex(node.identity.mac), validator?.mac);
   return keys && toHex(keys.pseudonym);
@@ -46,7 +50,8 @@ const findOwnPseudonym = (node: PublishingNode, epoch: number, homeValidatorName
  * gossip, so it fetches the list from the validators. Returns a function that stops the polling.
  */
 const publishRevocations = ({ askOwn, bus, clock, config, facts, identity, log }: PublishingNode): (() => void) => {
-  const source: RequestSender = identity.role === 'validator' ? { ask: (_to, verb, request) => askOwn(verb, request) } : bus;
+  const source: RequestSender =
+    identity.role === 'validator' ? { ask: (_to, verb, request) => askOwn(verb, request) } : bus;
   const replica = new VerifierStateReplica({
     cluster: identity.cluster,
     clock,

@@ -246,9 +246,16 @@ const readKeySignature = (tables: Tables, clientId: string, publicKey: Uint8Arra
     'SELECT replaced, challenge, signature, admin_proof FROM signed_key WHERE client_id = ? AND public_key = ?';
   const row = tables.row(sql, clientId, publicKey);
   if (row === undefined) return undefined;
-  const [previousKey = '', challenge = '', signature = ''] = row.slice(0, 3).map((columnValue) => toBase64(columnValue as Uint8Array));
+  const [previousKey = '', challenge = '', signature = ''] = row
+    .slice(0, 3)
+    .map((columnValue) => toBase64(columnValue as Uint8Array));
   const proof = row[3];
-  return { replaced: previousKey, challenge, signature, ...(typeof proof === 'string' ? { admin_proof: JSON.parse(proof) } : {}) };
+  return {
+    replaced: previousKey,
+    challenge,
+    signature,
+    ...(typeof proof === 'string' ? { admin_proof: JSON.parse(proof) } : {}),
+  };
 };
 
 /** Stores a share that the secret's owner has sealed again because its holder has a new key. */

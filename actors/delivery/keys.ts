@@ -294,7 +294,8 @@ const findDiskKey = async (world: KeyWorld, tables: Tables) => {
   if (readMeta(tables, 'disk_key') === undefined) await createDiskKey(world, tables);
   const unsealWith = (exchangeKey: KeyAgreement) => () => unsealDiskKey(tables, exchangeKey);
   const diskKeyFromCurrentKexKey = findDecryptingKey(tables, [unsealWith(ownKeyExchange(world))]);
-  const diskKey = diskKeyFromCurrentKexKey ?? findDecryptingKey(tables, (await readKeyFiles(world.backups)).map(unsealWith));
+  const diskKey =
+    diskKeyFromCurrentKexKey ?? findDecryptingKey(tables, (await readKeyFiles(world.backups)).map(unsealWith));
   if (diskKey === undefined && isDiskKeyShared(tables))
     throw new DeliveryError(
       'DELIVERY_AWAY',

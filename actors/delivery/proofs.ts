@@ -33,7 +33,12 @@ export const requestProofs = async (
   const activeDeliveryCondition = `? IN ('', backup_id) AND backup_id NOT IN (SELECT backup_id FROM retired)
     AND client_id IN (SELECT client_id FROM client WHERE public_key <> x'')`;
   const countDeliveries = (statusCondition: string): number =>
-    Number(tables.row(`SELECT count(*) FROM delivery WHERE ${statusCondition} AND ${activeDeliveryCondition}`, backupId)?.[0]);
+    Number(
+      tables.row(
+        `SELECT count(*) FROM delivery WHERE ${statusCondition} AND ${activeDeliveryCondition}`,
+        backupId,
+      )?.[0],
+    );
   await tables.write(() => {
     runCommand(tables, 'proof.ask', now(), backupId);
     recordEvent(server, { did: 'proofs asked', backup_id: backupId, who: operator });

@@ -10,7 +10,7 @@
 
 import { concatBytes, fromBase64 } from '../../protocol/bytes.ts';
 import { encodeInvitation, systemKeyMacBytes } from '../../protocol/delivery/holderSet.ts';
-import { DeliveryError, sealedSubShareBytes, ShareError, sharesMin } from '../../protocol/delivery/limits.ts';
+import { DeliveryError, ShareError, sealedSubShareBytes, sharesMin } from '../../protocol/delivery/limits.ts';
 import {
   areValidCommitments,
   combineCommitments,

@@ -29,9 +29,21 @@ import type {
 import { openSealed } from '../../protocol/identity/seal.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { membersFact } from '../facts.ts';
-import { readSealedShare, readSealMetadata, reportSecretShared, storeSplitSecret, systemKeyFields } from './deposits.ts';
+import {
+  readSealedShare,
+  readSealMetadata,
+  reportSecretShared,
+  storeSplitSecret,
+  systemKeyFields,
+} from './deposits.ts';
 import { recordProof } from './proofs.ts';
-import { advanceReshares, findOpenReshareId, createReshareInvitation, readResharableSecret, retirementReason } from './resharing.ts';
+import {
+  advanceReshares,
+  createReshareInvitation,
+  findOpenReshareId,
+  readResharableSecret,
+  retirementReason,
+} from './resharing.ts';
 import {
   assertNotSignedByFormerAdmin,
   reportDelivery,

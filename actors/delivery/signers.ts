@@ -43,7 +43,9 @@ export class RequestVerifier {
     if (client === undefined) throw new DeliveryError('CLIENT_UNKNOWN', `no client is registered as '${client_id}'`);
     if (publicKey !== undefined && !equalBytes(publicKey, client.publicKey))
       throw new DeliveryError('KEY_MISMATCH', `'${client_id}' is registered with another key`);
-    if (!curve.verify(client.publicKey, requestSigningInput(cluster, kind, request, signedValues), fromBase64(signature)))
+    if (
+      !curve.verify(client.publicKey, requestSigningInput(cluster, kind, request, signedValues), fromBase64(signature))
+    )
       throw new DeliveryError(
         'SIGNATURE_INVALID',
         `this request was not signed with the key registered for '${client_id}'`,

@@ -24,9 +24,9 @@ import type { Member } from '../../protocol/membership/types.ts';
 import {
   type AgreementParty,
   agreementToJson,
-  replyFromJson,
-  createSubcarrierOffer,
   createSketchMessage,
+  createSubcarrierOffer,
+  replyFromJson,
 } from '../../protocol/radio/agreement.ts';
 import { type AgreementEntropy, summariseEntropy } from '../../protocol/radio/entropy.ts';
 import { AgreementError } from '../../protocol/radio/quantise.ts';
@@ -143,7 +143,13 @@ const buildAgreementInput = (
     planDigest: config.digest,
   };
   const unusedWindows = links.of(world).historyFor(homeValidator.mac).unusedWindows(epoch);
-  return { terms: agreementParams, config, windows: unusedWindows, linkSecret: linkSecret(world, homeValidator), planDigest: config.digest };
+  return {
+    terms: agreementParams,
+    config,
+    windows: unusedWindows,
+    linkSecret: linkSecret(world, homeValidator),
+    planDigest: config.digest,
+  };
 };
 
 /**

@@ -120,7 +120,8 @@ const quantile = (values: readonly number[], fraction: number): number | undefin
 
 /** The reason why devices are getting their keys late, or undefined if they are not. */
 const keyDelayReason = memo('keys.late', (): string | undefined => undefined);
-export const getKeyDelayReason = (system: Pick<NodeActorWorld, 'memory'>): string | undefined => keyDelayReason.of(system);
+export const getKeyDelayReason = (system: Pick<NodeActorWorld, 'memory'>): string | undefined =>
+  keyDelayReason.of(system);
 
 /** Returns the device count, the maximum count that the epoch duration supports, and the minimum epoch duration. */
 export const estimateFleetCapacity = (world: CapacityWorld): VerbReply<'keys.fleet'> => {

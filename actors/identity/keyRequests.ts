@@ -242,7 +242,12 @@ export const keyHandlers = (world: NodeActorWorld): AnswersOf<typeof keyRotation
     const { epoch, deviceMac, nonce } = request.payload;
     assertAgreementAllowed(world, request.payload);
     const { bits, entropy } = confirmAgreedBits(world, request.payload);
-    deriveKeysWithMetrics(world, { epoch, mac: deviceMac, nonce: fromHex(nonce), features: { ...bits, channel: 'sampler' } });
+    deriveKeysWithMetrics(world, {
+      epoch,
+      mac: deviceMac,
+      nonce: fromHex(nonce),
+      features: { ...bits, channel: 'sampler' },
+    });
     // Devices on version 0.5 or earlier omit `prefetch` and give keys to applications at once, so mark the keys in use.
     if (!request.payload.prefetch) keyring.of(world).keysForEpoch(epoch).markInUse(deviceMac);
     world.metrics.count('keys_agreed_total');

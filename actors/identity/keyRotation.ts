@@ -7,7 +7,7 @@ import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { keyRetentionEpochs } from '../../protocol/parameters.ts';
 import { hears } from '../../runtime/core/definition/define.ts';
 import { createBurstLog } from '../../runtime/observability/log/logBurst.ts';
-import { type ClockFact, clockFact, currentKeysFact, channelMeasurementsFact, isResyncForcedFact } from '../facts.ts';
+import { type ClockFact, channelMeasurementsFact, clockFact, currentKeysFact, isResyncForcedFact } from '../facts.ts';
 import { recordWindows } from '../radio/links.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { agreeDeviceKeys, deriveDeviceKeys } from './deviceKeys.ts';

@@ -75,7 +75,10 @@ const isAgreementExpected = (world: NodeActorWorld, request: KeyRequest): boolea
   const { deviceMac, epoch } = request;
   const clusterClock = world.facts.get(clockFact);
   if (clusterClock?.head !== world.identity.name || !links.of(world).isMeasured(deviceMac, epoch)) return false;
-  if (epoch < clusterClock.epoch || keyValidityPeriod(world, epoch).validFromMs > clusterNow(world) + epochStartToleranceMs)
+  if (
+    epoch < clusterClock.epoch ||
+    keyValidityPeriod(world, epoch).validFromMs > clusterNow(world) + epochStartToleranceMs
+  )
     return false;
   const epochKeys = keyring.of(world).keysForEpoch(epoch);
   const channel = epochKeys.findByDevice(deviceMac)?.channel ?? 'test';

@@ -23,11 +23,11 @@ import { tryStore } from '../tryStore.ts';
 import type { NodeActorWorld, NodeIdentity } from '../world.ts';
 import {
   bucketChecksums,
-  listDevicesInDifferingBuckets,
   type EnrolledDevice,
   enrol,
   enrolledDevices,
   findEnrolled,
+  listDevicesInDifferingBuckets,
 } from './enrolled.ts';
 import { UnknownDeviceError } from './fleet.ts';
 

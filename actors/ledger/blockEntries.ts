@@ -170,7 +170,8 @@ export class BlockEntries {
    */
   findHeaders(height: number): { readonly start: number; readonly headers: Uint8Array } | undefined {
     const start = this.#findEntryStart(height);
-    const storedValue = this.isIntegrityChecked && !this.#cache.has(start) ? this.#store.get(this.#entryKey(start)) : undefined;
+    const storedValue =
+      this.isIntegrityChecked && !this.#cache.has(start) ? this.#store.get(this.#entryKey(start)) : undefined;
     const headers = isBulkLocation(storedValue)
       ? this.#store.bulk?.read(storedValue.at, storedValue.headerBytes)
       : undefined;

@@ -21,8 +21,8 @@ import {
   draftBlock,
   hasBlockInEpoch,
   nextValidatorSet,
-  validateBlock,
   readValidatorsEntry,
+  validateBlock,
   verifyReceivedMembership,
 } from './content.ts';
 import { UselessReplyError } from './errors.ts';
@@ -221,7 +221,10 @@ export class ClusterLedger {
       const { envelope } = await askVerb(bus, name, 'ledger.origin', {}, { timeoutMs: config.peerTimeoutMs });
       this.#genesisMembershipByPeer.set(name, verifyReceivedMembership(this.#world, envelope));
     };
-    await Promise.race([Promise.allSettled(this.otherValidators().map(ask)), delay(clock, genesisMembershipWaitMs, signal)]);
+    await Promise.race([
+      Promise.allSettled(this.otherValidators().map(ask)),
+      delay(clock, genesisMembershipWaitMs, signal),
+    ]);
     const receivedOrigins = [...this.#genesisMembershipByPeer.values()];
     const { origin } = this;
     const oldestMembership = receivedOrigins.reduce((a, b) => (b.snapshot.seq < a.snapshot.seq ? b : a), origin);

@@ -234,7 +234,9 @@ export class KeyValueMachine implements StateMachine {
     const retainedPieces: DiskLayout['retainedPieces'][number][] = [];
     const freeIds = [...this.#diskLayout.freeIds];
     for (const { index, piece } of oldPieces) {
-      const isUsedBySnapshot = [...this.#frozenStates].some((frozenState) => frozenState.piecesOf(index).includes(piece));
+      const isUsedBySnapshot = [...this.#frozenStates].some((frozenState) =>
+        frozenState.piecesOf(index).includes(piece),
+      );
       if (isUsedBySnapshot) retainedPieces.push({ index, piece });
       else if (piece.id !== undefined) freeIds.push(piece.id);
     }

@@ -79,7 +79,11 @@ const syncHandlers =
  * Returns one block with its entries as text.
  * @throws BlockNotFoundError
  */
-const summarizeBlock = (world: NodeActorWorld, { context }: ClusterLedger, height: number | undefined): BlockSummary => {
+const summarizeBlock = (
+  world: NodeActorWorld,
+  { context }: ClusterLedger,
+  height: number | undefined,
+): BlockSummary => {
   const { blocks, sets } = context;
   const blockHeight = height ?? blocks.height;
   const header = blocks.headerAt(blockHeight);

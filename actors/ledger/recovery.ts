@@ -29,7 +29,11 @@ const nsPerMs = 1_000_000n;
 type Chain = Pick<SyncContext, 'chain' | 'blocks' | 'sets'>;
 
 /** Returns the reason why an authorisation does not apply under this membership, or undefined if it does. */
-const findAuthorisationMismatch = (voters: RecoveryVoters, set: ValidatorSet, membership: Snapshot): string | undefined => {
+const findAuthorisationMismatch = (
+  voters: RecoveryVoters,
+  set: ValidatorSet,
+  membership: Snapshot,
+): string | undefined => {
   const currentValidators = ledgerValidatorsOf(membership);
   if (!needsRecovery(set, currentValidators)) return 'its validators still have a quorum';
   if (!equalBytes(voters.hash, new ValidatorSet(set.number, currentValidators).hash))
@@ -63,7 +67,9 @@ export const activeRecovery = (
   const authorisation = world.store.get(recoveryKey);
   if (!(authorisation instanceof Uint8Array)) return undefined;
   const voters = sets.recoveryVoters(authorisation, set, blocks.height + 1);
-  return voters && findAuthorisationMismatch(voters, set, currentMembership(world).snapshot) === undefined ? voters : undefined;
+  return voters && findAuthorisationMismatch(voters, set, currentMembership(world).snapshot) === undefined
+    ? voters
+    : undefined;
 };
 
 /** Describes the set that votes on the next block, or returns null until it is known. */

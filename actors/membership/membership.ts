@@ -32,7 +32,7 @@ import type { VerbReply } from '../../protocol/verbs.ts';
 import type { AnswersOf } from '../../runtime/core/definition/define.ts';
 import { memo } from '../../runtime/world/memory.ts';
 import { every } from '../../timing/waiting.ts';
-import { clusterNow, membersFact, presenceFact, isNodeReplacedFact } from '../facts.ts';
+import { clusterNow, isNodeReplacedFact, membersFact, presenceFact } from '../facts.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import {
   adoptSnapshot,

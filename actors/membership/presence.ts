@@ -15,7 +15,7 @@ import { clusterNow, membersFact, presenceFact } from '../facts.ts';
 import { verifyBusMessage } from '../signedMessages.ts';
 import { tryStore } from '../tryStore.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
-import { duplicateDetector, describeLocalMachine, resolveDuplicate } from './duplicateNodes.ts';
+import { describeLocalMachine, duplicateDetector, resolveDuplicate } from './duplicateNodes.ts';
 import { FailureDetector, heartbeatIntervalMs, isReachable, type MemberNames, readClocks } from './failureDetector.ts';
 import { peerTable, pingIntervalMs } from './peerTable.ts';
 

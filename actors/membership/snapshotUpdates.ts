@@ -4,7 +4,7 @@
  */
 
 import type { BusRequest } from '../../bus/bus.ts';
-import { type RequestSender, askVerb } from '../../bus/requester.ts';
+import { askVerb, type RequestSender } from '../../bus/requester.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { mayBeNewer, type SnapshotSummary } from '../../protocol/membership/successor.ts';
 import { extensionFields, type Snapshot } from '../../protocol/membership/types.ts';

@@ -14,11 +14,11 @@ import {
   type AgreementParty,
   type AgreeRequest,
   agreementToJson,
-  replyToSubcarrierOffer,
-  type SketchMessage,
   type ConfirmRequest,
   offerFromJson,
   recoverBits,
+  replyToSubcarrierOffer,
+  type SketchMessage,
   sketchFromJson,
 } from '../../protocol/radio/agreement.ts';
 import { summariseEntropy } from '../../protocol/radio/entropy.ts';
@@ -94,7 +94,8 @@ class RadioLinks {
 
 export const links = memo(
   'radio.links',
-  ({ identity }: Pick<NodeActorWorld, 'identity'>) => new RadioLinks(identity.role === 'validator' ? 'validator' : 'device'),
+  ({ identity }: Pick<NodeActorWorld, 'identity'>) =>
+    new RadioLinks(identity.role === 'validator' ? 'validator' : 'device'),
 );
 
 /** Adds the sampler's latest channel measurements to the history of each radio link. */

@@ -12,7 +12,14 @@ import { IsochronError } from '../../protocol/errors.ts';
 import type { CaptureRequest, HardwareCapture, HardwareStatus } from '../../protocol/radio/verbs.ts';
 import { type ActorDefinition, type AnswersOf, type EffectsOf, hears } from '../../runtime/core/definition/define.ts';
 import { delay } from '../../timing/waiting.ts';
-import { clockFact, configFact, channelMeasurementsFact, holdoverEpochsFact, membersFact, isResyncForcedFact } from '../facts.ts';
+import {
+  channelMeasurementsFact,
+  clockFact,
+  configFact,
+  holdoverEpochsFact,
+  isResyncForcedFact,
+  membersFact,
+} from '../facts.ts';
 import { perIncarnation } from '../perIncarnation.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { measurementsForEstimate, type OpenRadio, SamplingSession } from './sampling.ts';

@@ -119,7 +119,8 @@ export class SamplingSession {
     // If the timer fired more than a window's length late, the collected frames may belong to another window.
     if (lateMs > endMs - startMs) return toCapture('overrun', `the window was read ${Math.round(lateMs)} ms too late`);
     if (this.#gapCount() > initialGapCount) return toCapture('gap', 'samples are missing within the window');
-    if (collection.completeGroups().length === 0) return toCapture('tooFewFrames', this.#describeMissingFrames(collection));
+    if (collection.completeGroups().length === 0)
+      return toCapture('tooFewFrames', this.#describeMissingFrames(collection));
     return toCapture(null, null);
   }
 

@@ -18,7 +18,10 @@ interface EpochSchedule {
 type MeasurementPlan = Pick<FeatureConfig, 'measurementWindowMs' | 'pilotPlan'>;
 
 /** Returns the time between window starts in ms. It is a whole number of frames, and at least one window long. */
-const windowSpacingMs = ({ measurementWindowMs, pilotPlan }: MeasurementPlan, { epochDurationMs }: EpochSchedule): number => {
+const windowSpacingMs = (
+  { measurementWindowMs, pilotPlan }: MeasurementPlan,
+  { epochDurationMs }: EpochSchedule,
+): number => {
   const minSpacingMs = Math.max(measurementWindowMs, epochDurationMs / windowsPerEpoch);
   return Math.ceil(minSpacingMs / pilotPlan.frameDurationMs) * pilotPlan.frameDurationMs;
 };
@@ -164,7 +167,9 @@ const findAntennaFault = (frames: readonly CsiFrame[], chains: number): string |
   const powers = powerPerAntenna(frames);
   if (powers.length < chains) return `found ${powers.length} receive chains, expected ${chains}`;
   const strongestPower = Math.max(...powers);
-  const failedAntennaIndex = powers.findIndex((power) => power <= strongestPower / 10 ** (antennaFailureThresholdDb / 10));
+  const failedAntennaIndex = powers.findIndex(
+    (power) => power <= strongestPower / 10 ** (antennaFailureThresholdDb / 10),
+  );
   return failedAntennaIndex < 0 || powers.length < 2
     ? undefined
     : `receive chain ${failedAntennaIndex} is ${antennaFailureThresholdDb} dB weaker than the strongest`;

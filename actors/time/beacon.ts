@@ -4,9 +4,9 @@ import { type Beacon, signatureBytes } from '../../protocol/messages.ts';
 import { epochStart } from '../../protocol/time/epochs.ts';
 import { signMessage } from '../../protocol/wire.ts';
 import { hears } from '../../runtime/core/definition/define.ts';
-import { clockFact, clusterNow, epochTiming, leaderFact, lastSentBeaconFact } from '../facts.ts';
+import { clockFact, clusterNow, epochTiming, lastSentBeaconFact, leaderFact } from '../facts.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
-import { createConfig, newestConfig, NotConfiguredError } from './featureConfig.ts';
+import { createConfig, NotConfiguredError, newestConfig } from './featureConfig.ts';
 
 const signBeacon = (world: NodeActorWorld, params: BeaconParams): Beacon => {
   const { config, identity } = world;

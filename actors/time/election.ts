@@ -51,7 +51,7 @@ import { type VerifiedMessage, verifyBusMessage } from '../signedMessages.ts';
 import { tryStore } from '../tryStore.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { measureEpochsAhead } from './epochAhead.ts';
-import { checkClaimedTerm, claimTerm, knownTerm, canClaimNextTerm, recordTerm } from './terms.ts';
+import { canClaimNextTerm, checkClaimedTerm, claimTerm, knownTerm, recordTerm } from './terms.ts';
 
 /** Maximum values of the u32 and u16 fields of a candidacy. */
 const uptimeSecondsMax = 0xffff_ffff;
@@ -93,7 +93,8 @@ const higherPriorityCandidates = (world: NodeActorWorld, members: Members): stri
   const isMacPrimaryFactor = world.config.parameters.electionPriority[0] === 'id';
   return members.validators
     .filter(
-      ({ name, mac }) => name !== world.identity.name && (!isMacPrimaryFactor || compareBytes(mac, world.identity.mac) > 0),
+      ({ name, mac }) =>
+        name !== world.identity.name && (!isMacPrimaryFactor || compareBytes(mac, world.identity.mac) > 0),
     )
     .map(({ name }) => name);
 };

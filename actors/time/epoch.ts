@@ -23,11 +23,11 @@ import type { BusMessage } from '../../bus/bus.ts';
 import { askVerb } from '../../bus/requester.ts';
 import {
   type ClockSample,
+  type ConfigFetchInput,
   type EpochContext,
   type EpochInput,
   type EpochRecord,
   epochMachine,
-  type ConfigFetchInput,
   holdoverEpochs,
   isNewer,
   toleratedEpochs,
@@ -49,9 +49,9 @@ import {
   configFact,
   epochTiming,
   holdoverEpochsFact,
+  lastSentBeaconFact,
   leaderFact,
   membersFact,
-  lastSentBeaconFact,
   skewFact,
   timeRequestFact,
   type UdpBeaconFact,

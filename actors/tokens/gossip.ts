@@ -17,7 +17,7 @@ import { clockFact, currentEpoch, membersFact, revocationsStaleFact } from '../f
 import { type VerifiedMessage, verifyBusMessage } from '../signedMessages.ts';
 import { tryStore } from '../tryStore.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
-import { fetchTokens, listTokens, otherValidators, consumeNewTokensFlag } from './issuedTokens.ts';
+import { consumeNewTokensFlag, fetchTokens, listTokens, otherValidators } from './issuedTokens.ts';
 import { revocations } from './revocations.ts';
 import { encodeRevocationMessages, gossipHeader, revokeTokens } from './revoke.ts';
 import { readVerifierState } from './verifierState.ts';

@@ -50,7 +50,8 @@ export const updateGroupKeys = (world: NodeActorWorld): void => {
   const activeKey = currentKey(world);
   if (epoch === undefined || activeKey === undefined) return;
   const storedRecord = loadGroupKeys(world);
-  if (storedRecord === undefined) peerVerificationEndEpoch.set(world, epoch + groupKeyOverlapEpochs(world.config.parameters));
+  if (storedRecord === undefined)
+    peerVerificationEndEpoch.set(world, epoch + groupKeyOverlapEpochs(world.config.parameters));
   const hasKeyChanged = storedRecord !== undefined && !isSameKey(storedRecord.present, activeKey);
   const retiringKey = hasKeyChanged
     ? { ...storedRecord.present, untilEpoch: epoch + groupKeyOverlapEpochs(world.config.parameters) }

@@ -14,7 +14,7 @@ import {
   type SignatureShare,
 } from '../../protocol/tokens/groupKey.ts';
 import { decodeToken, decodeTokenBase64 } from '../../protocol/tokens/mats.ts';
-import type { TokenReply, SignRequest } from '../../protocol/tokens/verbs.ts';
+import type { SignRequest, TokenReply } from '../../protocol/tokens/verbs.ts';
 import type { VerbReply } from '../../protocol/verbs.ts';
 import { signMessage } from '../../protocol/wire.ts';
 import { type AnswersOf, hears } from '../../runtime/core/definition/define.ts';
@@ -30,10 +30,10 @@ import { revocationEffects } from './revoke.ts';
 import type { SignerResult } from './signer.ts';
 import { runSignerTask, settleSignerTask } from './signerTasks.ts';
 import {
+  buildTokenReply,
   collectCommitments,
   commitmentFromJson,
   commitmentToJson,
-  buildTokenReply,
   NoShareError,
   newToken,
   pendingTokens,

@@ -13,7 +13,7 @@ import type { Members } from '../../protocol/membership/types.ts';
 import { type Mat, type MatFields, signatureBytes } from '../../protocol/messages.ts';
 import { type Commitment, readShareHeader, type SignatureShare } from '../../protocol/tokens/groupKey.ts';
 import { decodeToken, generateTokenId } from '../../protocol/tokens/mats.ts';
-import type { CommitmentJson, TokenReply, SignRequest } from '../../protocol/tokens/verbs.ts';
+import type { CommitmentJson, SignRequest, TokenReply } from '../../protocol/tokens/verbs.ts';
 import { encodeUnsigned, signedBytes } from '../../protocol/wire.ts';
 import { deferred } from '../../timing/promises.ts';
 import { delay } from '../../timing/waiting.ts';
@@ -232,7 +232,11 @@ export const validateSignRequest = (world: NodeActorWorld, { token, commitments 
   const members = world.facts.get(membersFact);
   const areIssuersValidators = mat.issuers.every((mac) => members?.byMac(mac)?.role === 'validator');
   const ownMac = toHex(world.identity.mac);
-  if (!areIssuersValidators || mat.issuers.length !== commitments.length || !mat.issuers.some((mac) => toHex(mac) === ownMac))
+  if (
+    !areIssuersValidators ||
+    mat.issuers.length !== commitments.length ||
+    !mat.issuers.some((mac) => toHex(mac) === ownMac)
+  )
     throw new UnsignableError('issuers');
   if (mat.region !== matRegion) throw new UnsignableError('region');
   if (mat.ttlMs !== matTtlMs) throw new UnsignableError('ttlMs');

@@ -9,8 +9,8 @@ import type { ActorRef } from '../../runtime/system/ref.ts';
 import {
   type BenchSubject,
   createPacedSender,
-  type SubjectFactory,
   type StopActors,
+  type SubjectFactory,
   timeUntilHandled,
 } from './contestant.ts';
 import { counter } from './counter.ts';

@@ -80,7 +80,13 @@ export const measureViewerOverhead = async (scale: ComparisonOptions): Promise<P
       'CPU time for one viewer': figure('% of a core', overheadPercentages),
     },
     bars: [
-      checkThreshold('observation, one viewer at 500 transitions/s', median(overheadPercentages), '% of a core', '<=', 10),
+      checkThreshold(
+        'observation, one viewer at 500 transitions/s',
+        median(overheadPercentages),
+        '% of a core',
+        '<=',
+        10,
+      ),
     ],
   };
 };

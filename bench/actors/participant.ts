@@ -2,7 +2,7 @@
  * A child process that runs one implementation and measures it on request. Each implementation gets its own process, so
  * that its object shapes do not deoptimise the code of another.
  */
-import type { BenchSubject, SubjectOptions, SubjectFactory } from './contestant.ts';
+import type { BenchSubject, SubjectFactory, SubjectOptions } from './contestant.ts';
 
 /** Binds an argument of a factory function. */
 const bindOption =

@@ -8,7 +8,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { BenchError, median } from '../report.ts';
 import type { SubjectOptions } from './contestant.ts';
-import type { SubjectKind, ParticipantReply, ParticipantRequest, Task, Tasks } from './participant.ts';
+import type { ParticipantReply, ParticipantRequest, SubjectKind, Task, Tasks } from './participant.ts';
 
 interface MeasurementPlan<K extends SubjectKind, S> {
   readonly kinds: readonly K[];

@@ -13,7 +13,7 @@ import {
   quantile,
   type ThresholdCheck,
 } from '../report.ts';
-import type { SubjectKind, PerActorCost } from './participant.ts';
+import type { PerActorCost, SubjectKind } from './participant.ts';
 import { measureInterleaved, pairedRatio } from './rounds.ts';
 
 /** Options that control how many samples are taken. `--quick` takes just enough for a smoke test. */
@@ -39,7 +39,10 @@ const warmUpMs = 1_000;
 const measureMs = 150;
 
 /** Checks the overhead of supporting viewers while none is attached. */
-export const checkUnwatchedOverhead = (isochronRates: readonly number[], ratesWithoutViewerCheck: readonly number[]): ThresholdCheck =>
+export const checkUnwatchedOverhead = (
+  isochronRates: readonly number[],
+  ratesWithoutViewerCheck: readonly number[],
+): ThresholdCheck =>
   checkThreshold(
     'observation, no viewer: time of a message',
     100 * (pairedRatio(ratesWithoutViewerCheck, isochronRates) - 1),
@@ -61,7 +64,9 @@ export const throughput = async ({ logProgress, ...scale }: ComparisonOptions): 
   );
   const { xstate, isochron, isochronMeasured, isochronUnwatchable } = samples;
   return {
-    figures: Object.fromEntries(kinds.map((kind) => [`messages, ${throughputLabels[kind]}`, figure('/s', samples[kind])])),
+    figures: Object.fromEntries(
+      kinds.map((kind) => [`messages, ${throughputLabels[kind]}`, figure('/s', samples[kind])]),
+    ),
     bars: [
       checkThreshold('messages, supervised / raw XState', pairedRatio(isochron, xstate), '×', '>=', 0.95),
       checkThreshold(

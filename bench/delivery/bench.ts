@@ -8,7 +8,11 @@ import { rows } from './rows.ts';
 import { measureShareEncryption } from './seals.ts';
 
 /** `rows` comes first, because it measures the memory of the whole process. */
-export const deliveryBench = defineBench('delivery', { rows, seals: measureShareEncryption, requests }, (isQuick, logProgress) => ({
-  rounds: isQuick ? 1 : 3,
-  logProgress,
-}));
+export const deliveryBench = defineBench(
+  'delivery',
+  { rows, seals: measureShareEncryption, requests },
+  (isQuick, logProgress) => ({
+    rounds: isQuick ? 1 : 3,
+    logProgress,
+  }),
+);

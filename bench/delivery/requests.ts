@@ -69,7 +69,9 @@ const prepareRequests = async ({ bus, clock, cluster, dir }: RealCluster, allHol
   const createBackup = async (_: unknown, index: number): Promise<(() => ShareRequest)[]> => {
     const firstHolderIndex = (index * holdersPerBackup) % allHolders.length;
     const recipients = allHolders.slice(firstHolderIndex, firstHolderIndex + holdersPerBackup);
-    const sealedSecret = sealFor(kexKey, utf8('the secret'), { info: backupHpkeInfo }, (length) => random.bytes(length));
+    const sealedSecret = sealFor(kexKey, utf8('the secret'), { info: backupHpkeInfo }, (length) =>
+      random.bytes(length),
+    );
     const request = { threshold: 2, to: recipients.map(({ name }) => name), secret: toBase64(sealedSecret) };
     const { backup_id } = await askVerb(bus, 'validator-1', 'delivery.create', request, requestOptions);
     return recipients.map(({ name, secret, publicKey }) => () => {

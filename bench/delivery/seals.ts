@@ -57,5 +57,8 @@ export const measureShareEncryption = async ({ rounds, logProgress }: RunOptions
   const figures: Record<string, Figure> = {};
   for (const [name, rates] of Object.entries(samples)) figures[`seals, ${name}`] = figure('1/s', rates);
   const fastestCurveName = nativeCurve === undefined ? 'node' : 'native';
-  return { figures, bars: [checkThreshold(`seals, ${fastestCurveName}`, median(samples[fastestCurveName] ?? []), '1/s', '>=', 3_000)] };
+  return {
+    figures,
+    bars: [checkThreshold(`seals, ${fastestCurveName}`, median(samples[fastestCurveName] ?? []), '1/s', '>=', 3_000)],
+  };
 };

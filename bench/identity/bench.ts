@@ -300,7 +300,11 @@ const tokens = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> 
 // ── Definition ───────────────────────────────────────────────────────────────
 
 /** `rotation` comes first, because it measures the memory of the whole process. */
-export const identityBench = defineBench('identity', { rotation, tokens, burst: measureTokenBurst }, (isQuick, logProgress) => ({
-  rounds: isQuick ? 1 : 5,
-  logProgress,
-}));
+export const identityBench = defineBench(
+  'identity',
+  { rotation, tokens, burst: measureTokenBurst },
+  (isQuick, logProgress) => ({
+    rounds: isQuick ? 1 : 5,
+    logProgress,
+  }),
+);

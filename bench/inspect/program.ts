@@ -44,7 +44,11 @@ const startInspectorServers = async (comparisonManifest: string) => {
     server.closeAllConnections();
     sockets.close();
   };
-  return { messageCounts, close, urls: { inspected: inspectorUrl, inspectedByStately: `ws://127.0.0.1:${sockets.address().port}` } };
+  return {
+    messageCounts,
+    close,
+    urls: { inspected: inspectorUrl, inspectedByStately: `ws://127.0.0.1:${sockets.address().port}` },
+  };
 };
 
 const measure = async ({

@@ -35,11 +35,17 @@ export const scaleTrial = async (directory: string, storage: Storage, size: Work
   let storedKeys = 0;
   let step = 0;
   for (const keys of size.keyCounts) {
-    const fillSpeed = await runClosedLoop((i) => range.add(storedKeys + i), { callers: callerConcurrency, count: keys - storedKeys });
+    const fillSpeed = await runClosedLoop((i) => range.add(storedKeys + i), {
+      callers: callerConcurrency,
+      count: keys - storedKeys,
+    });
     results[`filling to ${keys.toLocaleString('en-US')} keys`] = [fillSpeed.perSecond, '/s'];
     storedKeys = keys;
     const sendToPassivatedActors = () =>
-      runClosedLoop(() => range.add((step++ * stride) % keys), { callers: callerConcurrency, count: size.scatteredEvents });
+      runClosedLoop(() => range.add((step++ * stride) % keys), {
+        callers: callerConcurrency,
+        count: size.scatteredEvents,
+      });
     for (let processes = 1; processes <= (storage === 'NATS' ? processesMax : 1); processes++) {
       if (storage === 'NATS') await cartService.resize(processes);
       // The first pass warms up a new process, and gives it time to take over its share of the keys.

@@ -39,7 +39,11 @@ export const measureEvents = async (carts: CartClient, size: WorkloadSize): Prom
   const sequential = await measureExistingKeys(carts, 'sequential', 1, 1, size);
   const concurrent = await measureThroughput(carts, size);
   const range = new KeyRange(carts, 'new', newKeysMax);
-  const newKeysResult = await runClosedLoop(range.add, { callers: callerConcurrency, durationMs: size.measureMs, count: newKeysMax });
+  const newKeysResult = await runClosedLoop(range.add, {
+    callers: callerConcurrency,
+    durationMs: size.measureMs,
+    count: newKeysMax,
+  });
   await range.check(newKeysResult.count);
   return { 'sequential p50': [sequential.medianMs, 'ms'], ...concurrent, 'new keys': [newKeysResult.perSecond, '/s'] };
 };

@@ -84,7 +84,14 @@ export const ledgerBench: Bench = {
     const comparisonManifest = findComparisonManifest();
     const directory = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
     const { server, seeds } = await startServer(directory);
-    const options = { cluster, suppliers: servingPeers, server: `127.0.0.1:${server.port}`, seeds, comparisonManifest, blocks };
+    const options = {
+      cluster,
+      suppliers: servingPeers,
+      server: `127.0.0.1:${server.port}`,
+      seeds,
+      comparisonManifest,
+      blocks,
+    };
     const hypercoreOptions = { comparisonManifest, blocks: Math.min(blocks, hypercoreBlocksMax) };
     const participants: Participant[] = [];
     const startParticipant = (): Participant => {

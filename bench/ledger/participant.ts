@@ -278,7 +278,14 @@ const syncHypercore = async (
 
 // ── Tasks ──
 
-const tasks = { supply: serveChain, sync, announce, follow: measureApplyDelays, supplyHypercore: serveHypercore, syncHypercore };
+const tasks = {
+  supply: serveChain,
+  sync,
+  announce,
+  follow: measureApplyDelays,
+  supplyHypercore: serveHypercore,
+  syncHypercore,
+};
 export type Tasks = typeof tasks;
 export type Task = keyof Tasks;
 export type ParticipantReply = { readonly result: unknown } | { readonly error: string };

@@ -122,7 +122,8 @@ const createAuthenticator = (
     return { nkey, sig, ...(jwt === undefined ? {} : { jwt }) };
   };
   const keyDescription = (jwt && 'these credentials') ?? (seed && 'this key');
-  const credentialsDescription = keyDescription ?? (credentials.user && 'this user and password') ?? (credentials.token && 'this token');
+  const credentialsDescription =
+    keyDescription ?? (credentials.user && 'this user and password') ?? (credentials.token && 'this token');
   const describeRejection = (): string => {
     const expectedCredentials = usesNkeys
       ? 'an authorised user key or a valid .creds file'

@@ -298,9 +298,7 @@ const reasonOf = (status: BusStatus): string | undefined =>
 
 /** Returns whether the status is unchanged. Each `connected` counts as a change. */
 const isSameStatus = (previous: BusStatus, current: BusStatus): boolean =>
-  current.type !== 'connected' &&
-  current.type === previous.type &&
-  reasonOf(current) === reasonOf(previous);
+  current.type !== 'connected' && current.type === previous.type && reasonOf(current) === reasonOf(previous);
 
 /**
  * Exponential backoff with jitter, so that nodes do not all reconnect to a restarted server at once. Reading the delay

@@ -12,13 +12,13 @@ import { IsochronError } from '../../protocol/errors.ts';
 import { fieldParameters } from '../../protocol/parameters.ts';
 import {
   type AgreementParty,
-  replyToSubcarrierOffer,
+  createSketchMessage,
   createSubcarrierOffer,
   recoverBits,
-  createSketchMessage,
+  replyToSubcarrierOffer,
 } from '../../protocol/radio/agreement.ts';
 import { entropyBitsMin } from '../../protocol/radio/entropy.ts';
-import { LinkHistory, type LinkVector, computeLinkVector } from '../../protocol/radio/history.ts';
+import { computeLinkVector, LinkHistory, type LinkVector } from '../../protocol/radio/history.ts';
 
 /** The parts of a received frame that key agreement needs. */
 interface ReceivedFrame {
@@ -338,7 +338,9 @@ export const evaluateKeyAgreement = (first: ChannelRecording, second: ChannelRec
       config,
     );
   const canEstimateEntropy = pairs.length >= entropyWindowsMin && tones.length > 1;
-  const freshBits = canEstimateEntropy ? Math.min(estimateEntropyForRole('device'), estimateEntropyForRole('validator')) : null;
+  const freshBits = canEstimateEntropy
+    ? Math.min(estimateEntropyForRole('device'), estimateEntropyForRole('validator'))
+    : null;
   const agreements = Math.floor(pairs.length / windowsPerAgreement);
   return {
     windows: pairs.length,

@@ -43,8 +43,7 @@ export const filesToWrite = (
   cwd: string,
 ): readonly OutputFile[] => {
   const svgFile = positionalArgs.find((argument) => /\.svg$/i.test(argument));
-  if (svgFile !== undefined && !args.plot)
-    throw new UsageError(`${svgFile} is an image; add --plot to write it`);
+  if (svgFile !== undefined && !args.plot) throw new UsageError(`${svgFile} is an image; add --plot to write it`);
   const names = { npz: args.npz, mat: args.mat, svg: svgFile };
   return (Object.keys(fileMarkers) as OutputKind[]).flatMap((kind) => {
     const name = names[kind];

@@ -110,7 +110,8 @@ export const recoverLedger = async (context: Context, args: Arguments<'ledger'>)
     let reason = step.type === 'wait' ? step.reason : 'the validators have not committed the next block yet';
     if (step.type === 'authorise') {
       const { number: setNumber } = step.plan.set;
-      const envelope = authorisationsByValidatorSet.get(setNumber) ?? (await authorise(context, membership, admin, step.plan));
+      const envelope =
+        authorisationsByValidatorSet.get(setNumber) ?? (await authorise(context, membership, admin, step.plan));
       if (envelope === undefined) {
         output.message('cancelled; the ledger still needs recovery');
         return exitCodes.failure;

@@ -79,7 +79,11 @@ const requestToken = async (
       return undefined;
     }
   };
-  const reply = await pollUntil(clock, tryGrant, { intervalMs: deviceKeysRetryMs, timeoutMs: deviceKeysTimeoutMs, signal });
+  const reply = await pollUntil(clock, tryGrant, {
+    intervalMs: deviceKeysRetryMs,
+    timeoutMs: deviceKeysTimeoutMs,
+    signal,
+  });
   if (reply === undefined) throw lastError;
   return reply;
 };
@@ -124,7 +128,13 @@ const list: Handler<'mat'> = async (context, args) => {
   const { bus, cluster, validator } = await connectValidator(context);
   const tokens: ListedToken[] = [];
   for (let cursor = 0, hasMore = true; hasMore; ) {
-    const reply = await askVerb(bus, validator, 'mat.list', { after: cursor, fresh: cursor === 0 }, signingRequestOptions);
+    const reply = await askVerb(
+      bus,
+      validator,
+      'mat.list',
+      { after: cursor, fresh: cursor === 0 },
+      signingRequestOptions,
+    );
     tokens.push(...reply.tokens);
     if (reply.unreachable !== undefined)
       context.output.message(`the list may be incomplete, because ${reply.unreachable.join(', ')} did not reply`);

@@ -1,7 +1,7 @@
 /** Commands that create and run clusters. */
 import { defaultTemporaryCluster, detachTimeoutMsDefault } from './defaults.ts';
 import type { CommandSpec, OptionSpec } from './spec.ts';
-import { choice, integerInRange, duration, text } from './values.ts';
+import { choice, duration, integerInRange, text } from './values.ts';
 
 /** Maximum number of validators. A validator's rank is one byte, and 0 is reserved. */
 const validatorsMax = 255;

@@ -9,7 +9,7 @@ import {
   type SubcommandSpec,
   subcommandWords,
 } from './spec.ts';
-import { integerInRange, duration, text } from './values.ts';
+import { duration, integerInRange, text } from './values.ts';
 
 const portMax = 65_535;
 

@@ -13,7 +13,7 @@ import {
   requiredIdArgument,
 } from './shared.ts';
 import { actionArgument, type CommandSpec, type SubcommandSpec } from './spec.ts';
-import { choice, integerInRange, duration, text } from './values.ts';
+import { choice, duration, integerInRange, text } from './values.ts';
 
 const linesMax = 1_000_000;
 

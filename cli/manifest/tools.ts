@@ -4,7 +4,7 @@ import { dnsServerOption, presetOption } from './cluster.ts';
 import { randomRunsDefault } from './defaults.ts';
 import { monitorOption } from './shared.ts';
 import type { CommandSpec } from './spec.ts';
-import { choice, integerInRange, duration, text } from './values.ts';
+import { choice, duration, integerInRange, text } from './values.ts';
 
 const framesMax = 999_999_999;
 /** Maximum samples per second. No supported radio is faster. */

@@ -280,6 +280,7 @@ export const healthLine = (view: ClusterView, paint: Paint): string => {
   const { health, problems } = healthReportOf(view);
   const [firstProblem, ...otherProblems] = problems;
   const moreProblemsSuffix = otherProblems.length === 0 ? '' : ` (and ${otherProblems.length} more)`;
-  const detail = firstProblem === undefined ? `${view.nodes.length} nodes agree` : `${plain(firstProblem)}${moreProblemsSuffix}`;
+  const detail =
+    firstProblem === undefined ? `${view.nodes.length} nodes agree` : `${plain(firstProblem)}${moreProblemsSuffix}`;
   return `${paint('bold', view.cluster)}  ${paint(healthColours[health], health)}  ${detail}`;
 };

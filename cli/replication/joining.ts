@@ -15,9 +15,9 @@ import {
   serverUrlsWithoutCredentials,
 } from '../../replication/process/credentials.ts';
 import {
+  createHostedInvitation,
   createInvitation,
   type Invitation,
-  createHostedInvitation,
   isIncomplete,
   joinCommand,
   looksLikeInvitation,

@@ -118,7 +118,9 @@ export const restorePaths = async (context: Context, args: Arguments<'replicate'
       );
       continue;
     }
-    const timer = clock.after(progressNoticeDelayMs, () => output.message('waiting for file contents from other replicas'));
+    const timer = clock.after(progressNoticeDelayMs, () =>
+      output.message('waiting for file contents from other replicas'),
+    );
     const request = callReplica(
       folder,
       { ask: 'restore', ...target, ...(removeLater ? { removeLater } : {}) },

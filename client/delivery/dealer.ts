@@ -119,7 +119,8 @@ export class Dealer {
       const clientKey = keysByName.get(name);
       return clientKey === undefined ? [] : [this.#verifyKey(clientKey)];
     });
-    if (this.#options.onlySigned) rejectUnsignedKeys(keys.filter(({ standing: trustLevel }) => trustLevel !== 'signed'));
+    if (this.#options.onlySigned)
+      rejectUnsignedKeys(keys.filter(({ standing: trustLevel }) => trustLevel !== 'signed'));
     return keys;
   }
 
@@ -142,7 +143,8 @@ export class Dealer {
   async share(secret: Uint8Array, threshold: number, to: readonly string[]): Promise<SharedSecret> {
     const { adminProof, clock, dealings, random, systemKey } = this.#options;
     const keys = await this.keysOf(to);
-    if (adminProof !== undefined) rejectUnsignedKeys(keys.filter(({ standing: trustLevel }) => trustLevel === 'unsigned'));
+    if (adminProof !== undefined)
+      rejectUnsignedKeys(keys.filter(({ standing: trustLevel }) => trustLevel === 'unsigned'));
     await this.#confirmUnverifiedKeys(keys);
     const options = { systemKey, now: Math.floor(clock.now()), random: (length: number) => random.bytes(length) };
     const dealing = await dealSecret(secret, threshold, keys, options);

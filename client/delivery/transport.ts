@@ -5,7 +5,7 @@
 
 import type { AskOptions } from '../../bus/bus.ts';
 import { BusOptionError } from '../../bus/errors.ts';
-import { type RequestSender, askVerb } from '../../bus/requester.ts';
+import { askVerb, type RequestSender } from '../../bus/requester.ts';
 import type {
   BatchReply,
   BatchRequest,

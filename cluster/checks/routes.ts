@@ -122,7 +122,8 @@ export class RoutesMonitor implements Monitor {
         isServerNamed(ownName, server.name),
       );
       if (stats === undefined) throw new Error(`${url} sent no statistics`);
-      const hasRouteTo = (peer: string) => stats.routes.some((route) => isServerNamed(serverName(cluster, peer), route));
+      const hasRouteTo = (peer: string) =>
+        stats.routes.some((route) => isServerNamed(serverName(cluster, peer), route));
       return { name, unroutedPeers: expectedNames.filter((peer) => peer !== name && !hasRouteTo(peer)) };
     } catch (error) {
       await this.#disconnect(url);

@@ -17,12 +17,12 @@ import {
   grpcDescriptor,
   grpcErrorCodeKey,
   grpcErrorDetailsKey,
-  grpcServingStatus,
   grpcHealthDescriptor,
   grpcHealthService,
   grpcMethods,
   grpcOptions,
   grpcService,
+  grpcServingStatus,
 } from '../../protocol/delivery/proto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Connections } from '../../runtime/observability/http.ts';
@@ -66,7 +66,9 @@ export const createGrpcServer = (forward: ForwardDelivery, health: DeliveryHealt
 const healthServices: ReadonlySet<string> = new Set(['', grpcService]);
 
 const createHealthHandlers = ({ isServing, onChange }: DeliveryHealth, connections: RequestTracker) => {
-  const toHealthReply = (isHealthy: boolean) => ({ status: isHealthy ? grpcServingStatus.SERVING : grpcServingStatus.NOT_SERVING });
+  const toHealthReply = (isHealthy: boolean) => ({
+    status: isHealthy ? grpcServingStatus.SERVING : grpcServingStatus.NOT_SERVING,
+  });
   return {
     Check: ({ request }: HealthCall, reply: sendUnaryData<object>): void =>
       healthServices.has(request.service)

@@ -24,12 +24,18 @@ import { decodeNkeyPublic, decodeNkeySeed } from '../../protocol/nkeys.ts';
 import { decryptWithPassphrase, encryptWithPassphrase } from '../../protocol/passphrase.ts';
 import type { Random } from '../../runtime/world/world.ts';
 import { FileError, TargetNotEmptyError } from '../errors.ts';
-import { type ClusterFiles, clusterPaths, readClusterFiles, readClusterMembership, resolveRealDir } from './clusterFiles.ts';
+import {
+  type ClusterFiles,
+  clusterPaths,
+  readClusterFiles,
+  readClusterMembership,
+  resolveRealDir,
+} from './clusterFiles.ts';
 import { readBytes, withFileErrors } from './read.ts';
 import {
-  type PendingFile,
   jsonText,
   makeDirectory,
+  type PendingFile,
   readableFile,
   secretFile,
   writeFileAtomic,
@@ -144,10 +150,18 @@ export const unsealCustodianFiles = ({ dir }: Pick<ClusterFiles, 'dir'>, systemK
   const file = clusterPaths(dir).sealed;
   if (!existsSync(file)) return [];
   const { dir: originalDir, files } = withFileErrors(file, () => {
-    const plaintext = decryptWithSigningKey(decodeNkeySeed(systemKey.seed), readBytes(file, decompressedBytesMax), sealContext);
-    return sealedFilesSchema.parse(JSON.parse(fromUtf8(gunzipSync(plaintext, { maxOutputLength: decompressedBytesMax }))));
+    const plaintext = decryptWithSigningKey(
+      decodeNkeySeed(systemKey.seed),
+      readBytes(file, decompressedBytesMax),
+      sealContext,
+    );
+    return sealedFilesSchema.parse(
+      JSON.parse(fromUtf8(gunzipSync(plaintext, { maxOutputLength: decompressedBytesMax }))),
+    );
   });
-  const pendingFiles = prepareRestoredFiles(file, files, { originalDir, dir }).filter((pendingFile) => !existsSync(pendingFile.file));
+  const pendingFiles = prepareRestoredFiles(file, files, { originalDir, dir }).filter(
+    (pendingFile) => !existsSync(pendingFile.file),
+  );
   writeFilesAtomic(dir, pendingFiles);
   rmSync(file);
   return pendingFiles.map((pendingFile) => relative(dir, pendingFile.file));

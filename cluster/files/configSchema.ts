@@ -2,11 +2,11 @@
 
 import { isIP } from 'node:net';
 import { z } from 'zod';
-import { parseUdpAddress, invalidUdpAddressMessage } from '../../bus/udp.ts';
+import { invalidUdpAddressMessage, parseUdpAddress } from '../../bus/udp.ts';
 import { isBootstrapAddress } from '../../protocol/membership/multiaddr.ts';
 import { isNkeyPublic } from '../../protocol/nkeys.ts';
 import { isName } from '../../protocol/roles.ts';
-import { checkForOctalAddress, toAsciiDomains, stripInvisibleCharacters } from '../../protocol/text.ts';
+import { checkForOctalAddress, stripInvisibleCharacters, toAsciiDomains } from '../../protocol/text.ts';
 
 /** A string schema that reports the same message for every kind of failure. */
 const stringMatching = (errorMessage: string, isValid: (text: string) => boolean) =>

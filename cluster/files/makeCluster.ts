@@ -31,8 +31,8 @@ import { type Authority, createAuthority } from './servers/certificates.ts';
 import {
   clusteredServerConfig,
   hostStoreKey,
-  type ServerJson,
   prepareServerFile,
+  type ServerJson,
   serverUsers,
   singleServerConfig,
 } from './servers/serverFile.ts';
@@ -43,7 +43,7 @@ import {
   type ServerEndpoint,
   serverMultiaddrs,
 } from './servers/serverPlan.ts';
-import { type PendingFile, jsonText, makeDirectory, readableFile, secretFile, writeFilesAtomic } from './write.ts';
+import { jsonText, makeDirectory, type PendingFile, readableFile, secretFile, writeFilesAtomic } from './write.ts';
 
 export interface NewCluster {
   /** The absolute path of the new directory. */
@@ -215,7 +215,10 @@ const prepareClusterFiles = (cluster: ClusterToWrite): readonly PendingFile[] =>
     readableFile(join(dir, '.gitignore'), '*\n'),
     readableFile(paths.config, jsonText(clusterConfig(cluster))),
   ];
-  return [...pendingFiles, ...prepareMembershipFiles(dir, { members: material.nodes }, material.membership, pendingFiles)];
+  return [
+    ...pendingFiles,
+    ...prepareMembershipFiles(dir, { members: material.nodes }, material.membership, pendingFiles),
+  ];
 };
 
 const prepareNodeFiles = (cluster: ClusterToWrite, node: NodeMaterial): readonly PendingFile[] => {
@@ -308,7 +311,9 @@ const buildAdminBundle = ({ cluster, nats, material, credentials }: ClusterToWri
     adminSeed: material.admin.seed,
     adminProof: material.adminProof,
     operatorSeed: credentials.operator.seed,
-    bootstrap: (nats.servers ?? [nats]).flatMap((server) => [server.url, websocketUrl(server)]).slice(0, bootstrapUrlsMax),
+    bootstrap: (nats.servers ?? [nats])
+      .flatMap((server) => [server.url, websocketUrl(server)])
+      .slice(0, bootstrapUrlsMax),
   });
 
 /** The admin bundle format allows at most this many URLs. */

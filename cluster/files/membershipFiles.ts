@@ -23,13 +23,13 @@ import {
   hostStoreKey,
   listServers,
   parseServerFile,
-  type ServerJson,
   prepareServerFile,
+  type ServerJson,
   serverFilePath,
   serverUsers,
   singleServerConfig,
 } from './servers/serverFile.ts';
-import { type PendingFile, jsonText, readableFile, secretFile } from './write.ts';
+import { jsonText, type PendingFile, readableFile, secretFile } from './write.ts';
 
 type MembershipSecrets = Pick<Partial<Snapshot>, 'logins' | 'tokenShares'>;
 

@@ -27,7 +27,7 @@ import { nodePaths, tlsFiles } from './nodeFiles.ts';
 import { readText, readValidatedJson } from './read.ts';
 import { withOwnServerFirst } from './servers/addresses.ts';
 import type { NewServer } from './servers/newServer.ts';
-import { type PendingFile, jsonText, makeDirectory, readableFile, secretFile, writeFilesAtomic } from './write.ts';
+import { jsonText, makeDirectory, type PendingFile, readableFile, secretFile, writeFilesAtomic } from './write.ts';
 
 interface PlannedNode {
   readonly name: string;
@@ -101,7 +101,11 @@ export const preparePreviousKeyFiles = (
  * Prepares the directory of a joining node. Its membership file is written later, together with those of the other
  * nodes.
  */
-export const prepareNewNodeFiles = (files: ClusterFiles, node: NodeMaterial, server?: NewServer): readonly PendingFile[] => {
+export const prepareNewNodeFiles = (
+  files: ClusterFiles,
+  node: NodeMaterial,
+  server?: NewServer,
+): readonly PendingFile[] => {
   const { authority, node: nodeDir } = clusterPaths(files.dir);
   const dir = nodeDir(node.name);
   const paths = nodePaths(dir);

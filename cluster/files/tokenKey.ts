@@ -61,7 +61,8 @@ export const dealShares = async (
   const currentShareHeader = readCurrentThreshold(localValidators.map(shareFile));
   const threshold =
     requestedThreshold ??
-    (currentShareHeader && adjustThreshold(currentShareHeader.threshold, currentShareHeader.validators, validators.length));
+    (currentShareHeader &&
+      adjustThreshold(currentShareHeader.threshold, currentShareHeader.validators, validators.length));
   const tokenKey = await dealTokenKey(members, (length) => random.bytes(length), threshold, fromHex(routeSecret));
   const shareFiles = localValidators.map((node) => secretFile(shareFile(node), tokenKey.shares.get(node.name) ?? ''));
   return { ...tokenKey, thresholdBefore: currentShareHeader?.threshold, drafts: shareFiles, routeSecret };

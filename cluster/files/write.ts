@@ -32,7 +32,11 @@ export interface PendingFile {
 }
 
 /** Describes a file that only its owner may read. */
-export const secretFile = (file: string, content: PendingFile['content']): PendingFile => ({ file, content, mode: 0o600 });
+export const secretFile = (file: string, content: PendingFile['content']): PendingFile => ({
+  file,
+  content,
+  mode: 0o600,
+});
 
 export const readableFile = (file: string, content: PendingFile['content']): PendingFile => ({
   file,

@@ -3,7 +3,7 @@
  * would decrease whenever one node restarts. Gauges are left out, because the alerts expect one node per instance.
  */
 import type { Bus } from '../../bus/bus.ts';
-import { type RequestSender, askVerb } from '../../bus/requester.ts';
+import { askVerb, type RequestSender } from '../../bus/requester.ts';
 import type { Labels, MetricFamily, Metrics } from '../../runtime/world/world.ts';
 
 const timeoutMs = 1_000;
@@ -21,7 +21,10 @@ const withNodeLabel = <F extends { readonly series: readonly { readonly labels: 
 });
 
 /** Fetches the nodes' metrics. A node that does not reply gets no series, which Prometheus treats as unknown. */
-export const fetchNodeCounters = async (bus: RequestSender, nodes: readonly string[]): Promise<readonly MetricFamily[]> => {
+export const fetchNodeCounters = async (
+  bus: RequestSender,
+  nodes: readonly string[],
+): Promise<readonly MetricFamily[]> => {
   const fetchFrom = async (node: string): Promise<readonly MetricFamily[]> => {
     const { families } = await askVerb(bus, node, 'health.counters', {}, { timeoutMs });
     return families.map((family) => withNodeLabel(family, node));

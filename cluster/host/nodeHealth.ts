@@ -195,7 +195,10 @@ const signingActorPattern = /\/(identity|mat|signer)$/;
 
 const signingFailure = (reason: string, fix: Fix): HealthCheck => ({ name: 'signing', ready: false, reason, fix });
 
-const rotateKeySharesFix: Fix = { advice: 'generate new key shares on the admin workstation', command: ['mat', 'redeal'] };
+const rotateKeySharesFix: Fix = {
+  advice: 'generate new key shares on the admin workstation',
+  command: ['mat', 'redeal'],
+};
 
 /** Checks whether this validator can issue tokens. */
 const checkSigning = (

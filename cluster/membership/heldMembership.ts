@@ -49,7 +49,9 @@ export const fetchNewestMembership = async (
   expectations: SnapshotExpectations,
   time?: ClusterTime,
 ): Promise<VerifiedMembership> => {
-  const validators = localMembership.snapshot.members.filter(({ role }) => role === 'validator').slice(0, queriedValidatorsMax);
+  const validators = localMembership.snapshot.members
+    .filter(({ role }) => role === 'validator')
+    .slice(0, queriedValidatorsMax);
   const replies = await Promise.allSettled(validators.map(({ name }) => fetchMembership(bus, name, expectations)));
   const nodeMemberships = replies.flatMap((reply) => (reply.status === 'fulfilled' ? [reply.value] : []));
   const issuedAtMs = Number(localMembership.snapshot.issuedAtNs / 1_000_000n);

@@ -11,7 +11,7 @@ import type { Verb } from '../../protocol/verbs.ts';
 import { delay } from '../../timing/waiting.ts';
 import { callerName, type OperatorConnection } from '../connect.ts';
 import { type ClusterFiles, clusterPaths, readClusterFiles, readClusterMembership } from '../files/clusterFiles.ts';
-import { prepareMembershipFiles, readRouteSecret, prepareSingleServerFiles } from '../files/membershipFiles.ts';
+import { prepareMembershipFiles, prepareSingleServerFiles, readRouteSecret } from '../files/membershipFiles.ts';
 import type { SignedMembership } from '../files/nextMembership.ts';
 import { prepareUndo, writeFilesAtomic } from '../files/write.ts';
 import { type Caller, commandFor, findCluster } from '../findCluster.ts';
@@ -139,7 +139,11 @@ export const replaceMembership = async (
     const serverCount = Math.max(serverUrls.length, validatorNamesOf(currentMembership.snapshot).length);
     await delay(caller.clock, routeRecoveryMs(serverCount));
   }
-  return { nodes: isOperatorKeyReplaced ? await retryWithNewKey(caller, push, nodes) : nodes, hasHost, needsManualServerReload };
+  return {
+    nodes: isOperatorKeyReplaced ? await retryWithNewKey(caller, push, nodes) : nodes,
+    hasHost,
+    needsManualServerReload,
+  };
 };
 
 /**

@@ -5,7 +5,7 @@
  */
 
 import type { Bus } from '../../bus/bus.ts';
-import { type RequestSender, askVerb } from '../../bus/requester.ts';
+import { askVerb, type RequestSender } from '../../bus/requester.ts';
 import { fromBase64, fromUtf8 } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { envelopeSchema } from '../../protocol/membership/envelope.ts';
@@ -244,7 +244,10 @@ const readyTimeoutMs = 2_000;
  * Returns the first validator that reports being synchronised. If none does, returns `any`, so that the caller's
  * request fails with the real reason. `any` is a last resort, because the server may route it to a hung validator.
  */
-export const findReadyValidator = (connection: { bus: RequestSender; nodes: readonly MemberView[] }): Promise<string> => {
+export const findReadyValidator = (connection: {
+  bus: RequestSender;
+  nodes: readonly MemberView[];
+}): Promise<string> => {
   const { bus, nodes } = connection;
   const validators = nodes.filter(({ role }) => role === 'validator');
   const requests = validators.map(async ({ name }) => {

@@ -127,7 +127,8 @@ const groupFindings = (reports: readonly ReportedCheck[]): readonly Finding[] =>
     const [firstReport] = group;
     if (firstReport === undefined) return [];
     // Reports from `host` and duplicate-name reports already name the affected nodes, so no node names are prepended.
-    const reasonIncludesNodeNames = firstReport.reporter === 'host' || firstReport.name.startsWith(duplicateNameCheckPrefix);
+    const reasonIncludesNodeNames =
+      firstReport.reporter === 'host' || firstReport.name.startsWith(duplicateNameCheckPrefix);
     return {
       status: group.some((report) => checkStatus(report) === 'failed') ? 'failed' : 'warning',
       cause: reasonIncludesNodeNames ? reason : `${formatNameList(group.map(({ reporter }) => reporter))}: ${reason}`,
@@ -216,7 +217,10 @@ const electionOrBeaconPattern = /\/(election|beacon)$/;
 const timeHealth = (view: ClusterView): ComponentResult => {
   const { head: leader } = leaderOf(view);
   const status = hasClusterTime(view) ? 'warning' : 'failed';
-  const compareEpochsFix = { advice: 'if this persists, compare the nodes and check their connections', command: ['epoch'] };
+  const compareEpochsFix = {
+    advice: 'if this persists, compare the nodes and check their connections',
+    command: ['epoch'],
+  };
   const startValidatorFix = { advice: 'start a validator, or restore the connection to one', command: ['ps'] };
   const findings = [
     ...(leader === null ? [{ cause: 'no leader', fix: startValidatorFix }] : []),
@@ -309,7 +313,9 @@ const radiosHealth = (view: ClusterView): ComponentResult => {
   return toComponentResult(groupFindings(reports), statusWithoutFindings(reports, []));
 };
 
-const healthEvaluators: Readonly<Record<ComponentName, (view: ClusterView, includeErrorCodes: boolean) => ComponentResult>> = {
+const healthEvaluators: Readonly<
+  Record<ComponentName, (view: ClusterView, includeErrorCodes: boolean) => ComponentResult>
+> = {
   nodes: nodesHealth,
   time: timeHealth,
   routes: routesHealth,

@@ -145,9 +145,13 @@ const replicaCountFor = (servers: readonly string[]): number => (servers.length 
  * Reads each server's fsync setting through the system account. Only the process that runs a server has those
  * credentials, so the list is empty if the connection fails.
  */
-const fetchFsyncSettings = async (serverOwnerCredentials: CommandLogin & { readonly seed: string }): Promise<readonly boolean[]> => {
+const fetchFsyncSettings = async (
+  serverOwnerCredentials: CommandLogin & { readonly seed: string },
+): Promise<readonly boolean[]> => {
   const { seed } = deriveSystemAccountKey(serverOwnerCredentials.seed);
-  const connection = await connectJetStream({ ...serverOwnerCredentials, seed, node: 'operator' }).catch(() => undefined);
+  const connection = await connectJetStream({ ...serverOwnerCredentials, seed, node: 'operator' }).catch(
+    () => undefined,
+  );
   if (connection === undefined) return [];
   try {
     const fsyncSettings: boolean[] = [];

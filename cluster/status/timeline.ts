@@ -72,7 +72,12 @@ export class Timeline {
   }
 
   get history(): TimelineHistory {
-    return { spans: [...this.#spans], changes: this.#changes, spreads: this.#offsetRanges, restarts: [...this.#restarts] };
+    return {
+      spans: [...this.#spans],
+      changes: this.#changes,
+      spreads: this.#offsetRanges,
+      restarts: [...this.#restarts],
+    };
   }
 
   /** Prepends history that was recorded before this timeline's first sample. */

@@ -14,7 +14,7 @@ import { errorText } from '../../protocol/errors.ts';
 import { encodingSniffBytes } from '../../protocol/text.ts';
 import { type CsiFrame, type CsiSource, SourceError } from '../ports.ts';
 import { isArrayFile, openArrayFile } from '../saved/open.ts';
-import { binaryFormatHint, type TextConverter, createTextConverter, describeUnsupportedFile } from './firstBytes.ts';
+import { binaryFormatHint, createTextConverter, describeUnsupportedFile, type TextConverter } from './firstBytes.ts';
 import { atheros } from './formats/atheros.ts';
 import { esp32 } from './formats/esp32.ts';
 import { feitcsi } from './formats/feitcsi.ts';

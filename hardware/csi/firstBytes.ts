@@ -76,7 +76,10 @@ const magicNumbers: readonly { readonly pattern: RegExp; readonly reason: string
   { pattern: /^934e554d5059/, reason: arrayFileHint },
   // Python pickle protocols 2 to 5, followed by the opcode of an object, a list or a class.
   { pattern: /^800[23](5d|7d|28|63|58)|^800[45]95.{10}0000/, reason: exportedFileHint('Python, as a pickle') },
-  { pattern: /^50415231|^4152524f5731|^53514c697465/, reason: exportedFileHint('a database, as Parquet, Arrow or SQLite') },
+  {
+    pattern: /^50415231|^4152524f5731|^53514c697465/,
+    reason: exportedFileHint('a database, as Parquet, Arrow or SQLite'),
+  },
   { pattern: /^d0cf11e0a1b11ae1/, reason: workbookHint },
   { pattern: /^255044462d/, reason: 'it is a PDF' },
   { pattern: /^89504e470d0a|^ffd8ffe[01]/, reason: 'it is an image' },

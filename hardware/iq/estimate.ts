@@ -8,12 +8,12 @@
  */
 import {
   fftIndex,
+  fftSize,
   longGuardSamples,
   longSymbol,
   longTrainingSigns,
   shortPeriod,
   symbolGuardSamples,
-  fftSize,
   toFrequencyDomain,
   toTimeDomain,
   usedTones,
@@ -290,8 +290,7 @@ export class ChannelEstimator {
     let expectedEnergy = 0;
     let receivedEnergy = 0;
     for (let symbol = 0; symbol < symbols; symbol++) {
-      const from =
-        2 * (longFftAdvanceSamples + 2 * fftSize + patternSymbolSamples * symbol + patternFftAdvanceSamples);
+      const from = 2 * (longFftAdvanceSamples + 2 * fftSize + patternSymbolSamples * symbol + patternFftAdvanceSamples);
       toFrequencyDomain(this.#firstSymbol, this.#scratch.subarray(from, from + 2 * fftSize));
       let re = 0;
       let im = 0;

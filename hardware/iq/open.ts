@@ -16,7 +16,7 @@ import { RtlTcpSource } from './rtlTcp.ts';
 import { parseSigmfFile, sigmfBytesMax, withCorrectedDatatype } from './sigmf.ts';
 import { loadArchiveMetadata } from './sigmfArchive.ts';
 import { type ChannelResponse, SimulatedSource } from './simulated.ts';
-import { loadWavMetadata, isWav } from './wav.ts';
+import { isWav, loadWavMetadata } from './wav.ts';
 
 /** The environment that a radio source needs from its caller. */
 export interface SourceWorld {

@@ -15,7 +15,7 @@ import {
   type Preamble,
   searchSamples,
 } from './estimate.ts';
-import { patternSigns, shortPeriod, fftSize } from './preamble.ts';
+import { fftSize, patternSigns, shortPeriod } from './preamble.ts';
 
 const samplesPerBlock = shortPeriod;
 /**
@@ -30,7 +30,7 @@ const blocksPerWindow = 8;
  * cannot drift after a strong signal or get stuck at NaN.
  */
 class BlockAutocorrelator {
-  /** The complex correlation of each cell with the previous cell, as alternating real and imaginary parts. */
+  /** The complex correlation of each block with the previous block, as alternating real and imaginary parts. */
   readonly #correlation: Float64Array;
   readonly #energy: Float64Array;
   #count = 0;
@@ -52,7 +52,7 @@ class BlockAutocorrelator {
       let re = 0;
       let im = 0;
       let energy = 0;
-      // The first cell has no predecessor. It is compared with itself, and no window begins there.
+      // The first block has no predecessor. It is compared with itself, and no window begins there.
       const lag = block === 0 ? 0 : 2 * samplesPerBlock;
       for (let index = from; index < from + 2 * samplesPerBlock; index += 2) {
         const i = iq[index] as number;
@@ -96,7 +96,7 @@ class BlockAutocorrelator {
     return Math.atan2(im, re) / shortPeriod;
   }
 
-  /** Removes the first `blockCount` cells. */
+  /** Removes the first `blockCount` blocks. */
   dropFirst(blockCount: number): void {
     this.#correlation.copyWithin(0, 2 * blockCount, 2 * this.#count);
     this.#energy.copyWithin(0, blockCount, this.#count);
@@ -118,13 +118,13 @@ const sliceSamples = 8192;
  */
 const squaredCorrelationMin = 0.16;
 /**
- * Number of cells between the first window above the threshold and the window that lies entirely in the short field.
+ * Number of blocks between the first window above the threshold and the window that lies entirely in the short field.
  */
 const risingEdgeBlocks = 10;
 /** Number of windows after the best one that are still above the threshold. */
 const fallingEdgeBlocks = blocksPerWindow - 2;
 
-/** Number of cells retained for the next window: the window's cells plus one reference cell. */
+/** Number of blocks retained for the next window: the window's blocks plus one reference block. */
 const retainedBlocks = blocksPerWindow + 1;
 
 /** The reason why a candidate was not a usable preamble. */
@@ -140,7 +140,7 @@ export class PreambleDetector {
   #sampleCount = 0;
   /** Index in the stream of the first sample in the buffer. */
   #bufferStart = 0;
-  /** The next cell that a window may end with. */
+  /** The next block that a window may end with. */
   #nextBlock = blocksPerWindow;
 
   /** @param onReject called for every candidate that is not a usable preamble */
@@ -181,7 +181,10 @@ export class PreambleDetector {
   *#findPreambles(isEndOfStream: boolean): Generator<Preamble, void> {
     for (; this.#nextBlock < this.#autocorrelator.count; this.#nextBlock++) {
       if (!(this.#autocorrelator.squaredCorrelation(this.#nextBlock) >= squaredCorrelationMin)) continue;
-      if (!isEndOfStream && this.#sampleCount < (this.#nextBlock + risingEdgeBlocks) * samplesPerBlock + this.#lookaheadSamples)
+      if (
+        !isEndOfStream &&
+        this.#sampleCount < (this.#nextBlock + risingEdgeBlocks) * samplesPerBlock + this.#lookaheadSamples
+      )
         return;
       const peakBlock = this.#findPeakWindow();
       if (peakBlock > this.#nextBlock && peakBlock === this.#nextBlock + risingEdgeBlocks - 1) {
@@ -200,16 +203,16 @@ export class PreambleDetector {
    * ending with `#nextBlock` is the first one that overlaps the field.
    */
   #findPeakWindow(): number {
-    let bestCell = this.#nextBlock;
+    let bestBlock = this.#nextBlock;
     let maxCorrelation = 0;
     const end = Math.min(this.#nextBlock + risingEdgeBlocks, this.#autocorrelator.count);
     for (let block = this.#nextBlock; block < end; block++) {
       const correlation = this.#autocorrelator.squaredCorrelation(block);
       if (correlation <= maxCorrelation) continue;
-      bestCell = block;
+      bestBlock = block;
       maxCorrelation = correlation;
     }
-    return bestCell;
+    return bestBlock;
   }
 
   #examineCandidate(block: number): Preamble | undefined {
@@ -232,7 +235,7 @@ export class PreambleDetector {
     return this.#estimator.estimate(this.#iq, end, this.#sampleCount, this.#autocorrelator.phaseRotation(block));
   }
 
-  /** Drops all samples and cells that the window ending with `#nextBlock` does not need. */
+  /** Drops all samples and blocks that the window ending with `#nextBlock` does not need. */
   #compact(): void {
     const blockCount = Math.min(this.#nextBlock, this.#autocorrelator.count) - retainedBlocks;
     if (blockCount <= 0) return;

@@ -3,7 +3,7 @@
 import { sleepUnlessAborted } from '../../timing/waiting.ts';
 import { Noise } from '../noise.ts';
 import { type SampleBlock, type SampleSource, type SourceClock, SourceError, type Tuning } from '../ports.ts';
-import { pilotSamples, fftSize, toSamples, usedTones } from './preamble.ts';
+import { fftSize, pilotSamples, toSamples, usedTones } from './preamble.ts';
 
 /** Response of a channel, such as one end of a `SimulatedChannel`. */
 export interface ChannelResponse {

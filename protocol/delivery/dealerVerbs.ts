@@ -7,17 +7,17 @@ import { base64, callerSchema, hex, operatorRoles, type RpcMethodTable } from '.
 import { envelopeSchema } from '../membership/envelope.ts';
 import {
   backupId,
-  fixedBase64Schema,
   base64Length,
   clientNameSchema,
   deliveryId,
+  fixedBase64Schema,
   operatorMethodOptions,
   timestampSchema,
   validatorMethodOptions,
 } from './fields.ts';
 import { publicKeyBytes, sharesMax, sharesMin } from './limits.ts';
 
-/** An administrator's approval of a key (`approvalBytes`), stored so that others can verify it later. */
+/** An administrator's approval of a key (`approvalSigningInput`), stored so that others can verify it later. */
 const signedKeySchema = z.object({
   replaced: base64.max(base64Length(publicKeyBytes)).describe('The previous key, or empty if there was none.'),
   challenge: fixedBase64Schema(16),

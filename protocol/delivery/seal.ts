@@ -160,7 +160,12 @@ export const approvalSigningInput = (
   lengthPrefixed([domainSeparator('approval'), utf8(cluster), utf8(clientId), publicKey, replacedKey, challenge]);
 
 /** Returns the bytes that the server signs for a sealed share. They include the request nonce to prevent replay. */
-export const replySigningInput = (cluster: string, context: ShareContext, nonce: string, sealed: Uint8Array): Uint8Array =>
+export const replySigningInput = (
+  cluster: string,
+  context: ShareContext,
+  nonce: string,
+  sealed: Uint8Array,
+): Uint8Array =>
   lengthPrefixed([
     domainSeparator('answer'),
     utf8(cluster),

@@ -237,7 +237,11 @@ const mnemonicWordsMin = 20;
  * Parses shares written as mnemonic words. It tries the whole text as one share, then each paragraph, and then each
  * line.
  */
-const parseMnemonicShares = (text: string, hasPrefix: boolean, separators = [/\n\s*\n/, /\n/]): readonly ParsedShare[] => {
+const parseMnemonicShares = (
+  text: string,
+  hasPrefix: boolean,
+  separators = [/\n\s*\n/, /\n/],
+): readonly ParsedShare[] => {
   const bytes = hasPrefix ? undefined : catchShareError(() => fromWords(text));
   if (bytes instanceof Uint8Array) return [shareFromWords(bytes)];
   const [separator, ...finerSeparators] = separators;

@@ -132,7 +132,13 @@ export const findApprovingAdmin = (
   { admin_proof, challenge, replaced: replacedKey, signature }: SignedKey,
 ): AdminProof | undefined => {
   try {
-    const signedBytes = approvalSigningInput(cluster, clientId, publicKey, fromBase64(replacedKey), fromBase64(challenge));
+    const signedBytes = approvalSigningInput(
+      cluster,
+      clientId,
+      publicKey,
+      fromBase64(replacedKey),
+      fromBase64(challenge),
+    );
     const candidates = admin_proof === undefined ? knownAdmins : [verifyAdminProof(admin_proof, { systemKey })];
     return candidates.find(
       ({ clusterId, peerId }) =>

@@ -12,10 +12,10 @@ import { envelopeSchema } from '../membership/envelope.ts';
 import { dealerMethods } from './dealerVerbs.ts';
 import {
   backupId,
-  fixedBase64Schema,
   base64Length,
   clientNameSchema,
   deliveryId,
+  fixedBase64Schema,
   operatorMethodOptions,
   timestampSchema,
   validatorMethodOptions,
@@ -25,8 +25,8 @@ import {
   curveSignatureBytes,
   publicKeyBytes,
   reasonCharsMax,
-  sealedSubShareBytes,
   sealAlgorithm,
+  sealedSubShareBytes,
   secretBytesMax,
   sharesMax,
   sharesMin,
@@ -66,7 +66,9 @@ const shareReplySchema = z.object({
   share: z.int().min(1).max(sharesMax).describe('Index of the share in its backup.'),
   server_key: fixedBase64Schema(32),
   server_key_until: timestampSchema,
-  server_key_proof: fixedBase64Schema(64).describe("Signature by the validator's member key that certifies `server_key`."),
+  server_key_proof: fixedBase64Schema(64).describe(
+    "Signature by the validator's member key that certifies `server_key`.",
+  ),
   algorithm: algorithmSchema,
   system_key: z.string().max(64).optional().describe("The cluster's public system key (`U…`)."),
   system_key_proof: fixedBase64Schema(32)
@@ -263,7 +265,10 @@ export const deliveryMethods = {
     reply: z.object({
       backup_id: backupId,
       deliveries: z.array(z.object({ client_id: clientNameSchema, delivery_id: deliveryId })),
-      unapproved: z.array(clientNameSchema).optional().describe('Clients whose key was not signed by an administrator.'),
+      unapproved: z
+        .array(clientNameSchema)
+        .optional()
+        .describe('Clients whose key was not signed by an administrator.'),
     }),
     ...operatorMethodOptions,
   },

@@ -91,7 +91,10 @@ export const openSealed = (
 ): Uint8Array => {
   if (sealed.length < publicKeyBytes) throw new DecryptionError();
   const ephemeralKey = sealed.slice(0, publicKeyBytes);
-  const { key, nonce } = keySchedule(sharedSecret(computeDhSecret(agree, ephemeralKey), ephemeralKey, publicKey), context);
+  const { key, nonce } = keySchedule(
+    sharedSecret(computeDhSecret(agree, ephemeralKey), ephemeralKey, publicKey),
+    context,
+  );
   return aesGcmOpen(key, nonce, sealed.subarray(publicKeyBytes), context.aad ?? emptyBytes);
 };
 

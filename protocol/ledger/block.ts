@@ -294,7 +294,11 @@ export const findHeaderChainFault = (
 const createFault = (reason: ChainFault, height: number): HeaderFault => ({ reason, height });
 
 /** Checks the rules that link a header to its predecessor. */
-const findSuccessorFault = (headers: HeaderBatch, i: number, lookUpSet: ValidatorSetHashLookup): ChainFault | undefined => {
+const findSuccessorFault = (
+  headers: HeaderBatch,
+  i: number,
+  lookUpSet: ValidatorSetHashLookup,
+): ChainFault | undefined => {
   if (headers.view(i) <= headers.view(i - 1)) return 'wrong_view';
   const set = headers.set(i);
   const previousSet = headers.set(i - 1);

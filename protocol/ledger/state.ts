@@ -8,7 +8,7 @@
 import { concatBytes, fromUtf8, u32Bytes, utf8 } from '../bytes.ts';
 import { equalBytes, sha256 } from '../crypto.ts';
 import { WireError, WireReader } from '../tlv.ts';
-import { verifyInclusionProof, leafHash, MerkleTree, subtreeRoot } from './merkle.ts';
+import { leafHash, MerkleTree, subtreeRoot, verifyInclusionProof } from './merkle.ts';
 
 // ── Entries ─────────────────────────────────────────────────────────────────
 
@@ -114,7 +114,9 @@ export const encodePart = (chunk: Uint8Array, offset: number): Uint8Array =>
  * Decodes a partial chunk, or returns undefined for a complete chunk.
  * @throws WireError
  */
-export const decodePartialChunk = (bytes: Uint8Array): { readonly length: number; readonly part: Uint8Array } | undefined => {
+export const decodePartialChunk = (
+  bytes: Uint8Array,
+): { readonly length: number; readonly part: Uint8Array } | undefined => {
   if (bytes[0] !== partialChunkMarker || bytes[1] !== partialChunkMarker) return undefined;
   const reader = new WireReader(bytes);
   reader.u16('mark');

@@ -5,7 +5,15 @@
  * which is a range of hash buckets (`state.ts`).
  */
 import { z } from 'zod';
-import { allRoles, callerSchema, emptySchema, hex, nodeName, operatorRoles, type RpcMethodTable } from '../declaration.ts';
+import {
+  allRoles,
+  callerSchema,
+  emptySchema,
+  hex,
+  nodeName,
+  operatorRoles,
+  type RpcMethodTable,
+} from '../declaration.ts';
 import { envelopeSchema } from '../membership/envelope.ts';
 import { strategies } from './config.ts';
 

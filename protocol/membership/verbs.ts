@@ -8,8 +8,8 @@ import {
   nodeName,
   nodeRoles,
   publicQueryOptions,
-  supervisingRoles,
   type RpcMethodTable,
+  supervisingRoles,
 } from '../declaration.ts';
 
 const summaryFields = {

@@ -257,8 +257,11 @@ const encodeWindowIds = (windows: readonly WindowId[]): Uint8Array =>
 
 const offerMac = (party: AgreementParty, { windows, usable }: Omit<SubcarrierOffer, 'mac'>): Uint8Array =>
   createAuthenticator(party)('offer', encodeWindowIds(windows), usable);
-const replyMac = (party: AgreementParty, offer: SubcarrierOffer, { windows, usable, mask }: Omit<SubcarrierReply, 'mac'>) =>
-  createAuthenticator(party)('answer', offer.mac, encodeWindowIds(windows), usable, mask);
+const replyMac = (
+  party: AgreementParty,
+  offer: SubcarrierOffer,
+  { windows, usable, mask }: Omit<SubcarrierReply, 'mac'>,
+) => createAuthenticator(party)('answer', offer.mac, encodeWindowIds(windows), usable, mask);
 const sketchMac = (party: AgreementParty, { windows, usable, mask, helper, proof }: Omit<SketchMessage, 'mac'>) =>
   createAuthenticator(party)('sketch', encodeWindowIds(windows), usable, mask, helper, proof);
 

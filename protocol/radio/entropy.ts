@@ -154,7 +154,11 @@ const sumDeviations = (quantisedWindows: readonly QuantisedWindow[]): Float64Arr
 };
 
 /** Simulates a nearby attacker's amplitudes by mixing this window with another one. */
-const simulateAttackerAmplitudes = (window: QuantisedWindow, otherWindow: QuantisedWindow, correlation: number): Float64Array =>
+const simulateAttackerAmplitudes = (
+  window: QuantisedWindow,
+  otherWindow: QuantisedWindow,
+  correlation: number,
+): Float64Array =>
   window.deviations.map(
     (value, i) => correlation * value + Math.sqrt(1 - correlation ** 2) * (otherWindow.deviations[i] ?? 0),
   );

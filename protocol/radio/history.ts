@@ -9,8 +9,14 @@
  */
 import { toHex } from '../bytes.ts';
 import { equalBytes, sha256 } from '../crypto.ts';
-import { type EntropyEstimate, estimateEntropy, entropyBitsMin, mostCommonValueEntropy } from './entropy.ts';
-import { AgreementError, type AgreementErrorCode, type QuantiserConfig, selectUsableSubcarriers, unpackBits } from './quantise.ts';
+import { type EntropyEstimate, entropyBitsMin, estimateEntropy, mostCommonValueEntropy } from './entropy.ts';
+import {
+  AgreementError,
+  type AgreementErrorCode,
+  type QuantiserConfig,
+  selectUsableSubcarriers,
+  unpackBits,
+} from './quantise.ts';
 
 /** The channel measurements of one time window, as the radio sampler reports them. */
 export interface MeasuredWindow {
@@ -228,7 +234,9 @@ export class LinkHistory {
    */
   estimate(config: QuantiserConfig, usable: Uint8Array): EntropyEstimate {
     const selectedIndices = selectUsableSubcarriers(config, usable);
-    const completeWindows = this.#windows.filter((window) => selectedIndices.every((position) => window.usable[position] === 1));
+    const completeWindows = this.#windows.filter((window) =>
+      selectedIndices.every((position) => window.usable[position] === 1),
+    );
     return estimateEntropy(
       completeWindows.map(({ values }) => selectedIndices.map((position) => values[position] ?? 0)),
       config.quantizationAlpha,
@@ -243,7 +251,12 @@ export class LinkHistory {
     const estimate = this.estimate(config, unpackBits(usable, 8 * usable.length));
     const { freshBits, windows } = estimate;
     if (freshBits >= entropyBitsMin) return estimate;
-    if (mostCommonValueEntropy(1, windows - 1) < entropyBitsMin) throw new AgreementError('TOO_FEW_WINDOWS', { windows });
-    throw new AgreementError('STATIC_CHANNEL', { freshBits: Number(freshBits.toFixed(2)), freshBitsMin: entropyBitsMin, windows });
+    if (mostCommonValueEntropy(1, windows - 1) < entropyBitsMin)
+      throw new AgreementError('TOO_FEW_WINDOWS', { windows });
+    throw new AgreementError('STATIC_CHANNEL', {
+      freshBits: Number(freshBits.toFixed(2)),
+      freshBitsMin: entropyBitsMin,
+      windows,
+    });
   }
 }

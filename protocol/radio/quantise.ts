@@ -56,7 +56,8 @@ export interface Quantised {
 export const selectUsableSubcarriers = (config: QuantiserConfig, usable: Uint8Array): readonly number[] => {
   const usableIndices = Array.from(usable.keys()).filter((position) => usable[position] === 1);
   const placesMin = Math.min(config.subcarrierCount, subcarriersMin);
-  if (usableIndices.length < placesMin) throw new AgreementError('TOO_FEW_PLACES', { places: usableIndices.length, placesMin });
+  if (usableIndices.length < placesMin)
+    throw new AgreementError('TOO_FEW_PLACES', { places: usableIndices.length, placesMin });
   return selectSubcarriers(config, usableIndices.length).map((index) => usableIndices[index] ?? 0);
 };
 

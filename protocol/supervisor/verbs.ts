@@ -6,9 +6,9 @@ import {
   nodeRoles,
   observerRoles,
   operatorRoles,
-  supervisingRoles,
   type RpcMethodSpec,
   type RpcMethodTable,
+  supervisingRoles,
 } from '../declaration.ts';
 import { healthCheckSchema } from '../health.ts';
 import { deadLettersMax } from './withoutSchemas.ts';

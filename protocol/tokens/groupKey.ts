@@ -82,7 +82,9 @@ export const dealGroupKey = async (options: {
       `${threshold} is not possible with ${validators} validators, expected 1 to ${validators}`,
     );
   }
-  return threshold === 1 ? dealSeedShares(validators, random) : dealFrostShares(await loadFrost(), validators, threshold, random);
+  return threshold === 1
+    ? dealSeedShares(validators, random)
+    : dealFrostShares(await loadFrost(), validators, threshold, random);
 };
 
 const dealSeedShares = (validators: number, random: RandomBytes): DealtGroupKey => {

@@ -201,7 +201,9 @@ export class NodeDisk implements Disk {
         !this.#findUnicodeVariant(path)
       )
         return !this.#isUnderExternalSymlink(path);
-      return this.#hasOnlyDirectoryAncestors(path) ? this.#hasCaseMismatch(this.#absolutePath(path)) : !this.#isUnderExternalSymlink(path);
+      return this.#hasOnlyDirectoryAncestors(path)
+        ? this.#hasCaseMismatch(this.#absolutePath(path))
+        : !this.#isUnderExternalSymlink(path);
     } catch (error) {
       return isNotFoundError(error) && !this.#isUnderExternalSymlink(path);
     }
@@ -237,7 +239,9 @@ export class NodeDisk implements Disk {
       isPrivate,
       target: kind === 'link' ? readlinkSync(absolutePath) : '',
       stamp:
-        kind === 'folder' ? directoryFingerprint(isPrivate) : `${stats.ino}:${stats.size}:${stats.mtimeNs}:${stats.ctimeNs}`,
+        kind === 'folder'
+          ? directoryFingerprint(isPrivate)
+          : `${stats.ino}:${stats.size}:${stats.mtimeNs}:${stats.ctimeNs}`,
     };
   }
 

@@ -210,7 +210,9 @@ export class FolderHost implements Host {
     for (let missedProbes = 0; !signal.aborted; ) {
       if (missedProbes === 0) await sleepUnlessAborted(this.clock, probeMs, signal);
       const server = this.#server;
-      const results = await Promise.all(Object.keys(this.#hostFile.shares).flatMap(streamProbeSubjects).map(doesProbeTimeOut));
+      const results = await Promise.all(
+        Object.keys(this.#hostFile.shares).flatMap(streamProbeSubjects).map(doesProbeTimeOut),
+      );
       missedProbes = results.includes(true) && server !== undefined && server === this.#server ? missedProbes + 1 : 0;
       if (missedProbes >= probesMissedMax) this.#isStallSuspected = true;
     }

@@ -17,7 +17,7 @@ import {
   invitationLifetimeMs,
   joinSchema,
 } from '../messages/hosting.ts';
-import type { HostFile, HostedSyncGroup } from './hostFile.ts';
+import type { HostedSyncGroup, HostFile } from './hostFile.ts';
 
 export interface Host {
   readonly file: HostFile;

@@ -10,7 +10,7 @@ import type { AccountExport, ServerAccount, ServerConfig } from '../../bus/nats/
 import { nkeyOf } from '../../protocol/identity/identity.ts';
 import { decodeNkeySeed } from '../../protocol/nkeys.ts';
 import { type AccessLevel, caName, hostSubject, joinSubject, peerInbox } from '../messages/hosting.ts';
-import { type HostFile, hostTlsFiles, type HostedSyncGroup } from './hostFile.ts';
+import { type HostedSyncGroup, type HostFile, hostTlsFiles } from './hostFile.ts';
 
 /** The account of the process that runs the server. */
 const hostAccount = 'host';
@@ -62,7 +62,10 @@ const stateServiceExports = (share: string, region: string): readonly AccountExp
     ['state', 'clock'].map((entryKind) => serviceExport(`$KV.replication-${share}.${prefix}${entryKind}.${region}`)),
   );
 
-const buildShareAccounts = ([share, { people: members }]: readonly [string, HostedSyncGroup]): readonly ServerAccount[] => {
+const buildShareAccounts = ([share, { people: members }]: readonly [
+  string,
+  HostedSyncGroup,
+]): readonly ServerAccount[] => {
   const usersWithAccess = (accessLevel: AccessLevel) =>
     Object.entries(members).flatMap(([name, { isRemoved, key, may: memberAccess }]) =>
       memberAccess === accessLevel && !isRemoved ? [{ name, natsKey: key }] : [],

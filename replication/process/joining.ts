@@ -71,9 +71,11 @@ export const prepareJoin = async (options: JoinOptions): Promise<PreparedJoin> =
   const existingFile = isReplicated(folder) ? readReplicaConfig(folder) : undefined;
   const { authority: caKey } = invitation;
   const serverFromInvitation = { authority: caKey && toHex(caKey), nats: serverUrlsOf(invitation) };
-  const nats = options.nats === undefined ? serverFromInvitation.nats : resolveHostedServers(options.nats, serverFromInvitation);
+  const nats =
+    options.nats === undefined ? serverFromInvitation.nats : resolveHostedServers(options.nats, serverFromInvitation);
   const chosenReplicaName = options.region ?? (existingFile === undefined ? invitation.region : undefined);
-  const region = chosenReplicaName ?? (existingFile === undefined && caKey !== undefined ? defaultReplicaName() : undefined);
+  const region =
+    chosenReplicaName ?? (existingFile === undefined && caKey !== undefined ? defaultReplicaName() : undefined);
   const regionFile = { ...readOrBuildReplicaConfig(folder, { region, share }, random), nats };
   if (existingFile !== undefined && hasSynced(options, existingFile)) {
     // Join again, because the folder may have been removed from the sync group and then reinvited.
@@ -91,7 +93,9 @@ export const prepareJoin = async (options: JoinOptions): Promise<PreparedJoin> =
     );
   const unencryptedCoordinator = options.coordinator({ ...regionFile, shareKey: undefined });
   const redemption =
-    invitation.secret === undefined ? undefined : await prepareRedemption(unencryptedCoordinator, options, existingFile);
+    invitation.secret === undefined
+      ? undefined
+      : await prepareRedemption(unencryptedCoordinator, options, existingFile);
   const joinedReplicaConfig = { ...regionFile, ...redemption?.keys };
   const coordinator = withEncryption(unencryptedCoordinator, joinedReplicaConfig, random);
   await checkJoinable({ coordinator, share, strategy });

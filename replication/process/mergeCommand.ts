@@ -28,7 +28,10 @@ export const mergeCommand = (folder: string, { others: losers, repository }: Bra
  * temporary copy of the repository. The command then deletes the losing `tables.list` copy, which resolves the
  * conflict. Returns undefined if no such copy remains.
  */
-export const reftableRecoveryCommand = (folder: string, { directory, others: losers }: ReftableConflict): string | undefined => {
+export const reftableRecoveryCommand = (
+  folder: string,
+  { directory, others: losers }: ReftableConflict,
+): string | undefined => {
   if (losers.length === 0) return undefined;
   const steps = losers.flatMap(({ name }) => {
     const prefix = name.slice(name.indexOf('conflict-'));

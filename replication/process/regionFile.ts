@@ -151,7 +151,8 @@ export const checkNameOption = (option: 'region' | 'share', name: string): void 
  */
 export const ensureReplicaConfig = (folder: string, settings: ReplicaSettings, random: Random): ReplicaConfig => {
   const regionFile = readOrBuildReplicaConfig(folder, settings, random);
-  if (!isReplicated(folder) || regionFile.nats !== readReplicaConfig(folder).nats) writeReplicaConfig(folder, regionFile);
+  if (!isReplicated(folder) || regionFile.nats !== readReplicaConfig(folder).nats)
+    writeReplicaConfig(folder, regionFile);
   return regionFile;
 };
 

@@ -52,7 +52,12 @@ class AccessKeyError extends IsochronError {
 }
 
 /** @throws FileError if one of the folders is not replicated */
-export const createFolderApiBackend = ({ as: role, clock, folders: paths, random }: FolderOptions): FolderApiBackend => {
+export const createFolderApiBackend = ({
+  as: role,
+  clock,
+  folders: paths,
+  random,
+}: FolderOptions): FolderApiBackend => {
   // `findReplicatedFolder` checks only ancestors, so append a dummy name to make it check `path` too.
   const folders = [...new Set(paths.map((path) => findReplicatedFolder(join(path, 'x')) ?? path))];
   for (const folder of folders) readReplicaConfig(folder);

@@ -38,7 +38,10 @@ export class PendingWriteIndex {
   #add({ disk, path, versions: [winner] }: FileRecord): void {
     const repository = repositoryOf(path);
     if (repository !== undefined)
-      this.#minGitOrderByRepository.set(repository, Math.min(gitWriteOrder(path), this.#minGitOrderByRepository.get(repository) ?? 2));
+      this.#minGitOrderByRepository.set(
+        repository,
+        Math.min(gitWriteOrder(path), this.#minGitOrderByRepository.get(repository) ?? 2),
+      );
     this.#pathsWithPendingCopies.add(originalPathOf(path));
     // A file that replaces a directory waits for the directory's contents to be deleted. Track it separately, because
     // making those deletions wait for the file would cause a deadlock.

@@ -35,7 +35,7 @@ import {
 } from '../messages/clocks.ts';
 import { hashOf } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
-import { isSafeToDiscard, isGitInternal } from '../messages/gitFiles.ts';
+import { isGitInternal, isSafeToDiscard } from '../messages/gitFiles.ts';
 import { withSuffix } from '../messages/paths.ts';
 import {
   addVersion,
@@ -496,7 +496,11 @@ export class Replica {
    */
   createConflictCopies(versions: Versions, winner: ChangeEvent): void {
     for (const version of conflictingVersionsOf(versions))
-      if (version !== winner && !isSameContent(version.file, winner.file) && !isSafeToDiscard(version.file, winner.file))
+      if (
+        version !== winner &&
+        !isSameContent(version.file, winner.file) &&
+        !isSafeToDiscard(version.file, winner.file)
+      )
         this.#createConflictCopy(version);
   }
 
@@ -539,7 +543,12 @@ export class Replica {
     const databaseCopy = conflictPath.replace(journalSuffixPattern, '');
     if (databaseVersion?.file.kind === 'file')
       this.#applyIdempotent(
-        createConflictCopyChange(databaseVersion, this.region, databaseCopy, `${databaseCopy} ${databaseVersion.file.hash}`),
+        createConflictCopyChange(
+          databaseVersion,
+          this.region,
+          databaseCopy,
+          `${databaseCopy} ${databaseVersion.file.hash}`,
+        ),
       );
   }
 

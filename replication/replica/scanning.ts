@@ -152,7 +152,8 @@ class Scan {
       const file = await this.#readMetadata(path, entry);
       // The result is undefined if the file is unreadable, or is being written and will be rescanned.
       if (file !== undefined) await this.#recordFile({ file, stamp: entry.stamp });
-    } else if (entry === undefined && lastFingerprint === undefined && disk.isDeleted(path)) this.#markRepositoryBusy(path);
+    } else if (entry === undefined && lastFingerprint === undefined && disk.isDeleted(path))
+      this.#markRepositoryBusy(path);
     if (path === '' || entry?.kind === 'folder') await this.scanDirectory(path);
   }
 

@@ -93,14 +93,20 @@ export const loadConflict = async (context: RestoreContext, path: string): Promi
  * versions remain as conflict copies.
  * @throws ReplicationError `CONFLICT_UNKNOWN`
  */
-export const resolveManually = (replica: Replica, path: string, replicaOrVersionId: string | undefined): Promise<ChangeEvent> =>
+export const resolveManually = (
+  replica: Replica,
+  path: string,
+  replicaOrVersionId: string | undefined,
+): Promise<ChangeEvent> =>
   replica.tables.write(() => {
     const record = findConflict(replica, path);
     const { versions } = record;
     const winner =
       replicaOrVersionId === undefined
         ? versions[0]
-        : versions.find((version) => version.region === replicaOrVersionId || changeIdOf(version) === replicaOrVersionId);
+        : versions.find(
+            (version) => version.region === replicaOrVersionId || changeIdOf(version) === replicaOrVersionId,
+          );
     if (winner === undefined) {
       const regions = versions.map(({ region }) => region).join(', ');
       throw new ReplicationError(

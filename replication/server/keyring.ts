@@ -104,7 +104,12 @@ export class ShareKeyring {
     const currentKey = toHex(randomBytes(shareKeyBytes));
     const keys = fromHex([currentKey, ...this.#sealers.keys()].join(''));
     const sealedKeys = [...members].map(([name, publicKey]) => {
-      const ciphertext = encryptToSigningKey(decodeNkeyPublic(publicKey), keys, this.#sealContextFor(name), randomBytes);
+      const ciphertext = encryptToSigningKey(
+        decodeNkeyPublic(publicKey),
+        keys,
+        this.#sealContextFor(name),
+        randomBytes,
+      );
       return [name, toBase64(ciphertext)] as const;
     });
     const fingerprint = keyFingerprint(new Sealer(fromHex(currentKey), share, randomBytes));
@@ -134,7 +139,9 @@ export class ShareKeyring {
     this.#rotation = rotation;
     if (ciphertext === undefined) return;
     const keys =
-      toHex(decryptWithSigningKey(fromHex(key), fromBase64(ciphertext), this.#sealContextFor(region))).match(/.{64}/g) ?? [];
+      toHex(decryptWithSigningKey(fromHex(key), fromBase64(ciphertext), this.#sealContextFor(region))).match(
+        /.{64}/g,
+      ) ?? [];
     if (keys.every((shareKey) => this.#sealers.has(shareKey))) return;
     this.#sealers = this.#createSealers([...keys, ...this.#sealers.keys()]);
     onKeys?.([...this.#sealers.keys()]);

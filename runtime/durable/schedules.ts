@@ -143,7 +143,11 @@ const readStoredSchedules = (store: Pick<Store, 'get'>, id: string) => ({
   computed: (store.get(pendingSchedulesKey(id)) ?? []) as readonly PendingSchedule[],
 });
 
-const readPendingSchedules = (times: EventSchedules, store: Pick<Store, 'get'>, id: string): readonly PendingSchedule[] => {
+const readPendingSchedules = (
+  times: EventSchedules,
+  store: Pick<Store, 'get'>,
+  id: string,
+): readonly PendingSchedule[] => {
   const { lastSent, computed } = readStoredSchedules(store, id);
   return Object.entries(times).flatMap(([type, time = '']) => {
     if (typeof time === 'function') return computed.filter((schedule) => schedule.type === type);
@@ -185,7 +189,9 @@ export const skipScheduledEvent = (
   const { lastSent, computed } = readStoredSchedules(store, id);
   if (lastSent[type] !== undefined) store.put(lastSentKey(id), { ...lastSent, [type]: nowMs });
   const isMissed = (schedule: PendingSchedule): boolean => schedule.type === type && isDue(schedule, nowMs);
-  const updatedSchedules = computed.map((schedule) => (isMissed(schedule) ? { ...schedule, sinceMs: nowMs } : schedule));
+  const updatedSchedules = computed.map((schedule) =>
+    isMissed(schedule) ? { ...schedule, sinceMs: nowMs } : schedule,
+  );
   if (computed.some(isMissed)) store.put(pendingSchedulesKey(id), updatedSchedules);
 };
 
@@ -315,7 +321,9 @@ export class ScheduleRunner {
     if (!this.#dependsOnState) return;
     // Keep the schedules of event types that this version does not compute, in case the version that stored them is
     // deployed again.
-    const otherVersionSchedules = readStoredSchedules(this.#store, id).computed.filter((schedule) => !isComputed(schedule));
+    const otherVersionSchedules = readStoredSchedules(this.#store, id).computed.filter(
+      (schedule) => !isComputed(schedule),
+    );
     this.#put(pendingSchedulesKey(id), [...otherVersionSchedules, ...schedules.filter(isComputed)], []);
   }
 

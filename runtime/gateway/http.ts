@@ -20,7 +20,7 @@ import type { ActorSystem } from '../system/actorSystem.ts';
 import { type Schema, validateBySchema } from '../system/userVerbs.ts';
 import { type Access, type AccessGrant, parseAccessGrant } from './access.ts';
 import type { EventStream, Subscription } from './eventStream.ts';
-import { checkExternalEvent, checkKey, toWireOutcome, projectOutcomeView } from './externalRequest.ts';
+import { checkExternalEvent, checkKey, projectOutcomeView, toWireOutcome } from './externalRequest.ts';
 import { parseActorAddress, parseRequestId, readJson, wantsEventStream } from './httpRequest.ts';
 import { describeError, errorResponse, httpStatusOf, jsonResponse, streamResponse } from './httpResponse.ts';
 import { openStreamsOf, type StreamLimits } from './openStreams.ts';

@@ -16,7 +16,7 @@ import { decodeRecord, tokenOf } from '../durable/record.ts';
 import { requestKeyedActor } from '../durable/requests.ts';
 import { type Schema, validateBySchema } from '../system/userVerbs.ts';
 import type { World } from '../world/world.ts';
-import { checkExternalEvent, checkKey, toWireOutcome, projectOutcomeView } from './externalRequest.ts';
+import { checkExternalEvent, checkKey, projectOutcomeView, toWireOutcome } from './externalRequest.ts';
 import { type ProjectionSource, projectView } from './projection.ts';
 
 /** Serves requests until the returned function is called. */

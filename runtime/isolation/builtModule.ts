@@ -51,7 +51,7 @@ const findPackageRoot = (folder: string): string | undefined => {
 /** The command-line argument that marks a thread or process as running an isolated actor. It is removed at startup. */
 export const guestMarkerArgument = 'isochron:actor';
 
-/** Whether this thread or process runs an isolated actor. It is evaluated before `guestArgument` is removed. */
+/** Whether this thread or process runs an isolated actor. It is evaluated before `guestMarkerArgument` is removed. */
 export const isGuest = process.argv.includes(guestMarkerArgument);
 
 /** The definitions created in this guest. They are the fallback when a bundler has removed the module's exports. */

@@ -224,7 +224,8 @@ class Guest {
     board.recordProgress();
     this.#isHandlingEvent = true;
     const isHandled = isResent ? this.#instance?.redeliver(event) : this.#instance?.deliver(event);
-    if (isHandled === false && this.#spec.isTransactional && this.#isHandlingEvent) this.#port.send({ type: 'unhandled' });
+    if (isHandled === false && this.#spec.isTransactional && this.#isHandlingEvent)
+      this.#port.send({ type: 'unhandled' });
     if (!this.#hasExited && this.#isHandlingEvent) this.#port.send({ type: 'handled' });
     this.#isHandlingEvent = false;
   }

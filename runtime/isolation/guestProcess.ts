@@ -9,12 +9,12 @@ import { isGuest } from './builtModule.ts';
 import { runGuest } from './guest.ts';
 import {
   type CallResult,
-  syncCallFd,
   encodeFrame,
   frameHeaderBytes,
   type GuestPort,
   type MessageToGuest,
   type MessageToHost,
+  syncCallFd,
 } from './messages.ts';
 import { prepareReceivedMessage, sendMessage } from './serialization.ts';
 

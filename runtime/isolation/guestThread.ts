@@ -3,7 +3,7 @@ import { isMainThread, type MessagePort, parentPort, receiveMessageOnPort, worke
 import { setBoard } from '../watchdog/activityBoard.ts';
 import { isGuest } from './builtModule.ts';
 import { runGuest } from './guest.ts';
-import type { CallResult, GuestPort, ThreadData, MessageToGuest } from './messages.ts';
+import type { CallResult, GuestPort, MessageToGuest, ThreadData } from './messages.ts';
 import { prepareReceivedMessage, sendMessage, transferListOf } from './serialization.ts';
 
 const createThreadPort = (): GuestPort => {
@@ -13,7 +13,8 @@ const createThreadPort = (): GuestPort => {
   setBoard(activityBoardBuffer);
   return {
     send: (message) => sendMessage(message, (cloneable) => port.postMessage(cloneable, transferListOf(cloneable))),
-    onMessage: (handler) => void port.on('message', (message: MessageToGuest) => handler(prepareReceivedMessage(message))),
+    onMessage: (handler) =>
+      void port.on('message', (message: MessageToGuest) => handler(prepareReceivedMessage(message))),
     call: (call) => {
       callPort.postMessage(call);
       Atomics.wait(replyReady, 0, 0);

@@ -31,11 +31,11 @@ import type {
 import {
   type GuestPort,
   type GuestSpec,
+  type MessageToGuest,
   type RemoteCall,
   type RemoteObject,
   type SyncCall,
   statusListenerId,
-  type MessageToGuest,
 } from './messages.ts';
 import { captureAsyncResult, PendingCalls, serializeView, unwrapResult } from './serialization.ts';
 

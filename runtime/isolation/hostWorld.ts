@@ -10,11 +10,11 @@ import { runUnattributed } from '../core/instance/attribution.ts';
 import type { RuntimeWorld } from '../world/runtimeWorld.ts';
 import {
   type CallResult,
+  type MessageToGuest,
+  type MessageToHost,
   type RemoteCall,
   type SyncCall,
   statusListenerId,
-  type MessageToGuest,
-  type MessageToHost,
 } from './messages.ts';
 import { captureAsyncResult, captureResult, PendingCalls, serializeError } from './serialization.ts';
 

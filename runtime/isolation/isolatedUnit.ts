@@ -41,12 +41,12 @@ import { type GuestLink, type LinkHooks, ProcessLink, ThreadLink } from './link.
 import type {
   CallResult,
   GuestSpec,
+  MessageToGuest,
+  MessageToHost,
   OutboxSend,
   RemoteObject,
   SerializedView,
   SyncCall,
-  MessageToGuest,
-  MessageToHost,
 } from './messages.ts';
 import { deserializeView, PendingCalls } from './serialization.ts';
 
@@ -464,7 +464,13 @@ export class IsolatedChild implements ChildHandle {
     this.#options.hooks.changed?.(state);
   }
 
-  #notifyObserver({ event, source, snapshot, taken, isEmitted }: Extract<MessageToHost, { readonly type: 'observed' }>): void {
+  #notifyObserver({
+    event,
+    source,
+    snapshot,
+    taken,
+    isEmitted,
+  }: Extract<MessageToHost, { readonly type: 'observed' }>): void {
     recordEventSource(event, source);
     try {
       this.#observer?.(event, deserializeView(snapshot), taken, isEmitted);

@@ -16,14 +16,14 @@ import { guestMarkerArgument, isGuest, resolveCompiledModule } from './builtModu
 import { guestProcessExitReason, guestThreadExitReason, onProcessExit, sendSignal } from './childProcess.ts';
 import {
   type CallResult,
-  syncCallFd,
   encodeFrame,
   frameHeaderBytes,
   guestWatchFd,
-  type SyncCall,
-  type ThreadData,
   type MessageToGuest,
   type MessageToHost,
+  type SyncCall,
+  syncCallFd,
+  type ThreadData,
 } from './messages.ts';
 import { prepareReceivedMessage, sendMessage, transferListOf } from './serialization.ts';
 
@@ -313,7 +313,8 @@ const inheritedV8OptionPattern =
 const isInheritedOption = (option: string): boolean => {
   const name = option.replace(/=.*/s, '').replaceAll('_', '-');
   return (
-    (process.allowedNodeEnvironmentFlags.has(name) && !perProcessOptionPattern.test(name)) || inheritedV8OptionPattern.test(name)
+    (process.allowedNodeEnvironmentFlags.has(name) && !perProcessOptionPattern.test(name)) ||
+    inheritedV8OptionPattern.test(name)
   );
 };
 

@@ -11,7 +11,7 @@ import type { MachineView } from '../core/machine/view.ts';
 import { withoutLiveRefs } from '../durable/state/actorRefs.ts';
 import { toPlainData } from '../observability/plain.ts';
 import { collectTypeHints, restoreTypes, type TypeHint } from './clonedTypes.ts';
-import type { CallResult, SerializedError, SerializedView, MessageToGuest, MessageToHost } from './messages.ts';
+import type { CallResult, MessageToGuest, MessageToHost, SerializedError, SerializedView } from './messages.ts';
 import { getTransferList } from './transfer.ts';
 
 // ── Errors and calls ────────────────────────────────────────────────────────
@@ -107,7 +107,12 @@ export const transferListOf = (message: MessageToGuest | MessageToHost): readonl
   message.type === 'event' || message.type === 'send' ? getTransferList(message.event) : [];
 
 /** Message types that must arrive intact, because an actor would mistake a partial event or state for the real one. */
-const losslessMessageTypes: ReadonlySet<string> = new Set<(MessageToGuest | MessageToHost)['type']>(['start', 'event', 'send', 'kept']);
+const losslessMessageTypes: ReadonlySet<string> = new Set<(MessageToGuest | MessageToHost)['type']>([
+  'start',
+  'event',
+  'send',
+  'kept',
+]);
 /** Message types that end up as text, where a function can be replaced by its name. */
 const textMessageTypes: ReadonlySet<string> = new Set<(MessageToGuest | MessageToHost)['type']>(['log', 'metrics']);
 

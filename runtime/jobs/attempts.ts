@@ -16,7 +16,7 @@ import type { ActorWorld } from '../core/definition/define.ts';
 import { isAbortedByActorExit } from '../core/instance/scope.ts';
 import type { KeyedActors } from '../core/messaging/keyedActors.ts';
 import { crashesMax } from '../durable/activation/quarantine.ts';
-import { tokenOf, attemptingProcessesKey } from '../durable/record.ts';
+import { attemptingProcessesKey, tokenOf } from '../durable/record.ts';
 import { ProgramDiedError } from './task.ts';
 
 /**

@@ -149,7 +149,9 @@ export class Observers {
   }
 
   #updateObservers(id: string): void {
-    const wantsEmitted = [...(this.#watchers.get(id) ?? [])].some((observer) => this.#emittedEventObservers.has(observer));
+    const wantsEmitted = [...(this.#watchers.get(id) ?? [])].some((observer) =>
+      this.#emittedEventObservers.has(observer),
+    );
     this.#directory.resolve(id)?.watch(this.observerOf(id), wantsEmitted);
   }
 

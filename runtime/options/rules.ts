@@ -36,7 +36,10 @@ export const flag = rule('must be true or false', (value) => typeof value === 'b
 export const text = rule('must be a string', (value) => typeof value === 'string');
 export const callback = rule('must be a function', (value) => typeof value === 'function');
 export const object = rule('must be an object', (value) => typeof value === 'object' && value !== null);
-export const stringList = rule('must be a list of strings', (value) => Array.isArray(value) && value.every(text.isValid));
+export const stringList = rule(
+  'must be a list of strings',
+  (value) => Array.isArray(value) && value.every(text.isValid),
+);
 export const schema = rule('must be a Standard Schema, such as one from Zod', (value) => '~standard' in Object(value));
 
 /** Accepts every value. It is used for application data, and for options that are validated where they are used. */

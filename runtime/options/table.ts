@@ -10,6 +10,7 @@ import { type Backoff, withBackoffDefaults } from '../supervisor/model.ts';
 import { busyThresholdMs } from '../watchdog/activityBoard.ts';
 import type { OptionRule, OptionRules } from './check.ts';
 import {
+  allowNumericString,
   anything,
   callback,
   duration,
@@ -20,12 +21,11 @@ import {
   numberMatching,
   object,
   oneOf,
-  allowNumericString,
   required,
   rule,
   schema,
-  text,
   stringList,
+  text,
   withSynonyms,
 } from './rules.ts';
 
@@ -76,7 +76,9 @@ const backoffMatching =
   (value: unknown): boolean =>
     value !== null && predicate(withBackoffDefaults(value as Partial<Backoff>));
 
-const jitter = allowNumericString(numberMatching('must be between 0 and 1', (fraction) => fraction >= 0 && fraction <= 1));
+const jitter = allowNumericString(
+  numberMatching('must be between 0 and 1', (fraction) => fraction >= 0 && fraction <= 1),
+);
 const resetAfterMs = allowNumericString(numberMatching('must be 0 or more', (ms) => ms >= 0));
 
 const backoff = {

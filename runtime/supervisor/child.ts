@@ -76,7 +76,7 @@ export type ChildCommand = 'command.start' | 'command.stop' | 'command.restart' 
 /** The supervisor inputs that report a child's exit or its declining to start. */
 export type ChildExitInput = Extract<SupervisorInput, { type: 'child.exited' | 'child.ignored' }>;
 
-/** A supervisor as its children see it. `SupervisorUnit` implements it and documents the methods. */
+/** A supervisor as its children see it. `RunningSupervisor` implements it and documents the methods. */
 export interface ParentSupervisor extends ChildHandle {
   readonly world: RuntimeWorld;
   readonly directory: Directory<Child>;

@@ -15,7 +15,7 @@ import {
 import { type Addressee, DeadLetters } from '../system/deadLetters.ts';
 import { Notices } from '../system/notices.ts';
 import type { RuntimeWorld } from '../world/runtimeWorld.ts';
-import type { DestinationChild, Destination, DurableExtension } from './destination.ts';
+import type { Destination, DestinationChild, DurableExtension } from './destination.ts';
 import { type ChildDefinition, childNameOf, leafChildrenOf } from './tree.ts';
 
 /** What the directory needs from a child in order to route messages to it. */

@@ -218,7 +218,7 @@ export interface InputContext {
   readonly fraction: number;
 }
 
-/** The actions that `decide` returns and `SupervisorUnit` performs. */
+/** The actions that `decide` returns and `RunningSupervisor` performs. */
 export type SupervisorAction =
   | {
       readonly type: 'start';

@@ -15,7 +15,7 @@ import { warnOnce } from '../options/warnings.ts';
 import { checkNesting, checkSupervisor, defineSupervisor } from '../supervisor/defineSupervisor.ts';
 import { type ChildDefinition, type SupervisorDefinition, supervisor as supervisorChild } from '../supervisor/tree.ts';
 import { warnNotInspectable } from '../world/inspection.ts';
-import { type WorldHandle, openWorld } from '../world/libraryWorld.ts';
+import { openWorld, type WorldHandle } from '../world/libraryWorld.ts';
 import { ActorSystem } from './actorSystem.ts';
 import type { CreateSystemOptions } from './createSystemOptions.ts';
 import { warnIfModuleMissing } from './missingModules.ts';

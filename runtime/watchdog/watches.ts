@@ -7,7 +7,7 @@ import { Worker } from 'node:worker_threads';
 import { errorText } from '../../protocol/errors.ts';
 import { type Deferred, deferred } from '../../timing/promises.ts';
 import type { Log } from '../world/world.ts';
-import type { DispatchWatch, MessageFromWatchdog, LoopWatch, MessageToWatchdog } from './messages.ts';
+import type { DispatchWatch, LoopWatch, MessageFromWatchdog, MessageToWatchdog } from './messages.ts';
 import { source } from './thread/main.embedded.ts';
 
 export interface Watch {

@@ -139,7 +139,9 @@ const formatSignature = (name: string, node: ts.SignatureDeclaration): string =>
       ? ''
       : `<${node.typeParameters.map((declaration) => declaration.getText()).join(', ')}>`;
   const parameters = node.parameters.map(parameterText).join(', ');
-  return toSingleLine(`${name}${typeParametersText}(${parameters})${node.type === undefined ? '' : `: ${node.type.getText()}`}`);
+  return toSingleLine(
+    `${name}${typeParametersText}(${parameters})${node.type === undefined ? '' : `: ${node.type.getText()}`}`,
+  );
 };
 
 const memberText = (member: ts.ClassElement | ts.TypeElement): string => {

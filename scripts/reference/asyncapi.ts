@@ -6,7 +6,7 @@ import { stringify } from 'yaml';
 import { z } from 'zod';
 import { contentTypes } from '../../bus/codec.ts';
 import { discoveryKinds } from '../../bus/discovery.ts';
-import type { TopicSpec, RpcMethodSpec } from '../../protocol/declaration.ts';
+import type { RpcMethodSpec, TopicSpec } from '../../protocol/declaration.ts';
 import {
   getSchema,
   keyedMethodSummaries,
@@ -90,7 +90,11 @@ const schemas = (): JsonObject => {
     if (!sharedSchemas.some(([, schema]) => schema === reply))
       registry.add(reply.clone(), { id: `${toPascalCase(verb)}Reply` });
   }
-  const generatedSchemas = z.toJSONSchema(registry, { target: 'draft-7', io: 'input', uri: (id) => `#/${schemaPath}/${id}` });
+  const generatedSchemas = z.toJSONSchema(registry, {
+    target: 'draft-7',
+    io: 'input',
+    uri: (id) => `#/${schemaPath}/${id}`,
+  });
   return { ...(simplifyJsonSchema(generatedSchemas.schemas) as JsonObject), Error: errorSchema };
 };
 

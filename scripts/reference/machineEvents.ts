@@ -34,6 +34,7 @@ export const describeEvents = ({ name, root }: Statechart): ReadonlyMap<string, 
   for (const [, comment = '', type = ''] of readSources(name).matchAll(documentedEventPattern)) {
     if (undocumentedEvents.delete(type)) descriptions.set(type, comment.replaceAll(/\s*\n\s*\*? ?/g, ' ').trim());
   }
-  if (undocumentedEvents.size > 0) throw new Error(`${name}: add a doc comment to the event ${[...undocumentedEvents].join(', ')}`);
+  if (undocumentedEvents.size > 0)
+    throw new Error(`${name}: add a doc comment to the event ${[...undocumentedEvents].join(', ')}`);
   return descriptions;
 };

@@ -28,7 +28,9 @@ const operation = (name: string, method: ServiceMethod): JsonObject => ({
   operationId: name,
   summary: method.summary,
   security: method.isOpen ? [] : [{ token: [] }],
-  ...(httpMethodOf(method) === 'GET' ? {} : { requestBody: { required: true, content: jsonContentFromSchema(method.request) } }),
+  ...(httpMethodOf(method) === 'GET'
+    ? {}
+    : { requestBody: { required: true, content: jsonContentFromSchema(method.request) } }),
   responses: {
     '200': { description: 'A successful response.', content: jsonContentFromSchema(method.reply) },
     default: ref('components/responses/error'),

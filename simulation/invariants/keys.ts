@@ -114,7 +114,8 @@ export const keysAgree: Invariant = {
       const leader = commonLeader(cluster);
       const lastEpoch = cluster.epochNow(device) + cluster.parameters.epochTolerance;
       const isUndisturbed = (): boolean => {
-        const isFaultFree = lastFaultMs + lookEveryMs <= startMs && lastSlowMessageAtMs < startMs && traitors.size === 0;
+        const isFaultFree =
+          lastFaultMs + lookEveryMs <= startMs && lastSlowMessageAtMs < startMs && traitors.size === 0;
         if (!isFaultFree || leader === undefined || commonLeader(cluster) !== leader) return false;
         return cluster.nodes.every((node) => cluster.epochNow(node) <= lastEpoch);
       };

@@ -15,8 +15,8 @@ import type { LayoutContext } from '../distributed/layoutContext.ts';
 import {
   Eraser,
   ignoreStoreFullError,
-  withCopyHeaders,
   visitMessagesInOldFiles,
+  withCopyHeaders,
   writeFiller,
 } from '../distributed/space/secureErasure.ts';
 import { dropTombstones, isObsoleteTombstone, TombstoneCounter } from '../distributed/space/tombstones.ts';

@@ -122,7 +122,10 @@ export const decodeOrSalvageEntry = (message: StoredMessage, previous: StoredEnt
     changes: tokens.map((token) => [token, unreadableRecord, null]),
     seq,
     bytes: data.length,
-    damage: new BrokerError('rejected', `the entry ${seq} of the commit log ${subject} is damaged; ${impactDescription}`),
+    damage: new BrokerError(
+      'rejected',
+      `the entry ${seq} of the commit log ${subject} is damaged; ${impactDescription}`,
+    ),
   };
 };
 

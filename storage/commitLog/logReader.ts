@@ -21,11 +21,11 @@ import {
   describeRecordStream,
   indexHeader,
   isRecordSubject,
-  streamPairNumbers,
   recordFilter,
   type ShardNames,
   shardNames,
   streamPairNumber,
+  streamPairNumbers,
   tokenFromSubject,
 } from './names.ts';
 import { raiseCheckpointWatermark, readCheckpointed } from './readCheckpointed.ts';
@@ -187,7 +187,8 @@ export class LogReader implements RecordSource {
         await catchUp({ needsProof: true });
       checkShardCount(address, tail.head);
       await raiseCheckpointWatermark(this.#context, names, tail.head);
-      if (watermarks.knownDataLoss(names.checkpointSource) !== undefined) await watermarks.verify(names.checkpointSource);
+      if (watermarks.knownDataLoss(names.checkpointSource) !== undefined)
+        await watermarks.verify(names.checkpointSource);
     });
     const refresh = ({ needsProof }: ReadOptions): Promise<void> => {
       isConsistentReadRequested ||= needsProof;

@@ -76,7 +76,10 @@ const emptyShardHints: OwnerHints = { dueIndex: { generation: 0, pageCount: 0, v
  * Returns the metadata for a new owner's first log entry. `keepMs` is an upper bound on the retention of finished
  * actors, so it is raised to the new owner's retention period.
  */
-const hintsForClaim = ({ dueIndex, keepMs = Number.POSITIVE_INFINITY }: OwnerHints, ownRetentionMs: number): OwnerHints => {
+const hintsForClaim = (
+  { dueIndex, keepMs = Number.POSITIVE_INFINITY }: OwnerHints,
+  ownRetentionMs: number,
+): OwnerHints => {
   const longestRetentionMs = Math.max(keepMs, ownRetentionMs);
   return { dueIndex, keepMs: Number.isFinite(longestRetentionMs) ? longestRetentionMs : undefined };
 };

@@ -28,7 +28,7 @@ import { withCopyHeaders } from '../distributed/space/secureErasure.ts';
 import { Watermarks } from '../distributed/watermarks.ts';
 import { retry } from '../retry.ts';
 import { splitKeepingTokenIntact } from '../tokens.ts';
-import { historyOf, describeDeadLetterStream, shardNames, shardStreamConfigs, tokenFromSubject } from './names.ts';
+import { describeDeadLetterStream, historyOf, shardNames, shardStreamConfigs, tokenFromSubject } from './names.ts';
 import { LayoutRegistry, LayoutUnavailableError, registeredStates, unsafeServerText } from './registry.ts';
 import { createStreams } from './streams.ts';
 

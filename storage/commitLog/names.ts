@@ -69,7 +69,10 @@ export const isLogStream = (cluster: string, stream: string): boolean =>
 
 /** The streams that must exist before a shard can be claimed. */
 export const shardStreamConfigs = (address: ActorAddress): readonly StreamConfig[] =>
-  streamPairNumbers.flatMap((pair) => [describeLogStream(address, pair).config, describeRecordStream(address, pair).config]);
+  streamPairNumbers.flatMap((pair) => [
+    describeLogStream(address, pair).config,
+    describeRecordStream(address, pair).config,
+  ]);
 
 /** The owner of a shard checkpoints its log when it receives a request on this subject. */
 export const checkpointSubject = (address: ActorAddress, shard: number): string =>

@@ -4,7 +4,7 @@
  */
 import { type StoredMessage, undefinedIfMissing } from '../broker.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
-import { readLatestMessage, readConsistent } from '../distributed/provenRead.ts';
+import { readConsistent, readLatestMessage } from '../distributed/provenRead.ts';
 import type { LogEntry } from './logEntry.ts';
 import type { ShardNames } from './names.ts';
 
@@ -21,7 +21,9 @@ export const raiseCheckpointWatermark = async (
 ): Promise<void> => {
   if (checkpoint !== undefined || changedIndex === 0) return watermarks.adopt(checkpointSource, checkpoint);
   const generation = watermarks.generationOf(checkpointSource);
-  const marker = await readLatestMessage(broker.stream(records.name), clock, checkpointMarker).catch(undefinedIfMissing);
+  const marker = await readLatestMessage(broker.stream(records.name), clock, checkpointMarker).catch(
+    undefinedIfMissing,
+  );
   watermarks.adopt(checkpointSource, [generation, marker?.seq ?? 0]);
 };
 

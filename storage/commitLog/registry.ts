@@ -20,7 +20,7 @@ import { defaultShardCount } from '../shardCounts.ts';
 import type { StoredEntry } from './logEntry.ts';
 import { hasReliableShardCount, sealedLogMarker } from './logEntry.ts';
 import { readHead } from './logTail.ts';
-import { describeLogStream, guardSubject, isLogStream, streamPairNumbers, shardStreamConfigs } from './names.ts';
+import { describeLogStream, guardSubject, isLogStream, shardStreamConfigs, streamPairNumbers } from './names.ts';
 import { createStreams } from './streams.ts';
 
 export type LayoutName = 'commit-log' | 'stream-per-shard';

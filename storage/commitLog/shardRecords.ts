@@ -153,7 +153,12 @@ export class ShardRecords {
   }
 
   #nextRound(target: StoredEntry, bytesMax?: number): CheckpointRound {
-    return nextRound(this.#options.tail, target, checkpointBatchSizePerSlot * slotsPerShard(this.#context.address), bytesMax);
+    return nextRound(
+      this.#options.tail,
+      target,
+      checkpointBatchSizePerSlot * slotsPerShard(this.#context.address),
+      bytesMax,
+    );
   }
 
   /**

@@ -84,5 +84,9 @@ export const singletonDeadLetters = async (
 ): Promise<DeadLetterLog> => {
   const registry = new LayoutRegistry(broker, address, clock);
   const isInCommitLog = usesCommitLog(await retry(() => registry.state(), { clock, withinMs: openTimeoutMs }));
-  return new SharedDeadLetterLog(broker, isInCommitLog ? commitLogNames.describeDeadLetterStream(address) : lettersOf(address), clock);
+  return new SharedDeadLetterLog(
+    broker,
+    isInCommitLog ? commitLogNames.describeDeadLetterStream(address) : lettersOf(address),
+    clock,
+  );
 };

@@ -62,7 +62,8 @@ export const shardSubject = (address: ActorAddress, shard: number): string => `$
 /** The message on this subject holds the id of the shard's owner. It is empty after a graceful release. */
 export const claimSubject = (address: ActorAddress, shard: number): string => `${shardSubject(address, shard)}.claim`;
 /** A watchdog writes `<process id> <token> <event id>` to this subject before it kills its process. */
-export const hangReportSubject = (address: ActorAddress, shard: number): string => `${shardSubject(address, shard)}.hung`;
+export const hangReportSubject = (address: ActorAddress, shard: number): string =>
+  `${shardSubject(address, shard)}.hung`;
 export const recordPrefix = (address: ActorAddress, shard: number): string => `${shardSubject(address, shard)}.of.`;
 export const recordSubject = (address: ActorAddress, token: string): string =>
   recordPrefix(address, shardOf(token, address)) + token;

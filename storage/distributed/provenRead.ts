@@ -85,8 +85,11 @@ export const currentView = async (stream: Stream, clock: Clock): Promise<Current
 export const currentState = async (stream: Stream, clock: Clock, filter?: string): Promise<StreamState> =>
   (await currentView(stream, clock)).state(filter);
 
-export const readLatestMessage = async (stream: Stream, clock: Clock, subject: string): Promise<StoredMessage | undefined> =>
-  (await currentView(stream, clock)).last(subject);
+export const readLatestMessage = async (
+  stream: Stream,
+  clock: Clock,
+  subject: string,
+): Promise<StoredMessage | undefined> => (await currentView(stream, clock)).last(subject);
 
 export const outdatedError = (): BrokerError => new BrokerError('unavailable', 'the server returned outdated records');
 

@@ -6,18 +6,18 @@ import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { LeaseLostError } from '../../bus/errors.ts';
 import type { Clock } from '../../timing/clock.ts';
 import {
-  type RetentionMarker,
   crashWindowMs,
   type HungDispatch,
   type Partition,
   type Placement,
   type PlacementListener,
   type RecordChange,
-  type WatchdogReportSettings,
+  type RetentionMarker,
   type StoredRecord,
+  type WatchdogReportSettings,
 } from '../actorStorage.ts';
 import type { StoreValue } from '../store.ts';
-import { isPageToken, expandPageChanges } from '../tokens.ts';
+import { expandPageChanges, isPageToken } from '../tokens.ts';
 import { DueEntries } from './dueEntries.ts';
 import type { GroupCommit } from './groupCommit.ts';
 import { OwnerEntry, type OwnerOptions } from './ownerEntry.ts';

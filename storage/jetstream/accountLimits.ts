@@ -3,7 +3,7 @@
  * versions.
  */
 import type { JetStreamAccountStats, StreamConfig } from '@nats-io/jetstream';
-import { isAtLeast, safeStorageLimitsVersionMin, safeReplicationVersionMin } from '../../bus/nats/versions.ts';
+import { isAtLeast, safeReplicationVersionMin, safeStorageLimitsVersionMin } from '../../bus/nats/versions.ts';
 
 /** An account's JetStream limits. A limit that is not set is `Infinity`. */
 export interface AccountLimits {
@@ -98,6 +98,11 @@ export const listServerRisks = (
     ? [{ needs: safeReplicationVersionMin.join('.'), risk: 'a failover between servers can lose acknowledged writes' }]
     : []),
   ...(hasSizeLimit && !isAtLeast(version, safeStorageLimitsVersionMin)
-    ? [{ needs: safeStorageLimitsVersionMin.join('.'), risk: 'a write that reaches the storage limit can erase stored state' }]
+    ? [
+        {
+          needs: safeStorageLimitsVersionMin.join('.'),
+          risk: 'a write that reaches the storage limit can erase stored state',
+        },
+      ]
     : []),
 ];

@@ -29,7 +29,9 @@ const isFromLeader = (info: StreamInfo): boolean => {
 export const quorumAgeMs = ({ cluster }: StreamInfo): number => {
   const followers = cluster?.replicas ?? [];
   // `active` is the time since the follower's last response, or 0 if it has never responded.
-  const followerIdleTimesMs = followers.map(({ active }) => (active > 0 ? active / nanosPerMs : Number.POSITIVE_INFINITY));
+  const followerIdleTimesMs = followers.map(({ active }) =>
+    active > 0 ? active / nanosPerMs : Number.POSITIVE_INFINITY,
+  );
   return followerIdleTimesMs.sort((a, b) => a - b)[Math.ceil(followers.length / 2) - 1] ?? 0;
 };
 

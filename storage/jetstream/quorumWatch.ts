@@ -111,7 +111,8 @@ export class QuorumWatch {
   #check(): void {
     if (this.#streams.size === 0) this.committed();
     const ticksWithoutQuorum = this.#tick - this.#lastQuorumTick;
-    if (ticksWithoutQuorum >= probeAfterTicks) this.#probe(ticksWithoutQuorum >= probeMoreStreamsAfterTicks ? probeSampleSize : 1);
+    if (ticksWithoutQuorum >= probeAfterTicks)
+      this.#probe(ticksWithoutQuorum >= probeMoreStreamsAfterTicks ? probeSampleSize : 1);
     if (ticksWithoutQuorum >= switchServerAfterTicks && this.#tick >= this.#earliestSwitchTick) this.#switchServer();
   }
 

@@ -3,7 +3,7 @@
  * own connection, so that peers do not take the process for dead and run the same event a second time.
  */
 import { utf8 } from '../../protocol/bytes.ts';
-import type { HungDispatch, BrokerWatchdogSettings } from '../actorStorage.ts';
+import type { BrokerWatchdogSettings, HungDispatch } from '../actorStorage.ts';
 import { heartbeatSubject, shardOf } from '../distributed/layout.ts';
 import { deathNotice, watchdogHeartbeat } from '../distributed/ownership/heartbeats.ts';
 import { connectJetStream, type JetStreamOptions } from './connection.ts';

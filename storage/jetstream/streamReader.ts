@@ -59,7 +59,8 @@ export const readStream = (options: ReadStreamOptions): Promise<void> => {
 const scanUntilComplete = async (options: ReadStreamOptions): Promise<void> => {
   const remainingTimeoutsMs = options.connection.info?.cluster ? [...consumerStartTimeoutsMs] : [];
   let isComplete = false;
-  while (!isComplete && !options.signal?.aborted) isComplete = await new ScanAttempt(options).run(remainingTimeoutsMs.shift());
+  while (!isComplete && !options.signal?.aborted)
+    isComplete = await new ScanAttempt(options).run(remainingTimeoutsMs.shift());
 };
 
 /** One attempt with one consumer. The server pushes messages for as long as this process responds to flow control. */

@@ -153,7 +153,8 @@ export const releaseFile = (db: Database.Database): boolean => {
 };
 
 /** Returns an error if the connection's files were deleted or replaced, in which case its writes would be lost. */
-export const findFileOwnershipError = (db: Database.Database): StoreError | undefined => claims.get(db)?.findOwnershipError();
+export const findFileOwnershipError = (db: Database.Database): StoreError | undefined =>
+  claims.get(db)?.findOwnershipError();
 
 /**
  * Checks that this process still owns the file. Call it before a write, to protect another owner's data, and again

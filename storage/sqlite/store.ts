@@ -28,7 +28,7 @@ import {
 } from './database.ts';
 import { openDueIndex } from './dueIndex.ts';
 import { checkFileClaim, findFileOwnershipError } from './fileClaim.ts';
-import { applicationSchema, integrityCheckingSchema, inTransaction, schemaVersions } from './storeSchema.ts';
+import { applicationSchema, inTransaction, integrityCheckingSchema, schemaVersions } from './storeSchema.ts';
 
 /** The smallest size limit that can hold the empty tables. */
 const fileBytesMin = 65_536;

@@ -29,8 +29,8 @@ import type { Layout, ShardStore, ShardStoreOptions } from '../distributed/shard
 import {
   Eraser,
   ignoreStoreFullError,
-  withCopyHeaders,
   visitMessagesInOldFiles,
+  withCopyHeaders,
   writeFiller,
 } from '../distributed/space/secureErasure.ts';
 import { SpaceReserve } from '../distributed/space/spaceReserve.ts';

@@ -1,7 +1,7 @@
 /** Tests that a node detects when others cannot reach it, and finds servers that have moved. */
 import { expect, test } from 'vitest';
 import type { Bus, BusStatus } from '../../bus/bus.ts';
-import { reconnectToQuorumServer, monitorReachability, rediscoverServers } from '../../cluster/reconnect.ts';
+import { monitorReachability, reconnectToQuorumServer, rediscoverServers } from '../../cluster/reconnect.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Verb } from '../../protocol/verbs.ts';
 import { createVirtualClock } from '../../runtime/clock/virtualClock.ts';

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { parseCommandLine } from '../../cli/commandLine.ts';
 import { UsageError } from '../../cluster/errors.ts';
 import { version } from '../../runtime/version.ts';
-import { apiPage, entryPoints, readExamples, listExportedFunctions } from '../../scripts/reference/api.ts';
+import { apiPage, entryPoints, listExportedFunctions, readExamples } from '../../scripts/reference/api.ts';
 import { configurationPage } from '../../scripts/reference/configuration.ts';
 import { logPage } from '../../scripts/reference/log.ts';
 import { variables } from '../../scripts/reference/variables.ts';

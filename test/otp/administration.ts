@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { type ChildDefinition, supervisor } from '../../runtime/supervisor/tree.ts';
 import type { Cases } from './case.ts';
-import { type Group, group, type Options, expectDefinitionError } from './harness.ts';
+import { expectDefinitionError, type Group, group, type Options } from './harness.ts';
 
 export const administration: Cases = {
   // OTP also tests hibernation here, which has no equivalent, because nothing runs between two events.
@@ -92,12 +92,18 @@ export const administration: Cases = {
       };
       for (const autoShutdown of ['any', 'all'] as const) {
         expectDefinitionError(() => significant(undefined, { autoShutdown }), /a permanent child is always restarted/);
-        expectDefinitionError(() => significant('permanent', { autoShutdown }), /a permanent child is always restarted/);
+        expectDefinitionError(
+          () => significant('permanent', { autoShutdown }),
+          /a permanent child is always restarted/,
+        );
         significant('transient', { autoShutdown });
         significant('temporary', { autoShutdown });
       }
       expectDefinitionError(() => significant('transient', {}), /needs a supervisor with autoShutdown/);
-      expectDefinitionError(() => significant('temporary', { autoShutdown: 'never' }), /needs a supervisor with autoShutdown/);
+      expectDefinitionError(
+        () => significant('temporary', { autoShutdown: 'never' }),
+        /needs a supervisor with autoShutdown/,
+      );
       const pool = h.pool({ restart: 'transient', significant: true }, { autoShutdown: 'any' });
       expectDefinitionError(() => group(pool), /a dynamic child cannot be significant/);
       const many = h.child('a', { restart: 'sometimes', shutdown: -1 } as object);

@@ -7,7 +7,7 @@ import { backoff } from './backoff.ts';
 import type { Cases } from './case.ts';
 import type { Behaviour, ChildName } from './child.ts';
 import { ends } from './exits.ts';
-import { group, type Run, expectDefinitionError } from './harness.ts';
+import { expectDefinitionError, group, type Run } from './harness.ts';
 
 /** Makes a child send a request, and returns a function that replies to it. */
 const askedBy = async (run: Run, name: string): Promise<() => void> => {

@@ -4,7 +4,7 @@ import type { AutoShutdown, Restart } from '../../runtime/supervisor/model.ts';
 import { type ChildDefinition, supervisor } from '../../runtime/supervisor/tree.ts';
 import type { Cases } from './case.ts';
 import type { ChildName } from './child.ts';
-import { type Group, group, type Harness, type Options, type Run, expectDefinitionError } from './harness.ts';
+import { expectDefinitionError, type Group, group, type Harness, type Options, type Run } from './harness.ts';
 
 const modes: readonly AutoShutdown[] = ['never', 'any', 'all'];
 
@@ -143,7 +143,10 @@ export const significant: Cases = {
   'significant_simple: A dynamic supervisor rejects autoShutdown and significant children.': async (h) => {
     for (const autoShutdown of ['any', 'all'] as const)
       expectDefinitionError(() => group(h.pool({ restart: 'transient' }, { autoShutdown })), /autoShutdown/);
-    expectDefinitionError(() => group(h.pool({ restart: 'transient', significant: true })), /a dynamic child cannot be significant/);
+    expectDefinitionError(
+      () => group(h.pool({ restart: 'transient', significant: true })),
+      /a dynamic child cannot be significant/,
+    );
     const run = await h.start(h.pool({ restart: 'transient' }, { autoShutdown: 'never' }));
     await run.startOne();
     await exitsWithoutEffect(run, 'many-1', 'group');

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { actor, type ChildDefinition, supervisor } from '../../runtime/supervisor/tree.ts';
 import type { Cases } from './case.ts';
 import { children } from './child.ts';
-import { group, expectDefinitionError } from './harness.ts';
+import { expectDefinitionError, group } from './harness.ts';
 
 export const start: Cases = {
   'sup_start_normal: A supervisor starts and stops with `shutdown`, with or without children.': async (h) => {

@@ -8,7 +8,7 @@ import { createSigner, ed25519Public, sha256, x25519Agree, x25519Public } from '
 import { nodeCurve, openCurve } from '../../protocol/delivery/curve.ts';
 import { confirmationProof, openShare, requestSigningInput, sealShare } from '../../protocol/delivery/seal.ts';
 import { combineShares, readShare, shareFromText, shareToWords } from '../../protocol/delivery/share.ts';
-import { deriveFeatureKeys, computeTokenRequestProof, pseudonymOf } from '../../protocol/identity/featureKeys.ts';
+import { computeTokenRequestProof, deriveFeatureKeys, pseudonymOf } from '../../protocol/identity/featureKeys.ts';
 import { nkeyOf } from '../../protocol/identity/identity.ts';
 import { openKeys, sealKeys } from '../../protocol/identity/seal.ts';
 import { envelopeSchema, preAuthEncoding, signEnvelope } from '../../protocol/membership/envelope.ts';

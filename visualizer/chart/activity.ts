@@ -59,7 +59,9 @@ export const findTransition = (chart: Statechart, taken: ReportedTransition): Tr
   const transitions = flattenStates(chart.root).find(({ path }) => path === taken.from)?.transitions ?? [];
   const transitionsForEvent = transitions.filter(({ event, kind }) => event === taken.event && kind !== 'history');
   const candidates =
-    taken.branch === undefined ? transitionsForEvent.filter(({ to }) => String(to) === String(taken.to)) : transitionsForEvent;
+    taken.branch === undefined
+      ? transitionsForEvent.filter(({ to }) => String(to) === String(taken.to))
+      : transitionsForEvent;
   return candidates.length === 1 ? candidates[0] : candidates.find(({ branch }) => branch === taken.branch);
 };
 

@@ -2,11 +2,11 @@
 import { childrenInOrder, type State, type Statechart, StateTree, type Transition } from './statechart.ts';
 import {
   actionWords,
+  clauseWords,
   groupBy,
   groupIntoClauses,
   type Line,
   lineHeight,
-  clauseWords,
   textRun,
   type Word,
   widthOf,
@@ -264,7 +264,11 @@ const isIgnored = ({ transition: { to, missing, actions } }: TransitionTarget): 
 const displayedActions = ({ transition: { to, missing, actions } }: TransitionTarget): readonly string[] =>
   to.length + missing.length === 0 ? actions : [];
 
-const transitionTexts = (transitionTargets: readonly TransitionTarget[], state: State, tree: StateTree): readonly Text[] =>
+const transitionTexts = (
+  transitionTargets: readonly TransitionTarget[],
+  state: State,
+  tree: StateTree,
+): readonly Text[] =>
   groupBy(
     transitionTargets.filter((transitionTarget) => !isIgnored(transitionTarget)),
     targetAndActionsKey,
@@ -305,7 +309,10 @@ const anyStateMarkerHeight = 20;
 
 const stateBox = (id: string, state: State, rows: readonly Row[], children: readonly Box[]): Box => {
   if (isHistory(state)) {
-    return { ...pseudostateBox(id, [textRun(state.type === 'history' ? 'H' : 'H*', 'state')], historyMarkerSize), state };
+    return {
+      ...pseudostateBox(id, [textRun(state.type === 'history' ? 'H' : 'H*', 'state')], historyMarkerSize),
+      state,
+    };
   }
   const isParent = children.length > 0;
   const title = [textRun(state.key, state.path === '' ? 'machine' : 'state')];

@@ -132,8 +132,11 @@ const createTableCommands: Commands['commands'] = Object.fromEntries(
  * Runs a command. All changes to the tables must go through this function, because replicas accept only known commands.
  * Call it inside `tables.write`.
  */
-export const runCommand = (tables: Pick<Tables, 'change'>, name: CommandName, ...sqlValues: readonly SqlValue[]): number =>
-  tables.change(commands[name][1], ...sqlValues);
+export const runCommand = (
+  tables: Pick<Tables, 'change'>,
+  name: CommandName,
+  ...sqlValues: readonly SqlValue[]
+): number => tables.change(commands[name][1], ...sqlValues);
 
 /** SQL statements that release 0.2 wrote to the log. */
 const legacyStatements: readonly string[] = [

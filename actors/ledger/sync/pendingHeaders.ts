@@ -83,7 +83,10 @@ export class PendingHeaders {
     const count = Math.ceil(headersMax * this.#context.downloads.share);
     for (let to = targetHeight; to > localHeight; ) {
       const piece = this.#verifiedRanges.get(to);
-      const previousRangeEnd = Math.max(localHeight, ...[...this.#verifiedRanges.keys()].filter((height) => height < to));
+      const previousRangeEnd = Math.max(
+        localHeight,
+        ...[...this.#verifiedRanges.keys()].filter((height) => height < to),
+      );
       const from = piece?.from ?? Math.max(previousRangeEnd + 1, to - count + 1);
       if (piece === undefined) gaps.push({ from, to });
       to = from - 1;

@@ -10,7 +10,13 @@ import { concatBytes, toHex } from '../../../protocol/bytes.ts';
 import { equalBytes } from '../../../protocol/crypto.ts';
 import { blockHash } from '../../../protocol/ledger/block.ts';
 import type { ProvenHeader } from '../../../protocol/ledger/certificate.ts';
-import { decodeChunk, decodePartialChunk, readLeaves, totalBuckets, verifyChunk } from '../../../protocol/ledger/state.ts';
+import {
+  decodeChunk,
+  decodePartialChunk,
+  readLeaves,
+  totalBuckets,
+  verifyChunk,
+} from '../../../protocol/ledger/state.ts';
 import type { PeerId, StateMachine } from '../chain.ts';
 import { LocalFaultError, NoPeerError, PeerFaultError, UselessReplyError } from '../errors.ts';
 import { checkForConflicts, countPeersToPoll, requestProvenBlock, verifyProvenBlock } from './chainTips.ts';
@@ -119,7 +125,8 @@ export class SnapshotDownload {
   async fetch(signal: AbortSignal, onProgress: ProgressListener = () => {}): Promise<boolean> {
     const staging = this.#staging;
     try {
-      if (staging.hasOtherSnapshots) staging.reuseOtherSnapshots(await fetchBucketHashes(this.#context, this.#offer, signal));
+      if (staging.hasOtherSnapshots)
+        staging.reuseOtherSnapshots(await fetchBucketHashes(this.#context, this.#offer, signal));
       await fetchChunks(this.#context, this.#offer, staging, signal, onProgress);
       return true;
     } catch (error) {
@@ -235,7 +242,9 @@ const fetchChunk = (
       throw new PeerFaultError('too_large', `a chunk of ${firstReply.length} bytes`);
     const parts = [firstReply.part];
     for (let offset = firstReply.part.length; offset < firstReply.length; ) {
-      const nextReply = decodePartialChunk(await requestFromPeer(context, peer, { ...peerRequest, at: offset }, workSignal));
+      const nextReply = decodePartialChunk(
+        await requestFromPeer(context, peer, { ...peerRequest, at: offset }, workSignal),
+      );
       if (nextReply === undefined || nextReply.part.length === 0)
         throw new UselessReplyError('the reply contains only part of the requested chunk');
       parts.push(nextReply.part);

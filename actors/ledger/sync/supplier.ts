@@ -131,7 +131,12 @@ export class Supplier {
   #compress(request: SyncPeerRequest, reply: SyncPeerReply): SyncPeerReply {
     const { deflate } = this.#options;
     const peerAcceptsDeflate = 'deflate' in request && request.deflate === true;
-    if (!peerAcceptsDeflate || deflate === undefined || reply.bytes === undefined || reply.bytes.length < compressionThresholdBytes)
+    if (
+      !peerAcceptsDeflate ||
+      deflate === undefined ||
+      reply.bytes === undefined ||
+      reply.bytes.length < compressionThresholdBytes
+    )
       return reply;
     const bytes = deflate(reply.bytes);
     return bytes.length < reply.bytes.length ? { ...reply, bytes, deflated: true } : reply;

@@ -8,7 +8,7 @@ import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import type { ChainTip } from '../chain.ts';
 import { CustomFormatSync } from '../customFormat.ts';
 import { LocalFaultError, NoPeerError, PeerUnavailableError, TooFewPeersError } from '../errors.ts';
-import { findSyncTarget, type ChainTipParser, verifyProvenBlock } from './chainTips.ts';
+import { type ChainTipParser, findSyncTarget, verifyProvenBlock } from './chainTips.ts';
 import type { SyncContext } from './context.ts';
 import { type BlockTransfer, type DownloadedRange, HeadersFirstTransfer } from './download.ts';
 import { FailureTracker, noPeerError, summarizePeerErrors } from './failure.ts';

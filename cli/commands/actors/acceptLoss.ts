@@ -34,7 +34,11 @@ export const run = async (context: Context, args: Arguments<'accept-loss'>): Pro
       output.message(['Acknowledged data is missing:', ...dataLosses.map(formatDataLoss)].join('\n'));
       const risk = 'the affected actors would continue without the missing data';
       if (!(await confirmRisk(context, risk, 'Continue without this data?'))) return exitCodes.failure;
-      dataLosses = await findDataLosses({ ...options, actors: dataLosses.map((dataLoss) => dataLoss.actor), accepts: true });
+      dataLosses = await findDataLosses({
+        ...options,
+        actors: dataLosses.map((dataLoss) => dataLoss.actor),
+        accepts: true,
+      });
     }
     const acceptedDataLosses = dataLosses.map((dataLoss) => ({ actor: dataLoss.actor, ...dataLoss.error.details }));
     output.result({ accepted: acceptedDataLosses }, () =>

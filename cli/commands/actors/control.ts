@@ -130,7 +130,10 @@ const isTransientError = (error: unknown): boolean =>
   ['UNIT_STATE', 'NO_RESPONDERS', 'ASK_TIMEOUT', 'BUS_UNAVAILABLE', 'UNKNOWN_VERB'].includes(error.code);
 
 /** The status that each action leads to. A target that already has this status is left alone. */
-const targetStatusByAction: { readonly [A in ControlAction]?: TreeNode['status'] } = { start: 'running', stop: 'stopped' };
+const targetStatusByAction: { readonly [A in ControlAction]?: TreeNode['status'] } = {
+  start: 'running',
+  stop: 'stopped',
+};
 
 /** Confirmation prompts for stopping or killing a whole node. */
 const prompts: { readonly [A in ControlAction]?: string } = {

@@ -5,7 +5,11 @@ import { isLoopback } from '../../../bus/nats/servers.ts';
 import { connectObserver, tryFindCluster } from '../../../cluster/connect.ts';
 import { ClusterStoppedError, ClusterUnavailableError, messageOf, UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths, readClusterFiles } from '../../../cluster/files/clusterFiles.ts';
-import { invalidBootstrapMessage, invalidDnsServerMessage, dnsServerSchema } from '../../../cluster/files/configSchema.ts';
+import {
+  dnsServerSchema,
+  invalidBootstrapMessage,
+  invalidDnsServerMessage,
+} from '../../../cluster/files/configSchema.ts';
 import { readText } from '../../../cluster/files/read.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
 import { type FoundCluster, findCluster, InMemoryClusterError, NoClusterError } from '../../../cluster/findCluster.ts';
@@ -63,7 +67,8 @@ const checkBootstrap = async ({ clock, cwd, globals }: Context, args: Arguments<
   if (!isBootstrapAddress(from)) throw new UsageError(`--bootstrap: ${invalidBootstrapMessage}, got '${from}'`);
   const dnsServers = args.dnsServer;
   const invalidServer = dnsServers.find((text) => !dnsServerSchema.safeParse(text).success);
-  if (invalidServer !== undefined) throw new UsageError(`--dns-server: ${invalidDnsServerMessage}, got '${invalidServer}'`);
+  if (invalidServer !== undefined)
+    throw new UsageError(`--dns-server: ${invalidDnsServerMessage}, got '${invalidServer}'`);
   const caFile = globals.dir === undefined ? undefined : clusterPaths(resolve(cwd, globals.dir)).authority;
   return bootstrapChecks({
     from,

@@ -168,7 +168,16 @@ const createActors = async (
   server?.follow(system);
   followTokenKey(files, world, system);
   maintainConnection(
-    { config, hasServer: server !== undefined, mayFind: allowsDiscovery, onQuorumRegained, reconnect, servers: urls, system, world },
+    {
+      config,
+      hasServer: server !== undefined,
+      mayFind: allowsDiscovery,
+      onQuorumRegained,
+      reconnect,
+      servers: urls,
+      system,
+      world,
+    },
     signal,
   );
   return system;

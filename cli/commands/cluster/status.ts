@@ -235,7 +235,8 @@ const showReport = (
 };
 
 /** Formats the election round that a term encodes, because terms are not consecutive numbers. */
-const electionRoundSuffix = (term: number | null): string => (term === null ? '' : ` (election round ${roundOf(term)})`);
+const electionRoundSuffix = (term: number | null): string =>
+  term === null ? '' : ` (election round ${roundOf(term)})`;
 
 const labelledLine = (label: string, text: string): string => `${label.padEnd(14)}${text}`;
 

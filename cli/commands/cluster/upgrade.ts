@@ -14,7 +14,10 @@ import { prepareSingleServerFiles } from '../../../cluster/files/membershipFiles
 import { tlsFiles } from '../../../cluster/files/nodeFiles.ts';
 import { readText } from '../../../cluster/files/read.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
-import { reissueCertificates, prepareRenewedCertificateFiles } from '../../../cluster/files/servers/certificateFiles.ts';
+import {
+  prepareRenewedCertificateFiles,
+  reissueCertificates,
+} from '../../../cluster/files/servers/certificateFiles.ts';
 import {
   countMissingServers,
   migrateToServerPerValidator,
@@ -70,7 +73,8 @@ export const run = async (context: Context, args: Arguments<'upgrade'>): Promise
     return exitCodes.failure;
   }
   const nextSteps = await upgrade(context, membership, membership.connection, initialReport);
-  const finalReport = nextSteps.length === 0 ? emptyOutdatedReport : await findOutdated(membership, membership.connection);
+  const finalReport =
+    nextSteps.length === 0 ? emptyOutdatedReport : await findOutdated(membership, membership.connection);
   output.result({ cluster, ...finalReport, next: nextSteps }, () =>
     nextSteps.length === 0 ? upToDateText(cluster) : ['Next:', ...nextSteps.map((line) => `  ${line}`)].join('\n'),
   );
@@ -238,7 +242,9 @@ const changeServerLayout = async (context: Context, usesServerPerValidator: bool
   const { dir, record } = findCluster({ ...context, globals: { ...globals, nats: undefined } });
   const files = readClusterFiles(dir);
   const { snapshot } = readClusterMembership(files);
-  const question = usesServerPerValidator ? 'Give each validator a nats-server?' : 'Switch to one nats-server for all nodes?';
+  const question = usesServerPerValidator
+    ? 'Give each validator a nats-server?'
+    : 'Switch to one nats-server for all nodes?';
   if (!(await confirm(context, `${question} The cluster will be unavailable while it restarts.`))) {
     output.message('cancelled; nothing was changed');
     return exitCodes.failure;
@@ -257,7 +263,11 @@ const changeServerLayout = async (context: Context, usesServerPerValidator: bool
   return exitCodes.ok;
 };
 
-const copyInstructions = (dir: string, nodes: readonly string[], usesServerPerValidator: boolean): readonly string[] => [
+const copyInstructions = (
+  dir: string,
+  nodes: readonly string[],
+  usesServerPerValidator: boolean,
+): readonly string[] => [
   ...nodes.map(
     (name) => `copy ${clusterPaths(dir).node(name)}/ to ${name}'s machine, replacing the existing directory`,
   ),

@@ -114,7 +114,10 @@ const serveWhileAwaitingApplications = async (context: Context, port: number | u
   return `${url}/`;
 };
 
-const serveWebUiOverNats = async (context: Context, { as: role, port }: AccessOptions): Promise<ExitCode | undefined> => {
+const serveWebUiOverNats = async (
+  context: Context,
+  { as: role, port }: AccessOptions,
+): Promise<ExitCode | undefined> => {
   const cluster = tryFindCluster(context);
   if (cluster instanceof NoClusterError) {
     await listApplications(context, cluster);

@@ -1,7 +1,7 @@
 /** `isochron enrol <file>` enrols a fleet of devices with every validator. */
 
 import { describeCapacityProblem } from '../../../actors/identity/fleet.ts';
-import { type RequestSender, askVerb } from '../../../bus/requester.ts';
+import { askVerb, type RequestSender } from '../../../bus/requester.ts';
 import { callerName, connectOperator, type OperatorConnection, validatorNames } from '../../../cluster/connect.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { enrolDevicesMax } from '../../../protocol/identity/verbs.ts';
@@ -111,4 +111,6 @@ const fetchFleetStats = (
   bus: RequestSender,
   validators: readonly string[],
 ): Promise<readonly (VerbReply<'keys.fleet'> | undefined)[]> =>
-  Promise.all(validators.map((name) => askVerb(bus, name, 'keys.fleet', {}, fleetStatsRequestOptions).catch(() => undefined)));
+  Promise.all(
+    validators.map((name) => askVerb(bus, name, 'keys.fleet', {}, fleetStatsRequestOptions).catch(() => undefined)),
+  );

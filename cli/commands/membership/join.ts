@@ -4,11 +4,11 @@ import { basename, resolve } from 'node:path';
 import { commandText } from '../../../cluster/commandText.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import {
+  dnsServerSchema,
   invalidBootstrapMessage,
   invalidDnsServerMessage,
-  dnsServerSchema,
-  type NodeConfigJson,
   invalidNatsUrlMessage,
+  type NodeConfigJson,
   normalizeServerUrl,
 } from '../../../cluster/files/configSchema.ts';
 import { writeJoiningNode } from '../../../cluster/files/newNode.ts';
@@ -110,9 +110,7 @@ const serverInfoTimeoutMs = 3_000;
  */
 const fetchClusterName = async ({ clock }: Context, servers: readonly string[]): Promise<string> => {
   const serverInfos = await Promise.all(servers.map((url) => probeServerInfo(url, clock, serverInfoTimeoutMs)));
-  const names = serverInfos.flatMap((info) =>
-    info === undefined ? [] : [info.cluster || info.server_name],
-  );
+  const names = serverInfos.flatMap((info) => (info === undefined ? [] : [info.cluster || info.server_name]));
   const name = names.find((text) => text.startsWith('isochron-'))?.slice('isochron-'.length);
   if (name !== undefined && isName(name)) return name;
   throw new UsageError(

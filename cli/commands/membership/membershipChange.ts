@@ -92,7 +92,11 @@ const addFromJoinRequest = (context: Context, membership: Membership, admin: Adm
   if (member.role === 'validator') throw new UsageError(`a validator needs a share of the token key: ${advice}`);
   const { snapshot } = membership.present;
   assertNameAvailable(member.name, snapshot);
-  return confirmAndApplyMembership(context, membership, signChange(context, membership, admin, withMember(snapshot, member)));
+  return confirmAndApplyMembership(
+    context,
+    membership,
+    signChange(context, membership, admin, withMember(snapshot, member)),
+  );
 };
 
 /**
@@ -282,7 +286,11 @@ const rotateCredentials = async (context: Context, args: Arguments<'membership'>
   const membership = await openMembership(context);
   const admin = loadAdministrator(context, args, membership);
   const userKeys = await generateLoginKeys(context, membership, 'logins');
-  return confirmAndApplyMembership(context, membership, signChange(context, membership, admin, {}, { people: userKeys }));
+  return confirmAndApplyMembership(
+    context,
+    membership,
+    signChange(context, membership, admin, {}, { people: userKeys }),
+  );
 };
 
 /**

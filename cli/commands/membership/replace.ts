@@ -6,7 +6,7 @@ import { commandText } from '../../../cluster/commandText.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths } from '../../../cluster/files/clusterFiles.ts';
 import { type ClusterConfigJson, normalizeServerUrl } from '../../../cluster/files/configSchema.ts';
-import { preparePreviousKeyFiles, loadOrGenerateKeys, prepareNewNodeFiles } from '../../../cluster/files/newNode.ts';
+import { loadOrGenerateKeys, prepareNewNodeFiles, preparePreviousKeyFiles } from '../../../cluster/files/newNode.ts';
 import { tlsFiles } from '../../../cluster/files/nodeFiles.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
 import { prepareMovedServerFiles } from '../../../cluster/files/servers/movedServer.ts';
@@ -55,7 +55,11 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
   const signedMembership = signChange(context, membership, admin, change, { tokenKey });
   const node = { ...nodeKeys, groupShare: tokenKey?.shares.get(name) };
   const previousKeyFiles = preparePreviousKeyFiles(files, node, context.clock.now());
-  const pendingFiles = [...signedMembership.drafts, ...prepareNewNodeFiles(files, node, relocation?.server), ...previousKeyFiles];
+  const pendingFiles = [
+    ...signedMembership.drafts,
+    ...prepareNewNodeFiles(files, node, relocation?.server),
+    ...previousKeyFiles,
+  ];
   const dir = clusterPaths(files.dir).node(name);
   return confirmAndApplyMembership(context, membership, {
     ...signedMembership,

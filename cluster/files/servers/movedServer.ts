@@ -63,7 +63,8 @@ export const prepareMovedServerFiles = (
     return newText === text ? [] : [createPendingFile(file, newText)];
   };
   const bundle =
-    otherPendingFiles.find(({ file }) => file === adminBundle)?.content ?? (existsSync(adminBundle) && readText(adminBundle));
+    otherPendingFiles.find(({ file }) => file === adminBundle)?.content ??
+    (existsSync(adminBundle) && readText(adminBundle));
   return [
     ...publicFiles.flatMap(createFileRewriter(readableFile)),
     ...secretFiles.flatMap(createFileRewriter(secretFile)),

@@ -14,7 +14,13 @@ import { nodePaths, tlsFiles } from '../nodeFiles.ts';
 import type { PendingFile } from '../write.ts';
 import { hostAndPort } from './addresses.ts';
 import { issueAddedServerCertificate } from './certificateFiles.ts';
-import { initialValidatorNames, type KnownServer, listServers, type ServerJson, prepareServerFile } from './serverFile.ts';
+import {
+  initialValidatorNames,
+  type KnownServer,
+  listServers,
+  prepareServerFile,
+  type ServerJson,
+} from './serverFile.ts';
 import { planServer, serverJson, serverMultiaddrs } from './serverPlan.ts';
 
 export interface NewServer {

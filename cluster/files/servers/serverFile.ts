@@ -23,7 +23,7 @@ import type { Parameters } from '../../../protocol/parameters.ts';
 import { type ClusterFiles, clusterPaths, resolveTlsFiles } from '../clusterFiles.ts';
 import { type ClusterConfigJson, type NodeConfigJson, natsUrlSchema, port, publicKeySchema } from '../configSchema.ts';
 import { parseJsonText, readValidatedJson, validateFileJson } from '../read.ts';
-import { type PendingFile, jsonText, secretFile } from '../write.ts';
+import { jsonText, type PendingFile, secretFile } from '../write.ts';
 import { defaultRoutePort, hostAndPort, resolveListenAddress } from './addresses.ts';
 
 const invalidSecretMessage = 'expected 64 hexadecimal digits';
@@ -125,7 +125,11 @@ export const serverUsers = (
 ];
 
 /** Updates a server configuration with the users of another membership and a new route secret. */
-export const withMembership = (config: ServerConfig, membership: AccessControlFields, secret?: string): ServerConfig => {
+export const withMembership = (
+  config: ServerConfig,
+  membership: AccessControlFields,
+  secret?: string,
+): ServerConfig => {
   const keysByName = Object.fromEntries(config.users.map(({ name, natsKey }) => [name, natsKey]));
   const { host = '', operator, viewer } = keysByName;
   const storeKey = config.users.find(({ name }) => name === 'host')?.storeKey;

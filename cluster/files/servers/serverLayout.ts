@@ -13,11 +13,11 @@ import { type ClusterConfigJson, type NodeConfigJson, nodeConfigSchema } from '.
 import { prepareSingleServerFiles } from '../membershipFiles.ts';
 import { nodePaths, tlsFiles } from '../nodeFiles.ts';
 import { readValidatedJson } from '../read.ts';
-import { type PendingFile, jsonText, readableFile, writeFilesAtomic } from '../write.ts';
+import { jsonText, type PendingFile, readableFile, writeFilesAtomic } from '../write.ts';
 import { defaultWebsocketPort, hostAndPort, withOwnServerFirst } from './addresses.ts';
 import { prepareCertificateFiles } from './certificateFiles.ts';
 import { createAuthority } from './certificates.ts';
-import { initialValidatorNames, type ServerJson, prepareServerFile, serverFilePath } from './serverFile.ts';
+import { initialValidatorNames, prepareServerFile, type ServerJson, serverFilePath } from './serverFile.ts';
 import { createServerFiles, type PlannedServer, planServer } from './serverPlan.ts';
 
 interface Server extends PlannedServer {
@@ -171,7 +171,10 @@ export const revertToSingleServer = (files: ClusterFiles, snapshot: Snapshot): r
   };
   const newNatsConfig = { ...nats, ...(hasTls ? { tls } : {}) };
   const changedNodes = listNodeNames(dir);
-  const serverConfigFiles = prepareSingleServerFiles({ ...files, config: { ...config, nats: newNatsConfig } }, snapshot);
+  const serverConfigFiles = prepareSingleServerFiles(
+    { ...files, config: { ...config, nats: newNatsConfig } },
+    snapshot,
+  );
   if (serverConfigFiles.length === 0)
     throw new FileError(natsConf, '', "expected this file and the cluster's keys in the same directory");
   writeFilesAtomic(dir, [

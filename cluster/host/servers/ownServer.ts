@@ -20,7 +20,7 @@ import { messageOf } from '../../errors.ts';
 import { resolveTlsFiles } from '../../files/clusterFiles.ts';
 import { updatedServerFile } from '../../files/membershipFiles.ts';
 import type { NodeFiles } from '../../files/nodeFiles.ts';
-import { readServerFile, type ServerJson, prepareServerFile } from '../../files/servers/serverFile.ts';
+import { prepareServerFile, readServerFile, type ServerJson } from '../../files/servers/serverFile.ts';
 import { writeFileAtomic } from '../../files/write.ts';
 import { natsServerName } from '../../status/view.ts';
 import { hostRestartBudget } from '../hostSystem.ts';

@@ -17,9 +17,9 @@ import {
   damagedRecord,
   headerRecord,
   incompleteRecord,
-  outOfSyncRecord,
   measuredDbm,
   nonCsiRecord,
+  outOfSyncRecord,
   type ParsedRecord,
   signedDbm,
 } from '../records.ts';
@@ -28,12 +28,12 @@ import {
   type Esp32Row,
   findTimestampInText,
   joinNumberCells,
-  parseLeadingTimestamp,
   markerPattern,
+  parseClockColumnTimestamp,
   parseFractionalCells,
+  parseLeadingTimestamp,
   parseLocaleNumber,
   parseNumberList,
-  parseClockColumnTimestamp,
   splitRow,
 } from './esp32Rows.ts';
 import { mapEsp32Tones } from './esp32Tones.ts';
@@ -322,7 +322,8 @@ class Esp32Reader implements CaptureRecordReader {
         buffer[macOffset + macTextBytes] === comma
           ? this.#parseSender(buffer.toString('latin1', macOffset, macOffset + macTextBytes))
           : undefined,
-      pcTime: findPcTimestamp(buffer, lineStart, from, listEnd.offset, to) ?? this.#readHostTimestamp(buffer, columns.pcTime),
+      pcTime:
+        findPcTimestamp(buffer, lineStart, from, listEnd.offset, to) ?? this.#readHostTimestamp(buffer, columns.pcTime),
       integerAt: (column) => this.#integerAt(buffer, from, column),
     });
   }
@@ -351,7 +352,9 @@ class Esp32Reader implements CaptureRecordReader {
   #readHostTimestamp(buffer: Buffer, column: number): string | undefined {
     const from = (this.#commaOffsets[column - 1] ?? 0) + 1;
     const to = this.#commaOffsets[column] ?? 0;
-    return column < 1 || to - from < timestampLengthMin ? undefined : parseLeadingTimestamp(buffer.toString('latin1', from, to));
+    return column < 1 || to - from < timestampLengthMin
+      ? undefined
+      : parseLeadingTimestamp(buffer.toString('latin1', from, to));
   }
 
   /**
@@ -402,7 +405,9 @@ const findPcTimestamp = (
     to - listEnd > lineSuffixBytesMax ? findTimestampInText(buffer.toString('latin1', listEnd + 1, to)) : undefined;
   return (
     suffixTime ??
-    (from - lineStart > lineSuffixBytesMax ? findTimestampInText(buffer.toString('latin1', lineStart, from)) : undefined)
+    (from - lineStart > lineSuffixBytesMax
+      ? findTimestampInText(buffer.toString('latin1', lineStart, from))
+      : undefined)
   );
 };
 

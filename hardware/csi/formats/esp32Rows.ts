@@ -140,7 +140,9 @@ const timePatterns = [
  * since boot.
  */
 export const parseClockColumnTimestamp = (cell: string | undefined): string | undefined =>
-  cell !== undefined && (/\D/.test(cell.replace(/^-/, '')) || cell.length > 12) ? parseLeadingTimestamp(cell) : undefined;
+  cell !== undefined && (/\D/.test(cell.replace(/^-/, '')) || cell.length > 12)
+    ? parseLeadingTimestamp(cell)
+    : undefined;
 
 /** Returns the first PC timestamp in the text, verbatim. */
 export const findTimestampInText = (text: string): string | undefined => {

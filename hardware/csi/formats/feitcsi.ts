@@ -8,11 +8,11 @@ import {
   type CaptureBytes,
   type CaptureFormat,
   type CaptureRecordReader,
-  incompleteRecord,
-  outOfSyncRecord,
-  macAt,
-  type ParsedRecord,
   hostTimestampField,
+  incompleteRecord,
+  macAt,
+  outOfSyncRecord,
+  type ParsedRecord,
   readUint64,
 } from '../records.ts';
 import { usedTonesForCount } from '../tones.ts';

@@ -10,13 +10,13 @@ import {
   type CaptureFormat,
   type CaptureRecordReader,
   damagedRecord,
+  hostTimestampField,
   incompleteRecord,
-  outOfSyncRecord,
   macAt,
   measuredDbm,
   nonCsiRecord,
+  outOfSyncRecord,
   type ParsedRecord,
-  hostTimestampField,
   readSenderMac,
 } from '../records.ts';
 import { intelTones20Mhz, intelTones40Mhz } from '../tones.ts';

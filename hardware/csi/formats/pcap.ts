@@ -10,8 +10,8 @@ import {
   damagedRecord,
   headerRecord,
   incompleteRecord,
-  outOfSyncRecord,
   nonCsiRecord,
+  outOfSyncRecord,
   type ParsedRecord,
 } from '../records.ts';
 import { ChipIdValidator, isNexmon, readNexmon } from './nexmon.ts';
@@ -250,7 +250,8 @@ class PcapngReader extends PacketReader implements CaptureRecordReader {
     const recordLength = view.getUint32(offset + 4, this.#isLittleEndian);
     if (!this.#isValidLength(recordLength, otherBlockBytesMax)) return outOfSyncRecord('no block');
     if (bytes.end - offset < recordLength) return incompleteRecord(recordLength);
-    if (view.getUint32(offset + recordLength - 4, this.#isLittleEndian) !== recordLength) return outOfSyncRecord('no block');
+    if (view.getUint32(offset + recordLength - 4, this.#isLittleEndian) !== recordLength)
+      return outOfSyncRecord('no block');
     const type = view.getUint32(offset, this.#isLittleEndian);
     if (type === interfaceBlock && recordLength >= 20) this.#addInterface(view, offset, recordLength);
     if (type === sectionBlock || type === interfaceBlock)

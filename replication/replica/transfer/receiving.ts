@@ -236,7 +236,10 @@ const parsePublicKey = (text: string): Uint8Array | undefined => {
 // ── Merging
 
 /** Merges the fetched changes into the replica, keeping both sides of each conflict. */
-export const mergeFetchedChanges = async (world: ActorWorld, context: ReplicaContext): Promise<ConflictDetectionResult> => {
+export const mergeFetchedChanges = async (
+  world: ActorWorld,
+  context: ReplicaContext,
+): Promise<ConflictDetectionResult> => {
   const { link, replica } = context;
   const { unmergedBatch: batch } = link;
   link.unmergedBatch = undefined;

@@ -175,7 +175,9 @@ const isUploadedByPeer = (
 ): boolean => {
   const localReplicaName = context.replica.region;
   const hasPriority = (region: string): boolean =>
-    isReadOnlyReplica(context) || region === version.region || (localReplicaName !== version.region && region < localReplicaName);
+    isReadOnlyReplica(context) ||
+    region === version.region ||
+    (localReplicaName !== version.region && region < localReplicaName);
   return [...context.peers.values()].some(
     (peer) => isOnline(peer, world.clock.now()) && peer.uploading?.includes(hash) === true && hasPriority(peer.region),
   );

@@ -23,7 +23,7 @@ import type { Bus, BusMessage, BusRequest } from '../../../bus/bus.ts';
 import type { Topic } from '../../../protocol/topics.ts';
 import type { GivenReply, Verb, VerbRequest } from '../../../protocol/verbs.ts';
 import { checkRenamedStates } from '../../durable/evolution/stateNames.ts';
-import { checkSchedules, type ScheduleTime, type EventSchedules, type TimesIn } from '../../durable/schedules.ts';
+import { checkSchedules, type EventSchedules, type ScheduleTime, type TimesIn } from '../../durable/schedules.ts';
 import {
   checkMisplacedOptions,
   checkRestoreOptions,
@@ -47,12 +47,12 @@ import {
   type CheckedKeys,
   type CheckedName,
   type ChildMachinesOf,
+  collectMachines,
   type DelayNameOf,
   eventTypesOf,
   hasEventType,
   type IsAny,
   type PartsOf,
-  collectMachines,
 } from './machineNames.ts';
 import { type Placeholder, type PlaceholderKind, placeholderKind } from './placeholder.ts';
 import type { AnyErrors, AnyReplies, DeclaredError, ReplyFunctions, Replying, Requestable } from './replies.ts';

@@ -13,7 +13,7 @@ import type { AnyActorRef, AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { Clock } from '../../../timing/clock.ts';
-import { ScheduleRunner, type EventSchedules } from '../../durable/schedules.ts';
+import { type EventSchedules, ScheduleRunner } from '../../durable/schedules.ts';
 import type { Repair } from '../../durable/state/failedTasks.ts';
 import { finalStateOf, lostOutputEvent, storeWithFallbacks, withoutOutput } from '../../durable/state/finished.ts';
 import type { StateToRestore } from '../../durable/state/restoration.ts';
@@ -140,7 +140,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     this.#startMachine();
     // Restart the machine while restored tasks keep crashing it. Each crash drops or postpones the failing task, so the
     // loop terminates.
-    while (this.#phase === 'resumeFailed') this.#restartMachine(() => this.#stateSaver?.loadInitialState(this.persist()));
+    while (this.#phase === 'resumeFailed')
+      this.#restartMachine(() => this.#stateSaver?.loadInitialState(this.persist()));
     if (this.#phase === 'unrestorable') this.#restartMachine(() => void this.#stateSaver?.reject(this.#restoreError));
     this.#replayDeferred();
     if (!this.#isOpen) return;
@@ -369,7 +370,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   /** Returns whether the instance has no work in progress and at most `timersMax` timers. */
   #isIdle(timersMax: number): boolean {
     const { timers, effects, subscriptions } = this.held;
-    const isBusy = effects + subscriptions + (this.#deferredEvents?.size ?? 0) > 0 || this.#parts.engine.hasRunningEffects;
+    const isBusy =
+      effects + subscriptions + (this.#deferredEvents?.size ?? 0) > 0 || this.#parts.engine.hasRunningEffects;
     return !isBusy && timers <= timersMax;
   }
 

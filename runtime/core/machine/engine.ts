@@ -42,7 +42,7 @@ import { type AnyDefinition, placeholdersOf } from '../definition/define.ts';
 import { hasEventType, isMachine } from '../definition/machineNames.ts';
 import { brandPlaceholder, placeholderKind } from '../definition/placeholder.ts';
 import type { Scope } from '../instance/scope.ts';
-import { copyWithSafetyChecks } from './machineCopy.ts';
+import { copyWithSafetyChecks } from './guardedMachine.ts';
 import { isTaskLogic } from './taskLogic.ts';
 import type { MachineView } from './view.ts';
 import { createActor } from './xstate.ts';
@@ -57,11 +57,11 @@ import {
   onActorStart,
   parentActorOf,
   type Relay,
+  recordRejectedEvents,
   replaceLogic,
   runningActorsOf,
   sendToParent,
   stopDescendants,
-  recordRejectedEvents,
   type TakenTransition,
   trackActors,
 } from './xstatePrivate.ts';

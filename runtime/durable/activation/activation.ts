@@ -28,7 +28,7 @@ import { type Awaitable, andThen, forEachSequentially } from './awaitable.ts';
 import { type Batch, eventIdOf } from './batch.ts';
 import type { DeadLetterStore } from './deadLetters.ts';
 import { encodeOutcomes, isRequest, isResentDeadLetter, isResentInternalEvent } from './outcomes.ts';
-import { recordedCrashesMax, type PoisonMessageIsolator } from './quarantine.ts';
+import { type PoisonMessageIsolator, recordedCrashesMax } from './quarantine.ts';
 import type { SenderSweep } from './senderSweep.ts';
 import { commitWaiterOf, runTask, settleTask, type Task } from './task.ts';
 import type { TimeSlices } from './timeSlices.ts';
@@ -171,7 +171,8 @@ export class Activation<R extends Runner> {
       const run = (runner: R) => andThen(this.#handleBatch(runner, batch), (outcomes) => reply(outcomes, runner));
       const fail = (error: unknown): void => {
         if (!(error instanceof RecordTooLargeError) || batch.isDivisible === true) reject(error);
-        else resolve(this.#deadLetterOversizedBatch(batch, error).then((outcomes) => reply(outcomes, undefined, error)));
+        else
+          resolve(this.#deadLetterOversizedBatch(batch, error).then((outcomes) => reply(outcomes, undefined, error)));
       };
       this.#enqueue({ run, resolve, reject: fail, waiter } as Task<R>);
     });
@@ -318,10 +319,13 @@ export class Activation<R extends Runner> {
       if (isNew[index] === false) return;
       const id = eventIdOf(batch, index);
       const run = () => this.#dispatch(runner, event, id, batch, index);
-      const attempt = checkpoint === undefined ? run() : this.#dispatchSuspectedPoison(runner, event, id, checkpoint, run);
+      const attempt =
+        checkpoint === undefined ? run() : this.#dispatchSuspectedPoison(runner, event, id, checkpoint, run);
       return andThen(attempt, (dispatch) => {
         const wasIgnored = dispatch.outcome === false;
-        const deadLetterResult = wasIgnored ? deadLetterResultIfIgnored(host.definition.machine, batch, index) : undefined;
+        const deadLetterResult = wasIgnored
+          ? deadLetterResultIfIgnored(host.definition.machine, batch, index)
+          : undefined;
         const { outcome, error, result }: DispatchResult = deadLetterResult ?? dispatch;
         // If the activation was aborted during the dispatch, the event is not to blame for the killed machine. Fail the
         // batch, so that the sender retries it with the next activation.

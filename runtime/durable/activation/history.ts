@@ -321,7 +321,9 @@ export const decodeSteps = (
 /** Decrypts a segment. The segments of a deleted actor with the same key cannot be decrypted, and are skipped. */
 const decrypt = (key: Uint8Array, part: Uint8Array): readonly Uint8Array[] => {
   try {
-    return decodeCbor(aesGcmOpen(key, part.subarray(0, nonceBytes), part.subarray(nonceBytes), emptyAssociatedData)) as Uint8Array[];
+    return decodeCbor(
+      aesGcmOpen(key, part.subarray(0, nonceBytes), part.subarray(nonceBytes), emptyAssociatedData),
+    ) as Uint8Array[];
   } catch {
     return [];
   }

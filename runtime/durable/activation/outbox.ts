@@ -125,7 +125,9 @@ export class Outbox {
       // receiver.
       const to = router.lastingPlace?.(id);
       await Promise.all(
-        [...this.#entries, ...this.#currentDispatchEntries].filter((entry) => entry.to === to).map((entry) => entry.outcome),
+        [...this.#entries, ...this.#currentDispatchEntries]
+          .filter((entry) => entry.to === to)
+          .map((entry) => entry.outcome),
       );
       return this.#isClosed
         ? { outcome: 'failed', reason: 'stopped' }

@@ -30,7 +30,7 @@ import { mayReferToPages, pageSlots } from '../activation/requests/storedRequest
 import { keyOf, tryDecodeRecord } from '../record.ts';
 import { toSingletonRecord } from '../singleton/compat.ts';
 import { isActorState } from './backup.ts';
-import { type SingletonRestoreData, prepareSingletonRestore } from './restoredInbox.ts';
+import { prepareSingletonRestore, type SingletonRestoreData } from './restoredInbox.ts';
 import { isServerUrl, openServer, type ServerOptions } from './stores.ts';
 
 export interface RestoreSettings {

@@ -86,7 +86,9 @@ export const fieldsSignatureOf = (machine: AnyStateMachine, except: readonly str
  * to avoid running a context function that may have side effects.
  */
 export const childFieldsSignatureOf = (machine: AnyStateMachine, context: unknown): string | undefined =>
-  initialContextCaches.complete.has(originalOf(machine)) || isStorable(context) ? fieldsSignatureOf(machine) : undefined;
+  initialContextCaches.complete.has(originalOf(machine)) || isStorable(context)
+    ? fieldsSignatureOf(machine)
+    : undefined;
 
 /** Matches `name: value` in source text, where the value is a primitive literal or an empty collection. */
 const literalFieldPattern =
@@ -170,7 +172,8 @@ export const matchContext = (
   const storedFieldNames = names.filter((name) => !absentNames.includes(name));
   const extraNames = Object.keys(context).filter((name) => !names.includes(name));
   const candidateNames = [...absentNames, ...extraNames].slice(0, candidateNamesMax);
-  const previousFieldNames = fields === undefined ? undefined : findFieldNamesForSignature(fields, storedFieldNames, candidateNames);
+  const previousFieldNames =
+    fields === undefined ? undefined : findFieldNamesForSignature(fields, storedFieldNames, candidateNames);
   const newNames = absentNames.filter((name) => !previousFieldNames?.includes(name));
   const removedName = extraNames.find((name) => previousFieldNames?.includes(name) ?? true);
   // Evaluate the context again instead of using the cache, because a value such as a random id must differ between

@@ -132,21 +132,31 @@ class TreeMatcher {
   }
 
   /** Matches the timers and children of one machine, and returns the children. */
-  #matchTimersAndChildren(level: MachineTreeNode, stored: StoredMachineState, declarations: readonly Declaration[]): readonly PersistedChild[] {
+  #matchTimersAndChildren(
+    level: MachineTreeNode,
+    stored: StoredMachineState,
+    declarations: readonly Declaration[],
+  ): readonly PersistedChild[] {
     const timers = this.#stateTimersOf(level);
     const children = new Map(stored.children.map((child) => [{ ...child, isPending: !hasFinished(child) }, child]));
     const completedWork = (stored.spent ?? []).map((work) => ({ ...work, isPending: false }));
     const identifiableCompletedWork = completedWork.filter(({ origin }) => origin !== undefined);
-    const pairs = matchToDeclarations([...timers, ...children.keys(), ...identifiableCompletedWork], declarations, level.resolver);
+    const pairs = matchToDeclarations(
+      [...timers, ...children.keys(), ...identifiableCompletedWork],
+      declarations,
+      level.resolver,
+    );
     const pairedIds = new Set([...pairs.values()].map((declaration) => declaration?.id));
     // Do not report these ids as unstarted. They belong to children that were stored without an origin, or to
     // declarations that a migration skips by listing them in `spent`.
     const unchangedIds = [...children.keys(), ...completedWork].flatMap((work) =>
       work.origin || pairs.get(work) ? [] : work.id,
     );
-    for (const [work, declaration] of pairs) if (declaration === undefined && work.isPending) reportUndeclaredWork(level, work);
+    for (const [work, declaration] of pairs)
+      if (declaration === undefined && work.isPending) reportUndeclaredWork(level, work);
     for (const declaration of declarations)
-      if (!pairedIds.has(declaration.id) && !unchangedIds.includes(declaration.id)) reportUnstartedDeclaration(level, declaration);
+      if (!pairedIds.has(declaration.id) && !unchangedIds.includes(declaration.id))
+        reportUnstartedDeclaration(level, declaration);
     for (const timer of timers)
       this.#movedTimers.set(pathKey([...level.path, timer.id]), pairs.get(timer)?.id ?? timer.id);
     return [...children].flatMap(([work, child]) => {
@@ -198,7 +208,10 @@ class TreeMatcher {
   }
 }
 
-const reportUndeclaredWork = ({ isLegacy, report }: MachineTreeNode, { id, source, origin }: StoredTimerOrChild): void => {
+const reportUndeclaredWork = (
+  { isLegacy, report }: MachineTreeNode,
+  { id, source, origin }: StoredTimerOrChild,
+): void => {
   const reason =
     source === undefined
       ? `the pending timer '${id}' matches no \`after\`: change or remove it in \`delayed\``

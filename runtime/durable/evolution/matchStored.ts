@@ -60,7 +60,9 @@ export const matchStoredState = (
     const decodedState = validateState(decodeState(stored.state));
     const migrate = (oldState: PersistedState): PersistedState => migrateState(durable, version, oldState);
     const migratedState =
-      keys === undefined ? migrate(decodedState) : migrateKeepingIdempotencyKeys(attachIdempotencyKeys(decodedState, keys), migrate, report);
+      keys === undefined
+        ? migrate(decodedState)
+        : migrateKeepingIdempotencyKeys(attachIdempotencyKeys(decodedState, keys), migrate, report);
     const state = matchMachine(machine, migratedState, {
       ...contextOptionsOf(definition),
       renamed: durable.renamed,

@@ -25,7 +25,9 @@ export const migrateState = (options: DurableOptions, version: number, state: Pe
   const versionText = `of version ${version}, not ${targetVersion}`;
   if (migrate === undefined)
     throw new Error(`the stored state is ${versionText}, and the definition has no \`migrate\``);
-  const keysBeforeMigration = new Set([...collectTimers(state), ...collectChildren(state).values()].map(comparisonKeyOf));
+  const keysBeforeMigration = new Set(
+    [...collectTimers(state), ...collectChildren(state).values()].map(comparisonKeyOf),
+  );
   // Drop the origin of any timer or child that the migration has changed, so that it is matched by its new id instead.
   const dropOriginIfChanged = <T extends DelayedEvent | PersistedChild>(work: T): T => {
     const { origin: _, ...rest } = work;

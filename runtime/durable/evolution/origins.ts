@@ -49,7 +49,8 @@ export const findCompletedWork = (
   let spent: PersistedState['spent'] = isFinal ? [{ id: value }] : undefined;
   for (const { id, origin } of activeDeclarations(snapshot)) {
     const hasId = (work: { readonly id: string }): boolean => work.id === id;
-    if (!pendingWorkLists.some((list) => list?.some(hasId)) && !spent?.some(hasId)) spent = [...(spent ?? []), { id, origin }];
+    if (!pendingWorkLists.some((list) => list?.some(hasId)) && !spent?.some(hasId))
+      spent = [...(spent ?? []), { id, origin }];
   }
   return spent;
 };

@@ -1,6 +1,6 @@
 /** Finds the current states for the state values, paths and ids that an earlier version of a machine has stored. */
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
-import { stateNodesOf, collectMachines } from '../../core/definition/machineNames.ts';
+import { collectMachines, stateNodesOf } from '../../core/definition/machineNames.ts';
 import { DefinitionError } from '../../core/errors.ts';
 
 /** New state paths by old path. For a child machine, the old path begins with the machine's name and a slash. */

@@ -61,7 +61,10 @@ export class TaskDrainer {
   async run(actors: () => readonly DrainableActor[]): Promise<void> {
     const clock = this.#clock;
     const listBusyActors = () => actors().filter(({ isRunningTask }) => isRunningTask);
-    const finalRejectionPhaseMs = Math.min(rejectionPhaseMaxMs, rejectionPhaseFraction * (this.#deadlineMs - clock.elapsed()));
+    const finalRejectionPhaseMs = Math.min(
+      rejectionPhaseMaxMs,
+      rejectionPhaseFraction * (this.#deadlineMs - clock.elapsed()),
+    );
     const acceptEventsUntilMs = this.#deadlineMs - finalRejectionPhaseMs;
     do {
       this.isClosed = false;

@@ -133,7 +133,8 @@ export class KeyedMachine implements Runner, ChildHooks {
 
   /** @throws UnreadableRecordError if this process cannot read the stored state */
   prepare(batch?: Batch): Awaitable<void> {
-    const isResendToFinishedActor = batch !== undefined && isResentDeadLetter(batch.sender) && this.record.finalState !== undefined;
+    const isResendToFinishedActor =
+      batch !== undefined && isResentDeadLetter(batch.sender) && this.record.finalState !== undefined;
     if (isResendToFinishedActor && this.view().tags.has(restartableTag)) this.delete({ erases: false });
     if (batch !== undefined && (batch.input ?? this.#input) !== undefined) this.#applyInput(batch.input);
     if (this.#recovery !== undefined)

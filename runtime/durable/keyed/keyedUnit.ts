@@ -400,7 +400,10 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     // Wait for the events sent during the handover. A local store has no handover, and no other process that could
     // serve them.
     if (placement.handOver !== undefined) await waitWithTimeout(drainMs, this.#router.whenDrained());
-    await waitWithTimeout(drainMs, this.#waitingRequests.size === 0 ? undefined : Promise.allSettled(this.#waitingRequests));
+    await waitWithTimeout(
+      drainMs,
+      this.#waitingRequests.size === 0 ? undefined : Promise.allSettled(this.#waitingRequests),
+    );
     stopWatching();
   }
 

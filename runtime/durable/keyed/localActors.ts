@@ -94,7 +94,8 @@ export class LocalActors implements PlacementListener {
     // Reply to a bundle only after its commits. With an early reply, the sender would need a separate server
     // acknowledgement for each actor.
     const runAndAwaitCommit = (request: Request) => run(request);
-    const serve: BundledRequestHandler = (requestData, reply) => void serveForwarded(requestData, reply, runAndAwaitCommit);
+    const serve: BundledRequestHandler = (requestData, reply) =>
+      void serveForwarded(requestData, reply, runAndAwaitCommit);
     void serveBundle(bundledRequests, owner.processId, this.#host.world.clock, serve).then(respond);
   }
 

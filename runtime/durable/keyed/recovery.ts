@@ -10,7 +10,7 @@ import type { Ownership } from '../../../storage/actorStorage.ts';
 import { deferred } from '../../../timing/promises.ts';
 import { delay, pollUntil } from '../../../timing/waiting.ts';
 import type { Activation, Runner } from '../activation/activation.ts';
-import { recordedCrashesMax, type PoisonMessageIsolator } from '../activation/quarantine.ts';
+import { type PoisonMessageIsolator, recordedCrashesMax } from '../activation/quarantine.ts';
 import { taskEventPrefix } from '../state/storedTree.ts';
 import type { StoredMachine } from './storedMachine.ts';
 
@@ -110,7 +110,8 @@ export class Recovery<R extends Runner> {
     const { activation, runner, stored, ownership } = this.#options;
     const { crashMarks } = runner.record;
     const hasTaskEnded = (): boolean => activation.hasEnded || stored.taskEvent?.type !== this.#event.type;
-    if (!hasTaskEnded()) await pollUntil(ownership.clock, hasTaskEnded, { intervalMs: pollMs, timeoutMs: trialDurationMs });
+    if (!hasTaskEnded())
+      await pollUntil(ownership.clock, hasTaskEnded, { intervalMs: pollMs, timeoutMs: trialDurationMs });
     crashMarks.remove(this.#event);
     // Wait until the crash mark's removal is committed. Ignore a rejection, because the next trial group must start
     // even if this activation has ended.

@@ -3,7 +3,7 @@
  * record. That suffices if `keepMs` has grown, because the actor is activated at its old expiry time. If `keepMs` has
  * shrunk, a background scan finds the actors that now expire sooner. Once a scan finds none, later starts skip it.
  */
-import type { RetentionMarker, RecordSource } from '../../../storage/actorStorage.ts';
+import type { RecordSource, RetentionMarker } from '../../../storage/actorStorage.ts';
 import { CborItem } from '../../../storage/cborItem.ts';
 import type { FailureReporter } from '../../../storage/retry.ts';
 import { isPageToken } from '../../../storage/tokens.ts';

@@ -168,7 +168,8 @@ export class KeyedRouter {
       });
       if (existingQueue !== undefined) return;
       this.#queues.set(token, queue);
-      if (this.#tokensSendingFirstBatch.size < firstBatchesInFlightMax || this.#isClosed) void this.#sendAll(token, key, queue);
+      if (this.#tokensSendingFirstBatch.size < firstBatchesInFlightMax || this.#isClosed)
+        void this.#sendAll(token, key, queue);
       else this.#waitingActors.put({ token, key, queue });
     });
   }

@@ -15,7 +15,7 @@ import { findBlockingFinding } from '../evolution/findings.ts';
 import { matchStoredState, type StateEntry } from '../evolution/matchStored.ts';
 import { taskKeysSuffix } from '../evolution/taskKeys.ts';
 import { attemptingProcessesKey } from '../record.ts';
-import { dueScheduledEvent, nextScheduledMs, skipScheduledEvent, type EventSchedules } from '../schedules.ts';
+import { dueScheduledEvent, type EventSchedules, nextScheduledMs, skipScheduledEvent } from '../schedules.ts';
 import type { StagingStore } from '../state/durable.ts';
 import {
   collectTimers,

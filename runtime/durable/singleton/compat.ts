@@ -40,7 +40,11 @@ const withRenamedEntry = (entries: KeyedRecord['entries'], from: string, to: str
 export const toActorRecord = (name: string, { handled, entries: stored }: SingletonRecord): KeyedRecord => {
   const { [legacyAttemptCountKey]: _, ...entries } = withoutFailures(stored);
   const senders = { [inboxSender]: { number: handled, atMs: 0, answer: [true] } };
-  return { key: name, senders, entries: withRenamedEntry(entries, originsKey, `actor.${name}${deduplicationKeySuffix}`) };
+  return {
+    key: name,
+    senders,
+    entries: withRenamedEntry(entries, originsKey, `actor.${name}${deduplicationKeySuffix}`),
+  };
 };
 
 /** @throws RecordTooLargeError */

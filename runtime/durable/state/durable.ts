@@ -217,7 +217,9 @@ export class DurableState {
     const retainedState = except.length === 0 ? state : { ...state, context: omitFields(state.context, except) };
     const { store } = this.#world;
     const isStored =
-      this.#stagedDeferredEvents === undefined && isStaging(store) && store.putPlainState({ version, state: retainedState });
+      this.#stagedDeferredEvents === undefined &&
+      isStaging(store) &&
+      store.putPlainState({ version, state: retainedState });
     if (!isStored) {
       const { value, bytesMax } = this.#copyState(retainedState);
       this.#put(this.#key, { version, state: value }, bytesMax + envelopeBytesMax);
@@ -282,7 +284,8 @@ export class DurableState {
   #put(key: string, entry: StoreValue, bytesMax = Number.POSITIVE_INFINITY): void {
     const { store } = this.#world;
     try {
-      if (this.#stagedDeferredEvents !== undefined) store.putAll({ [this.#deferredKey]: this.#stagedDeferredEvents, [key]: entry });
+      if (this.#stagedDeferredEvents !== undefined)
+        store.putAll({ [this.#deferredKey]: this.#stagedDeferredEvents, [key]: entry });
       else if (isStaging(store)) store.stage(key, entry, bytesMax);
       else store.put(key, entry);
       this.#stagedDeferredEvents = undefined;
@@ -352,7 +355,8 @@ export class DurableState {
     const stateWrittenAfterRollback = store.get(this.#key) ?? null;
     const isMigrated =
       isFromScratch === true &&
-      matchStoredState(this.#definition, deepCopy(stateWrittenAfterRollback) as Partial<StateEntry>).state !== undefined;
+      matchStoredState(this.#definition, deepCopy(stateWrittenAfterRollback) as Partial<StateEntry>).state !==
+        undefined;
     const resumedState = isMigrated ? stateWrittenAfterRollback : retainedState;
     const stored = isMigrated ? retainedState : stateWrittenAfterRollback;
     const isOriginal = isFromScratch === true && !isMigrated;

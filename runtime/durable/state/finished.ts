@@ -8,7 +8,7 @@
 import type { Store } from '../../../storage/store.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { CompletionPolicy } from '../../core/machine/persistedState.ts';
-import { type MachineView, type VisibleState, storedStateToView } from '../../core/machine/view.ts';
+import { type MachineView, storedStateToView, type VisibleState } from '../../core/machine/view.ts';
 import type { ChildHandle, ChildHooks } from '../../supervisor/tree.ts';
 import { fieldsSignatureOf } from '../evolution/contextFields.ts';
 import { matchFinalState, type StoredFinalState } from '../evolution/matchStored.ts';

@@ -4,7 +4,7 @@
  */
 import type { AnyStateMachine, MachineContext } from 'xstate';
 import { backoffMs } from '../../../timing/backoff.ts';
-import { eventTypesOf, stateNodesOf, collectMachines } from '../../core/definition/machineNames.ts';
+import { collectMachines, eventTypesOf, stateNodesOf } from '../../core/definition/machineNames.ts';
 import { DefinitionError } from '../../core/errors.ts';
 import type { DelayedEvent, PersistedState, RetryState } from '../../core/machine/persistedState.ts';
 import type { RenamedStates } from '../evolution/stateNames.ts';

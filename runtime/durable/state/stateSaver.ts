@@ -10,7 +10,7 @@ import type { Engine } from '../../core/machine/engine.ts';
 import type { PersistedState } from '../../core/machine/persistedState.ts';
 import type { ActorPath } from './actorRefs.ts';
 import { type CapturedState, differOnlyIn } from './capturedState.ts';
-import { planCrashRecovery, type CrashRecoveryPlan } from './crashRecovery.ts';
+import { type CrashRecoveryPlan, planCrashRecovery } from './crashRecovery.ts';
 import { DurableState, type DurableWorld } from './durable.ts';
 import type { StateToRestore } from './restoration.ts';
 import { type IdempotentTasks, policiesOf, usesRemainingPolicy } from './restore.ts';

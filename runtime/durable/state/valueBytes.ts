@@ -17,4 +17,5 @@ export const valueToBytes = (value: unknown, name: string, bytesMax: number): Ui
 };
 
 /** Decodes a value from a copy of `data`, so that mutating the result cannot corrupt bytes that may be stored again. */
-export const valueFromBytes = (data: Uint8Array): unknown => decodeValue(decodeCborKeepingBigints(new Uint8Array(data)));
+export const valueFromBytes = (data: Uint8Array): unknown =>
+  decodeValue(decodeCborKeepingBigints(new Uint8Array(data)));

@@ -74,7 +74,8 @@ const withoutLoneSurrogates = (text: string): string => text.replace(loneSurroga
 
 const wrapWithExactType = (as: string, value: unknown): Fields => ({ [typeField]: 'Object', as, value });
 
-export const isExactTypeWrapper = (value: object): boolean => (value as Fields)[typeField] === 'Object' && 'as' in value;
+export const isExactTypeWrapper = (value: object): boolean =>
+  (value as Fields)[typeField] === 'Object' && 'as' in value;
 
 /**
  * Copies a value to plain data. The fast path `encodeIfPlain` (storage/cborWriter.ts) must refuse every value that this

@@ -8,7 +8,7 @@
  */
 import { writeFileSync } from 'node:fs';
 import { errorText } from '../../../protocol/errors.ts';
-import type { HungDispatch, BrokerWatchdogSettings } from '../../../storage/actorStorage.ts';
+import type { BrokerWatchdogSettings, HungDispatch } from '../../../storage/actorStorage.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { deadline, every } from '../../../timing/waiting.ts';
 import { HangDetector } from '../activityBoard.ts';
@@ -85,7 +85,8 @@ export class DispatchMonitor {
 
   #tick(): void {
     const { watch: activeWatchId, count: dispatchCount, isDebugged } = this.#board;
-    const isBusy = this.#watches.has(activeWatchId) && dispatchCount - this.#lastDispatchCount < healthyDispatchesPerTickMin;
+    const isBusy =
+      this.#watches.has(activeWatchId) && dispatchCount - this.#lastDispatchCount < healthyDispatchesPerTickMin;
     this.#busyTicks = isBusy ? this.#busyTicks + 1 : 0;
     this.#lastDispatchCount = dispatchCount;
     for (const [watchId, watch] of this.#watches) {

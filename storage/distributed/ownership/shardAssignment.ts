@@ -44,7 +44,11 @@ export const assignEvenly = (inputs: AssignmentInputs): ReadonlyMap<number, stri
   const candidates = shards.flatMap((shard) => rankCandidates(shard, inputs)).sort(highestHashFirst);
   const owners = new Map<number, string>();
   const shardCountByProcess = new Map<string, number>();
-  for (let shardsPerProcessMax = Math.floor(shards.length / versions.size); shardsPerProcessMax <= shards.length; shardsPerProcessMax++)
+  for (
+    let shardsPerProcessMax = Math.floor(shards.length / versions.size);
+    shardsPerProcessMax <= shards.length;
+    shardsPerProcessMax++
+  )
     for (const { shard, processId } of candidates) {
       const load = shardCountByProcess.get(processId) ?? 0;
       if (owners.has(shard) || load >= shardsPerProcessMax) continue;

@@ -16,13 +16,13 @@ import { randomId } from '../../../protocol/bytes.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { settlesWithin } from '../../../timing/waiting.ts';
 import type {
-  RetentionMarker,
   JoinOptions,
   PartitionOwner,
   Placement,
   RecordSource,
-  WatchdogReportSettings,
+  RetentionMarker,
   StorageObserver,
+  WatchdogReportSettings,
 } from '../../actorStorage.ts';
 import { type Broker, type IncomingMessage, isBrokerFailure, type Subscription } from '../../broker.ts';
 import { AckReceiver } from '../acks.ts';

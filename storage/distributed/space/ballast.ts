@@ -90,7 +90,8 @@ export class Ballast {
         this.#storeFullError = error;
         // Retry once a ballast message has been removed, here or by a concurrent write. If none can be removed, throw
         // the original error.
-        if (releaseCount === this.#releaseCount && !(await this.#removeBallastMessage().catch(() => false))) throw error;
+        if (releaseCount === this.#releaseCount && !(await this.#removeBallastMessage().catch(() => false)))
+          throw error;
       }
     }
   }

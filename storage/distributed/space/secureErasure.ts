@@ -86,11 +86,7 @@ export const writeFiller = async (
   const bytesMax = getBallast(context).hasReleasedSpace ? fillerMessageBytes.nearLimit : fillerMessageBytes.max;
   const unclampedBytes = Math.ceil((await fetchCapacityBytes(broker, stream)) * fillerMessageFraction);
   let data = new Uint8Array(
-    Math.min(
-      unclampedBytes,
-      broker.fileBytes ?? unclampedBytes,
-      Math.min(broker.maxPayload, bytesMax) - headerBytes,
-    ),
+    Math.min(unclampedBytes, broker.fileBytes ?? unclampedBytes, Math.min(broker.maxPayload, bytesMax) - headerBytes),
   );
   let firstSeq = 0;
   for (let bytesLeft = broker.fileBytes ?? fillerBytes; ; ) {

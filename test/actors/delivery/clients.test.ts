@@ -35,7 +35,13 @@ const site = () => {
   const sign = async (name: string, key: Uint8Array, replace = false) => {
     const desk = await one.desk();
     const { client } = await handlers['delivery.list'](desk, { client_id: name });
-    const signed = approvalSigningInput('lab', name, key, fromBase64(client?.public_key ?? ''), fromBase64(client!.challenge));
+    const signed = approvalSigningInput(
+      'lab',
+      name,
+      key,
+      fromBase64(client?.public_key ?? ''),
+      fromBase64(client!.challenge),
+    );
     const approval = { signature: toBase64(nkeySigner(admin.seed).sign(signed)) };
     return registerClient(desk, { client_id: name, public_key: toBase64(key), approval, replace, by: 'ada' });
   };
@@ -73,7 +79,9 @@ test('the disk key is rotated when a validator leaves, and older backups can sti
   const { daily, desk, kexSecret, secretOf, shareAsBefore, sign, tables } = site();
   for (const name of ['alice', 'bob']) await sign(name, newKey());
   const id = await shareAsBefore('secret');
-  const [own, other] = [kexSecret, random.bytes(32)].map((secret) => ({ kexKey: createKeyAgreement(secret).publicKey }));
+  const [own, other] = [kexSecret, random.bytes(32)].map((secret) => ({
+    kexKey: createKeyAgreement(secret).publicKey,
+  }));
   await (await desk()).keys.shareDiskKey([own!, other!]);
   const backup = await daily();
   const { keys, records } = await desk();

@@ -20,7 +20,7 @@ import { findFreePorts } from '../../../cluster/host/servers/ports.ts';
 import { fromBase64, toBase64 } from '../../../protocol/bytes.ts';
 import { openCurve } from '../../../protocol/delivery/curve.ts';
 import type { Share } from '../../../protocol/delivery/limits.ts';
-import { grpcServingStatus, grpcHealthDescriptor, grpcHealthService } from '../../../protocol/delivery/proto.ts';
+import { grpcHealthDescriptor, grpcHealthService, grpcServingStatus } from '../../../protocol/delivery/proto.ts';
 import { requestSigningInput, type SignedRequestKind } from '../../../protocol/delivery/seal.ts';
 import { combineShares } from '../../../protocol/delivery/share.ts';
 import type { IsochronError } from '../../../protocol/errors.ts';
@@ -87,7 +87,10 @@ const keyOf = (name: string): DeliveryKey => keys.get(name)!;
 /** Builds the signed fields of a request, optionally with one field changed. */
 const signed = (key: DeliveryKey, kind: SignedRequestKind, about: readonly (string | Uint8Array)[], change = {}) => {
   const fields = { client_id: key.clientId, nonce: toBase64(random.bytes(16)), timestamp: Date.now(), ...change };
-  return { ...fields, signature: toBase64(curve.sign(key.secret, requestSigningInput(key.cluster, kind, fields, about))) };
+  return {
+    ...fields,
+    signature: toBase64(curve.sign(key.secret, requestSigningInput(key.cluster, kind, fields, about))),
+  };
 };
 const requestOf = (key: DeliveryKey, backup: string, change = {}) => {
   const publicKey = curve.publicKey(key.secret);

@@ -1,6 +1,6 @@
 /** Keys that also depend on a measured radio channel, in a simulated cluster (docs/hardware.md). */
 import { expect, test } from 'vitest';
-import { configFact, channelMeasurementsFact } from '../../../actors/facts.ts';
+import { channelMeasurementsFact, configFact } from '../../../actors/facts.ts';
 import { keyring } from '../../../actors/identity/keyring.ts';
 import type { KeyRotationContext } from '../../../machines/keyRotation.ts';
 import { fromHex, toHex } from '../../../protocol/bytes.ts';
@@ -9,9 +9,9 @@ import type { KeyMaterialReply } from '../../../protocol/identity/verbs.ts';
 import {
   agreementToJson,
   agreeReplySchema,
-  replyFromJson,
-  createSubcarrierOffer,
   createSketchMessage,
+  createSubcarrierOffer,
+  replyFromJson,
 } from '../../../protocol/radio/agreement.ts';
 import { LinkHistory } from '../../../protocol/radio/history.ts';
 import type { Verb } from '../../../protocol/verbs.ts';

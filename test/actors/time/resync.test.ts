@@ -1,6 +1,12 @@
 // @module-tag slow
 import { describe, expect, test } from 'vitest';
-import { clockFact, clusterNow, holdoverEpochsFact, isResyncForcedFact, timeRequestFact } from '../../../actors/facts.ts';
+import {
+  clockFact,
+  clusterNow,
+  holdoverEpochsFact,
+  isResyncForcedFact,
+  timeRequestFact,
+} from '../../../actors/facts.ts';
 import { epoch } from '../../../actors/time/epoch.ts';
 import { type AnyDefinition, anyDefinition, type EffectsOf } from '../../../runtime/core/definition/define.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';

@@ -1,7 +1,7 @@
 /** Tests the persistence of terms and the exact limit on their growth. */
 
 import { expect, test } from 'vitest';
-import { checkClaimedTerm, claimTerm, knownTerm, canClaimNextTerm, recordTerm } from '../../../actors/time/terms.ts';
+import { canClaimNextTerm, checkClaimedTerm, claimTerm, knownTerm, recordTerm } from '../../../actors/time/terms.ts';
 import { termOf } from '../../../protocol/messages.ts';
 import { labParameters } from '../../../protocol/parameters.ts';
 import { startMs, TestNode } from '../../support/cluster/testNode.ts';

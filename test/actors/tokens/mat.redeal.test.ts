@@ -43,7 +43,10 @@ const redeal = async (dir: string, threshold?: number, nowMs = clock.now()) => {
   const present = readClusterMembership(files);
   const { next, result: redealt } = await redealCluster({ files, present, nowMs, threshold }, random);
   const { drafts, envelope, routeSecret, snapshot } = next;
-  writeFilesAtomic(files.dir, [...drafts, ...prepareMembershipFiles(files.dir, snapshot, envelope, drafts, routeSecret)]);
+  writeFilesAtomic(files.dir, [
+    ...drafts,
+    ...prepareMembershipFiles(files.dir, snapshot, envelope, drafts, routeSecret),
+  ]);
   return redealt;
 };
 const shareIn = async (dir: string, node: string) =>

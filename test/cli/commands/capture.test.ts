@@ -11,7 +11,7 @@ import { run } from '../../../cli/commands/capture.ts';
 import { pilotSamples } from '../../../hardware/iq/preamble.ts';
 import type { CsiFrame } from '../../../hardware/ports.ts';
 import { argumentsOf, type CommandOptions, commandContext } from '../../support/commandContext.ts';
-import { nexmonDatagram, packet, buildPcap } from '../../support/hardware/captures.ts';
+import { buildPcap, nexmonDatagram, packet } from '../../support/hardware/captures.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { until } from '../../support/until.ts';
 

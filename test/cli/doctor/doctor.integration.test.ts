@@ -5,8 +5,8 @@ import { chmodSync, closeSync, cpSync, existsSync, openSync, readFileSync, rmSyn
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { openStore } from '../../../storage/sqlite/store.ts';
-import { writeCertificate } from '../../support/cluster/certificate.ts';
 import { type Cli, createCli, mainFile } from '../../support/cli.ts';
+import { writeCertificate } from '../../support/cluster/certificate.ts';
 import { initCluster } from '../../support/commandContext.ts';
 import { startClosingServer } from '../../support/servers/closingServer.ts';
 import { startConfigured, startJetStream } from '../../support/servers/jetStreamServer.ts';

@@ -13,7 +13,7 @@ import { grpcTarget, overGrpc, overRest, pinOf } from '../../../client/delivery/
 import type { DeliveryTransport } from '../../../client/delivery/transport.ts';
 import { nodeConfigSchema } from '../../../cluster/files/configSchema.ts';
 import { DeliveryError } from '../../../protocol/delivery/limits.ts';
-import { grpcServingStatus, grpcHealthDescriptor, grpcHealthService } from '../../../protocol/delivery/proto.ts';
+import { grpcHealthDescriptor, grpcHealthService, grpcServingStatus } from '../../../protocol/delivery/proto.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { writeCertificate } from '../../support/cluster/certificate.ts';
 import { serve } from '../../support/delivery/deliveryPorts.ts';

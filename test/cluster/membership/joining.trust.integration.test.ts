@@ -37,7 +37,9 @@ beforeAll(async () => {
 });
 
 const withKeyAs = (name: string) =>
-  nextMembership(withUpdatedMember(firstSnapshot, { ...getMemberByName(firstSnapshot, name), natsKey: device.natsKey }));
+  nextMembership(
+    withUpdatedMember(firstSnapshot, { ...getMemberByName(firstSnapshot, name), natsKey: device.natsKey }),
+  );
 const valid = withKeyAs('device-1');
 
 test.each([

@@ -4,11 +4,11 @@ import { describe, expect, it } from 'vitest';
 import { amplitudesOf } from '../../../hardware/csi/amplitudes.ts';
 import { type CsiFormat, type CsiFrame, frameDefaults } from '../../../hardware/ports.ts';
 import {
+  buildPcap,
   captures,
   expectedCsi,
   nexmonDatagram,
   packet,
-  buildPcap,
   repeated,
   toolLine,
 } from '../../support/hardware/captures.ts';

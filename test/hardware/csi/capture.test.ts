@@ -6,6 +6,8 @@ import { openCapture } from '../../../hardware/csi/capture.ts';
 import { SourceError } from '../../../hardware/ports.ts';
 import {
   atherosRecord,
+  buildPcap,
+  buildPcapng,
   captures,
   espCsi6Line,
   espCsiLine,
@@ -15,8 +17,6 @@ import {
   nexmonDatagram,
   packet,
   pcapngBlock,
-  buildPcapng,
-  buildPcap,
   picoFrame,
   plusDatagram,
   repeated,
@@ -84,7 +84,12 @@ const tagged = (frame: Uint8Array): Buffer =>
 const variants: readonly (readonly [string, Uint8Array | string, Shape, tones: readonly number[]])[] = [
   ['pcap, big-endian', buildPcap([nexmon(0x65, 256)], { isLittle: false }), shape(1, 1, 256), [0, 1]],
   ['pcap, nanoseconds', buildPcap([nexmon(0x65, 128)], { isNano: true }), shape(1, 1, 128), [0, 1]],
-  ['pcap, big-endian nanoseconds', buildPcap([nexmon(1, 64)], { isLittle: false, isNano: true }), shape(1, 1, 64), [0, 1]],
+  [
+    'pcap, big-endian nanoseconds',
+    buildPcap([nexmon(1, 64)], { isLittle: false, isNano: true }),
+    shape(1, 1, 64),
+    [0, 1],
+  ],
   [
     'pcap of the "any" device',
     buildPcap([packet(nexmonDatagram({ chip: 1, tones: 64 }), 113)], { linkType: 113 }),

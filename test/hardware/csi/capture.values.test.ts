@@ -7,10 +7,10 @@ import { measuredTones } from '../../../hardware/csi/measured.ts';
 import { csiFrame } from '../../../hardware/ports.ts';
 import {
   atherosRecord,
+  buildPcap,
   intelRecord,
   nexmonDatagram,
   packet,
-  buildPcap,
   picoFrame,
   type Shape,
   toolLine,

@@ -4,10 +4,10 @@ import { SvgPlot } from '../../../cli/capture/picture.ts';
 import { extractFrames } from '../../../hardware/saved/savedFrames.ts';
 import {
   atherosRecord,
+  buildPcap,
   intelRecord,
   nexmonDatagram,
   packet,
-  buildPcap,
   picoFrame,
   segment,
   toolLine,

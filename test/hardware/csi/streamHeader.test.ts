@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { openCapture } from '../../../hardware/csi/capture.ts';
 import type { HeaderStore } from '../../../hardware/csi/streamHeader.ts';
 import type { CsiFrame } from '../../../hardware/ports.ts';
-import { nexmonDatagram, packet, buildPcapng, buildPcap, toolLine } from '../../support/hardware/captures.ts';
+import { buildPcap, buildPcapng, nexmonDatagram, packet, toolLine } from '../../support/hardware/captures.ts';
 import { piecesOf } from '../../support/hardware/reading.ts';
 
 const nativeLine = toolLine({ pairs: 64 });

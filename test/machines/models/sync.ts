@@ -1,12 +1,18 @@
 /** Model of the sync statechart: the choice of a strategy, backoff after failures, and the two pauses. */
-import { type SyncMachineContext, syncMachine, type ChainTipPollResult } from '../../../machines/sync.ts';
+import { type ChainTipPollResult, type SyncMachineContext, syncMachine } from '../../../machines/sync.ts';
 import { model, type Step } from './model.ts';
 import { matchesPrediction, type Prediction } from './predictions.ts';
 
 type Expected = Prediction<SyncMachineContext>;
 
 const input = { pollIntervalMs: 5_000, retryMs: 100, defaultStrategy: 'fast' } as const;
-const farBehind: ChainTipPollResult = { height: 0, targetHeight: 9, isCertain: true, isNearTip: false, needsSnapshot: false };
+const farBehind: ChainTipPollResult = {
+  height: 0,
+  targetHeight: 9,
+  isCertain: true,
+  isNearTip: false,
+  needsSnapshot: false,
+};
 const errorCodes = ['NO_SYNC_PEER', 'LEDGER_CONFLICT'];
 const cleared = { requestedHeight: null, requestedStrategy: null, failures: 0, reason: null };
 const startsPolling = { state: 'looking', effects: ['pollPeers'] };

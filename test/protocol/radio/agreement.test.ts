@@ -5,13 +5,22 @@ import { createChannel } from '../../../hardware/channel.ts';
 import {
   type AgreementContext,
   type AgreementParty,
-  replyToSubcarrierOffer,
+  createSketchMessage,
   createSubcarrierOffer,
   recoverBits,
-  createSketchMessage,
+  replyToSubcarrierOffer,
 } from '../../../protocol/radio/agreement.ts';
 import type { LinkVector } from '../../../protocol/radio/history.ts';
-import { agree, codeOf, endOf, fabricateMeasurements, linkSecret, listen, terms, windowsOf } from '../../support/servers/link.ts';
+import {
+  agree,
+  codeOf,
+  endOf,
+  fabricateMeasurements,
+  linkSecret,
+  listen,
+  terms,
+  windowsOf,
+} from '../../support/servers/link.ts';
 
 const random = (length: number): Uint8Array => new Uint8Array(length).fill(3);
 
@@ -132,7 +141,12 @@ describe('a distant attacker who has the link secret', () => {
         const [device, validator] = [endOf(all.map((one) => one.device)), endOf(all.map((one) => one.validator))];
         const offer = createSubcarrierOffer(device);
         const answer = replyToSubcarrierOffer(validator, offer);
-        return codeOf(() => recoverBits(validator, createSketchMessage(fabricateMeasurements(device, answer), offer, answer, random).sketch));
+        return codeOf(() =>
+          recoverBits(
+            validator,
+            createSketchMessage(fabricateMeasurements(device, answer), offer, answer, random).sketch,
+          ),
+        );
       }).filter((code) => code === undefined).length;
       expect(right / guesses).toBeLessThan(share);
     },
@@ -188,7 +202,9 @@ describe('an agreement message', () => {
       expect(codeOf(() => replyToSubcarrierOffer(end, offer))).toBe('HELPER_FORGED');
       expect(codeOf(() => recoverBits(end, sketch))).toBe('HELPER_FORGED');
     }
-    expect(codeOf(() => createSketchMessage(device, { ...offer, mac: random(32) }, answer, random))).toBe('HELPER_FORGED');
+    expect(codeOf(() => createSketchMessage(device, { ...offer, mac: random(32) }, answer, random))).toBe(
+      'HELPER_FORGED',
+    );
   });
 
   it('with arbitrary content causes an agreement error', () => {

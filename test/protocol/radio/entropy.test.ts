@@ -2,8 +2,8 @@
 import { describe, expect, it } from 'vitest';
 import { createChannel, type SimulatedChannel } from '../../../hardware/channel.ts';
 import {
-  estimateEntropy,
   entropyBitsMin,
+  estimateEntropy,
   mostCommonValueEntropy,
   summariseEntropy,
 } from '../../../protocol/radio/entropy.ts';

@@ -40,7 +40,10 @@ const arrives = (...path: readonly string[]): Promise<string> =>
 /** Opens a raw NATS connection with a folder's credentials. */
 const rawConnectionOf = async (folder: string): Promise<NatsConnection> => {
   const globals = { dir: undefined, nats: undefined, yes: false };
-  const connection = await createJetStreamAccess({ cwd: '/', env: {}, globals }, readReplicaConfig(pathOf(folder))).open();
+  const connection = await createJetStreamAccess(
+    { cwd: '/', env: {}, globals },
+    readReplicaConfig(pathOf(folder)),
+  ).open();
   onTestFinished(() => connection.close());
   return connection;
 };

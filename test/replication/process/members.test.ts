@@ -31,7 +31,7 @@ interface Person extends Member {
   readonly folder: string;
 }
 
-/** Creates a replica that signs with the key in its region file, as `startRegion` does. */
+/** Creates a replica that signs with the key in its region file, as `startReplica` does. */
 const personOf = (
   meeting: MemoryServer,
   region: string,

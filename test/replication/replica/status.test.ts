@@ -24,7 +24,12 @@ const siteOf = (others: readonly string[]) => {
 it('shows a replica that has been offline for minutes, and why this one is not syncing', async () => {
   const site = siteOf(['us']);
   const lines = (width?: number) =>
-    statusLines(buildReplicaStatus(site, clock.now()), { paint: unpainted, width, folder: '/work', nowMs: clock.now() });
+    statusLines(buildReplicaStatus(site, clock.now()), {
+      paint: unpainted,
+      width,
+      folder: '/work',
+      nowMs: clock.now(),
+    });
   expect(lines()[2]).toMatch(/^us +connected +- {2}2 files, 3 to send$/);
   await clock.advance(7_500_000);
   expect(lines()).toEqual([

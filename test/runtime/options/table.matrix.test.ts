@@ -3,7 +3,7 @@
 import { inspect } from 'node:util';
 import { expect, test } from 'vitest';
 import { DefinitionError } from '../../../runtime/core/errors.ts';
-import { generateCombinations, defineSubject, listFactors, kinds } from '../../support/matrix/matrix.ts';
+import { defineSubject, generateCombinations, kinds, listFactors } from '../../support/matrix/matrix.ts';
 import { checkGuarantees, combinationTitle } from '../../support/matrix/scenario.ts';
 import { valuesOf } from '../../support/matrix/subjects.mjs';
 import { captureWarnings } from '../../support/runtime/warnings.ts';

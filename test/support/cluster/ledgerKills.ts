@@ -46,7 +46,11 @@ export interface KillRunResult {
 }
 
 /** Resumes from disk after each kill, and starts from scratch once the whole chain has been synced. */
-export const killRepeatedly = async (directory: string, kills: number, random: () => number): Promise<KillRunResult> => {
+export const killRepeatedly = async (
+  directory: string,
+  kills: number,
+  random: () => number,
+): Promise<KillRunResult> => {
   const chain = new TestChain().extend(chainLength, (height) =>
     encodeDelta(new Map([[`key-${height % 40}`, Uint8Array.of(...filler, height >> 8, height & 0xff)]])),
   );

@@ -123,7 +123,9 @@ export class DeliveryCluster {
   }
 
   share(secret: string, threshold: number, to: string[], approved = false): Promise<VerbReply<'delivery.create'>> {
-    const sealed = sealFor(this.server.kexKey, utf8(secret), { info: backupHpkeInfo }, (length) => random.bytes(length));
+    const sealed = sealFor(this.server.kexKey, utf8(secret), { info: backupHpkeInfo }, (length) =>
+      random.bytes(length),
+    );
     return this.ask('delivery.create', { threshold, to, secret: toBase64(sealed), approved });
   }
 

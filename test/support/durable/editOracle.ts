@@ -4,7 +4,7 @@
  */
 import { expect } from 'vitest';
 import type { AnyMachineSnapshot } from 'xstate';
-import { stateNodesOf, collectMachines } from '../../../runtime/core/definition/machineNames.ts';
+import { collectMachines, stateNodesOf } from '../../../runtime/core/definition/machineNames.ts';
 import { activeStatesOf } from '../../../runtime/core/machine/xstatePrivate.ts';
 import { checkStoredActors } from '../../../runtime/durable/admin/checkStored.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
@@ -14,10 +14,10 @@ import type { Store } from '../../../storage/store.ts';
 import {
   applyEdit,
   type Edit,
-  edits,
-  makeRealistic,
   type EditSite,
+  edits,
   listEditSites,
+  makeRealistic,
   withGeneratedIds,
   withSwitchableDelays,
 } from './machineEdits.ts';

@@ -15,7 +15,12 @@ export interface EditSite {
   readonly parent: Untyped;
 }
 
-export const listEditSites = (draft: Draft, state = draft.config, path: string[] = [], parent?: Untyped): EditSite[] => [
+export const listEditSites = (
+  draft: Draft,
+  state = draft.config,
+  path: string[] = [],
+  parent?: Untyped,
+): EditSite[] => [
   { draft, name: state.id, path, state, parent },
   ...Object.entries(state.states ?? {}).flatMap(([key, child]) => listEditSites(draft, child, [...path, key], state)),
 ];
@@ -123,7 +128,8 @@ export const edits: Readonly<Record<string, Edit>> = {
   },
   'edit every action': {
     apply: ({ draft }) => {
-      for (const { state } of listEditSites(draft)) for (const { actions } of listTransitions(state)) actions.push('audit');
+      for (const { state } of listEditSites(draft))
+        for (const { actions } of listTransitions(state)) actions.push('audit');
     },
     expected: 'continues',
   },
@@ -195,7 +201,8 @@ export const edits: Readonly<Record<string, Edit>> = {
       const { context } = state;
       state.context = (args: Untyped) => ({ ...context(args), credit: 7 });
       const verify = (args: Untyped) => args.context.credit === 7 || draft.outside.effects.push('no credit');
-      for (const site of listEditSites(draft)) for (const { actions } of listTransitions(site.state)) actions.push(verify);
+      for (const site of listEditSites(draft))
+        for (const { actions } of listTransitions(site.state)) actions.push(verify);
     },
     expected: 'continues',
   },

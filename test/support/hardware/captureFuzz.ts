@@ -6,14 +6,14 @@ import { Noise } from '../../../hardware/noise.ts';
 import type { CsiFrame } from '../../../hardware/ports.ts';
 import {
   atherosRecord,
+  buildPcap,
+  buildPcapng,
   espCsi6Line,
   espCsiLine,
   feitRecord,
   intelRecord,
   nexmonDatagram,
   packet,
-  buildPcapng,
-  buildPcap,
   picoFrame,
   toolLine,
 } from './captures.ts';

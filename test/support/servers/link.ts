@@ -9,16 +9,16 @@ import { deriveFeatureKeys, type FeatureBits } from '../../../protocol/identity/
 import {
   type AgreementContext,
   type AgreementParty,
+  createSketchMessage,
+  createSubcarrierOffer,
+  recoverBits,
   replyToSubcarrierOffer,
   type SketchMessage,
-  createSubcarrierOffer,
   type SubcarrierReply,
-  recoverBits,
-  createSketchMessage,
 } from '../../../protocol/radio/agreement.ts';
 import { leakedBitCount, recoverFromSketch } from '../../../protocol/radio/bch.ts';
 import { estimateEntropy } from '../../../protocol/radio/entropy.ts';
-import { type LinkVector, computeLinkVector, type MeasuredWindow } from '../../../protocol/radio/history.ts';
+import { computeLinkVector, type LinkVector, type MeasuredWindow } from '../../../protocol/radio/history.ts';
 import {
   applyMask,
   packBits,

@@ -38,7 +38,10 @@ export const defineIncrementalSync = (getRun: GetSyncRun) =>
           }),
         applyBlock: () =>
           void session.runStep(async (signal) => {
-            const { height, isNextBlockRejected } = await run.applyRanges([requireDefined(validBlock, 'a block')], signal);
+            const { height, isNextBlockRejected } = await run.applyRanges(
+              [requireDefined(validBlock, 'a block')],
+              signal,
+            );
             return isNextBlockRejected ? { type: 'block.rejected' } : { type: 'block.applied', height };
           }),
       };

@@ -8,7 +8,13 @@ import { decodeEntry, encodeValidEntry } from '../../../../storage/entries.ts';
 import type { StoreValue } from '../../../../storage/store.ts';
 import { encodeRecord, tryDecodeRecord } from '../../record.ts';
 import { type PagedTable, RequestTable } from './requestTable.ts';
-import { detailsSuffix, mayReferToPages, outcomesSuffix, pagedTableKeySuffix, pageLossReasons } from './storedRequests.ts';
+import {
+  detailsSuffix,
+  mayReferToPages,
+  outcomesSuffix,
+  pagedTableKeySuffix,
+  pageLossReasons,
+} from './storedRequests.ts';
 
 const inlinePages = ({ readPage, ...item }: StoredItem): StoredItem => {
   if (readPage === undefined || !mayReferToPages(item.data)) return item;

@@ -5,9 +5,9 @@
 import type { PageChanges } from '../../../../storage/actorStorage.ts';
 import type { StoreValue } from '../../../../storage/store.ts';
 import { type InlineTable, inlineRowBytes } from './inlineFormat.ts';
-import { currentSlots, storedLength, everWrittenSlots } from './pagedQueue.ts';
+import { currentSlots, everWrittenSlots, storedLength } from './pagedQueue.ts';
 import { rowBytes } from './requestRow.ts';
-import { type PagedTable, type LostDataKind, RequestTable, replySlots, rowSlots } from './requestTable.ts';
+import { type LostDataKind, type PagedTable, RequestTable, replySlots, rowSlots } from './requestTable.ts';
 
 /**
  * The key suffixes of the request table. An inline table is stored under `.answers` (outcomes) and `.replies`

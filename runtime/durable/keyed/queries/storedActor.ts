@@ -10,7 +10,7 @@ import { checksumBytes, decodeEntry } from '../../../../storage/entries.ts';
 import type { StoreValue } from '../../../../storage/store.ts';
 import type { AnyDefinition } from '../../../core/definition/define.ts';
 import type { PersistedState } from '../../../core/machine/persistedState.ts';
-import { type MachineView, type VisibleState, storedStateToView } from '../../../core/machine/view.ts';
+import { type MachineView, storedStateToView, type VisibleState } from '../../../core/machine/view.ts';
 import type { KeyStatus } from '../../../core/messaging/keyedActors.ts';
 import { type Finding, findBlockingFinding } from '../../evolution/findings.ts';
 import {

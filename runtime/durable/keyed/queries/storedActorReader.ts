@@ -48,7 +48,11 @@ export class StoredActorReader implements StoredActors {
     if (data === undefined || view === undefined) return undefined;
     const { running, findings } = matchRecord(this.#definition, token, decodeRecord(data));
     const blockingFinding = findBlockingFinding(findings);
-    return { view, ...(running && { pending: pendingWorkOf(running) }), ...(blockingFinding && { unreadable: blockingFinding.why }) };
+    return {
+      view,
+      ...(running && { pending: pendingWorkOf(running) }),
+      ...(blockingFinding && { unreadable: blockingFinding.why }),
+    };
   }
 
   /** Returns the actor's history, oldest step first, or undefined if it has none. */

@@ -2,7 +2,7 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { DeduplicationTable } from '../../../../runtime/durable/activation/deduplication.ts';
-import { SenderSweep, newSendersPerSweep } from '../../../../runtime/durable/activation/senderSweep.ts';
+import { newSendersPerSweep, SenderSweep } from '../../../../runtime/durable/activation/senderSweep.ts';
 import { encodeRecord } from '../../../../runtime/durable/record.ts';
 import { createVirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
 import { createSeededRandom } from '../../../../runtime/world/random.ts';

@@ -63,7 +63,12 @@ export class StepHistory {
     // If a refreshed snapshot has a different context, events were missed, and it is added as a separate step.
     const hasNoMissedEvents =
       type === '@xstate.snapshot' || lastStep?.isContextStale || next.snapshot.context === lastStep?.snapshot.context;
-    if (lastStep !== undefined && isSnapshotRefresh && hasNoMissedEvents && next.snapshot.value === lastStep.snapshot.value) {
+    if (
+      lastStep !== undefined &&
+      isSnapshotRefresh &&
+      hasNoMissedEvents &&
+      next.snapshot.value === lastStep.snapshot.value
+    ) {
       this.#mergeIntoLast(lastStep, next);
       return;
     }
