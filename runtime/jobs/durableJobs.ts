@@ -204,6 +204,7 @@ const submitUntilFinished = async (
   signal: AbortSignal | undefined,
 ): Promise<View<DurableJobMachine>> => {
   for (let isAccepted = false; ; ) {
+    const retryAtMs = clock.elapsed() + submitRetryMs;
     const view = await ref.snapshot().catch((error: unknown) => {
       // Any other failed read is retried in the next iteration.
       if (!isAccepted && error instanceof IsochronError && permanentErrorCodes.has(error.code)) throw error;
@@ -212,6 +213,8 @@ const submitUntilFinished = async (
     signal?.throwIfAborted();
     if (view !== undefined)
       isAccepted ||= view.value !== 'unknown' || (await ref.send(submitEvent(input, clock.now())));
+    // A slow failure needs no further delay. Waiting would add a second read and a watcher for each job during an outage.
+    if (!isAccepted && clock.elapsed() >= retryAtMs) continue;
     // If this process is running the job, wait for it directly. Watching its stored state would cost more than a short
     // job itself.
     const localAttemptEnd = isAccepted ? findLocalAttemptEnd() : undefined;

@@ -40,6 +40,7 @@ import { LocalActors } from './localActors.ts';
 import { StoredActorReader } from './queries/storedActorReader.ts';
 import { decodeView } from './remoteViews.ts';
 import { retryRequest } from './retryBudget.ts';
+import { RetrySlots } from './retrySlots.ts';
 import { type DeliverBatch, KeyedRouter } from './router.ts';
 import { type BatchResult, forwardRequest, type Request } from './rpc.ts';
 import { Watchers } from './watchers.ts';
@@ -96,6 +97,8 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   readonly #cleanups: (() => void)[] = [];
   /** The requests that are waiting for their actor to reach a state (`until`). A graceful stop waits for them. */
   readonly #waitingRequests = new Set<Promise<unknown>>();
+  /** The slots for retrying failed reads, by partition. */
+  readonly #retrySlots = new Map<string | undefined, RetrySlots>();
   #openResources: OpenResources | undefined;
   #stopServing: (() => void) | undefined;
   #exitReason: ExitReason | undefined;
@@ -278,7 +281,10 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
 
   /** Reads an actor's state from its owner, which activates the actor if necessary. */
   async lookAt(token: string, key: string): Promise<MachineView> {
-    return decodeView(await this.#retry(() => this.#route({ do: 'look', token, key })));
+    const partition = this.#openResources?.placement.partitionOf(token);
+    const slots = this.#retrySlots.get(partition) ?? new RetrySlots();
+    this.#retrySlots.set(partition, slots);
+    return decodeView(await this.#retry(() => this.#route({ do: 'look', token, key }), slots));
   }
 
   /** Deletes an actor and its dead letters, and resolves with whether the actor existed. */
@@ -325,8 +331,8 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
    * Retries a request until this child exits or time runs out, because a failover leaves a partition without an owner
    * for a few seconds.
    */
-  #retry<T>(request: () => Promise<T>): Promise<T> {
-    return retryRequest(this.#context.world.clock, request, () => this.#exitReason === undefined);
+  #retry<T>(request: () => Promise<T>, slots?: RetrySlots): Promise<T> {
+    return retryRequest(this.#context.world.clock, request, () => this.#exitReason === undefined, slots);
   }
 
   /**

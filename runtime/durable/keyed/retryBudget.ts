@@ -3,6 +3,7 @@ import { retry } from '../../../storage/retry.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { MachineStartError } from '../../core/errors.ts';
 import { UnreadableRecordError } from '../record.ts';
+import type { RetrySlots } from './retrySlots.ts';
 
 /** The timeout of an event. It is longer than a takeover from a killed process. */
 export const eventTimeoutMs = 20_000;
@@ -35,9 +36,40 @@ export class RetryBudget {
   }
 }
 
-/** Retries a request while its partition has no owner, or while another process may be able to read its state. */
-export const retryRequest = <T>(clock: Clock, request: () => Promise<T>, isWanted: () => boolean): Promise<T> => {
+/**
+ * Retries a request while its partition has no owner, or while another process may be able to read its state.
+ * @param slots limits concurrent retries. The first attempt needs no slot.
+ */
+export const retryRequest = async <T>(
+  clock: Clock,
+  request: () => Promise<T>,
+  isWanted: () => boolean,
+  slots?: RetrySlots,
+): Promise<T> => {
   const budget = new RetryBudget(clock);
   const isTransient = (error: unknown): boolean => !(error instanceof MachineStartError) && budget.allowsRetry(error);
-  return retry(request, { clock, isWanted, isTransient });
+  let lastError: unknown;
+  let hasSlot = false;
+  const attempt = async (): Promise<T> => {
+    if (lastError !== undefined && !hasSlot) {
+      await slots?.acquire();
+      hasSlot = true;
+      // The time may have run out during the wait for the slot.
+      if (!isWanted() || !isTransient(lastError)) throw lastError;
+    }
+    try {
+      const result = await request();
+      slots?.onSuccess();
+      return result;
+    } catch (error) {
+      lastError = error;
+      slots?.onFailure();
+      throw error;
+    }
+  };
+  try {
+    return await retry(attempt, { clock, isWanted, isTransient });
+  } finally {
+    if (hasSlot) slots?.release();
+  }
 };
