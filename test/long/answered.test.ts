@@ -3,7 +3,8 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createSeededRandom } from '../../runtime/world/random.ts';
-import { delay } from '../../timing/waiting.ts';
+import { delay, settlesWithin } from '../../timing/waiting.ts';
+import { createCli } from '../support/cli.ts';
 import { snapshotFolder } from '../support/faults/disks.ts';
 import { forMs } from '../support/faults/lift.ts';
 import { openOffices } from '../support/faults/offices.ts';
@@ -14,6 +15,7 @@ const seed = Number(process.env.SEED ?? Date.now() % 1e6);
 const clock = createClock();
 const officeCount = 3;
 const everyMs = 100;
+const acceptLossEveryMs = 2_000;
 
 test('acknowledged events are neither lost nor handled twice', async () => {
   const { freeze, judge, relay, restart, server, workDuring } = await openOffices(officeCount);
@@ -44,7 +46,7 @@ test('acknowledged events are neither lost nor handled twice', async () => {
   expect(faults).toEqual([]);
 });
 
-test('after a server is restored from an old store, work resumes and only later writes are lost', async () => {
+test('after a rollback to an old store is accepted, work resumes and only later writes are lost', async () => {
   const { directory, haveWorked, judge, server, workDuring } = await openOffices(2);
   const work = () => workDuring(() => haveWorked(10), everyMs);
   await work();
@@ -57,7 +59,16 @@ test('after a server is restored from an old store, work resumes and only later 
   await server.down('SIGKILL');
   restoreCopy();
   await server.up();
-  await work();
+  const recovery = work().then(judge);
+  // The watermarks were rolled back too, so the command sees each loss only after a running process has noticed it.
+  const cli = createCli();
+  const actorsWithLosses = new Set<string>();
+  while (!(await settlesWithin(clock, acceptLossEveryMs, recovery))) {
+    const result = await cli.call('accept-loss', server.url, '--yes', '--json');
+    expect(result).toMatchObject({ code: 0 });
+    for (const { actor } of JSON.parse(result.stdout).accepted) actorsWithLosses.add(actor);
+  }
   const isOld = (fault: string): boolean => Number(/\d+/.exec(fault)) <= counts.sent;
-  expect((await judge()).faults.filter(isOld)).toEqual([]);
+  expect((await recovery).faults.filter(isOld)).toEqual([]);
+  expect(actorsWithLosses).toEqual(new Set(['book', 'letter', 'page']));
 });
