@@ -213,7 +213,7 @@ const submitUntilFinished = async (
     signal?.throwIfAborted();
     if (view !== undefined)
       isAccepted ||= view.value !== 'unknown' || (await ref.send(submitEvent(input, clock.now())));
-    // A slow failure needs no further delay. Waiting would add a second read and a watcher for each job during an outage.
+    // A slow failure needs no further delay. Waiting would add a read and a watcher per job during an outage.
     if (!isAccepted && clock.elapsed() >= retryAtMs) continue;
     // If this process is running the job, wait for it directly. Watching its stored state would cost more than a short
     // job itself.

@@ -5,7 +5,7 @@
  * wait indefinitely. After an outage, their retries could delay the heartbeats so much that no process could keep the
  * partition, and the outage would never end (congestion collapse).
  *
- * Each successful read adds a slot and each failed one removes a slot, so a backlog drains quickly once the owner is back.
+ * Each successful read adds a slot and each failed one removes a slot, so a backlog drains fast after an outage.
  */
 import { Fifo } from '../../core/messaging/fifo.ts';
 

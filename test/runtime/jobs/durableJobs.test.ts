@@ -8,7 +8,7 @@ import { createDeployment } from '../../support/durable/deployment.ts';
 
 const echo = defineJob({ name: 'echo', run: async (number: number) => number });
 
-test('a backlog of jobs causes no retry storm during an outage, and finishes afterwards', async () => {
+test('a backlog of jobs causes no retry storm during an outage, and then finishes', { tags: 'slow' }, async () => {
   const { clock, settle, start } = createDeployment();
   const { broker, system } = await start([jobs(echo, { isolation: 'inline', keepMs: 3_600_000, shards: 2 })]);
   broker.link = 'down';
