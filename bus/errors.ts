@@ -19,9 +19,9 @@ export class AskTimeoutError extends IsochronError {
 /** The subject has no subscriber, because the node is down or no validator is ready. */
 export class NoRespondersError extends IsochronError {
   constructor(to: string, verb: string) {
-    const noResponder = to === '' ? 'no process answers' : `${to} is unreachable, or does not answer`;
-    const responderText = to === 'any' ? 'no validator is ready to answer' : noResponder;
-    super('NO_RESPONDERS', 503, `${responderText} ${verb}`, { details: { to, verb } });
+    const unreachableText = to === '' ? 'no process answers' : `${to} is unreachable, or does not answer`;
+    const reasonText = to === 'any' ? 'no validator is ready to answer' : unreachableText;
+    super('NO_RESPONDERS', 503, `${reasonText} ${verb}`, { details: { to, verb } });
   }
 }
 
@@ -61,14 +61,14 @@ export class RemoteError extends IsochronError {
   }
 }
 
-/** The verb is not in the verb table, or this node does not serve it. */
+/** The RPC method is not declared, or this node does not serve it. */
 export class UnknownVerbError extends IsochronError {
   constructor(verb: string) {
     super('UNKNOWN_VERB', 404, `unknown verb ${verb}`, { details: { verb } });
   }
 }
 
-/** The request does not match its verb's schema. `details.field` is the first invalid field. */
+/** The request does not match its RPC method's schema. `details.field` is the first invalid field. */
 export class BadRequestError extends IsochronError {
   constructor(field: string, message: string, cause?: unknown) {
     super('BAD_REQUEST', 400, `${field}: ${message}`, { cause, details: { field } });
@@ -103,8 +103,8 @@ export class TlsRequiredError extends IsochronError {
 /** There is no nats-server binary on this machine. */
 export class NatsServerMissingError extends IsochronError {
   /**
-   * @param command installs the server on this platform
-   * @param notes why it was not obtained automatically, or how it can be
+   * @param command the shell command that installs nats-server on this platform
+   * @param notes why nats-server was not downloaded automatically, or how to enable the download
    */
   constructor(searchedPaths: readonly string[], command: string, notes: readonly string[]) {
     const remedy = `to install it yourself, run \`${command}\`, or set NATS_SERVER_BIN`;
@@ -133,7 +133,7 @@ export class NatsServerFailedError extends IsochronError {
   }
 }
 
-/** A reply does not match its verb's schema, because of a version mismatch or a bug in the remote node. */
+/** A reply does not match its RPC method's schema, because of a version mismatch or a bug in the remote node. */
 export class ReplyInvalidError extends IsochronError {
   constructor(to: string, verb: string, field: string, message: string) {
     super('REPLY_INVALID', 502, `the reply from ${to} to ${verb} has an invalid ${field}: ${message}`, {
@@ -180,13 +180,13 @@ export const errorReply = (error: unknown): ErrorReply => {
   const message = isIsochronError ? error.message.slice(0, messageCharsMax) : 'internal error';
   const headers = [
     [errorCodeHeader, String(isIsochronError ? error.status : internalErrorStatus)],
-    [errorHeader, headerText(message)],
+    [errorHeader, sanitizeHeaderValue(message)],
   ] as const;
   return { headers, body: { error: { code, message, details: isIsochronError ? error.details : {} } } };
 };
 
 /** Sanitises a header value, which must be one line of printable ASCII (NATS ADR-4). */
-const headerText = (text: string): string => text.replace(/[^\x20-\x7e]+/g, ' ').trim();
+const sanitizeHeaderValue = (text: string): string => text.replace(/[^\x20-\x7e]+/g, ' ').trim();
 
 type ErrorFields = { readonly [field in 'code' | 'message' | 'details']?: unknown };
 

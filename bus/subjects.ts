@@ -7,7 +7,7 @@
 import { isName } from '../protocol/roles.ts';
 import { BusNameError } from './errors.ts';
 
-/** The one-based position of `<from>` in a request subject, which is advertised in the metadata `{"from":"6"}`. */
+/** The one-based position of the sender's name among a request subject's tokens. Service discovery advertises it. */
 export const senderTokenPosition = 6;
 /**
  * The required prefix of reply subjects. Otherwise, a requester could trick a responder into publishing on any subject
@@ -15,7 +15,7 @@ export const senderTokenPosition = 6;
  */
 export const inboxRoot = '_INBOX.';
 /** The prefix of the RPC methods that an application's actors may serve and call on the nodes of a cluster. */
-export const applicationVerbPrefix = 'app.';
+export const applicationMethodPrefix = 'app.';
 
 const dottedNamePattern = /^[\w:-]{1,128}\.[\w:-]{1,128}$/;
 const actorPattern = /^[\w:-]{1,128}(\/[\w:-]{1,128}){0,7}$/;
@@ -26,14 +26,14 @@ const checkName = (field: string, text: string): string => {
   return text;
 };
 
-/** @throws BusNameError unless `text` is the name of a single node, which `any` is not */
-const checkNode = (field: string, text: string): string => {
+/** @throws BusNameError if `text` is not a valid node name, or is the reserved address `any` */
+const checkNodeName = (field: string, text: string): string => {
   if (text === 'any') throw new BusNameError(field, text, 'the name of one node');
   return checkName(field, text);
 };
 
 /**
- * Validates a name of the form `<concern>.<message>` or `<concern>.<verb>`.
+ * Validates a topic or RPC method name, which has two parts separated by a dot, such as `epoch.get`.
  * @throws BusNameError
  */
 export const checkDottedName = (field: string, text: string): string => {
@@ -62,7 +62,7 @@ export const checkInboxPrefix = (prefix: string): string => {
 };
 
 /** Converts an actor path `a/b` to the tokens `a.b`. @throws BusNameError */
-export const actorTokens = (actor: string): string => {
+export const actorPathToSubject = (actor: string): string => {
   if (!actorPattern.test(actor))
     throw new BusNameError('actor', actor, 'an actor path such as election or ledger/sync');
   return actor.replaceAll('/', '.');
@@ -75,7 +75,7 @@ export const actorTokens = (actor: string): string => {
 export const subjectsOf = (cluster: string, node: string, inboxPrefix?: string) => {
   const ownInboxRoot = inboxPrefix === undefined ? inboxRoot : `${checkInboxPrefix(inboxPrefix)}.`;
   checkName('cluster', cluster);
-  checkNode('node', node);
+  checkNodeName('node', node);
   const prefix = `iso.v1.${cluster}.`;
   const broadcastSubject = memoizeSubjects((_, topic) => `${prefix}say.${node}.${checkDottedName('topic', topic)}`);
   return {
@@ -93,17 +93,17 @@ export const subjectsOf = (cluster: string, node: string, inboxPrefix?: string) 
       subject.startsWith(inboxRoot) || subject.startsWith(ownInboxRoot) || subject.startsWith('_INBOX_'),
     say: (topic: string) => broadcastSubject('', topic),
     tell: memoizeSubjects(
-      (to, topic) => `${prefix}tell.${checkNode('to', to)}.${node}.${checkDottedName('topic', topic)}`,
+      (to, topic) => `${prefix}tell.${checkNodeName('to', to)}.${node}.${checkDottedName('topic', topic)}`,
     ),
     ask: memoizeSubjects((to, verb) => `${prefix}ask.${checkName('to', to)}.${node}.${checkDottedName('verb', verb)}`),
-    inspectionPrefixOf: (watchedNode: string) => `${prefix}live.${checkNode('node', watchedNode)}.`,
+    inspectionPrefixOf: (watchedNode: string) => `${prefix}live.${checkNodeName('node', watchedNode)}.`,
     broadcastPattern: (topic: string) => `${prefix}say.*.${checkDottedName('topic', topic)}`,
     unicastPattern: (topic: string) => `${prefix}tell.${node}.*.${checkDottedName('topic', topic)}`,
   };
 };
 export type Subjects = ReturnType<typeof subjectsOf>;
 
-/** Maximum number of cached subjects per mode. The cache is bounded because names may come from untrusted input. */
+/** Maximum number of entries in each subject cache. The limit is needed because names may come from untrusted input. */
 const cacheSizeMax = 1_024;
 
 /** Caches built subjects. A node uses only a few, and a lookup is ten times faster than building one. */
@@ -147,8 +147,8 @@ export const createSenderReader = (start: number): SenderReader => {
   };
 };
 
-/** A sender reader for custom subjects, which do not identify the sender. */
-export const anonymousSender =
+/** Creates a subject parser for custom subjects, which do not contain the sender's name. */
+export const createAnonymousSenderReader =
   (topic: string): SenderReader =>
   () => ({ from: '', topic });
 

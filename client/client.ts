@@ -8,8 +8,8 @@ import type { Bus } from '../bus/bus.ts';
 import { RemoteError } from '../bus/errors.ts';
 import { connectNats } from '../bus/nats/transport.ts';
 import { fromBase64, fromHex, toBase64, toHex } from '../protocol/bytes.ts';
-import { createAgreer } from '../protocol/crypto.ts';
-import { type FeatureBits, matProof, pseudonymOf } from '../protocol/identity/featureKeys.ts';
+import { createKeyAgreement } from '../protocol/crypto.ts';
+import { type FeatureBits, computeTokenRequestProof, pseudonymOf } from '../protocol/identity/featureKeys.ts';
 import { MacError, parseMac } from '../protocol/identity/identity.ts';
 import { openKeys, type SealRecipient } from '../protocol/identity/seal.ts';
 import { type KeyRequest, measurementField } from '../protocol/identity/verbs.ts';
@@ -31,8 +31,8 @@ export { type ClientCredentials, readLogin };
 
 export interface ClientOptions {
   /**
-   * A node directory (`nodes/<name>`), a cluster directory (to connect as its operator), or explicit credentials. A
-   * node does not receive its own requests, so use other credentials to address it by name.
+   * The credentials to connect with, or a directory that contains them: a node directory (`nodes/<name>`), or a cluster
+   * directory for its operator. A client that uses a node's credentials cannot send requests to that same node.
    */
   readonly login: string | ClientCredentials;
   /** The NATS server URL, if it differs from the one in the credentials. */
@@ -82,7 +82,7 @@ const fetchCurrentServers = async (
 ) => {
   // Only a node directory has a local node to query. Operators and viewers are named after their role.
   if (typeof login !== 'string' || name === role) return servers;
-  // If the local node is not running, the addresses from the files have to do.
+  // If the local node is not running, fall back to the addresses in its configuration files.
   const reply = await askService(login, 'get_servers', {}, { timeoutMs: localNodeTimeoutMs }).catch(() => undefined);
   const [scheme] = nats.split('://');
   return [...new Set([...(reply?.servers ?? []).map((server) => `${scheme}://${server}`), ...servers])];
@@ -173,7 +173,7 @@ export class Client {
 
   /** Issues a token to the owner of these keys (`issue_mat_token`). Only a proof is sent, never the keys. */
   async issueToken({ featureKey, pseudonym, epoch, deviceMac }: ProvableKeys, options?: CallOptions): Promise<Token> {
-    const proof = toHex(matProof(asBytes(featureKey), epoch, asBytes(pseudonym)));
+    const proof = toHex(computeTokenRequestProof(asBytes(featureKey), epoch, asBytes(pseudonym)));
     const request = {
       devicePseudonym: asHex(pseudonym),
       epoch,
@@ -250,7 +250,7 @@ export class Client {
    * counter.
    */
   #decryptKeys(verb: Verb, reply: VerbReply<'keys.get'>): ClientKeys {
-    this.#decryptionKey ??= createAgreer(fromHex(this.#credentials.kexSecret ?? '', 32, 'kexSecret'));
+    this.#decryptionKey ??= createKeyAgreement(fromHex(this.#credentials.kexSecret ?? '', 32, 'kexSecret'));
     const { featureKey, sessionKey } = openKeys(fromBase64(reply.sealed), this.#decryptionKey);
     const { epoch, counter, validator, validFromMs, validUntilMs, channel } = reply;
     const pseudonym = pseudonymOf(featureKey, epoch, counter);
@@ -302,7 +302,7 @@ export interface ClientKeys {
   /** The validator that derived the keys. */
   readonly validator: string;
   readonly nonce: Uint8Array;
-  /** The number of earlier derivations for this device in this epoch (Ci). */
+  /** How many times keys were already derived for this device in this epoch. */
   readonly counter: number;
   /** The 32-byte feature key (K). */
   readonly featureKey: Uint8Array;
@@ -316,8 +316,8 @@ export interface ClientKeys {
   readonly validFromMs: number;
   readonly validUntilMs: number;
   /**
-   * The source of the radio channel bits in the keys. With `test`, those bits are public, and only the link secret
-   * protects the keys.
+   * Where the radio measurements that are mixed into the keys came from. With `test`, they are public values, so the
+   * keys are protected only by the secret that the device and the validator share.
    */
   readonly channel: VerbReply<'keys.get'>['channel'];
   /** Whether the keys were derived from the call's `features` or `featureVector`. Absent if it had neither. */

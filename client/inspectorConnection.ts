@@ -1,6 +1,6 @@
 /**
  * Connects an inspected application to the web UI server. Events for its actors arrive as server-sent events, and
- * reports are posted in batches. While the server is down, the link retries with backoff and only tracks which actors
+ * reports are posted in batches. While the server is down, the client retries with backoff and only tracks which actors
  * exist.
  */
 import type { Program, ProgramExitReport, ProgramMessage } from '../protocol/programs/reports.ts';
@@ -63,9 +63,9 @@ export class InspectorConnection {
       this.#retryCount = 0;
       this.#recorder.begin();
     };
-    const encodedProgram = encodeURIComponent(JSON.stringify(this.#processInfo));
+    const encodedProcessInfo = encodeURIComponent(JSON.stringify(this.#processInfo));
     try {
-      await http.listen(`${this.#url}/programs/inbox?program=${encodedProgram}`, onOpen, (text) => this.#receive(text));
+      await http.listen(`${this.#url}/programs/inbox?program=${encodedProcessInfo}`, onOpen, (text) => this.#receive(text));
     } catch {
       // The web UI server is not running; retry below.
     }

@@ -12,7 +12,7 @@ import type { Clock } from '../timing/clock.ts';
 import { type ClusterRecord, ClusterRecords } from './clusterRecords.ts';
 import { commandText, shellQuote } from './commandText.ts';
 import { ClusterUnavailableError, UsageError } from './errors.ts';
-import { isClusterDir, readClusterFiles, readClusterName, realDir } from './files/clusterFiles.ts';
+import { isClusterDir, readClusterFiles, readClusterName, resolveRealDir } from './files/clusterFiles.ts';
 import type { Env } from './userDirectories.ts';
 
 export interface GlobalOptions {
@@ -79,7 +79,7 @@ export const locateCluster = (
 ): FoundCluster => {
   const url = globals.nats ?? env.ISOCHRON_NATS;
   const clusterAt = (dir: string): FoundCluster => {
-    const resolvedDir = realDir(dir);
+    const resolvedDir = resolveRealDir(dir);
     const record = records.recordOf(resolvedDir);
     return {
       dir: resolvedDir,
@@ -116,11 +116,11 @@ export class InMemoryClusterError extends ClusterUnavailableError {
   }
 }
 
-/** No known cluster uses this NATS server, although standalone applications with actors may. */
+/** No known cluster uses this NATS server. Standalone applications may still be running actors on it. */
 export class NoClusterError extends UsageError {
   readonly url: string;
 
-  /** @param reason why no applications were found there either */
+  /** @param reason why no standalone applications were found on that server */
   constructor(url: string, reason?: string) {
     const message = `no running cluster is registered for ${withoutCredentials(url)}: pass the cluster directory with --dir`;
     super(reason === undefined ? message : `${reason}. Also, ${message}`);
@@ -156,7 +156,7 @@ const listClusterDirs = (cwd: string): readonly string[] => {
   try {
     return readdirSync(cwd).filter((name) => isClusterDir(join(cwd, name)));
   } catch {
-    // An unreadable folder only costs the suggestion.
+    // The error is ignored, because the list is only used for a suggestion.
     return [];
   }
 };
@@ -192,7 +192,7 @@ const isFoundWithoutDir = (
     const globals = { dir: undefined, nats: undefined, yes: false };
     return records.live().length <= 1 && findCluster({ cwd, env, globals }, records).dir === dir;
   } catch {
-    // The command would fail in the same way, so it needs `--dir`.
+    // The lookup fails without `--dir`, so the suggested command must include that option.
     return false;
   }
 };

@@ -3,7 +3,7 @@
  * in-memory message hub takes the place of the NATS server, so the command uses the same subjects and RPC methods.
  */
 import type { Socket } from 'node:net';
-import { discoveryRoot } from '../bus/discovery.ts';
+import { discoveryPrefix } from '../bus/discovery.ts';
 import { standaloneClusterName } from '../bus/findProcesses.ts';
 import { linkHub } from '../bus/local/links.ts';
 import { type ApplicationSocket, connectSocket, listSockets, socketDirectory } from '../bus/local/sockets.ts';
@@ -40,7 +40,7 @@ export const connectLocalApplications = async (
     for (const { socket } of links.values()) socket.destroy();
   });
 
-  /** Links the new applications, and returns those whose name is already taken. */
+  /** Connects newly started applications to the hub, and returns those whose name is already taken. */
   const scan = async (): Promise<readonly ApplicationSocket[]> => {
     const duplicates: ApplicationSocket[] = [];
     for (const application of listSockets(socketDirectory(env))) {
@@ -54,7 +54,7 @@ export const connectLocalApplications = async (
       }
       links.set(name, { ...application, socket });
       socket.on('close', () => links.delete(name));
-      linkHub(hub, socket, [`${subjectsOf(standaloneClusterName, name).requestPrefix}>`, `${discoveryRoot}>`]);
+      linkHub(hub, socket, [`${subjectsOf(standaloneClusterName, name).requestPrefix}>`, `${discoveryPrefix}>`]);
     }
     return duplicates;
   };

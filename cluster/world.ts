@@ -15,7 +15,7 @@ import type { BusCore, BusOptions } from '../bus/core.ts';
 import { splitServerUrls } from '../bus/nats/servers.ts';
 import { connectNats, type NatsBus } from '../bus/nats/transport.ts';
 import { tracedBus } from '../bus/traced.ts';
-import { type DatagramTransport, openUdp, parseUdpAddress, udpAddressExpected } from '../bus/udp.ts';
+import { type DatagramTransport, openUdp, parseUdpAddress, invalidUdpAddressMessage } from '../bus/udp.ts';
 import { toHex } from '../protocol/bytes.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import { validatorNamesOf } from '../protocol/membership/types.ts';
@@ -44,8 +44,8 @@ import { readBytes } from './files/read.ts';
 import { jetStreamServers, readServerFile } from './files/servers/serverFile.ts';
 import { readLogLevel } from './logs/logLevel.ts';
 
-/** Rejections for the same reason within this window count as one burst, which produces two log lines. */
-const burstWindowMs = 5_000;
+/** Messages rejected for the same reason within this window count as one burst, which produces only two log lines. */
+const logThrottleWindowMs = 5_000;
 
 type Env = Readonly<Record<string, string | undefined>>;
 
@@ -89,7 +89,7 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
   const paths = nodePaths(files.dir);
   const recentLines = new RecentLines(clock.now());
   const log = createLog({ node: files.config.name, clock, level, onLine: (line) => recentLines.add(line) });
-  const rejectionLog = createBurstLog(log, clock, burstWindowMs);
+  const rejectionLog = createBurstLog(log, clock, logThrottleWindowMs);
   const udpTransport = await openUdpTransport(options.udp ?? files.config.udp, {
     files,
     clock,
@@ -158,7 +158,7 @@ const storeLockRetryMs = 50;
 /** Opens the store. If a damaged one was moved away, a new one is created and the node resyncs from the others. */
 const openNodeStore = async ({ clock, files, signal }: NodeWorldOptions, log: Log): Promise<Store> => {
   const { serviceToken, store: file } = nodePaths(files.dir);
-  // A missing store was lost if the node has run before, which the service token from its first run shows.
+  // The service token is created on the node's first run. If it exists but the store does not, the store was lost.
   const isStoreLost = !existsSync(file) && existsSync(serviceToken);
   const endMs = clock.elapsed() + storeLockTimeoutMs;
   for (let attempt = 1; ; attempt++) {
@@ -204,7 +204,7 @@ const openUdpTransport = async (
 ): Promise<DatagramTransport | undefined> => {
   if (addressText === undefined) return undefined;
   const address = parseUdpAddress(addressText);
-  if (address === undefined) throw new UsageError(`--udp: ${udpAddressExpected}, got '${addressText}'`);
+  if (address === undefined) throw new UsageError(`--udp: ${invalidUdpAddressMessage}, got '${addressText}'`);
   const isValidator = files.config.role === 'validator';
   return openUdp({
     ...address,

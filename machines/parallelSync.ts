@@ -76,12 +76,12 @@ const updateRange = ({ ranges }: ParallelSyncContext, from: number | undefined, 
 });
 
 /** Returns the downloaded ranges that follow the local chain without a gap. */
-const applicableRanges = ({ ranges }: ParallelSyncContext): readonly TrackedRange[] => {
+const rangesReadyToApply = ({ ranges }: ParallelSyncContext): readonly TrackedRange[] => {
   const gapIndex = ranges.findIndex(({ status }) => status !== 'downloaded');
   return gapIndex < 0 ? ranges : ranges.slice(0, gapIndex);
 };
 
-/** Returns the blocks that are not planned yet, and the free space in the window, which bounds memory use. */
+/** Returns the next heights to split into ranges, and how many more ranges the sliding window can hold. */
 const nextPlanRequest = (context: ParallelSyncContext): PlanRequest => ({
   from: (context.ranges.at(-1)?.to ?? context.height) + 1,
   to: context.targetHeight,
@@ -117,9 +117,7 @@ const parallelSync = setup({
       height,
       ranges: context.ranges.filter(({ to }) => to > height),
     })),
-    /**
-     * Queues the planned ranges, except those whose blocks arrived through announcements while they were being planned.
-     */
+    /** Queues the planned ranges. It skips ranges whose blocks were announced and applied during the planning. */
     queueRanges: assign(({ context }, { ranges }: RangeList) => ({
       ranges: [...context.ranges, ...ranges.filter(({ to }) => to > context.height).map(queuedRange)],
     })),
@@ -167,10 +165,10 @@ const parallelSync = setup({
     },
     /** A batch is ready when it is full, or when no further range is about to join it. */
     isBatchReady: ({ context }) => {
-      const batchSize = applicableRanges(context).length;
+      const batchSize = rangesReadyToApply(context).length;
       const nextRange = context.ranges[batchSize];
-      const canGrow = nextRange !== undefined && nextRange.status !== 'unavailable';
-      return batchSize >= (canGrow ? context.rangesPerWrite : 1);
+      const canBatchGrow = nextRange !== undefined && nextRange.status !== 'unavailable';
+      return batchSize >= (canBatchGrow ? context.rangesPerWrite : 1);
     },
     isNextRangeUnavailable: ({ context }) => context.ranges[0]?.status === 'unavailable',
     isRejected: (_, { isNextBlockRejected }: ApplyResult) => isNextBlockRejected,
@@ -265,7 +263,7 @@ export const parallelSyncMachine = parallelSync.createMachine({
               invoke: {
                 id: 'apply',
                 src: 'applyRanges',
-                input: ({ context }) => ({ ranges: applicableRanges(context) }),
+                input: ({ context }) => ({ ranges: rangesReadyToApply(context) }),
                 onDone: [
                   { guard: isTargetReached, target: '#parallelSync.verifying', actions: advanceWindow },
                   {

@@ -5,7 +5,7 @@
  * Each message is a type-length-value (TLV) record. A layout lists its fields in wire order, and drives both encoding
  * and decoding. In this file, `macField` is a MAC address and `mat` is an admission token.
  */
-import { fromUtf8, isAfter, utf8 } from './bytes.ts';
+import { fromUtf8, sortsAfter, utf8 } from './bytes.ts';
 import { IsochronError } from './errors.ts';
 import { type WireReader, WireWriter } from './tlv.ts';
 
@@ -36,7 +36,7 @@ const trainingPatternBytesMax = 512;
 export const signatureBytes = 64;
 /** Maximum number of revocations in one GOSSIP message. Longer lists are split across messages. */
 export const gossipEntriesMax = 256;
-/** Maximum number of issuers of a token. It follows from the size of a rank, which is a u8. */
+/** Maximum number of validators that can sign a token, because validator ranks are stored in one byte. */
 const issuersMax = 255;
 const regionNameBytesMax = 32;
 /** Maximum number of members that one PRESENCE message reports as missing. */
@@ -134,7 +134,7 @@ const listField = <T>(
 
 const macListField = (max: number): Field<readonly Uint8Array[]> =>
   listField(countField(u8, max), macField, (element, previous) =>
-    isAfter(element, previous) ? undefined : 'not ascending',
+    sortsAfter(element, previous) ? undefined : 'not ascending',
   );
 
 const pilotSlotsField = listField(countField(u16, pilotSlotsMax), u16, (slot, previous = -1, plan) => {
@@ -190,7 +190,7 @@ const pilotPlan = nestedField(nestedTypes.pilotPlan, {
 export type PilotPlan = ReturnType<typeof pilotPlan.read>;
 
 /** The fields covered by a feature configuration's digest. */
-export const digestedFields = {
+export const digestInputFields = {
   version: ['version', u32],
   configId: ['config_id', bytesField(16)],
   pilotPlan: ['pilot_plan', pilotPlan],
@@ -202,7 +202,7 @@ export const digestedFields = {
 } as const satisfies Layout;
 export const featureConfigFieldName = 'feature_config';
 export const featureConfig = nestedField(nestedTypes.featureConfig, {
-  ...digestedFields,
+  ...digestInputFields,
   /** The SHA-256 of the fields above (`featureConfigDigest`). */
   digest: ['digest', bytesField(32)],
 });
@@ -339,6 +339,7 @@ type Body<M extends MessageName> = M extends 'beacon'
   : { readonly type: M } & FieldsOf<(typeof bodyLayouts)[M]>;
 /** A message before signing, discriminated by `type`. */
 export type UnsignedMessage = { [M in MessageName]: Body<M> }[MessageName];
+/** Any signed binary message, whether it is sent over NATS or UDP. */
 export type RadioMessage = { [M in MessageName]: Body<M> & Signed }[MessageName];
 
 export type ElectionMessage = Body<'election'> & Signed;
@@ -347,7 +348,9 @@ export type CoordinatorMessage = Body<'coordinator'> & Signed;
 export type Heartbeat = Body<'heartbeat'> & Signed;
 export type Gossip = Body<'gossip'> & Signed;
 export type GossipDigest = Body<'gossip_digest'> & Signed;
+/** An admission token (MAT) without its signature. */
 export type MatFields = Body<'mat'>;
+/** A signed admission token (MAT). */
 export type Mat = MatFields & Signed;
 
 export const writeBody = (message: UnsignedMessage): void => {

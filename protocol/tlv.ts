@@ -1,6 +1,4 @@
-/**
- * A bounds-checked reader for type-length-value (TLV) data (docs/wire.md), and a writer that rejects the same values.
- */
+/** A bounds-checked reader and writer for type-length-value (TLV) data (docs/wire.md). Both enforce the same limits. */
 import { IsochronError } from './errors.ts';
 
 /** The reasons for rejecting a message. Receivers count each one separately. */
@@ -75,7 +73,7 @@ export class WireReader {
   /** Leaves the outermost value, which must end with the input. */
   closeMessage(): void {
     this.#requireEnd();
-    this.requireNothingAfter();
+    this.requireNoTrailingBytes();
   }
 
   /** Enters a nested TLV of this type. Returns the end of the outer value, for `close`. */
@@ -105,7 +103,7 @@ export class WireReader {
   }
 
   /** @throws WireError `WIRE_TRAILING` if bytes follow the last value. */
-  requireNothingAfter(): void {
+  requireNoTrailingBytes(): void {
     const trailingBytes = this.#bytes.length - this.#offset;
     if (trailingBytes > 0)
       throw this.error('WIRE_TRAILING', '', this.#offset, `${trailingBytes} bytes after the message`);

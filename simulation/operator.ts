@@ -11,7 +11,7 @@ import type { Bus } from '../bus/bus.ts';
 import { askVerb } from '../bus/requester.ts';
 import { toHex } from '../protocol/bytes.ts';
 import { ignoreIsochronError } from '../protocol/errors.ts';
-import { matProof } from '../protocol/identity/featureKeys.ts';
+import { computeTokenRequestProof } from '../protocol/identity/featureKeys.ts';
 import { needsSystemKey, signRecovery } from '../protocol/ledger/recovery.ts';
 import { generateLocalMac, generateNodeMaterial, toPublicMember } from '../protocol/material.ts';
 import { signSnapshot } from '../protocol/membership/sign.ts';
@@ -38,10 +38,10 @@ const operatorSeed = 0xfedc_ba98;
 const tokenIdBytes = 16;
 const pseudonymBytes = 12;
 /**
- * Minimum number of validators at which the spare member is a validator too. With fewer, the ledger would need a vote
- * from the spare, which never starts.
+ * Minimum number of validators for the spare member, which never starts, to be added as a validator. In a smaller
+ * cluster, the ledger could not reach a quorum without it.
  */
-const validatorsForSpareMin = 3;
+const minValidatorsForSpare = 3;
 const spareName = 'spare';
 
 const hasSpare = ({ members }: Snapshot): boolean => members.some(({ name }) => name === spareName);
@@ -82,7 +82,7 @@ export class SimulatedOperator {
       const epoch = cluster.epochNow(device);
       const keys = keyring.of(cluster.world(device)).findReceivedKeys(epoch, toHex(cluster.member(device).mac));
       if (keys === undefined) continue;
-      const proof = toHex(matProof(keys.featureKey, epoch, keys.pseudonym));
+      const proof = toHex(computeTokenRequestProof(keys.featureKey, epoch, keys.pseudonym));
       const claim = { devicePseudonym: toHex(keys.pseudonym), epoch, proof };
       return (await cluster.ask(validator, 'mat.issue', claim, device)) as VerbReply<'mat.issue'>;
     }
@@ -113,8 +113,8 @@ export class SimulatedOperator {
 
   /** Revokes the keys of a stopped node and gives it new ones, as `isochron replace --revoke` does. */
   replaceKeys(name: string): void {
-    // Ledger recovery needs every validator, but the spare member never starts. Remove it, so that it returns only as a
-    // device.
+    // Remove the spare member, because it never starts and ledger recovery needs a vote from every validator. From now
+    // on, it is added as a device instead.
     if (hasSpare(this.#membership)) this.#sign(withoutMember(this.#membership, spareName));
     this.#spareMember = undefined;
     this.#hasLostKeys = true;
@@ -171,7 +171,7 @@ export class SimulatedOperator {
 
   #createSpareMember(): Member {
     const count = this.validators.length;
-    const role = count >= validatorsForSpareMin && !this.#hasLostKeys ? 'validator' : 'device';
+    const role = count >= minValidatorsForSpare && !this.#hasLostKeys ? 'validator' : 'device';
     const rank = role === 'validator' ? count + 1 : undefined;
     const node = {
       name: spareName,

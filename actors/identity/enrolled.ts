@@ -21,7 +21,7 @@ export interface EnrolledDevice {
   readonly linkSecret: Uint8Array;
   /** The device's 32-byte public key. For a device enrolled by version 0.1, it is undefined until it is recovered. */
   readonly kexKey?: Uint8Array | undefined;
-  /** Enrolment time in cluster time (Unix ms). If a device has two keys, the later one wins. */
+  /** Enrolment time in cluster time (Unix ms). If a device was enrolled with two keys, the later enrolment wins. */
   readonly enrolledAtMs?: number;
 }
 
@@ -77,13 +77,13 @@ const fleet = memo('fleet', ({ store }: Pick<NodeActorWorld, 'store'>): Fleet =>
 });
 
 /**
- * Returns the public keys of a shard, or zeros (unknown) if they do not match it. A mismatch occurs after a rollback,
- * because version 0.1 updates the shard but not its keys entry.
+ * Returns the stored public keys of a shard's devices, or zeros (unknown) if the keys are out of date. That happens
+ * after a rollback to version 0.1, which updates the shard without updating its public keys.
  */
 const publicKeysForShard = (shard: Uint8Array, storedValue: StoreValue | undefined): Uint8Array => {
   const { of: shardCrc, keys } = (storedValue ?? {}) as { readonly of?: StoreValue; readonly keys?: StoreValue };
-  const matches = shardCrc === crcOf(shard) && keys instanceof Uint8Array && keys.length === shard.length;
-  return matches ? new Uint8Array(keys) : new Uint8Array(shard.length);
+  const matchesShard = shardCrc === crcOf(shard) && keys instanceof Uint8Array && keys.length === shard.length;
+  return matchesShard ? new Uint8Array(keys) : new Uint8Array(shard.length);
 };
 
 /** Lists corrupt fleet entries. Their devices are unknown until another validator or an operator enrols them again. */
@@ -218,7 +218,7 @@ const devicesPerReply = 1_024;
  * Returns the next batch of devices from buckets whose checksums differ from another validator's. The scan starts at
  * `firstBucket`, and `next` is the bucket at which to continue.
  */
-export const differingBuckets = (
+export const listDevicesInDifferingBuckets = (
   world: StoreWorld,
   peerChecksums: Uint8Array,
   firstBucket: number,

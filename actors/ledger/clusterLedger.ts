@@ -22,14 +22,14 @@ import {
   hasBlockInEpoch,
   nextValidatorSet,
   validateBlock,
-  validatorsInEntries,
+  readValidatorsEntry,
   verifyReceivedMembership,
 } from './content.ts';
 import { UselessReplyError } from './errors.ts';
 import { KeyValueMachine } from './keyValue.ts';
 import { activeRecovery } from './recovery.ts';
 import { type Elector, Proposer } from './rounds.ts';
-import { applyAnnounced } from './sync/apply.ts';
+import { applyAnnouncedBlock } from './sync/apply.ts';
 import type { SyncContext } from './sync/context.ts';
 import { createContext } from './sync/context.ts';
 import { SyncRun } from './sync/syncRun.ts';
@@ -37,9 +37,9 @@ import { Voter } from './voter.ts';
 
 /** Timeout for a vote. It covers sending the block and two disk writes on each validator. */
 const voteTimeoutMs = 3_000;
-/** How long a sync attempt waits for the peers to send the origin. A later reply is used by the next attempt. */
-const originWaitMs = 1_000;
-const originKey = 'ledger.origin';
+/** How long a sync waits for peers to send the cluster's first membership. The next attempt uses any late replies. */
+const genesisMembershipWaitMs = 1_000;
+const genesisMembershipKey = 'ledger.origin';
 
 /** Sends an event to one of the ledger's actors. */
 export type NotifyActor = (actor: 'ledger' | 'sync', event: 'validator.ready' | 'block.announced') => void;
@@ -52,10 +52,10 @@ export class ClusterLedger {
   readonly voter: Voter;
   readonly #world: NodeActorWorld;
   readonly #proposer: Proposer;
-  /** The origin that each validator has sent, by validator name. */
-  readonly #receivedOrigins = new Map<string, SignedSnapshot>();
-  /** The validators whose origins were considered when the first validator set was chosen. */
-  readonly #originSources = new Set<string>();
+  /** Each validator's copy of the cluster's first membership, keyed by validator name. */
+  readonly #genesisMembershipByPeer = new Map<string, SignedSnapshot>();
+  /** The validators whose copies of the first membership were compared to choose the initial validator set. */
+  readonly #genesisSourcePeers = new Set<string>();
 
   constructor(world: NodeActorWorld, notify: NotifyActor) {
     this.#world = world;
@@ -64,9 +64,9 @@ export class ClusterLedger {
     const link: PeerLink = {
       discover: () => this.otherValidators(),
       ask: async (peer, request, options) => {
-        // Do not sync from a peer until its origin has been considered. With the wrong first validator set, its valid
-        // proofs would fail verification and it would be banned.
-        if (this.context.blocks.height === 0 && !this.#originSources.has(peer))
+        // Do not sync from a peer before checking its copy of the first membership. If this node had the wrong initial
+        // validator set, it would reject the peer's valid proofs and ban the peer.
+        if (this.context.blocks.height === 0 && !this.#genesisSourcePeers.has(peer))
           throw new UselessReplyError("it has not sent the cluster's first membership");
         return askVerb(world.bus, peer, 'ledger.fetch', request, { ...options, format: 'cbor' });
       },
@@ -109,8 +109,8 @@ export class ClusterLedger {
       },
       validate: (block, set) => validateBlock(world, this.state, set, block),
       applyDecided: (decision) =>
-        applyAnnounced(this.context, decision, (proven, payload) =>
-          this.#learnSet(proven, validatorsInEntries(decodeDelta(payload))),
+        applyAnnouncedBlock(this.context, decision, (proven, payload) =>
+          this.#recordNextValidatorSet(proven, readValidatorsEntry(decodeDelta(payload))),
         ),
       onFellBehind,
     });
@@ -174,25 +174,25 @@ export class ClusterLedger {
   }
 
   /** Learns the validator set of the next block, if this block lists one. */
-  #learnSet(proven: ProvenHeader, validators: readonly LedgerValidator[] | undefined): void {
+  #recordNextValidatorSet(proven: ProvenHeader, validators: readonly LedgerValidator[] | undefined): void {
     const { sets, chain } = this.context;
     const set = sets.lookup(proven.header.set);
     if (set === undefined || validators === undefined || sets.following(proven.header) !== undefined) return;
     sets.learn(chain, { proven, set: nextValidatorSet(set, validators) });
   }
 
-  /** Determines the validators of the next block. Sync learns only the sets that have already signed a block. */
+  /** Determines the validator set of the next block. Syncing only reveals the sets that have already signed a block. */
   async #findValidators(signal: AbortSignal): Promise<void> {
     const { height, proven } = this.context.blocks;
     if (height === 0) await this.#fetchFirstMembership(signal);
-    else if (proven?.header.height === height) this.#learnSet(proven, validatorsInEntries(this.state));
+    else if (proven?.header.height === height) this.#recordNextValidatorSet(proven, readValidatorsEntry(this.state));
     this.#liftInheritedBans();
   }
 
   /**
-   * Lifts the bans of new validators while the ledger needs a recovery. Peers are banned by name, so a replacement
-   * inherits the ban of the stolen validator that it replaces. A surviving validator with no other peer could then not
-   * sync or vote, which would block the recovery for up to a day.
+   * Lifts the bans on new validators while the ledger is waiting for a recovery. Bans apply to names, so a replacement
+   * for a compromised validator inherits its ban. If the replacement is this node's only peer, this node could neither
+   * sync nor vote until the ban expired, which can take a day.
    */
   #liftInheritedBans(): void {
     const { blocks, sets, peers } = this.context;
@@ -204,7 +204,7 @@ export class ClusterLedger {
 
   /** The membership whose validators sign the first block. */
   get origin(): SignedSnapshot {
-    const storedEnvelope = this.#world.store.get(originKey);
+    const storedEnvelope = this.#world.store.get(genesisMembershipKey);
     return storedEnvelope === undefined
       ? currentMembership(this.#world)
       : verifyReceivedMembership(this.#world, storedEnvelope);
@@ -219,15 +219,15 @@ export class ClusterLedger {
     const { bus, clock, store } = this.#world;
     const ask = async (name: string): Promise<void> => {
       const { envelope } = await askVerb(bus, name, 'ledger.origin', {}, { timeoutMs: config.peerTimeoutMs });
-      this.#receivedOrigins.set(name, verifyReceivedMembership(this.#world, envelope));
+      this.#genesisMembershipByPeer.set(name, verifyReceivedMembership(this.#world, envelope));
     };
-    await Promise.race([Promise.allSettled(this.otherValidators().map(ask)), delay(clock, originWaitMs, signal)]);
-    const receivedOrigins = [...this.#receivedOrigins.values()];
+    await Promise.race([Promise.allSettled(this.otherValidators().map(ask)), delay(clock, genesisMembershipWaitMs, signal)]);
+    const receivedOrigins = [...this.#genesisMembershipByPeer.values()];
     const { origin } = this;
-    const oldestOrigin = receivedOrigins.reduce((a, b) => (b.snapshot.seq < a.snapshot.seq ? b : a), origin);
-    if (oldestOrigin !== origin || store.get(originKey) === undefined)
-      store.put(originKey, oldestOrigin.envelope as StoreValue);
-    sets.begin(ledgerValidatorsOf(oldestOrigin.snapshot));
-    for (const name of this.#receivedOrigins.keys()) this.#originSources.add(name);
+    const oldestMembership = receivedOrigins.reduce((a, b) => (b.snapshot.seq < a.snapshot.seq ? b : a), origin);
+    if (oldestMembership !== origin || store.get(genesisMembershipKey) === undefined)
+      store.put(genesisMembershipKey, oldestMembership.envelope as StoreValue);
+    sets.begin(ledgerValidatorsOf(oldestMembership.snapshot));
+    for (const name of this.#genesisMembershipByPeer.keys()) this.#genesisSourcePeers.add(name);
   }
 }

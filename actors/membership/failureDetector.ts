@@ -14,8 +14,8 @@ export const heartbeatIntervalMs = 30_000;
 const silenceTimeoutMs = 2.5 * heartbeatIntervalMs;
 /** Timeout for a ping. */
 const pingTimeoutMs = 3_000;
-/** Timeout for pinging back a caller that is waiting for the result. */
-const pingBackTimeoutMs = 2_000;
+/** Timeout for a reverse ping, which a caller requests to find out whether it is reachable. */
+const reversePingTimeoutMs = 2_000;
 const pingReplySchema = verbs['presence.ping'].reply;
 /** Maximum number of suspected members pinged in one round, so that a large cluster does not ping all at once. */
 const suspectsMax = 16;
@@ -50,7 +50,7 @@ export class FailureDetector {
   readonly #reportedMissing = new Set<string>();
   /** Members that were suspected by other nodes. This node checks them but does not broadcast the result. */
   readonly #suspectedByOthers = new Set<string>();
-  /** The number of machines per name that was last logged and broadcast. */
+  /** The last reported number of machines running under each member name, used to report only changes. */
   readonly #reportedMachineCounts = new Map<string, number>();
   #nextPingIndex = 0;
   #isDisconnected = false;
@@ -108,16 +108,16 @@ export class FailureDetector {
     if (this.#isDisconnected) peers.markAllUnknown(clocks);
     else {
       if (wasDisconnected) this.#sendHeartbeat();
-      if (this.#canPing) this.#pingSuspectsAndNext(clocks);
+      if (this.#canPing) this.#pingRoundTargets(clocks);
       else for (const name of peers.silentMembers(silenceTimeoutMs, clocks)) peers.markGone(name, clocks);
     }
     this.publishConnected();
   }
 
   /** Pings the suspected members, and the next member in turn. */
-  #pingSuspectsAndNext(clocks: ClockReadings): void {
+  #pingRoundTargets(clocks: ClockReadings): void {
     const peers = peerTable.of(this.#world);
-    const unresolvedNames = duplicateDetector.of(this.#world).unresolvedNames();
+    const unresolvedNames = duplicateDetector.of(this.#world).namesToPingAgain();
     const suspects = [
       ...new Set([
         ...this.#reportedMissing,
@@ -135,8 +135,8 @@ export class FailureDetector {
   }
 
   /**
-   * Selects this round's share of the suspects. It differs between nodes and between rounds. Otherwise all nodes would
-   * ping the same few members, and a few hung members would hide the rest.
+   * Selects the suspected members to ping in this round. The selection varies by node and by round. Otherwise every
+   * node would keep pinging the same few hung members, and the other suspects would never be checked.
    */
   #selectSuspects(names: MemberNames): MemberNames {
     if (names.length <= suspectsMax) return names;
@@ -239,7 +239,7 @@ export class FailureDetector {
 /** Checks whether a member replies to a ping. Returns undefined if that cannot be determined. */
 export const isReachable = async ({ bus }: NodeActorWorld, name: string): Promise<boolean | undefined> => {
   try {
-    await askVerb(bus, name, 'presence.ping', {}, { timeoutMs: pingBackTimeoutMs });
+    await askVerb(bus, name, 'presence.ping', {}, { timeoutMs: reversePingTimeoutMs });
     return true;
   } catch (error) {
     if (!(error instanceof IsochronError)) throw error;

@@ -3,19 +3,19 @@
  * populations, restarts and the overhead of a viewer. `--part <name>` runs one part, and `--quick` shortens the run.
  */
 import { defineBench, findComparisonManifest } from '../report.ts';
-import { observation } from './observation.ts';
-import { population, restart, throughput } from './throughput.ts';
+import { measureViewerOverhead } from './observation.ts';
+import { measureSpawnCosts, restart, throughput } from './throughput.ts';
 
 /**
- * Rounds are spread over several sets of processes, because performance varies between processes. A full run takes two
- * minutes.
+ * Performance varies between processes, so the benchmark starts fresh processes `generations` times and measures each
+ * set `rounds` times. A full run takes two minutes.
  */
 const fullRun = { generations: 3, rounds: 3 };
 const quickRun = { generations: 1, rounds: 2 };
 
 export const actorsBench = defineBench(
   'actors',
-  { throughput, population, restart, observation },
+  { throughput, population: measureSpawnCosts, restart, observation: measureViewerOverhead },
   (isQuick, logProgress) => ({
     comparisonManifest: findComparisonManifest(),
     logProgress,

@@ -16,18 +16,18 @@ import { type RealCluster, startCluster } from '../cluster/realCluster.ts';
 import { checkThreshold, figure, type PartResult, type RunOptions } from '../report.ts';
 
 /**
- * With two validators, one signature is enough for a token. With three, two must sign together, which is much slower,
- * so that setup has fewer devices.
+ * The cluster sizes to measure. A two-validator cluster signs a token with one validator. A three-validator cluster
+ * needs a much slower 2-of-3 threshold signature, so it gets fewer devices.
  */
-const setups = [
+const clusterSetups = [
   { validators: 2, devices: 500 },
   { validators: 3, devices: 60 },
 ] as const;
 const roundsMax = 2;
 const callOptions = { timeoutMs: 20_000 };
-/** Tokens outlive a burst, so that they can all be counted afterwards. */
+/** Keeps tokens valid for extra epochs, so that none expires before the benchmark counts them. */
 const parameters = { epochTolerance: 10 };
-/** How long to wait for surplus tokens that are still being signed. */
+/** Delay before the issued tokens are counted, so that the count includes duplicates that are still being signed. */
 const drainMs = 1_000;
 
 const enrolDevices = async ({ bus, nodes }: RealCluster, count: number): Promise<readonly Uint8Array[]> => {
@@ -60,14 +60,14 @@ const currentEpoch = async ({ bus }: RealCluster): Promise<number> =>
 const runBurst = async (cluster: RealCluster, clients: readonly Client[], macs: readonly Uint8Array[]) => {
   const epoch = await currentEpoch(cluster);
   const startMs = cluster.clock.elapsed();
-  const admissions = clients.flatMap((client, clientIndex) =>
+  const tokenRequests = clients.flatMap((client, clientIndex) =>
     macs
       .filter((_, index) => index % clients.length === clientIndex)
       .map(async (deviceMac) =>
         client.issueToken(await client.deriveKeys({ deviceMac, epoch }, callOptions), callOptions),
       ),
   );
-  await Promise.all(admissions);
+  await Promise.all(tokenRequests);
   return (1_000 * macs.length) / (cluster.clock.elapsed() - startMs);
 };
 
@@ -75,7 +75,7 @@ const measure = async (dir: string, devices: number, rounds: number) => {
   const cluster = await startCluster(dir);
   const clients: Client[] = [];
   try {
-    // Enrolled devices have no credentials, so the validators' applications make their requests.
+    // The enrolled devices have no NATS credentials, so clients with the validators' credentials act on their behalf.
     for (const node of cluster.nodes) clients.push(await connectClient({ login: join(dir, 'nodes', node) }));
     const macs = await enrolDevices(cluster, devices);
     // The first burst is a warm-up.
@@ -101,12 +101,12 @@ const measure = async (dir: string, devices: number, rounds: number) => {
   }
 };
 
-export const burst = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> => {
+export const measureTokenBurst = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> => {
   const random = createRandom();
   const folder = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
   try {
     const results = [];
-    for (const { validators, devices } of setups) {
+    for (const { validators, devices } of clusterSetups) {
       const [port = 0, websocketPort = 0] = await findFreePorts(random);
       const nats = { url: `nats://127.0.0.1:${port}`, websocketPort };
       const dir = join(folder, `lab${validators}`);

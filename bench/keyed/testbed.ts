@@ -65,9 +65,9 @@ export const whyFsyncUnavailable = (): string | undefined => {
 };
 
 /** The arguments with which `unshare` runs a command in a network namespace that has only a loopback interface. */
-export const offlineArgs = ['--map-root-user', '--net', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh'];
+export const networkIsolationArgs = ['--map-root-user', '--net', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh'];
 
-export const canRunOffline = (): boolean => spawnSync('unshare', [...offlineArgs, 'true']).status === 0;
+export const canRunOffline = (): boolean => spawnSync('unshare', [...networkIsolationArgs, 'true']).status === 0;
 
 export const startNats = (directory: string, { fsync }: { readonly fsync: boolean }) => {
   const settings = [`store_dir: ${JSON.stringify(directory)}`, ...(fsync ? ['sync_interval: always'] : [])];
@@ -91,7 +91,7 @@ export const monitorChild = (name: string, child: ChildProcess): ChildProcess =>
 export const startProcess = (directory: string, command: string, args: readonly string[]): ChildProcess =>
   monitorChild(command, spawn(command, args, { cwd: directory, stdio: ['ignore', 'pipe', 'pipe'] }));
 
-/** Starts a cluster whose servers sync every write. Returns the URL of one, once all of them can hold a stream. */
+/** Starts a NATS cluster that fsyncs every write. Waits until JetStream is ready, and returns one server's URL. */
 export const startNatsCluster = async (directory: string, size: number): Promise<string> => {
   const ports = await pickPorts(2 * size);
   const routes = ports.slice(size).map((port) => `nats://127.0.0.1:${port}`);
@@ -144,7 +144,7 @@ export const retry = async (description: string, attempt: () => unknown, interva
   throw new BenchError(`timed out after a minute waiting for ${description}${lastError}`);
 };
 
-/** Returns a JSON client for a local port. It uses `node:http`, because `fetch` would charge the rivals more CPU time. */
+/** Returns a JSON client for a local port. It avoids `fetch`, whose CPU overhead would penalise HTTP-based systems. */
 export const httpClient = (port: number) => {
   const agent = new Agent({ keepAlive: true, timeout: idleConnectionMs });
   return <T>(path: string, body: object = {}): Promise<T> =>

@@ -1,6 +1,6 @@
 /** Parses and validates server URLs and the credentials in them. Remote connections require TLS. */
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
-import { octalAddressProblem, toAsciiDomains } from '../../protocol/text.ts';
+import { checkForOctalAddress, toAsciiDomains } from '../../protocol/text.ts';
 import { BusOptionError, TlsRequiredError } from '../errors.ts';
 
 /** TLS settings, as paths of PEM files. Without a CA, the system's certificate authorities are used. */
@@ -46,7 +46,7 @@ export interface UrlCredentials {
 export interface CheckedServers {
   /** The distinct addresses as `host:port`, which is the form that nats.js expects. */
   readonly servers: readonly string[];
-  /** The URLs without credentials, for messages. */
+  /** The URLs without credentials, for display in logs and error messages. */
   readonly shown: string;
   readonly login: UrlCredentials;
   readonly tls: ServerTlsOptions | undefined;
@@ -66,7 +66,10 @@ export const splitServerUrls = (servers: string | readonly string[]): readonly s
  */
 export const withoutCredentials = (urls: string): string => urls.replace(/^(\w+:\/\/)?.*@/s, '$1');
 
-/** @throws TlsRequiredError, BusOptionError naming `servers` */
+/**
+ * Parses and validates the server URLs and their TLS settings.
+ * @throws TlsRequiredError, or BusOptionError if `servers` is invalid
+ */
 export const checkServers = (options: {
   readonly servers: string | readonly string[];
   readonly tls?: BusTls;
@@ -126,8 +129,8 @@ const parseServer = (text: string, _index: number, allUrls: readonly string[]): 
   const match = /^(?:(nats|tls):\/\/)?(\[[0-9a-fA-F:.]+\]|[^/:@\s[\]]+)(?::(\d{1,5}))?\/?$/.exec(url);
   const [, scheme, hostname, port] = match ?? [];
   const login = parseCredentials(/^(?:\w+:\/\/)?(.*)@/s.exec(text)?.[1]);
-  const octalProblem = octalAddressProblem(hostname ?? '');
-  if (octalProblem !== undefined) throw new BusOptionError('servers', octalProblem);
+  const octalAddressError = checkForOctalAddress(hostname ?? '');
+  if (octalAddressError !== undefined) throw new BusOptionError('servers', octalAddressError);
   if (hostname !== undefined && isPort(port) && login !== undefined)
     return { url, login, host: `${hostname}:${port ?? defaultPort}`, hostname, tls: scheme === 'tls' };
   // A comma in a password may have split the URL, so the error must not quote any part of it.

@@ -1,23 +1,25 @@
 /** Runs the `doctor` checks that need a running cluster, and tests its servers' authentication and permissions. */
 import type { Bus } from '../../bus/bus.ts';
+import { BusDeniedError } from '../../bus/errors.ts';
 import { isLoopback } from '../../bus/nats/servers.ts';
 import { connectNats } from '../../bus/nats/transport.ts';
 import type { ClusterObserver, OperatorConnection } from '../../cluster/connect.ts';
-import { readClusterFiles, readClusterMembership } from '../../cluster/files/clusterFiles.ts';
+import { readClusterFiles, readClusterMembership, tlsOption } from '../../cluster/files/clusterFiles.ts';
 import { hostAndPort } from '../../cluster/files/servers/addresses.ts';
 import { commandFor } from '../../cluster/findCluster.ts';
 import { inspectServers } from '../../cluster/status/servers.ts';
 import { findDeniedMethods } from '../../cluster/status/singleServer.ts';
+import { errorText } from '../../protocol/errors.ts';
 import { deadline } from '../../timing/waiting.ts';
 import type { Context } from '../context.ts';
 import { formatCount } from '../render/text.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';
 import { serverVersionCheck } from './machine.ts';
-import { nodesChecks } from './nodes.ts';
+import { clusterHealthChecks } from './nodes.ts';
 import { secretsCheck } from './secrets.ts';
 import { clusterStorageChecks } from './storage.ts';
 
-/** The server reports a rejected message within one round trip. */
+/** How long to wait for the server to reject a forbidden message. This normally takes one round trip. */
 const rejectionTimeoutMs = 1_000;
 /** The topic for testing permissions: operators may not publish on it, and it has no subscribers. */
 const forbiddenTopic = 'doctor.probe';
@@ -30,7 +32,7 @@ export const runningClusterChecks = async (
   const { login } = connection;
   return [
     ok('NATS', `${login.server} accepts the operator credentials`),
-    ...(await nodesChecks(context, observer)),
+    ...(await clusterHealthChecks(context, observer)),
     ...(await serversCheck(context, connection)),
     ...(await clusterStorageChecks(connection)),
     ...(await secretsCheck(connection)),
@@ -72,7 +74,7 @@ const serversCheck = async (context: Context, { dir, record }: OperatorConnectio
 
 /** Publishes a forbidden message, which the server must reject. */
 const permissionsCheck = async ({ clock }: Context, bus: Bus): Promise<CheckResult> => {
-  const denial = new Promise<true>((resolve) => {
+  const permissionDenied = new Promise<true>((resolve) => {
     bus.onStatus(({ type }) => {
       if (type === 'denied') resolve(true);
     });
@@ -81,7 +83,7 @@ const permissionsCheck = async ({ clock }: Context, bus: Bus): Promise<CheckResu
     await deadline(clock, rejectionTimeoutMs, async () => {
       bus.say(forbiddenTopic, {});
       await bus.flush();
-      return denial;
+      return permissionDenied;
     });
     return ok('permissions', 'the server rejects messages that an operator is not allowed to publish');
   } catch {
@@ -109,13 +111,15 @@ const requestPermissionsCheck = async (
 /** Connects without a key, which the server must reject. */
 const anonymousAccessCheck = async (
   { clock, random }: Context,
-  { cluster, login }: OperatorConnection,
+  { cluster, dir, login }: OperatorConnection,
 ): Promise<CheckResult> => {
+  const tlsFiles = dir === '' ? undefined : readClusterFiles(dir).config.nats.tls;
+  const anonymousIdentity = { node: 'viewer', role: 'viewer', ...tlsOption(dir, tlsFiles) } as const;
   try {
-    const anonymous = { node: 'viewer', role: 'viewer' } as const;
-    await (await connectNats({ servers: login.server, cluster, ...anonymous, clock, random })).drain();
+    await (await connectNats({ servers: login.server, cluster, ...anonymousIdentity, clock, random })).drain();
     return warn('logins', 'the server accepts connections without a key; run it with the generated nats.conf');
-  } catch {
-    return ok('logins', 'the server rejects connections without a key');
+  } catch (error) {
+    if (error instanceof BusDeniedError) return ok('logins', 'the server rejects connections without a key');
+    return warn('logins', `could not test whether the server requires a key: ${errorText(error)}`);
   }
 };

@@ -23,7 +23,8 @@ export interface FileInFolder {
 /** Resolves a path relative to `folder` if that is given, and relative to the working directory otherwise. */
 export const locateFile = (cwd: string, path: string, folder?: string): FileInFolder => {
   const file = resolve(cwd, folder ?? '.', path);
-  // The search starts at the parent of its argument, so a dummy child makes it include the path itself.
+  // `findReplicatedFolder` searches upwards from its argument's parent. Appending a dummy name makes it check `file`
+  // itself too.
   const root =
     folder === undefined ? (findReplicatedFolder(resolve(file, 'x')) ?? dirname(file)) : resolve(cwd, folder);
   return { folder: root, path: toReplicatedPath(root, file) };
@@ -92,7 +93,7 @@ const requirePaths = (args: Arguments<'replicate'>, subcommand: string): readonl
 };
 
 /** After this delay, a message says that the content is still being fetched from other replicas. */
-const slowNoticeMs = 5_000;
+const progressNoticeDelayMs = 5_000;
 
 export const restorePaths = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode | undefined> => {
   const { clock, cwd, output } = context;
@@ -117,7 +118,7 @@ export const restorePaths = async (context: Context, args: Arguments<'replicate'
       );
       continue;
     }
-    const timer = clock.after(slowNoticeMs, () => output.message('waiting for file contents from other replicas'));
+    const timer = clock.after(progressNoticeDelayMs, () => output.message('waiting for file contents from other replicas'));
     const request = callReplica(
       folder,
       { ask: 'restore', ...target, ...(removeLater ? { removeLater } : {}) },
@@ -150,7 +151,7 @@ const showPreview = (
   { output }: Context,
   pathArgument: string,
   preview: ControlReplies['preview'],
-  removesLater: boolean,
+  removesNewerFiles: boolean,
 ): void => {
   const {
     changed: changedPaths,
@@ -162,7 +163,7 @@ const showPreview = (
   const lines = [
     ...missingPaths.map((path) => ['would come back', path] as const),
     ...changedPaths.map((path) => ['would be as it was', path] as const),
-    ...newerPaths.map((path) => [removesLater ? 'would go: came later' : 'would stay: came later', path] as const),
+    ...newerPaths.map((path) => [removesNewerFiles ? 'would go: came later' : 'would stay: came later', path] as const),
     ...repositories.map((path) => ['would stay: git has its own history', path] as const),
   ];
   for (const [plannedAction, path] of lines)
@@ -171,7 +172,7 @@ const showPreview = (
   if (lines.length === 0) output.message(`${plain(pathArgument)} has not changed since then`);
 };
 
-/** Maps the `would` values of the JSON output, which scripts rely on, to the text output. */
+/** The text label for each planned action. The keys are the values of the `would` field in the JSON output. */
 const previewLabels = {
   'would come back': 'would recreate',
   'would be as it was': 'would revert',

@@ -30,7 +30,7 @@ const dealingFileSchema = z.object({
 interface StoredShare {
   readonly clientId: string;
   readonly deliveryId: string;
-  /** The holder key for which the deposited share is sealed. */
+  /** The holder's public key, with which the share stored on the validators is encrypted. */
   readonly publicKey: Uint8Array;
   /** The nonce and the share, encrypted with the dealer's key. */
   readonly locked: Uint8Array;
@@ -77,9 +77,10 @@ export class Dealings {
   #listFiles(): readonly string[] {
     try {
       return readdirSync(this.#dir).filter((name) => /^[0-9a-f]{32}\.json$/.test(name));
-    } catch {
+    } catch (error) {
       // The directory does not exist until the first secret is shared.
-      return [];
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
+      throw error;
     }
   }
 

@@ -51,7 +51,8 @@ export class DeliveriesMonitor implements Monitor {
       const primary = primaryFromRedirect(error);
       if (primary === undefined) throw error;
       await askVerb(world.bus, primary, 'delivery.ready', {}).catch((probeError: unknown) => {
-        // Releases 0.1 and 0.2 do not support this method, but their error shows that the validator is running.
+        // Releases 0.1 and 0.2 do not support this RPC method, but an error reply still proves that the validator is
+        // up.
         if (!(probeError instanceof IsochronError && probeError.code === 'UNKNOWN_VERB')) throw probeError;
       });
       return primary;
@@ -64,11 +65,11 @@ export class DeliveriesMonitor implements Monitor {
       return problem('failed', `cannot deliver shares: ${actor.id} is ${actor.status}`, startChildFix(actor.id));
     if (actor?.status !== 'running') return unknown('starting');
     if (actor.state === 'draining') {
-      const resumeFix = {
+      const resumeDeliveriesFix = {
         advice: 'replace the node, or resume deliveries',
         command: ['send', actor.id, 'operator.resume'],
       };
-      return problem('warning', 'not delivering shares: an operator drained this validator', resumeFix);
+      return problem('warning', 'not delivering shares: an operator drained this validator', resumeDeliveriesFix);
     }
     if (actor.state === 'idle') return ok();
     const result = this.#lastProbeResult;

@@ -15,9 +15,9 @@ import {
   deliveryMessageBytesMax,
   type GrpcMethod,
   grpcDescriptor,
-  grpcErrorCode,
-  grpcErrorDetails,
-  grpcHealth,
+  grpcErrorCodeKey,
+  grpcErrorDetailsKey,
+  grpcServingStatus,
   grpcHealthDescriptor,
   grpcHealthService,
   grpcMethods,
@@ -34,7 +34,7 @@ type RequestTracker = Pick<Connections, 'beginRequest'>;
 const serverOptions = {
   'grpc.max_receive_message_length': deliveryMessageBytesMax,
   'grpc.max_concurrent_streams': 64,
-  // Lets gRPC close idle connections itself, because it notifies the client first, unlike `Connections`.
+  // Let gRPC close idle connections. It notifies the client first, whereas `Connections` would just drop the socket.
   'grpc.max_connection_idle_ms': 20_000,
   // Keepalives detect when the client of a long-running call has disappeared.
   'grpc.keepalive_time_ms': 30_000,
@@ -66,7 +66,7 @@ export const createGrpcServer = (forward: ForwardDelivery, health: DeliveryHealt
 const healthServices: ReadonlySet<string> = new Set(['', grpcService]);
 
 const createHealthHandlers = ({ isServing, onChange }: DeliveryHealth, connections: RequestTracker) => {
-  const toHealthReply = (isHealthy: boolean) => ({ status: isHealthy ? grpcHealth.SERVING : grpcHealth.NOT_SERVING });
+  const toHealthReply = (isHealthy: boolean) => ({ status: isHealthy ? grpcServingStatus.SERVING : grpcServingStatus.NOT_SERVING });
   return {
     Check: ({ request }: HealthCall, reply: sendUnaryData<object>): void =>
       healthServices.has(request.service)
@@ -117,8 +117,8 @@ const grpcStatusByHttpStatus: Readonly<Record<number, status>> = {
 const toGrpcError = (error: unknown) => {
   const { code, message, details } = errorReply(error).body.error;
   const metadata = new Metadata();
-  metadata.set(grpcErrorCode, code);
-  metadata.set(grpcErrorDetails, encodeURIComponent(JSON.stringify(details)));
+  metadata.set(grpcErrorCodeKey, code);
+  metadata.set(grpcErrorDetailsKey, encodeURIComponent(JSON.stringify(details)));
   const httpStatus = error instanceof IsochronError ? error.status : 500;
   return { code: grpcStatusByHttpStatus[httpStatus] ?? status.INTERNAL, details: message, metadata };
 };

@@ -75,7 +75,7 @@ export const readClusterName = (dir: string): string | null => {
  * Returns the absolute path with symbolic links resolved.
  * @throws FileError if the directory does not exist
  */
-export const realDir = (dir: string): string => {
+export const resolveRealDir = (dir: string): string => {
   try {
     return realpathSync(dir);
   } catch (cause) {
@@ -100,7 +100,7 @@ const assertClusterDirectory = (dir: string): void => {
  * @throws FileError
  */
 export const readClusterFiles = (dir: string): ClusterFiles => {
-  const resolvedDir = realDir(dir);
+  const resolvedDir = resolveRealDir(dir);
   applyPendingChange(resolvedDir);
   assertClusterDirectory(resolvedDir);
   const file = clusterPaths(resolvedDir).config;
@@ -143,8 +143,8 @@ let membershipCache:
   | undefined;
 
 /**
- * Reads and verifies `membership.json`. Without `nowMs`, it is verified as of its issue time, as a starting node does
- * before it can trust its clock.
+ * Reads and verifies `membership.json`. If `nowMs` is omitted, validity is checked at the membership's issue time.
+ * Nodes do this at startup, when they cannot trust their clock yet.
  * @throws FileError
  */
 export const readMembership = (

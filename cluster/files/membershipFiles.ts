@@ -2,16 +2,15 @@
  * Updates the files that depend on the membership: `membership.json`, `nats.conf` for a single server, and each
  * validator's `server.json`, which holds the operator credentials and the route secret. A removed validator knows the
  * old route secret, so the membership carries a new one, encrypted for each remaining validator. It is also written to
- * the files, because releases 0.1 to 0.3 read only those.
+ * the files, because releases 0.1 to 0.3 do not read it from the membership.
  *
- * A draft is a file that is prepared but not yet written. The route secret authenticates the nats-servers to each
- * other.
+ * The route secret authenticates the nats-servers to each other.
  */
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { natsConfig } from '../../bus/nats/serverConfig.ts';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
-import { createAgreer } from '../../protocol/crypto.ts';
+import { createKeyAgreement } from '../../protocol/crypto.ts';
 import { DecryptionError } from '../../protocol/cryptoTypes.ts';
 import type { Envelope } from '../../protocol/membership/envelope.ts';
 import type { Logins, Member, Snapshot } from '../../protocol/membership/types.ts';
@@ -25,12 +24,12 @@ import {
   listServers,
   parseServerFile,
   type ServerJson,
-  serverDraft,
+  prepareServerFile,
   serverFilePath,
   serverUsers,
   singleServerConfig,
 } from './servers/serverFile.ts';
-import { type FileDraft, jsonText, readableFile, secretFile } from './write.ts';
+import { type PendingFile, jsonText, readableFile, secretFile } from './write.ts';
 
 type MembershipSecrets = Pick<Partial<Snapshot>, 'logins' | 'tokenShares'>;
 
@@ -51,7 +50,8 @@ const withRouteSecret = (file: ServerJson, { logins }: MembershipSecrets, secret
 });
 
 /**
- * Returns undefined if the membership has no route secret for this validator, or only one sealed for a previous key.
+ * Decrypts the NATS route secret. Returns undefined if the membership has none for this validator, or if the secret was
+ * encrypted for the validator's previous key.
  */
 const decryptRouteSecret = (
   { tokenShares }: MembershipSecrets,
@@ -59,7 +59,7 @@ const decryptRouteSecret = (
   kexSecret: string,
 ): string | undefined => {
   try {
-    const secret = tokenShares && openRouteSecret(tokenShares, name, createAgreer(fromHex(kexSecret)));
+    const secret = tokenShares && openRouteSecret(tokenShares, name, createKeyAgreement(fromHex(kexSecret)));
     return secret && toHex(secret);
   } catch (error) {
     if (error instanceof DecryptionError) return undefined;
@@ -98,18 +98,18 @@ export const readRouteSecret = (dir: string, membership: MembershipInfo): string
 
 /**
  * Prepares the `server.json` updates for all servers in a cluster directory.
- * @param earlierDrafts drafts that are written before these
+ * @param pendingFiles pending files whose content takes precedence over the files on disk
  * @param routeSecret the route secret, if known. A directory restored by custodians has no key to decrypt it. By
  * default it is decrypted from the membership.
  */
-const serverFileDrafts = (
+const prepareServerFileUpdates = (
   dir: string,
   membership: MembershipInfo,
-  earlierDrafts: readonly FileDraft[],
+  pendingFiles: readonly PendingFile[],
   routeSecret?: string,
-): readonly FileDraft[] => {
+): readonly PendingFile[] => {
   const readFileText: TextReader = (file) =>
-    earlierDrafts.findLast((draft) => draft.file === file)?.content.toString() ?? readTextIfExists(file);
+    pendingFiles.findLast((pendingFile) => pendingFile.file === file)?.content.toString() ?? readTextIfExists(file);
   const secret = routeSecret ?? membershipRouteSecret(dir, membership, readFileText);
   return membership.members.flatMap(({ name }) => {
     const nodeDir = clusterPaths(dir).node(name);
@@ -117,8 +117,8 @@ const serverFileDrafts = (
     const text = readFileText(file);
     if (text === undefined) return [];
     try {
-      const draft = serverDraft(nodeDir, withRouteSecret(parseServerFile(file, text), membership, secret));
-      return draft.content === text ? [] : [draft];
+      const updatedFile = prepareServerFile(nodeDir, withRouteSecret(parseServerFile(file, text), membership, secret));
+      return updatedFile.content === text ? [] : [updatedFile];
     } catch (error) {
       // A damaged `server.json` is skipped so that it cannot block a revocation. The node's next start reports it.
       if (error instanceof FileError) return [];
@@ -130,29 +130,29 @@ const serverFileDrafts = (
 /**
  * Prepares `membership.json` for the cluster and for each node directory in it, and the resulting `server.json`
  * updates.
- * @param earlierDrafts drafts that are written first and may create a node directory
+ * @param pendingFiles pending files that are written first and may create a node directory
  */
-export const membershipDrafts = (
+export const prepareMembershipFiles = (
   dir: string,
   snapshot: MembershipInfo,
   envelope: Envelope,
-  earlierDrafts: readonly FileDraft[] = [],
+  pendingFiles: readonly PendingFile[] = [],
   routeSecret?: string,
-): readonly FileDraft[] => {
+): readonly PendingFile[] => {
   const { members } = snapshot;
   const paths = clusterPaths(dir);
-  const newDirs = new Set(earlierDrafts.map(({ file }) => dirname(file)));
+  const newDirs = new Set(pendingFiles.map(({ file }) => dirname(file)));
   const nodes = members.filter(({ name }) => existsSync(paths.node(name)) || newDirs.has(paths.node(name)));
   const content = jsonText(envelope);
   const files = [paths.membership, ...nodes.map(({ name }) => nodePaths(paths.node(name)).membership)];
   return [
     ...files.map((file) => ({ ...readableFile(file, content), isShared: true })),
-    ...serverFileDrafts(dir, snapshot, earlierDrafts, routeSecret),
+    ...prepareServerFileUpdates(dir, snapshot, pendingFiles, routeSecret),
   ];
 };
 
 /** Prepares `nats.conf` for a single-server cluster that runs without `up`. Other servers update themselves. */
-export const singleServerDrafts = (files: ClusterFiles, snapshot: Snapshot): readonly FileDraft[] => {
+export const prepareSingleServerFiles = (files: ClusterFiles, snapshot: Snapshot): readonly PendingFile[] => {
   const { key, natsConf } = clusterPaths(files.dir);
   const userKeys = snapshot.logins === undefined ? [key('operator'), key('viewer')] : [];
   const hasRequiredFiles = [natsConf, key('host'), ...userKeys].every((file) => existsSync(file));
@@ -161,7 +161,7 @@ export const singleServerDrafts = (files: ClusterFiles, snapshot: Snapshot): rea
   const { operator, viewer } = readLoginPublicKeys(files.dir);
   const publicKeys = { operator, viewer, host: host.publicKey, store: hostStoreKey(host.seed).publicKey };
   const text = natsConfig(singleServerConfig(files, serverUsers(snapshot, publicKeys), host.seed));
-  // Files written by 0.1 have no handshake timeout. None is added, because a running server would reject the reload.
+  // Release 0.1 wrote no handshake timeout. Adding that setting would make a running server reject the reload.
   const timeoutPattern = /^ *handshake_timeout: .*\n/m;
   return [secretFile(natsConf, timeoutPattern.test(readText(natsConf)) ? text : text.replace(timeoutPattern, ''))];
 };

@@ -29,9 +29,9 @@ import { readLoginPublicKeys } from './membershipFiles.ts';
 import { nodePaths } from './nodeFiles.ts';
 import { readText, withFileErrors } from './read.ts';
 import { type DealtShares, dealShares } from './tokenKey.ts';
-import { type FileDraft, secretFile } from './write.ts';
+import { type PendingFile, secretFile } from './write.ts';
 
-/** The signer: an administrator's key, and its proof if the file contains one. */
+/** An administrator's signing key, and its authorisation by the system key if the key file contains one. */
 export interface Administrator extends Nkey {
   /** The file that the key was read from, for error messages. */
   readonly file?: string;
@@ -54,7 +54,7 @@ export const readAdministrator = (file: string): Administrator => {
 export interface SignedMembership extends VerifiedMembership {
   readonly envelope: Envelope;
   /** Other files that change with the membership. */
-  readonly drafts: readonly FileDraft[];
+  readonly drafts: readonly PendingFile[];
   /** The new route secret in hex, if the membership changes it. */
   readonly routeSecret?: string | undefined;
 }
@@ -74,7 +74,7 @@ interface SigningRequest {
   readonly people?: LoginKeys;
   /** Settings that override those in the files. */
   readonly settings?: Partial<Settings>;
-  /** The token key, dealt to the validators of the next membership. */
+  /** A new token signing key, split into one share for each validator of the next membership. */
   readonly tokenKey?: DealtShares | undefined;
 }
 
@@ -100,18 +100,18 @@ export const signNextMembership = (request: SigningRequest, change: Partial<Snap
   const snapshot = checkNextMembership(paths, admin.file, () =>
     verifySuccessor(envelope, expectations, currentMembership.snapshot),
   );
-  // Throws if the nodes would reject this snapshot. A stopped cluster has no node that could do so before the files are
-  // replaced.
+  // Throws if the nodes would reject this snapshot. It is checked here because, if the cluster is stopped, no node can
+  // reject it before the files are overwritten.
   isSuccessor(snapshot, currentMembership.snapshot);
   const bundleChanges = {
     ...(newProof === undefined ? {} : { adminSeed: admin.seed, adminProof: newProof }),
     ...(userKeys === undefined ? {} : { operatorSeed: userKeys.operator.seed }),
   };
-  const keyDrafts = credentialDrafts(files.dir, userKeys);
+  const credentialFiles = prepareCredentialFiles(files.dir, userKeys);
   return {
     envelope,
     snapshot,
-    drafts: [...keyDrafts, ...prepareAdminBundle(paths.adminBundle, bundleChanges), ...(tokenKey?.drafts ?? [])],
+    drafts: [...credentialFiles, ...prepareAdminBundle(paths.adminBundle, bundleChanges), ...(tokenKey?.drafts ?? [])],
     routeSecret: tokenKey?.routeSecret,
   };
 };
@@ -150,13 +150,13 @@ const credentialFields = (
 };
 
 /** Prepares the operator and viewer key files. Their public keys go into the membership. */
-const credentialDrafts = (dir: string, userKeys: LoginKeys | undefined): readonly FileDraft[] => {
+const prepareCredentialFiles = (dir: string, userKeys: LoginKeys | undefined): readonly PendingFile[] => {
   if (userKeys === undefined) return [];
   const { formerOperator, key } = clusterPaths(dir);
   const { operator, viewer } = userKeys;
   return [
-    // If the keys change several times while the cluster is stopped, its servers still know only the first key, so an
-    // existing copy is not replaced.
+    // Back up the previous operator key, unless a backup exists. After several rotations in a stopped cluster, the
+    // servers still accept only the oldest key.
     ...(existsSync(formerOperator) || !existsSync(key('operator'))
       ? []
       : [secretFile(formerOperator, readText(key('operator')))]),
@@ -180,8 +180,8 @@ export const loadSystemKey = (files: ClusterFiles): Nkey => {
 };
 
 /**
- * Issues a new administrator proof. Returns undefined without the system key, or for an admin key from outside this
- * directory, which may have been replaced.
+ * Issues a new administrator proof (an authorisation signed with the system key). Except in a handover, it returns
+ * undefined if the system key is unavailable, or if the admin key is not this directory's and may thus be outdated.
  */
 const renewAdminProof = (
   { admin, files, isHandOver = false, present: currentMembership }: SigningRequest,
@@ -246,7 +246,7 @@ const checkNextMembership = <T>(
 };
 
 /** Prepares the updated admin bundle, if the directory has one. */
-const prepareAdminBundle = (file: string, changes: Partial<AdminBundle>): readonly FileDraft[] => {
+const prepareAdminBundle = (file: string, changes: Partial<AdminBundle>): readonly PendingFile[] => {
   if (Object.keys(changes).length === 0 || !existsSync(file)) return [];
   const bundle: AdminBundle = withFileErrors(file, () => decodeAdminBundle(readText(file)));
   return [secretFile(file, `${encodeAdminBundle({ ...bundle, ...changes })}\n`)];
@@ -263,6 +263,7 @@ export interface RedealResult {
   /** The new group key in hex. */
   readonly groupKey: string;
   readonly threshold: number;
+  /** The signing threshold before the rotation, or null if it is unknown. */
   readonly thresholdBefore: number | null;
   readonly validators: number;
   /** How long validators still accept tokens signed with the old key. */
@@ -273,6 +274,7 @@ export interface RedealResult {
 
 interface RedealRequest {
   readonly files: ClusterFiles;
+  /** The current membership. */
   readonly present: VerifiedMembership;
   /** The signing time in Unix milliseconds. */
   readonly nowMs: number;
@@ -286,7 +288,7 @@ interface RedealRequest {
 export const redealCluster = async (
   { files, present: currentMembership, nowMs, threshold }: RedealRequest,
   random: Random,
-): Promise<{ readonly redealt: RedealResult; readonly next: SignedMembership }> => {
+): Promise<{ readonly result: RedealResult; readonly next: SignedMembership }> => {
   const { dir, config, parameters } = files;
   const { snapshot } = currentMembership;
   const admin = readNkey(clusterPaths(dir).key('admin'));
@@ -305,5 +307,5 @@ export const redealCluster = async (
     // Raising the threshold from 1 needs a restart, because nodes that started with 1 run no threshold-signing actor.
     restart: tokenKey.threshold > 1 && tokenKey.thresholdBefore === 1 ? validators : [],
   };
-  return { redealt: redealResult, next };
+  return { result: redealResult, next };
 };

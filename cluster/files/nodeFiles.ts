@@ -7,7 +7,7 @@ import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { NodeWorld } from '../../actors/world.ts';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
-import { createAgreer } from '../../protocol/crypto.ts';
+import { createKeyAgreement } from '../../protocol/crypto.ts';
 import type { Member, Snapshot } from '../../protocol/membership/types.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
 import { openTokenShare, parseGroupShare, readShareHeader } from '../../protocol/tokens/groupKey.ts';
@@ -19,7 +19,7 @@ import {
   readKexKey,
   readMembership,
   readNkey,
-  realDir,
+  resolveRealDir,
 } from './clusterFiles.ts';
 import { type NodeConfigJson, nodeConfigSchema } from './configSchema.ts';
 import { isBrokenJson } from './emptiedFiles.ts';
@@ -47,7 +47,7 @@ export const nodePaths = (dir: string) => ({
   /** The socket of the service for local applications (docs/client.md). */
   serviceSocket: join(dir, 'service.sock'),
   serviceToken: join(dir, 'service.token'),
-  /** The socket that `up` uses to reach the node while it proxies the node's service addresses. */
+  /** The node's private socket, to which `isochron up` proxies the requests of local applications. */
   nodeSocket: join(dir, 'node.sock'),
 });
 
@@ -82,7 +82,7 @@ const clusterSecretFiles = ['system.nk', 'admin.nk'];
  * @throws FileError with the file, the field and what was expected
  */
 export const readNodeFiles = async (dir: string, configOverride?: NodeConfigJson): Promise<NodeFiles> => {
-  const resolvedDir = realDir(dir);
+  const resolvedDir = resolveRealDir(dir);
   // Completes any interrupted atomic write first. A write to the enclosing cluster may include this node's files.
   if (basename(dirname(resolvedDir)) === 'nodes') applyPendingChange(dirname(dirname(resolvedDir)));
   applyPendingChange(resolvedDir);
@@ -143,7 +143,7 @@ export const decryptKeyShare = (
 ): Uint8Array | undefined => {
   const kexKey = members.find(({ name }) => name === config.name)?.kexKey;
   if (tokenShares === undefined || kexKey === undefined) return undefined;
-  const { agree } = createAgreer(fromHex(kexSecret));
+  const { agree } = createKeyAgreement(fromHex(kexSecret));
   return openTokenShare(tokenShares, config.name, { publicKey: kexKey, agree });
 };
 
@@ -175,8 +175,8 @@ const readOwnKey = <T extends { readonly publicKey: string }>(
 };
 
 /**
- * Reads the group key share from its file, or from the membership if that has a newer share. An operator may have
- * copied only the membership here.
+ * Reads this validator's share of the token signing key from its file. If the membership contains a newer share, that
+ * share is used, because an operator may have copied `membership.json` without the share file.
  */
 const readGroupShare = async (
   { kexKey, matShare: file }: ReturnType<typeof nodePaths>,

@@ -1,3 +1,5 @@
+/** Serves the health endpoints and metrics of `isochron up`. */
+
 import { nodeMetrics } from '../../actors/metricsTable.ts';
 import { coreComponentNames } from '../../protocol/health.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
@@ -21,13 +23,13 @@ export interface HostHealth {
   /** Starts reporting this cluster's health. */
   follow(cluster: RunningCluster): void;
   /**
-   * Records that the nodes have reached their first agreement. From then on, readiness depends on the tree and the
-   * nodes' checks.
+   * Records that all nodes have agreed on a leader and epoch for the first time. From then on, readiness depends on the
+   * supervision tree and the nodes' health checks.
    */
   markAgreed(): void;
 }
 
-const noAgreementCheck: Check = {
+const notConvergedCheck: Check = {
   name: 'agreement',
   ready: false,
   reason: 'the nodes have not agreed on an epoch yet',
@@ -54,9 +56,9 @@ export const serveHostHealth = async (
     );
   reportUnknownHealth();
   const checks = async (): Promise<readonly Check[]> => {
-    if (healthSource === undefined) return [notStartedCheck, noAgreementCheck];
+    if (healthSource === undefined) return [notStartedCheck, notConvergedCheck];
     const tree = checkTree(withReadiness(healthSource.cluster.tree()));
-    if (!isAgreed) return [tree, noAgreementCheck];
+    if (!isAgreed) return [tree, notConvergedCheck];
     const { cluster, gatherer } = healthSource;
     const nodes = cluster.tree().children.flatMap(({ id }) => (isNatsServer(id) ? [] : id));
     // The nodes' counters are refreshed here, because the checks run before every Prometheus scrape.

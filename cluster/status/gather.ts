@@ -5,7 +5,7 @@
  */
 
 import type { Bus } from '../../bus/bus.ts';
-import { type Asker, askVerb } from '../../bus/requester.ts';
+import { type RequestSender, askVerb } from '../../bus/requester.ts';
 import { fromBase64, fromUtf8 } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { envelopeSchema } from '../../protocol/membership/envelope.ts';
@@ -113,7 +113,7 @@ export class Gatherer {
     const { find: discoverMembers } = this.#options;
     if (discoverMembers !== undefined) this.#members = await discoverMembers();
     if (discoverMembers !== undefined || this.#roundsUntilRefetch-- > 0) return this.#members;
-    // Also ask nodes by name, because `any` has no responder while no validator is ready.
+    // Also query nodes by name, because the load-balanced address `any` has no responder until a validator is ready.
     const sources = this.#members.slice(0, membershipSourcesMax).map(({ name }) => name);
     const members = await this.#fetchMembers(['any', ...sources]);
     if (members.length > 0) this.#members = members;
@@ -194,6 +194,7 @@ export class Gatherer {
   }
 }
 
+/** The reply to a request (`value`), or the reason why the request failed (`trouble`). */
 type RequestResult<T> =
   | { readonly value: T; readonly trouble?: undefined }
   | { readonly value?: undefined; readonly trouble: RequestFailure };
@@ -243,7 +244,7 @@ const readyTimeoutMs = 2_000;
  * Returns the first validator that reports being synchronised. If none does, returns `any`, so that the caller's
  * request fails with the real reason. `any` is a last resort, because the server may route it to a hung validator.
  */
-export const findReadyValidator = (connection: { bus: Asker; nodes: readonly MemberView[] }): Promise<string> => {
+export const findReadyValidator = (connection: { bus: RequestSender; nodes: readonly MemberView[] }): Promise<string> => {
   const { bus, nodes } = connection;
   const validators = nodes.filter(({ role }) => role === 'validator');
   const requests = validators.map(async ({ name }) => {

@@ -126,11 +126,11 @@ const groupFindings = (reports: readonly ReportedCheck[]): readonly Finding[] =>
   return [...groups].flatMap(([reason, group]) => {
     const [firstReport] = group;
     if (firstReport === undefined) return [];
-    // Reports from `host` and about duplicates already name the affected nodes, so they get no prefix.
-    const reasonNamesNodes = firstReport.reporter === 'host' || firstReport.name.startsWith(duplicateNameCheckPrefix);
+    // Reports from `host` and duplicate-name reports already name the affected nodes, so no node names are prepended.
+    const reasonIncludesNodeNames = firstReport.reporter === 'host' || firstReport.name.startsWith(duplicateNameCheckPrefix);
     return {
       status: group.some((report) => checkStatus(report) === 'failed') ? 'failed' : 'warning',
-      cause: reasonNamesNodes ? reason : `${formatNameList(group.map(({ reporter }) => reporter))}: ${reason}`,
+      cause: reasonIncludesNodeNames ? reason : `${formatNameList(group.map(({ reporter }) => reporter))}: ${reason}`,
       fix: firstReport.fix ?? defaultFix(firstReport.name, firstReport.reporter),
     };
   });
@@ -189,13 +189,13 @@ const unavailableNodeFix = ({ name, process, tree }: NodeView): Fix => {
   return process.status === 'stopped' ? startChildFix(name) : showLogFix(name);
 };
 
-const nodesHealth = (view: ClusterView, withCodes: boolean): ComponentResult => {
+const nodesHealth = (view: ClusterView, includeErrorCodes: boolean): ComponentResult => {
   const { nodes, hostPid, hostFailure } = view;
   const status = nodes.some(isResponding) ? 'warning' : 'failed';
   const partitionFix = { advice: 'repair the network; the sides then merge automatically', command: ['servers'] };
   const findings: Finding[] = [
     ...partitionProblems(view).map((cause): Finding => ({ status, cause, fix: partitionFix })),
-    ...describeAbsentNodes(view, withCodes).map(
+    ...describeAbsentNodes(view, includeErrorCodes).map(
       ({ node, text }): Finding => ({ status, cause: text, fix: unavailableNodeFix(node) }),
     ),
     // A node's failed check is only a warning for the cluster, because the other nodes keep working.
@@ -203,7 +203,7 @@ const nodesHealth = (view: ClusterView, withCodes: boolean): ComponentResult => 
   ];
   if (nodes.length === 0)
     findings.push({ status, cause: 'no nodes are known', fix: { advice: 'check the cluster', command: ['doctor'] } });
-  // Nodes keep running without `up`, so no other check would notice that it is unresponsive.
+  // Report an unresponsive `isochron up` process here. The nodes keep running without it, so no other check fails.
   if (hostPid !== undefined && hostFailure !== undefined) {
     const cause = `isochron up (process ${hostPid}) is not responding, so failed nodes are not restarted`;
     findings.push({ status, cause, fix: showLogFix('host') });
@@ -211,22 +211,22 @@ const nodesHealth = (view: ClusterView, withCodes: boolean): ComponentResult => 
   return toComponentResult(findings, { status: 'ok', detail: `${nodes.length} of ${nodes.length} responding` });
 };
 
-const timeActorPattern = /\/(election|beacon)$/;
+const electionOrBeaconPattern = /\/(election|beacon)$/;
 
 const timeHealth = (view: ClusterView): ComponentResult => {
   const { head: leader } = leaderOf(view);
   const status = hasClusterTime(view) ? 'warning' : 'failed';
-  const compareFix = { advice: 'if this persists, compare the nodes and check their connections', command: ['epoch'] };
-  const startFix = { advice: 'start a validator, or restore the connection to one', command: ['ps'] };
+  const compareEpochsFix = { advice: 'if this persists, compare the nodes and check their connections', command: ['epoch'] };
+  const startValidatorFix = { advice: 'start a validator, or restore the connection to one', command: ['ps'] };
   const findings = [
-    ...(leader === null ? [{ cause: 'no leader', fix: startFix }] : []),
-    ...timeDisagreements(view).map((cause) => ({ cause, fix: compareFix })),
+    ...(leader === null ? [{ cause: 'no leader', fix: startValidatorFix }] : []),
+    ...timeDisagreements(view).map((cause) => ({ cause, fix: compareEpochsFix })),
   ];
   // Stopped election and beacon actors are reported only if there is a time problem, which they probably caused.
   const stoppedActors =
     findings.length === 0 ? [] : view.nodes.flatMap(({ tree }) => (tree ? findStoppedChildren(tree) : []));
   const causes = stoppedActors
-    .filter(({ id }) => timeActorPattern.test(id))
+    .filter(({ id }) => electionOrBeaconPattern.test(id))
     .map(({ id, status: state }) => ({ cause: `${id} is ${state}`, fix: startChildFix(id) }));
   return toComponentResult(
     [...causes, ...findings].map((finding) => ({ ...finding, status })),
@@ -266,7 +266,7 @@ const ledgerHealth = (view: ClusterView): ComponentResult => {
   const reports = collectReports(view, 'ledger');
   const validators = listValidators(view);
   const findings = [...groupFindings(reports)];
-  // Each validator knows only about its own vote, so several warnings can add up to a lost quorum.
+  // A validator that is not voting reports only a warning. Count those warnings to detect a lost quorum.
   const voterCount = validators.length - reports.filter((report) => checkStatus(report) === 'warning').length;
   const quorum = ledgerQuorum(validators.length);
   if (findings.length > 0 && voterCount < quorum) {
@@ -281,8 +281,8 @@ const ledgerHealth = (view: ClusterView): ComponentResult => {
 
 const deliveriesHealth = (view: ClusterView): ComponentResult => {
   const reports = collectReports(view, 'deliveries');
-  // A validator reports a detail only while it is serving deliveries. If none does, any of them might hold the data, so
-  // all must report.
+  // Only the validator that serves secret shares sets `detail`. If no report has it, any validator might hold the
+  // shares, so a report from every validator is required.
   const isServed = reports.some(({ detail }) => detail !== undefined);
   const fallback = statusWithoutFindings(reports, isServed ? [] : listValidators(view));
   return toComponentResult(groupFindings(reports), { ...fallback, detail: fallback.detail || 'not in use' });
@@ -309,7 +309,7 @@ const radiosHealth = (view: ClusterView): ComponentResult => {
   return toComponentResult(groupFindings(reports), statusWithoutFindings(reports, []));
 };
 
-const healthEvaluators: Readonly<Record<ComponentName, (view: ClusterView, withCodes: boolean) => ComponentResult>> = {
+const healthEvaluators: Readonly<Record<ComponentName, (view: ClusterView, includeErrorCodes: boolean) => ComponentResult>> = {
   nodes: nodesHealth,
   time: timeHealth,
   routes: routesHealth,
@@ -320,20 +320,20 @@ const healthEvaluators: Readonly<Record<ComponentName, (view: ClusterView, withC
   radios: radiosHealth,
 };
 
-/** @param withCodes whether causes include bus error codes */
-export const healthReportOf = (view: ClusterView, withCodes = true): HealthReport => {
+/** @param includeErrorCodes whether causes include bus error codes */
+export const healthReportOf = (view: ClusterView, includeErrorCodes = true): HealthReport => {
   const { cluster, nodes, atMs } = view;
   const components = componentNames
-    .map((name) => ({ name, ...healthEvaluators[name](view, withCodes) }))
+    .map((name) => ({ name, ...healthEvaluators[name](view, includeErrorCodes) }))
     .filter((component) => collectReports(view, component.name).length > 0 || isCoreComponent(component));
   // Cluster time does not depend on system clocks, so a wrong clock does not degrade the cluster.
   const isDegraded = components.some(({ name, findings }) => name !== 'clocks' && findings.length > 0);
   const { head: leader, term } = leaderOf(view);
   const referenceEpoch = nodes.find(({ name }) => name === leader)?.epoch ?? nodes.find(({ epoch }) => epoch)?.epoch;
-  const healthWithClusterTime = isDegraded ? 'degraded' : 'healthy';
+  const healthIfSynchronized = isDegraded ? 'degraded' : 'healthy';
   return {
     cluster,
-    health: hasClusterTime(view) ? healthWithClusterTime : 'down',
+    health: hasClusterTime(view) ? healthIfSynchronized : 'down',
     head: leader,
     term,
     leadsMs: leaderTenureMs(view),

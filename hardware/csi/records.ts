@@ -1,7 +1,7 @@
 /** Interfaces and helpers shared by all capture format readers. */
 import type { CsiFormat, CsiFrame } from '../ports.ts';
 
-/** Bytes of a capture, valid up to `end`. At least `readPaddingBytes` more can be read, with any value. */
+/** A buffer of capture data, which ends at `end`. At least `readPaddingBytes` bytes of arbitrary padding follow. */
 export interface CaptureBytes {
   readonly buffer: Buffer;
   /** A view of the same memory. */
@@ -19,7 +19,7 @@ export const readPaddingBytes = 8;
 
 /** The record at a position of a capture, and its length. */
 export type ParsedRecord = RecordContent & {
-  /** Set if later records cannot be read without this one. `first` begins a new header, and `next` extends it. */
+  /** Set if this record is part of the stream's header. `first` starts a new header, and `next` continues it. */
   readonly headerPart?: 'first' | 'next';
 };
 
@@ -63,7 +63,7 @@ export interface CaptureFormat {
 export const incompleteRecord = (bytes: number): ParsedRecord => ({ kind: 'incomplete', bytes });
 export const headerRecord = (bytes: number): ParsedRecord => ({ kind: 'header', bytes });
 export const nonCsiRecord = (bytes: number): ParsedRecord => ({ kind: 'other', bytes });
-export const lostSync = (reason: string): ParsedRecord => ({ kind: 'outOfSync', reason });
+export const outOfSyncRecord = (reason: string): ParsedRecord => ({ kind: 'outOfSync', reason });
 export const damagedRecord = (bytes: number, reason: string): ParsedRecord => ({ kind: 'damaged', bytes, reason });
 
 /** Reads a 64-bit number; exact up to 2⁵³. */
@@ -113,7 +113,7 @@ export const readSenderMac = (buffer: Buffer, offset: number, end: number): stri
 const pcTimeRangeUs = { min: 1e15, max: 4.1e15 };
 
 /** Returns `details.pcTime` for the Unix time at which the PC saved a record. */
-export const pcTimeDetail = (unixUs: number): { readonly pcTime?: string } => {
+export const hostTimestampField = (unixUs: number): { readonly pcTime?: string } => {
   if (unixUs < pcTimeRangeUs.min || unixUs > pcTimeRangeUs.max) return {};
   const seconds = new Date(unixUs / 1_000).toISOString().slice(0, 19);
   return { pcTime: `${seconds}.${String(Math.floor(unixUs % 1e6)).padStart(6, '0')}Z` };

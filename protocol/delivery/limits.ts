@@ -17,7 +17,7 @@ export interface Share {
   readonly index: number;
   /** The Shamir share itself, without the header and the commitments that `bytes` also contains. */
   readonly value: Uint8Array;
-  /** The complete encoded share, as it is sealed and stored. Empty if the share was read from words. */
+  /** The complete encoded share. It is empty if the share was parsed from a mnemonic phrase. */
   readonly bytes: Uint8Array;
   /** Set if the share was created by resharing. */
   readonly isReshared?: true;
@@ -36,11 +36,11 @@ export const secretBytesMax = 65_536;
 export const sharesMin = 2;
 export const sharesMax = 255;
 /** Length of one encrypted sub-share, which an old holder sends to a new holder during a resharing. */
-export const resharePartBytes = 114;
+export const sealedSubShareBytes = 114;
 /** Maximum length of a failure reason, in characters. */
 export const reasonCharsMax = 200;
 /** Maximum number of backups in one batch request. */
-export const batchMax = 50;
+export const batchSizeMax = 50;
 /** The only sealing algorithm so far (docs/wire.md). */
 export const sealAlgorithm = 'ecies-secp256k1-aes256gcm-1';
 
@@ -70,6 +70,7 @@ const statusByErrorCode = {
   DELIVERY_AWAY: 503,
 } as const;
 
+/** The error codes with which the server rejects a delivery request. */
 export type DeliveryRefusal = keyof typeof statusByErrorCode;
 
 /** The server rejected a request. `code` gives the reason. */

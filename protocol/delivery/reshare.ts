@@ -17,7 +17,7 @@ import { concatBytes, toHex, utf8 } from '../bytes.ts';
 import { aesGcmOpen, aesGcmSeal, equalBytes, sha256 } from '../crypto.ts';
 import type { RandomBytes } from '../identity/identity.ts';
 import { openCurve } from './curve.ts';
-import { clientName } from './fields.ts';
+import { clientNameSchema } from './fields.ts';
 import type { Share } from './limits.ts';
 import { keyBytes, publicKeyBytes, ShareError } from './limits.ts';
 import { openShare, type ShareContext, sealShare } from './seal.ts';
@@ -26,17 +26,19 @@ const { Point } = secp256k1;
 const { Fn } = Point;
 
 /** One Shamir share of the key for each holder, and the commitments that verify them. */
-export interface Dealing {
-  /** The coefficients times G, 33 bytes each. The first commits to the key itself and never changes. */
+export interface FeldmanShares {
+  /**
+   * The Feldman commitments: one 33-byte curve point per polynomial coefficient. The first commits to the key itself.
+   */
   readonly points: Uint8Array;
-  /** The 32-byte values, for indexes starting at 1. */
+  /** The 32-byte Shamir shares, in order of share index. */
   readonly values: readonly Uint8Array[];
 }
 
 const randomScalar = (random: RandomBytes): Uint8Array => Fn.toBytes(Fn.create(BigInt(`0x${toHex(random(keyBytes))}`)));
 
 /** Splits a key, or a share of a key, with Feldman's scheme. */
-export const feldmanSplit = (key: Uint8Array, total: number, threshold: number, random: RandomBytes): Dealing => {
+export const feldmanSplit = (key: Uint8Array, total: number, threshold: number, random: RandomBytes): FeldmanShares => {
   const coefficients = [key, ...Array.from({ length: threshold - 1 }, () => randomScalar(random))].map((item) =>
     Fn.fromBytes(item),
   );
@@ -129,7 +131,7 @@ export const sealSecret = (
   total: number,
   threshold: number,
   random: RandomBytes,
-): ResharableSecret & Dealing => {
+): ResharableSecret & FeldmanShares => {
   const key = randomScalar(random);
   const sealed = aesGcmSeal(key, zeroNonce, secret, emptyBytes);
   const dealing = feldmanSplit(key, total, threshold, random);
@@ -199,7 +201,8 @@ export const combineResharedShares = (
 };
 
 /**
- * Extracts the holder's Shamir share of the encryption key. Backups that predate resharing have a random salt there.
+ * Extracts the holder's Shamir share of the encryption key. For a backup created before resharing was supported, the
+ * result is only a random salt.
  */
 export const extractKeyShare = ({ bytes, isReshared, value }: Share): Uint8Array =>
   isReshared ? value.subarray(0, keyBytes) : bytes.subarray(headerBytes, headerBytes + keyBytes);
@@ -221,7 +224,7 @@ interface ReshareRecipients {
 const subShareSchema = z.object({
   /** Index of the share that was split. */
   place: z.int(),
-  client_id: clientName,
+  client_id: clientNameSchema,
   points: bytesSchema,
   /** The sub-share, sealed for the new holder. */
   sealed: bytesSchema,
@@ -238,7 +241,10 @@ const subShareBundleSchema = z.object({
   index: z.int(),
   sealed: bytesSchema,
   parts: z.array(subShareSchema).min(1),
-  /** The signed holder set as JSON. It and the system key are absent if a version up to 0.3 started the resharing. */
+  /**
+   * The signed list of new holders, as JSON. It is absent, like the system key, if version 0.3 or earlier started the
+   * resharing.
+   */
   circle: z.string().optional(),
   system_key: z.string().optional(),
 });

@@ -8,7 +8,7 @@
 import { concatBytes, fromUtf8, u32Bytes, utf8 } from '../bytes.ts';
 import { equalBytes, sha256 } from '../crypto.ts';
 import { WireError, WireReader } from '../tlv.ts';
-import { isInTree, leafHash, MerkleTree, subtreeRoot } from './merkle.ts';
+import { verifyInclusionProof, leafHash, MerkleTree, subtreeRoot } from './merkle.ts';
 
 // ── Entries ─────────────────────────────────────────────────────────────────
 
@@ -97,7 +97,9 @@ export const decodeChunk = (bytes: Uint8Array): StateChunk => {
 /** Maximum size of a chunk that is sent in one message. */
 export const chunkBytesMax = 786_432;
 const partBytesMax = 655_360;
-/** Marks a partial chunk. No complete chunk starts with this bucket number. */
+/**
+ * The first byte of a partial chunk. A complete chunk starts with a bucket number, whose first byte is never this high.
+ */
 const partialChunkMarker = 0xff;
 
 /** Encodes part of an oversized chunk: `0xffff, chunk length u32`, followed by the bytes from `offset`. */
@@ -112,7 +114,7 @@ export const encodePart = (chunk: Uint8Array, offset: number): Uint8Array =>
  * Decodes a partial chunk, or returns undefined for a complete chunk.
  * @throws WireError
  */
-export const decodePart = (bytes: Uint8Array): { readonly length: number; readonly part: Uint8Array } | undefined => {
+export const decodePartialChunk = (bytes: Uint8Array): { readonly length: number; readonly part: Uint8Array } | undefined => {
   if (bytes[0] !== partialChunkMarker || bytes[1] !== partialChunkMarker) return undefined;
   const reader = new WireReader(bytes);
   reader.u16('mark');
@@ -154,7 +156,7 @@ export const verifyChunk = (root: Uint8Array, chunk: StateChunk): readonly Uint8
   if (![...groupByBucket(entries).keys()].every(isInChunk)) return undefined;
   const leaves = hashBuckets(chunk);
   const proof = { subtree: subtreeRoot(leaves), index: firstBucket / bucketCount, siblings };
-  return isInTree(root, proof) ? leaves : undefined;
+  return verifyInclusionProof(root, proof) ? leaves : undefined;
 };
 
 export const isChunkValid = (root: Uint8Array, chunk: StateChunk): boolean => verifyChunk(root, chunk) !== undefined;
@@ -179,7 +181,10 @@ export interface Piece {
   id: number | undefined;
 }
 
-/** Maximum piece size, which bounds what one change rewrites. Only a piece with a single entry can be larger. */
+/**
+ * Maximum size of a piece (a sorted run of entries), which limits write amplification. Only a piece with a single entry
+ * can be larger.
+ */
 const pieceBytesMax = 16_384;
 
 /** Returns the end offset of the encoded entry that starts at `start`. */

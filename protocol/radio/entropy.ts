@@ -1,8 +1,8 @@
 /**
  * Estimates the min-entropy of a link's bits from measured windows rather than from a channel model.
  *
- * A window is one measurement of the radio channel, and a place is one subcarrier of one antenna pair. A window's mask
- * is public, and marks the places that yielded a bit (`quantise.ts`).
+ * A window is one measurement of the radio channel on the subcarriers of all antenna pairs. A window's mask
+ * is public, and marks the subcarriers that yielded a bit (`quantise.ts`).
  *
  * Four predictors that know all masks guess the bits of each window. They use the previous window, the earlier window
  * with the most similar mask (as when a door opens and closes), the average of all windows, and the mask alone. The
@@ -30,13 +30,13 @@ const nearbyAttackerCorrelation = 0.95;
  * Below this entropy, a channel is considered static. A static room, or a recording with added noise, has under 0.1
  * bits.
  */
-export const freshBitsMin = 0.5;
+export const entropyBitsMin = 0.5;
 
 /**
  * Computes the most-common-value estimate (SP 800-90B §6.3.1).
  * @param maxCount how often the most common of `total` values occurred
  */
-export const mostCommonValueBits = (maxCount: number, total: number): number => {
+export const mostCommonValueEntropy = (maxCount: number, total: number): number => {
   if (total < 2) return 0;
   const fraction = maxCount / total;
   const bound = Math.min(1, fraction + zScore99 * Math.sqrt((fraction * (1 - fraction)) / (total - 1)));
@@ -51,14 +51,14 @@ const patternEntropyBits = (patterns: readonly string[]): number => {
     counts.set(pattern, count);
     maxCount = Math.max(maxCount, count);
   }
-  return mostCommonValueBits(maxCount, patterns.length);
+  return mostCommonValueEntropy(maxCount, patterns.length);
 };
 
 export interface EntropyEstimate {
   readonly windows: number;
   /**
-   * A window's min-entropy according to the most-common-value estimate, including the mask. This widely used figure is
-   * an overestimate.
+   * A naive min-entropy estimate for one measurement window, in bits (NIST's most-common-value estimate). It is too
+   * high, because it treats the public mask as secret.
    */
   readonly plainBits: number;
   /** Min-entropy of a window for an attacker that knows all earlier windows and all masks, but is not nearby. */
@@ -69,7 +69,7 @@ export interface EntropyEstimate {
 
 /**
  * Estimates the min-entropy of one window, for each kind of attacker.
- * @param windows the amplitudes at the selected places of each window
+ * @param windows the amplitudes at the selected subcarriers of each window
  * @param correlation the channel correlation of a nearby attacker
  */
 export const estimateEntropy = (
@@ -79,7 +79,7 @@ export const estimateEntropy = (
 ): EntropyEstimate => {
   const quantisedWindows = windows.map((values) => quantiseWindow(values, alpha));
   const average = sumDeviations(quantisedWindows);
-  const guesser = new MaskGuesser(quantisedWindows);
+  const predictor = new MaskOnlyPredictor(quantisedWindows);
   const entropyOfGuesses = (guess: (window: QuantisedWindow, last: QuantisedWindow, index: number) => string) =>
     patternEntropyBits(
       quantisedWindows.slice(1).map((window, i) => guess(window, quantisedWindows[i] ?? window, i + 1)),
@@ -88,19 +88,19 @@ export const estimateEntropy = (
   const freshBits = Math.min(
     plainBits,
     entropyOfGuesses((window) => errorPattern(window, average)),
-    entropyOfGuesses((window) => errorPattern(window, guesser.guess(window.mask))),
+    entropyOfGuesses((window) => errorPattern(window, predictor.guess(window.mask))),
     entropyOfGuesses((window, last) => errorPattern(window, last.deviations)),
     entropyOfGuesses((window, last, index) =>
       errorPattern(window, (findMostSimilarWindow(quantisedWindows, index) ?? last).deviations),
     ),
   );
   const nearBits = entropyOfGuesses((window, last) =>
-    errorPattern(window, nearbyAmplitudes(window, last, correlation)),
+    errorPattern(window, simulateAttackerAmplitudes(window, last, correlation)),
   );
   return { windows: quantisedWindows.length, plainBits, freshBits, nearBits: Math.min(freshBits, nearBits) };
 };
 
-/** A window's selected places, with their deviations from the mean amplitude and their bits. */
+/** A quantised measurement window, with each subcarrier's deviation from the mean amplitude. */
 interface QuantisedWindow extends Quantised {
   readonly deviations: Float64Array;
 }
@@ -145,7 +145,7 @@ const findMostSimilarWindow = (
   return best;
 };
 
-/** Sums each place's deviations over all windows. Only the sign is used, so the sum serves as the average. */
+/** Sums each subcarrier's deviations over all windows. Only the sign is used, so the sum serves as the average. */
 const sumDeviations = (quantisedWindows: readonly QuantisedWindow[]): Float64Array => {
   const sum = new Float64Array(quantisedWindows[0]?.deviations.length ?? 0);
   for (const { deviations } of quantisedWindows)
@@ -154,23 +154,23 @@ const sumDeviations = (quantisedWindows: readonly QuantisedWindow[]): Float64Arr
 };
 
 /** Simulates a nearby attacker's amplitudes by mixing this window with another one. */
-const nearbyAmplitudes = (window: QuantisedWindow, otherWindow: QuantisedWindow, correlation: number): Float64Array =>
+const simulateAttackerAmplitudes = (window: QuantisedWindow, otherWindow: QuantisedWindow, correlation: number): Float64Array =>
   window.deviations.map(
     (value, i) => correlation * value + Math.sqrt(1 - correlation ** 2) * (otherWindow.deviations[i] ?? 0),
   );
 
 // ── Predicting from the mask alone ──
 
-/** Longer gaps and runs are clamped to this length. */
+/** Maximum length of a run of subcarriers, or of a gap between runs, in the statistics. Longer ones are clamped. */
 const runLengthMax = 16;
 /** Below this correlation, neighbouring subcarriers are assumed to be on different antennas and independent. */
 const correlationMin = 0.5;
 
 /** A run of adjacent subcarriers that all yielded a bit. */
-interface PlaceRun {
+interface SubcarrierRun {
   readonly from: number;
   readonly to: number;
-  /** Number of places since the previous run, or 0 for an antenna's first run. */
+  /** Number of subcarriers since the previous run, or 0 for an antenna's first run. */
   readonly gap: number;
 }
 
@@ -209,8 +209,8 @@ const findCorrelatedNeighbours = (quantisedWindows: QuantisedWindows): readonly 
     return sumOfProducts > correlationMin * Math.sqrt(previousSumOfSquares * sumOfSquares);
   });
 
-const findRuns = (mask: Uint8Array, isCorrelatedWithPrevious: readonly boolean[]): readonly PlaceRun[] => {
-  const runs: PlaceRun[] = [];
+const findRuns = (mask: Uint8Array, isCorrelatedWithPrevious: readonly boolean[]): readonly SubcarrierRun[] => {
+  const runs: SubcarrierRun[] = [];
   let isFirstRunOfAntenna = true;
   for (let index = 0; index < mask.length; index++) {
     if (isCorrelatedWithPrevious[index] !== true) isFirstRunOfAntenna = true;
@@ -224,16 +224,16 @@ const findRuns = (mask: Uint8Array, isCorrelatedWithPrevious: readonly boolean[]
 };
 
 /**
- * Guesses bits as an attacker who sees only the masks could. Neighbouring subcarriers are correlated, so adjacent kept
- * places have the same bit, and the bit usually flips across a gap. The flip probability, and the probability that a
- * run of a given length is high, are learned from all of the link's windows.
+ * Models an attacker who predicts key bits from the public masks, which show the subcarriers that yielded a bit. A run
+ * of adjacent subcarriers has the same bit, and the bit usually flips after a gap. The probabilities are learned from
+ * all of the link's measurement windows.
  */
-class MaskGuesser {
+class MaskOnlyPredictor {
   readonly #isCorrelatedWithPrevious: readonly boolean[];
   /** The probability that the bit flips across a gap, by gap length. */
-  readonly #bitFlips = new FrequenciesByLength();
+  readonly #bitFlipFrequencies = new FrequenciesByLength();
   /** The probability that a run's bits are 1, by run length. */
-  readonly #highRuns = new FrequenciesByLength();
+  readonly #highRunFrequencies = new FrequenciesByLength();
 
   constructor(quantisedWindows: QuantisedWindows) {
     this.#isCorrelatedWithPrevious = findCorrelatedNeighbours(quantisedWindows);
@@ -241,23 +241,23 @@ class MaskGuesser {
       let last = 0;
       for (const { from, to, gap } of findRuns(mask, this.#isCorrelatedWithPrevious)) {
         const bit = bits[from] ?? 0;
-        if (gap > 0) this.#bitFlips.count(gap, bit !== last);
-        this.#highRuns.count(to - from + 1, bit === 1);
+        if (gap > 0) this.#bitFlipFrequencies.count(gap, bit !== last);
+        this.#highRunFrequencies.count(to - from + 1, bit === 1);
         last = bits[to] ?? 0;
       }
     }
   }
 
-  /** Returns the most likely bits (Viterbi algorithm), as 1 or −1 for each kept place. */
+  /** Returns the most likely bits (Viterbi algorithm), as 1 or −1 for each subcarrier in the mask. */
   guess(mask: Uint8Array): Int8Array {
     const runs = findRuns(mask, this.#isCorrelatedWithPrevious);
     const guessedBits = new Int8Array(mask.length);
-    /** Back pointers: for each run, the previous run's most likely bit given that this run is low or high. */
+    /** Viterbi back pointers: for each run and each of its two bit values, the most likely bit of the previous run. */
     const backPointers: (readonly [number, number])[] = [];
     let logLikelihoods: readonly [number, number] = [0, 0];
     for (const { from, to, gap } of runs) {
-      const flipProbability = gap === 0 ? 0.5 : this.#bitFlips.probability(gap);
-      const highProbability = this.#highRuns.probability(to - from + 1);
+      const flipProbability = gap === 0 ? 0.5 : this.#bitFlipFrequencies.probability(gap);
+      const highProbability = this.#highRunFrequencies.probability(to - from + 1);
       const logStay = Math.log(1 - flipProbability);
       const logFlip = Math.log(flipProbability);
       const best = [
@@ -272,7 +272,7 @@ class MaskGuesser {
     }
     let bit: 0 | 1 = logLikelihoods[1] > logLikelihoods[0] ? 1 : 0;
     for (let index = runs.length - 1; index >= 0; index--) {
-      const { from, to } = runs[index] as PlaceRun;
+      const { from, to } = runs[index] as SubcarrierRun;
       guessedBits.fill(bit === 1 ? 1 : -1, from, to + 1);
       bit = backPointers[index]?.[bit] === 1 ? 1 : 0;
     }
@@ -287,7 +287,7 @@ export interface AgreementEntropy extends EntropyEstimate {
   /** The number of windows used, and the number of common bits. */
   readonly usedWindows: number;
   readonly usedBits: number;
-  /** Bits that the sketch has revealed. */
+  /** Number of bits that the error-correction data has revealed to an eavesdropper. */
   readonly leakBits: number;
   /**
    * Key entropy from the channel alone: the entropy of all used windows for a nearby attacker, minus the leaked bits.

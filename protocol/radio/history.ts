@@ -1,16 +1,16 @@
 /**
  * The history of measured windows at one end of a link, used to derive keys and to estimate the channel's entropy.
- * Radios order places by receiver and transmitter, which are swapped at the other end, so amplitudes are rearranged
- * into one order for both ends. An end may receive on more antennas than it transmits on. The two ends then measure
- * different antenna pairs and have only some in common.
+ * Radios order subcarriers by receiver and transmitter, which are swapped at the other end, so amplitudes are
+ * rearranged into one order for both ends. An end may receive on more antennas than it transmits on. The two ends then
+ * measure different antenna pairs and have only some in common.
  *
- * A window is a short period in which both ends measure the radio channel. A place is one subcarrier (tone) of one
- * antenna pair. A mask marks the places that yielded a key bit (`quantise.ts`).
+ * A window is a short period in which both ends measure the radio channel. Subcarriers are counted per
+ * antenna pair. A mask marks the subcarriers that yielded a key bit (`quantise.ts`).
  */
 import { toHex } from '../bytes.ts';
 import { equalBytes, sha256 } from '../crypto.ts';
-import { type EntropyEstimate, estimateEntropy, freshBitsMin, mostCommonValueBits } from './entropy.ts';
-import { AgreementError, type AgreementFault, type QuantiserConfig, selectPlaces, unpackBits } from './quantise.ts';
+import { type EntropyEstimate, estimateEntropy, entropyBitsMin, mostCommonValueEntropy } from './entropy.ts';
+import { AgreementError, type AgreementErrorCode, type QuantiserConfig, selectUsableSubcarriers, unpackBits } from './quantise.ts';
 
 /** The channel measurements of one time window, as the radio sampler reports them. */
 export interface MeasuredWindow {
@@ -21,10 +21,10 @@ export interface MeasuredWindow {
   readonly receivers: number;
   readonly transmitters: number;
   /**
-   * One element per place, ordered by receiver, transmitter and subcarrier. It is 1 if most frames measured the place.
+   * One flag per receiver, transmitter and subcarrier, in that order. It is 1 if most frames measured that subcarrier.
    */
   readonly usable: Uint8Array;
-  /** The amplitudes of all places for each frame, normalised for each frame and pair of antennas. */
+  /** The amplitudes of all subcarriers for each frame, normalised for each frame and pair of antennas. */
   readonly frames: readonly Float64Array[];
   readonly snrDb: number | undefined;
 }
@@ -44,8 +44,8 @@ interface AntennaCounts {
 }
 
 /**
- * A window's mean amplitudes in the order that both ends share. There is one element per place, ordered by device
- * antenna, validator antenna (always eight) and subcarrier. The vector ends with the last measured pair.
+ * The mean amplitudes of one measurement window, in an order that is the same at both ends of the link: by device
+ * antenna, then validator antenna (always eight), then subcarrier. The vector ends with the last measured antenna pair.
  */
 export interface LinkVector extends WindowId {
   readonly tones: number;
@@ -55,26 +55,26 @@ export interface LinkVector extends WindowId {
 
 const antennaPairIndex = (validator: number, device: number): number => device * validatorAntennasMax + validator;
 
-/** Infers the antenna counts from the number of places in a vector. */
-export const inferAntennaCounts = (places: number, subcarrierCount: number): AntennaCounts => {
-  const lastPairIndex = Math.max(0, Math.floor(places / subcarrierCount) - 1);
+/** Infers the antenna counts from the length of a `LinkVector`. */
+export const inferAntennaCounts = (positionCount: number, subcarrierCount: number): AntennaCounts => {
+  const lastPairIndex = Math.max(0, Math.floor(positionCount / subcarrierCount) - 1);
   return {
     validator: (lastPairIndex % validatorAntennasMax) + 1,
     device: Math.floor(lastPairIndex / validatorAntennasMax) + 1,
   };
 };
 
-/** Returns the number of places in a vector for these antenna counts. */
-export const placeCountOf = ({ validator, device }: AntennaCounts, subcarrierCount: number): number =>
+/** Returns the length of a `LinkVector` for these antenna counts. */
+export const vectorLength = ({ validator, device }: AntennaCounts, subcarrierCount: number): number =>
   subcarrierCount * (antennaPairIndex(validator - 1, device - 1) + 1);
 
-/** Checks whether a place belongs to an antenna pair within the given antenna counts. */
+/** Checks whether an index into a `LinkVector` belongs to an antenna pair within the given antenna counts. */
 export const isWithinAntennaCounts = (
   { validator, device }: AntennaCounts,
-  place: number,
+  position: number,
   subcarrierCount: number,
 ): boolean => {
-  const pair = Math.floor(place / subcarrierCount);
+  const pair = Math.floor(position / subcarrierCount);
   return pair % validatorAntennasMax < validator && pair / validatorAntennasMax < device;
 };
 
@@ -87,11 +87,11 @@ const distinctFrames = (frames: readonly Float64Array[]): readonly Float64Array[
 };
 
 /**
- * Computes the mean amplitude of each place over a window's frames.
+ * Computes the mean amplitude of each subcarrier over a window's frames.
  * @param framesMin the required number of distinct frames
  * @throws AgreementError TOO_FEW_FRAMES
  */
-export const linkVectorOf = (
+export const computeLinkVector = (
   measurement: MeasuredWindow,
   role: 'device' | 'validator',
   framesMin: number,
@@ -102,7 +102,7 @@ export const linkVectorOf = (
   const subcarrierCount = usable.length / (receivers * transmitters);
   const isDevice = role === 'device';
   const validatorAntennaCount = Math.min(isDevice ? transmitters : receivers, validatorAntennasMax);
-  const places = placeCountOf(
+  const positionCount = vectorLength(
     { validator: validatorAntennaCount, device: isDevice ? receivers : transmitters },
     subcarrierCount,
   );
@@ -110,8 +110,8 @@ export const linkVectorOf = (
     epoch,
     window,
     tones: subcarrierCount,
-    usable: new Uint8Array(places),
-    values: new Float32Array(places),
+    usable: new Uint8Array(positionCount),
+    values: new Float32Array(positionCount),
   };
   for (let sourceIndex = 0; sourceIndex < usable.length; sourceIndex++) {
     const pair = Math.floor(sourceIndex / subcarrierCount);
@@ -131,7 +131,10 @@ export const linkVectorOf = (
 
 // ── Recent windows ───────────────────────────────────────────────────────────
 
-/** Number of windows retained per link. They take 60 KB with two antennas and allow estimates of up to 5.2 bits. */
+/**
+ * Number of measurement windows retained per link. With two antennas, they take 60 KB. This sample size limits the
+ * entropy estimate to 5.2 bits.
+ */
 const historyWindowsMax = 128;
 /**
  * Minimum number of windows in an agreement. From the masks alone, an attacker can guess the bits of one window in 1 of
@@ -152,9 +155,9 @@ export class LinkHistory {
   #windows: readonly LinkVector[] = [];
   readonly #usedWindows = new WeakSet<LinkVector>();
   /** For each window whose mask has been sent to the peer, the bitmap of subcarriers that the mask was computed for. */
-  readonly #revealedPlaces = new WeakMap<LinkVector, Uint8Array>();
+  readonly #revealedSubcarriers = new WeakMap<LinkVector, Uint8Array>();
   /** Why the last window was rejected. */
-  #lastRejection: AgreementFault | undefined;
+  #lastRejection: AgreementErrorCode | undefined;
 
   /** @param role the role of this end */
   constructor(role: 'device' | 'validator') {
@@ -168,7 +171,7 @@ export class LinkHistory {
   add(measurement: MeasuredWindow, sampleCount: number): void {
     if (this.#windows.some((storedWindow) => isSameWindow(storedWindow, measurement))) return;
     try {
-      const vector = linkVectorOf(measurement, this.#role, Math.ceil(sampleCount / 2));
+      const vector = computeLinkVector(measurement, this.#role, Math.ceil(sampleCount / 2));
       const isRepeated = this.#windows.some(({ values }) => isEqual(values, vector.values));
       this.#lastRejection = isRepeated ? 'WINDOW_REPEATED' : undefined;
       if (!isRepeated) this.#windows = [...this.#windows.slice(1 - historyWindowsMax), vector];
@@ -182,7 +185,7 @@ export class LinkHistory {
    * Returns the unused windows of this and the previous epoch, newest first.
    * @throws AgreementError with the reason if there are none
    */
-  unspent(epoch: number): readonly LinkVector[] {
+  unusedWindows(epoch: number): readonly LinkVector[] {
     const windows = this.#windows.filter(
       (storedWindow) => isRecent(storedWindow, epoch) && !this.#usedWindows.has(storedWindow),
     );
@@ -196,23 +199,23 @@ export class LinkHistory {
   }
 
   /** Marks windows as used, so that no second key is derived from them. */
-  spend(ids: readonly WindowId[]): void {
+  markUsed(ids: readonly WindowId[]): void {
     for (const window of this.#select(ids)) this.#usedWindows.add(window);
   }
 
   /**
-   * Records that the masks of these windows are revealed for these places. Call it before this end sends its masks or
-   * accepts a sketch. Each window may be revealed for only one set of places, because masks for several sets would leak
-   * bits.
+   * Records the set of subcarriers for which these windows' quantisation masks are disclosed to the peer. A later call
+   * with a different set throws, because comparing the masks would leak key bits. Call this method before sending masks
+   * or accepting the peer's error-correction data.
    * @throws AgreementError TOO_FEW_WINDOWS, WINDOW_UNKNOWN
    */
-  revealOnce(ids: readonly WindowId[], usable: Uint8Array): void {
+  recordMaskDisclosure(ids: readonly WindowId[], usable: Uint8Array): void {
     const windows = this.#select(ids);
     if (windows.length < agreedWindowsMin)
       throw new AgreementError('TOO_FEW_WINDOWS', { windows: windows.length, windowsMin: agreedWindowsMin });
-    if (windows.some((window) => !equalBytes(this.#revealedPlaces.get(window) ?? usable, usable)))
+    if (windows.some((window) => !equalBytes(this.#revealedSubcarriers.get(window) ?? usable, usable)))
       throw new AgreementError('WINDOW_UNKNOWN');
-    for (const window of windows) this.#revealedPlaces.set(window, usable);
+    for (const window of windows) this.#revealedSubcarriers.set(window, usable);
   }
 
   #select(ids: readonly WindowId[]): readonly LinkVector[] {
@@ -220,14 +223,14 @@ export class LinkHistory {
   }
 
   /**
-   * Estimates a window's entropy at the places that a configuration selects.
+   * Estimates a window's entropy at the subcarriers that a configuration selects.
    * @throws AgreementError TOO_FEW_PLACES
    */
   estimate(config: QuantiserConfig, usable: Uint8Array): EntropyEstimate {
-    const places = selectPlaces(config, usable);
-    const completeWindows = this.#windows.filter((window) => places.every((place) => window.usable[place] === 1));
+    const selectedIndices = selectUsableSubcarriers(config, usable);
+    const completeWindows = this.#windows.filter((window) => selectedIndices.every((position) => window.usable[position] === 1));
     return estimateEntropy(
-      completeWindows.map(({ values }) => places.map((place) => values[place] ?? 0)),
+      completeWindows.map(({ values }) => selectedIndices.map((position) => values[position] ?? 0)),
       config.quantizationAlpha,
     );
   }
@@ -236,11 +239,11 @@ export class LinkHistory {
    * Like `estimate`, but takes a packed bitmap, and throws if the channel changes too little to yield secret bits.
    * @throws AgreementError STATIC_CHANNEL, or TOO_FEW_WINDOWS if there are too few windows to tell
    */
-  requireFresh(config: QuantiserConfig, usable: Uint8Array): EntropyEstimate {
+  requireMinEntropy(config: QuantiserConfig, usable: Uint8Array): EntropyEstimate {
     const estimate = this.estimate(config, unpackBits(usable, 8 * usable.length));
     const { freshBits, windows } = estimate;
-    if (freshBits >= freshBitsMin) return estimate;
-    if (mostCommonValueBits(1, windows - 1) < freshBitsMin) throw new AgreementError('TOO_FEW_WINDOWS', { windows });
-    throw new AgreementError('STATIC_CHANNEL', { freshBits: Number(freshBits.toFixed(2)), freshBitsMin, windows });
+    if (freshBits >= entropyBitsMin) return estimate;
+    if (mostCommonValueEntropy(1, windows - 1) < entropyBitsMin) throw new AgreementError('TOO_FEW_WINDOWS', { windows });
+    throw new AgreementError('STATIC_CHANNEL', { freshBits: Number(freshBits.toFixed(2)), freshBitsMin: entropyBitsMin, windows });
   }
 }

@@ -27,7 +27,7 @@ export class GroupKeyError extends IsochronError {
 
 // ── Dealing ──────────────────────────────────────────────────────────────────
 
-/** Maximum number of validators. It follows from the size of a rank, which is a u8. */
+/** Maximum number of validators, because validator ranks are stored in one byte. */
 const validatorsMax = 255;
 
 interface DealtGroupKey {
@@ -46,8 +46,8 @@ export const defaultThreshold = (validators: number): number => (validators <= 2
 const majorityOf = (validators: number): number => Math.floor(validators / 2) + 1;
 
 /**
- * The threshold after the number of validators has changed. A majority stays a majority. A threshold of 1 is never
- * raised, because validators need a restart before they can sign together, and no tokens would be issued until then.
+ * Returns the signing threshold for a new number of validators. A majority threshold remains a majority. A threshold of
+ * 1 is never raised, because switching to threshold signing would stop token issuance until the validators restart.
  */
 export const adjustThreshold = (oldThreshold: number, validatorsBefore: number, validators: number): number => {
   if (oldThreshold === 1 || oldThreshold < majorityOf(validatorsBefore)) return Math.min(oldThreshold, validators);
@@ -82,10 +82,10 @@ export const dealGroupKey = async (options: {
       `${threshold} is not possible with ${validators} validators, expected 1 to ${validators}`,
     );
   }
-  return threshold === 1 ? dealSeed(validators, random) : dealFrost(await loadFrost(), validators, threshold, random);
+  return threshold === 1 ? dealSeedShares(validators, random) : dealFrostShares(await loadFrost(), validators, threshold, random);
 };
 
-const dealSeed = (validators: number, random: RandomBytes): DealtGroupKey => {
+const dealSeedShares = (validators: number, random: RandomBytes): DealtGroupKey => {
   const seed = random(32);
   const groupKey = ed25519Public(seed);
   const encodeShare = (index: number) =>
@@ -93,7 +93,7 @@ const dealSeed = (validators: number, random: RandomBytes): DealtGroupKey => {
   return { groupKey, threshold: 1, shares: shareIndexes(validators).map(encodeShare) };
 };
 
-const dealFrost = (frost: FROST, validators: number, threshold: number, random: RandomBytes): DealtGroupKey => {
+const dealFrostShares = (frost: FROST, validators: number, threshold: number, random: RandomBytes): DealtGroupKey => {
   const toIdentifier = (index: number): string => frost.Identifier.fromNumber(index);
   const identifiers = shareIndexes(validators).map(toIdentifier);
   const rng = (length = 32) => Uint8Array.from(random(length));
@@ -232,8 +232,8 @@ const parseFrostShare = (
 // ── Sealing shares for validators ──
 
 /**
- * Returns the encryption context of a share. It covers the shares' common bytes, so a share opens only for its own
- * group key.
+ * Returns the HPKE context for encrypting a key share. It includes the bytes that all shares have in common, which
+ * binds the ciphertext to this group key.
  */
 const shareSealContext = (template: Uint8Array): SealContext => ({
   info: utf8('isochron/token-share/v1'),
@@ -284,7 +284,7 @@ export const dealTokenKey = async (
   };
   const { groupKey } = dealing;
   const routes = new Map(
-    validators.map(({ kexKey, name }) => [name, sealFor(kexKey, routeSecret, routesContext, random)]),
+    validators.map(({ kexKey, name }) => [name, sealFor(kexKey, routeSecret, routeSecretSealContext, random)]),
   );
   return {
     groupKey,
@@ -294,7 +294,7 @@ export const dealTokenKey = async (
   };
 };
 
-const routesContext: SealContext = { info: utf8('isochron/route-secret/v1') };
+const routeSecretSealContext: SealContext = { info: utf8('isochron/route-secret/v1') };
 
 /**
  * Decrypts the NATS route secret. Returns undefined if the membership has none for this validator.
@@ -306,7 +306,7 @@ export const openRouteSecret = (
   recipient: SealRecipient,
 ): Uint8Array | undefined => {
   const sealedSecret = routes?.get(name);
-  return sealedSecret && openSealed(sealedSecret, recipient, routesContext);
+  return sealedSecret && openSealed(sealedSecret, recipient, routeSecretSealContext);
 };
 
 /**

@@ -30,7 +30,7 @@ export const matReasons = [
 export type MatReason = (typeof matReasons)[number];
 
 /** The verifier state that validation depends on. */
-export interface MatVerifierState {
+export interface TokenVerifierState {
   readonly clusterId: string;
   /** When epoch 0 started, in Unix milliseconds. */
   readonly genesisMs: number;
@@ -65,7 +65,7 @@ export const decodeTokenBase64 = (base64: string): Uint8Array => {
 };
 
 /** Decodes a token. Returns undefined for invalid bytes, which validation then reports as `malformed`. */
-export const decodeMat = (token: Uint8Array): Mat | undefined => {
+export const decodeToken = (token: Uint8Array): Mat | undefined => {
   try {
     const message = decodeMessage(token);
     return message.type === 'mat' ? message : undefined;
@@ -74,32 +74,32 @@ export const decodeMat = (token: Uint8Array): Mat | undefined => {
   }
 };
 
-const matIdBytes = 16;
+const tokenIdBytes = 16;
 const prefixBytes = 4;
 
 /** Returns the prefix of a cluster's token IDs. Clusters with the same name differ in their genesis time. */
 const computeClusterPrefix = ({
   clusterId,
   genesisMs,
-}: Pick<MatVerifierState, 'clusterId' | 'genesisMs'>): Uint8Array =>
+}: Pick<TokenVerifierState, 'clusterId' | 'genesisMs'>): Uint8Array =>
   sha256(utf8(`${clusterId}\0${genesisMs}`)).slice(0, prefixBytes);
 
 /**
  * Generates a token ID. Its prefix is used only to distinguish a foreign token from a forged one when it is rejected.
  */
-export const generateMatId = (
-  cluster: Pick<MatVerifierState, 'clusterId' | 'genesisMs'>,
+export const generateTokenId = (
+  cluster: Pick<TokenVerifierState, 'clusterId' | 'genesisMs'>,
   random: RandomBytes,
-): Uint8Array => concatBytes(computeClusterPrefix(cluster), random(matIdBytes - prefixBytes));
+): Uint8Array => concatBytes(computeClusterPrefix(cluster), random(tokenIdBytes - prefixBytes));
 
 /** Checks whether the ID has this cluster's prefix. */
 export const hasClusterPrefix = (
-  cluster: Pick<MatVerifierState, 'clusterId' | 'genesisMs'>,
+  cluster: Pick<TokenVerifierState, 'clusterId' | 'genesisMs'>,
   matId: Uint8Array,
 ): boolean => equalBytes(matId.subarray(0, prefixBytes), computeClusterPrefix(cluster));
 
 /** Validates a token and returns the first reason that applies, in the order of `matReasons`. */
-export const validateMat = (mat: Mat | undefined, verifier: MatVerifierState): MatReason => {
+export const validateToken = (mat: Mat | undefined, verifier: TokenVerifierState): MatReason => {
   if (mat === undefined) return 'malformed';
   const isSigned = verifier.groupKeys.some((key) => verifyMessage(mat, verifier.clusterId, key));
   if (!isSigned && !hasClusterPrefix(verifier, mat.matId)) return 'wrong_cluster';
@@ -109,7 +109,7 @@ export const validateMat = (mat: Mat | undefined, verifier: MatVerifierState): M
 };
 
 /** Checks whether a correctly signed token is currently valid. */
-const checkValidNow = (mat: Mat, verifier: MatVerifierState): MatReason => {
+const checkValidNow = (mat: Mat, verifier: TokenVerifierState): MatReason => {
   const { isStale, nowMs, region, toleratedEpochs } = verifier;
   // Reject the token if the verifier does not know the time, because it can check neither the epoch nor the expiry.
   if (toleratedEpochs.length === 0) return 'stale_view';
@@ -133,7 +133,8 @@ const mergedRevocationsMax = 2 * revocationsMax;
 const entryBytes = 20;
 
 /**
- * Entries are retained for one extra epoch, because a validator still in the previous epoch includes them in its hash.
+ * Revocations are retained for one extra epoch, so that hashes can still be compared with a validator that is one epoch
+ * behind.
  */
 const extraRetentionEpochs = 1;
 
@@ -144,6 +145,7 @@ const oldestRelevantEpoch = (epoch: number, tolerance: number): number => Math.m
 export const oldestRetainedEpoch = (epoch: number, tolerance: number): number =>
   Math.max(0, oldestRelevantEpoch(epoch, tolerance) - extraRetentionEpochs);
 
+/** The ID prefix of a cutoff, which is an entry that revokes all of a pseudonym's tokens issued before a given time. */
 const cutoffMarker = 'ffff';
 const cutoffHashBytes = 8;
 const cutoffTimeDigits = 12;
@@ -171,7 +173,7 @@ export class Revocations {
   readonly #epochTolerance: number;
   /** The epoch of each token, keyed by its ID in hex. */
   readonly #epochByTokenId = new Map<string, number>();
-  /** The latest cutoff time of each pseudonym, keyed by the prefix of its entries. */
+  /** For each revoked pseudonym, keyed by its hash prefix, the time before which all of its tokens are revoked. */
   readonly #cutoffMsByPrefix = new Map<string, number>();
   #version = 0;
   /** The cached hash. Gossip needs it far more often than the set changes. */
@@ -196,7 +198,7 @@ export class Revocations {
     if (this.#cutoffMsByPrefix.get(prefix) === beforeMs) this.#cutoffMsByPrefix.delete(prefix);
   }
 
-  /** Checks whether a token is revoked, by its ID or by a cutoff. */
+  /** Checks whether a token is revoked, either by its ID or together with all earlier tokens of its pseudonym. */
   covers({ devicePseudonym, issuedAtMs, matId }: Pick<Mat, 'devicePseudonym' | 'issuedAtMs' | 'matId'>): boolean {
     if (this.has(matId)) return true;
     return (

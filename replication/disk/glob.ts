@@ -10,8 +10,8 @@
 type Token = string | ReadonlySet<string>;
 /** The three wildcard tokens, spelled as the equivalent regular expressions. */
 const starToken = '[^/]*';
-const directoriesToken = '(.*/)?';
-const anythingToken = '.*';
+const globstarDirsToken = '(.*/)?';
+const matchAllToken = '.*';
 
 export interface Pattern {
   readonly isNegated: boolean;
@@ -66,7 +66,7 @@ const parseBracket = (text: string, offset: number): { readonly bytes: ReadonlyS
   while (text[bracketMemberPattern.lastIndex] !== ']' || bracketMemberPattern.lastIndex === first) {
     const [, name, from = '', to = from] = bracketMemberPattern.exec(text) ?? [];
     if (name === undefined && from === '') throw new SyntaxError('it has an unclosed [');
-    // The first byte is also added as a range of its own, so that a reversed range such as `z-a` still matches `z`.
+    // Each pair of characters is a range. The extra pair `from`-`from` makes a reversed range such as `z-a` match `z`.
     const ranges = name === undefined ? `${from}${from}${from}${to}` : characterClasses.get(name);
     if (ranges === undefined) throw new SyntaxError(`[:${name}:] is not a character class`);
     for (const byte of expandByteRanges(ranges)) members.add(byte);
@@ -92,8 +92,8 @@ const tokenize = (text: string): readonly Token[] => {
       const startsComponent = text[offset - 1] === '/' || literalTextPattern.test(text.slice(0, offset));
       const isGlobstar = end - offset > 1 && startsComponent && (next === '' || next.startsWith('/') || next === '\\/');
       const includesSlash = isGlobstar && next.startsWith('/');
-      if (includesSlash) tokens.push(directoriesToken);
-      else tokens.push(isGlobstar ? anythingToken : starToken);
+      if (includesSlash) tokens.push(globstarDirsToken);
+      else tokens.push(isGlobstar ? matchAllToken : starToken);
       offset = includesSlash ? end + 1 : end;
     } else if (byte === '[') {
       const { bytes, end } = parseBracket(text, offset);
@@ -151,7 +151,7 @@ const matchTokens = (tokens: readonly Token[], text: string): boolean => {
     if (token === starToken) {
       starIndex = tokenIndex++;
       starPosition = position;
-    } else if (token === directoriesToken || token === anythingToken) {
+    } else if (token === globstarDirsToken || token === matchAllToken) {
       globstarIndex = tokenIndex++;
       globstarPosition = position;
       starIndex = -1;
@@ -164,7 +164,7 @@ const matchTokens = (tokens: readonly Token[], text: string): boolean => {
       tokenIndex = starIndex + 1;
     } else {
       const next =
-        tokens[globstarIndex] === directoriesToken ? text.indexOf('/', globstarPosition) + 1 : globstarPosition + 1;
+        tokens[globstarIndex] === globstarDirsToken ? text.indexOf('/', globstarPosition) + 1 : globstarPosition + 1;
       if (globstarIndex < 0 || next === 0 || next > text.length) return false;
       tokenIndex = globstarIndex + 1;
       globstarPosition = next;

@@ -10,12 +10,12 @@ import type { AccountExport, ServerAccount, ServerConfig } from '../../bus/nats/
 import { nkeyOf } from '../../protocol/identity/identity.ts';
 import { decodeNkeySeed } from '../../protocol/nkeys.ts';
 import { type AccessLevel, caName, hostSubject, joinSubject, peerInbox } from '../messages/hosting.ts';
-import { type HostFile, hostTlsFiles, type ServedShare } from './hostFile.ts';
+import { type HostFile, hostTlsFiles, type HostedSyncGroup } from './hostFile.ts';
 
 /** The account of the process that runs the server. */
 const hostAccount = 'host';
 /** The account for clients that hold only an invitation. */
-const invitedAccount = 'door';
+const inviteeAccount = 'door';
 /**
  * Returns the subject on which the host receives member requests. Each NATS account is mapped to its own subject, so
  * the subject proves the caller's sync group and access level.
@@ -30,13 +30,13 @@ const shareAccountName = (share: string): string => `share-${share}`;
 const shareStreamNames = (share: string): readonly string[] =>
   ['', 'KV_', 'OBJ_'].map((kind) => `${kind}replication-${share}`);
 
-/** Returns the subjects that the host requests to check whether a share's streams still respond. */
+/** Returns the subjects on which the server process probes whether a sync group's streams still respond. */
 export const streamProbeSubjects = (share: string): readonly string[] =>
   shareStreamNames(share).map((name) => `$JS.API.STREAM.INFO.${name}`);
 
 /**
- * Returns the exports that a read-only replica needs to read the share's three streams and subscribe to its changes and
- * announcements.
+ * Returns the exports that a read-only replica needs to read the sync group's three streams and subscribe to its
+ * changes and announcements.
  */
 const readOnlyExports = (share: string): readonly AccountExport[] => [
   serviceExport('$JS.API.INFO'),
@@ -48,21 +48,21 @@ const readOnlyExports = (share: string): readonly AccountExport[] => [
 ];
 
 /**
- * The subject on which a replica serves content. Both accounts import it per replica, because nats-server rejects
- * overlapping imports as a cycle.
+ * Exports the subject on which a replica serves content. The reader and writer accounts import each replica's subject
+ * separately, because nats-server rejects overlapping imports as a cycle.
  */
 const peerServiceExport = (share: string, region: string): AccountExport =>
   serviceExport(`replication.${share}.${region}.asked`);
 /** nats-server gives a request from another account a reply subject with this prefix. */
 const importedReplySubject = '_R_.>';
 
-/** The subjects on which a replica publishes its own state, in plain and encrypted shares. */
+/** The subjects on which a replica publishes its own state, in plain and encrypted sync groups. */
 const stateServiceExports = (share: string, region: string): readonly AccountExport[] =>
   ['', 'encrypted.'].flatMap((prefix) =>
     ['state', 'clock'].map((entryKind) => serviceExport(`$KV.replication-${share}.${prefix}${entryKind}.${region}`)),
   );
 
-const buildShareAccounts = ([share, { people: members }]: readonly [string, ServedShare]): readonly ServerAccount[] => {
+const buildShareAccounts = ([share, { people: members }]: readonly [string, HostedSyncGroup]): readonly ServerAccount[] => {
   const usersWithAccess = (accessLevel: AccessLevel) =>
     Object.entries(members).flatMap(([name, { isRemoved, key, may: memberAccess }]) =>
       memberAccess === accessLevel && !isRemoved ? [{ name, natsKey: key }] : [],
@@ -144,7 +144,7 @@ export const hostConfig = (dir: string, host: HostFile, staticSettings: StaticSe
         ),
       },
       {
-        name: invitedAccount,
+        name: inviteeAccount,
         users: allInvitations.map(({ key }) => ({ name: 'invited', natsKey: key, publish: [`${joinSubject}${key}`] })),
         imports: [{ ...joinService, account: hostAccount }],
       },

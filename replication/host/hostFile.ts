@@ -13,10 +13,10 @@ import { createAuthority, extractCompressedPublicKey } from '../../cluster/files
 import { jsonText, readableFile, secretFile, writeFileAtomic, writeFilesAtomic } from '../../cluster/files/write.ts';
 import { generateNkey } from '../../protocol/identity/identity.ts';
 import type { Random } from '../../runtime/world/world.ts';
-import { regionPattern } from '../messages/change.ts';
+import { replicaNamePattern } from '../messages/change.ts';
 import { caName, certificateHostName, invitationSchema } from '../messages/hosting.ts';
 
-const nameSchema = z.string().regex(regionPattern);
+const nameSchema = z.string().regex(replicaNamePattern);
 
 const memberSchema = z.object({
   /** The replica's public nkey. */
@@ -31,18 +31,18 @@ const memberSchema = z.object({
   isRemoved: z.boolean().optional(),
 });
 const shareSchema = z.object({
-  /** The members, by region name. */
+  /** The members, by replica name. */
   people: z.record(nameSchema, memberSchema),
   /** `usedBy` is the public key of the replica that redeemed the invitation, which makes joining idempotent. */
   invitations: z.array(invitationSchema.extend({ usedBy: z.string().optional() })),
   /**
    * The secret of the first invitation in hex, so that it can be printed at every start. It is not stored for an
-   * encrypted share.
+   * encrypted sync group.
    */
   secret: z.string().optional(),
   isEncrypted: z.boolean().optional(),
 });
-export type ServedShare = z.infer<typeof shareSchema>;
+export type HostedSyncGroup = z.infer<typeof shareSchema>;
 
 const hostSchema = z.object({
   port: z.number(),

@@ -9,7 +9,7 @@ import { utf8 } from '../../protocol/bytes.ts';
 import { sha256 } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { type Nkey, nkeyOf } from '../../protocol/identity/identity.ts';
-import { regionPattern } from './change.ts';
+import { replicaNamePattern } from './change.ts';
 
 /** The subject on which members send requests to the host. The NATS account of every sync group imports it. */
 export const hostSubject = 'isochron.host';
@@ -36,10 +36,10 @@ export const invitationExpiredText =
   'this invitation is no longer valid: it was used, or is more than a day old. Create a new one with: isochron replicate invite';
 
 const accessLevelSchema = z.enum(['write', 'read']);
-/** A replica's access level in a share. */
+/** A replica's access level in a sync group. */
 export type AccessLevel = z.infer<typeof accessLevelSchema>;
 
-const nameSchema = z.string().regex(regionPattern);
+const nameSchema = z.string().regex(replicaNamePattern);
 const publicNkeySchema = z.string().regex(/^U[A-Z2-7]{55}$/);
 
 /** An invitation as the server stores it. The server knows only the public key derived from the secret. */
@@ -52,7 +52,7 @@ export const invitationSchema = z.object({
   untilMs: z.number(),
   /** Whether more than one folder may use the invitation. */
   isForAll: z.boolean().optional(),
-  /** The key of an encrypted share, encrypted with the invitation secret. */
+  /** The key of an encrypted sync group, encrypted with the invitation secret. */
   shareKey: z.string().max(1_000).optional(),
 });
 export type HostInvitation = z.infer<typeof invitationSchema>;
@@ -71,7 +71,7 @@ export const joinSchema = z.object({
   /** The replica's public key, used both for signing changes and for authentication. */
   key: publicNkeySchema,
 });
-export type RegionJoinRequest = z.infer<typeof joinSchema>;
+export type ReplicaJoinRequest = z.infer<typeof joinSchema>;
 
 const joinReplySchema = z.object({ region: nameSchema, share: nameSchema, shareKey: z.string().optional() });
 
@@ -80,7 +80,7 @@ const hostStateSchema = z.object({
   may: accessLevelSchema,
   /** The server's current `host:port` addresses. */
   addresses: z.array(z.string().regex(/^[!-~]+$/)),
-  /** The members of the share, each with its access level and public key. */
+  /** The members of the sync group, each with its access level and public key. */
   people: z.array(z.object({ region: nameSchema, may: accessLevelSchema, key: publicNkeySchema })),
   /** Remaining storage capacity in bytes. */
   freeBytes: z.number(),

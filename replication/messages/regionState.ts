@@ -25,7 +25,7 @@ const openDocumentSchema = z
   .refine(({ lock, path }) => isLockForDocument(lock, baseNameOf(path)));
 export type OpenDocumentLock = z.infer<typeof openDocumentSchema>;
 
-const regionStateSchema = z.object({
+const replicaStateSchema = z.object({
   region: z.string(),
   /** When the state was published, in Unix ms. */
   atMs: z.number(),
@@ -38,7 +38,7 @@ const regionStateSchema = z.object({
   conflicts: z.number(),
   /** Number of changes and files that were rejected. */
   refused: z.number(),
-  /** Number of files in the share that this replica skips because of an ignore rule or `--only`. */
+  /** Number of files in the sync group that this replica skips because of an ignore rule or `--only`. */
   ignored: z.number().optional(),
   /** Number of large files that this replica has but the server does not have yet. */
   unstored: z.number().optional(),
@@ -57,15 +57,15 @@ const regionStateSchema = z.object({
    */
   seen: z.record(z.string(), z.number()).optional(),
   /**
-   * Whether the replica supports parts that are shared between blobs. Version 0.2 would delete a shared part along with
-   * the first unused blob, so its garbage collection plans are never acknowledged.
+   * Whether the replica's garbage collector preserves chunks that several blobs share. Version 0.2 would delete such
+   * chunks while they are in use, so other replicas never acknowledge its garbage collection plans.
    */
   keepsShared: z.boolean().optional(),
   /** Sizes of the blobs that this replica needs but the server has lost, by hash. */
   lacks: z.record(z.string(), z.number()).optional(),
   /** Whether the replica supports peer-to-peer transfers (peerTransfer.ts). */
   takes: z.boolean().optional(),
-  /** Whether the replica supports key rotation in an encrypted share (server/keyring.ts). */
+  /** Whether the replica supports key rotation in an encrypted sync group (server/keyring.ts). */
   learnsKeys: z.boolean().optional(),
   /** Documents that are open on the replica's machine. */
   locks: z.array(openDocumentSchema).optional().catch(undefined),
@@ -75,19 +75,19 @@ const regionStateSchema = z.object({
    */
   turn: z.number().optional(),
 });
-export type RegionState = z.infer<typeof regionStateSchema>;
+export type ReplicaState = z.infer<typeof replicaStateSchema>;
 
 /** A replica counts as offline if its state is older than this. A connected replica publishes at least every 30 s. */
 const offlineAfterMs = 90_000;
 
 /** Whether the replica is running and connected. */
-export const isOnline = ({ atMs, isStopped }: Pick<RegionState, 'atMs' | 'isStopped'>, nowMs: number): boolean =>
+export const isOnline = ({ atMs, isStopped }: Pick<ReplicaState, 'atMs' | 'isStopped'>, nowMs: number): boolean =>
   isStopped !== true && atMs > nowMs - offlineAfterMs;
 
 /** Parses a state entry. Returns undefined if it is missing or malformed. */
-export const parseRegionState = (text = ''): RegionState | undefined => {
+export const parseReplicaState = (text = ''): ReplicaState | undefined => {
   try {
-    return regionStateSchema.parse(JSON.parse(text));
+    return replicaStateSchema.parse(JSON.parse(text));
   } catch {
     // The entry comes from another machine, and a malformed entry must not stop this replica from syncing.
     return undefined;

@@ -59,7 +59,7 @@ export const withContentClock = (source: ChangeEvent, change: ChangeEvent): Chan
   contentClock: source.contentClock ?? source.clock,
 });
 
-/** If a local change affects only the mtime or permissions, sets its `contentClock`, so that concurrent edits win. */
+/** Sets `contentClock` on a change that affects only the mtime or permissions, so that it loses to concurrent edits. */
 export const markIfMetadataOnly = (change: ChangeEvent, knownVersions: Versions | undefined): ChangeEvent => {
   const source =
     change.type === 'METADATA' ? knownVersions?.find(({ file }) => isSameContent(file, change.file)) : undefined;
@@ -98,10 +98,10 @@ export const withMergedPermissions = (versions: Versions, { file }: ChangeEvent)
 
 // ── Conflict copies
 
-/** Separates the file name from the region name in a conflict copy. */
+/** Separates the file name from the replica name in a conflict copy. */
 const conflictInfix = '.conflict-';
 
-/** Returns the path of a region's copy under the `fork` strategy. */
+/** Returns the path of a replica's copy under the `fork` strategy. */
 export const forkCopyPath = (path: string, region: string): string => withSuffix(path, `${conflictInfix}${region}`);
 
 /** Matches a file extension, including one such as `.db-wal`. */
@@ -132,14 +132,13 @@ export const originalPathOf = (path: string): string => {
   return infixIndex < 0 ? path : path.slice(0, infixIndex);
 };
 
-/** Chooses the path for a copy, without overwriting a different version that has the same name. */
+/** Chooses the path of a conflict copy, avoiding paths that already hold a different version. */
 type ChooseCopyPath = (path: string, version: ChangeEvent) => string;
 
 /**
- * Returns the changes with which `region` gives every version in a conflict its own name, such as
- * `report.txt.conflict-eu`. Replicas may resolve at different times and so see different versions. Each publishes its
- * copies, and all converge on the union. If a copy is itself edited concurrently, the winner keeps its name and the
- * losers are renamed.
+ * Returns the changes that resolve a conflict with the `fork` strategy, which saves each version as a separate file
+ * such as `report.txt.conflict-eu`. Each replica publishes copies of the versions that it knows, so all replicas
+ * converge on the union. If the conflicting file is itself a conflict copy, only the losing versions are renamed.
  */
 export const createForkChanges = (
   versions: Versions,
@@ -156,14 +155,14 @@ export const createForkChanges = (
   const versionsToCopy = isCopy ? losingVersions(versions).filter(({ file }) => file.kind !== 'deleted') : liveVersions;
   const copies = versionsToCopy.map((version) => {
     const forkPath = forkCopyPath(originalPathOf(path), version.region);
-    return createCopyChange(version, region, choosePath(forkPath, version));
+    return createConflictCopyChange(version, region, choosePath(forkPath, version));
   });
-  const remainingFile = isCopy ? winner.file : contentlessMetadata(path, 'deleted', winner.file.modifiedMs);
-  return [...copies, createResolutionChange(versions, region, remainingFile)];
+  const fileAtOriginalPath = isCopy ? winner.file : contentlessMetadata(path, 'deleted', winner.file.modifiedMs);
+  return [...copies, createResolutionChange(versions, region, fileAtOriginalPath)];
 };
 
 /** Ensures that the clock has an entry for the sender, as every change requires. A missing entry is added as 0. */
-const withSenderEntry = (region: string, clock: VectorClock): VectorClock => ({
+const ensureSenderInClock = (region: string, clock: VectorClock): VectorClock => ({
   ...clock,
   [region]: clock[region] ?? 0,
 });
@@ -172,19 +171,19 @@ const withSenderEntry = (region: string, clock: VectorClock): VectorClock => ({
  * Attributes a version to another replica so that it can be republished. The result does not conflict with the
  * original.
  */
-export const republishedAs = (version: ChangeEvent, region: string): ChangeEvent => ({
+export const reattributeTo = (version: ChangeEvent, region: string): ChangeEvent => ({
   ...version,
   region,
-  clock: withSenderEntry(region, version.clock),
+  clock: ensureSenderInClock(region, version.clock),
   updatedAt: { ...version.updatedAt, region },
 });
 
 const copyIdChars = 24;
 /**
- * Creates a conflict copy with its own synthetic clock. Creating the copy is idempotent, and no other version replaces
- * it. Editing or deleting it also replaces the duplicates that other replicas created.
+ * Returns the change that creates a conflict copy. Its vector clock is derived from `uniqueKey`, so all replicas create
+ * the same version, and a later edit or deletion of the copy supersedes that version everywhere.
  */
-export const createCopyChange = (
+export const createConflictCopyChange = (
   version: ChangeEvent,
   region: string,
   path: string,
@@ -194,7 +193,7 @@ export const createCopyChange = (
   return {
     type: 'CREATE',
     region,
-    clock: withSenderEntry(region, { [`copy-${copyId}`]: 1 }),
+    clock: ensureSenderInClock(region, { [`copy-${copyId}`]: 1 }),
     updatedAt: { ...version.updatedAt, region },
     file: { ...version.file, path },
   };
@@ -211,7 +210,7 @@ export const createResolutionChange = (versions: Versions, region: string, file:
     // file before they receive its conflict copies.
     type: 'UPDATE',
     region,
-    clock: withSenderEntry(region, versions.map((version) => version.clock).reduce(mergeClocks)),
+    clock: ensureSenderInClock(region, versions.map((version) => version.clock).reduce(mergeClocks)),
     updatedAt: { ms, count: count + 1, region },
     file,
   };

@@ -28,7 +28,7 @@ import {
   type TaskContext,
 } from '../replica/history/rewinding.ts';
 import { openReplica } from '../replica/replica.ts';
-import { buildRegionStatus, type Conflict, type RegionStatus, type VersionView } from '../replica/status.ts';
+import { buildReplicaStatus, type Conflict, type RegionStatus, type VersionView } from '../replica/status.ts';
 import {
   listConflicts,
   listOldVersions,
@@ -41,8 +41,8 @@ import { listenOnSocket, requestOverSocket } from './controlSocket.ts';
 import { copyDatabaseToTemp } from './databaseCopy.ts';
 import type { IssuedInvitation } from './invitation.ts';
 import type { RemovalResult, ShareMembers } from './members.ts';
-import { databasePathIn, openExclusive, type RegionFile, readRegionFile } from './regionFile.ts';
-import { previewOutside, restoreOutside } from './restoreOutside.ts';
+import { databasePathIn, openExclusive, type ReplicaConfig, readReplicaConfig } from './regionFile.ts';
+import { previewExternalRestore, restoreToExternalPath } from './restoreOutside.ts';
 
 /** A request to a replica. The `ask` field holds the request type. */
 export const controlRequestSchema = z.discriminatedUnion('ask', [
@@ -52,6 +52,7 @@ export const controlRequestSchema = z.discriminatedUnion('ask', [
   z.object({ ask: z.literal('conflicts') }),
   /** One conflict, with the text of each version. */
   z.object({ ask: z.literal('conflict'), path: z.string() }),
+  /** Resolves a conflict. `take` selects the winning version, by replica name or version ID. */
   z.object({ ask: z.literal('resolve'), path: z.string(), take: z.string().optional() }),
   /** Old versions of a file, or of all files in a directory whose paths contain the words in `name`, newest first. */
   z.object({ ask: z.literal('versions'), path: z.string(), name: z.string().optional() }),
@@ -68,7 +69,7 @@ export const controlRequestSchema = z.discriminatedUnion('ask', [
   /** A dry run of `restore`. */
   z.object({ ask: z.literal('preview'), path: z.string(), atMs: z.number(), to: z.string().optional() }),
   z.object({ ask: z.literal('allowDeletions') }),
-  /** The members of the share. This request and the following ones contact the server. */
+  /** The members of the sync group. This request and the following ones contact the server. */
   z.object({ ask: z.literal('people') }),
   z.object({ ask: z.literal('invite'), region: z.string().optional(), mayOnlyRead: z.boolean().optional() }),
   z.object({ ask: z.literal('remove'), region: z.string() }),
@@ -77,6 +78,7 @@ export type ControlRequest = z.input<typeof controlRequestSchema>;
 
 export interface ControlReplies {
   readonly status: RegionStatus;
+  /** The feed of recent file changes. */
   readonly news: readonly FolderActivity[];
   readonly conflicts: readonly Conflict[];
   readonly conflict: Conflict;
@@ -127,24 +129,24 @@ const requireDisk = ({ disk, ...replicaContext }: HandlerContext): RestoreContex
 const isOutsideFolder = ({ to = '' }: { readonly to?: string | undefined }): boolean => isAbsolute(to);
 
 const handlers: { readonly [Q in ControlRequest['ask']]: Handler<Q> } = {
-  status: (replicaContext, _request, { clock }) => buildRegionStatus(replicaContext, clock.now()),
+  status: (replicaContext, _request, { clock }) => buildReplicaStatus(replicaContext, clock.now()),
   news: ({ replica }) => recentActivity(replica),
   conflicts: ({ replica }) => listConflicts(replica),
   conflict: (replicaContext, { path }) => loadConflict(requireDisk(replicaContext), path),
-  resolve: async ({ replica }, { path, take: winningRegionOrId }) => ({
+  resolve: async ({ replica }, { path, take: winnerReplicaOrVersionId }) => ({
     path,
-    region: (await resolveConflict(replica, path, winningRegionOrId)).region,
+    region: (await resolveConflict(replica, path, winnerReplicaOrVersionId)).region,
   }),
   versions: ({ replica }, { name, path }) => listOldVersions(replica, path, name),
   text: (replicaContext, { hash, path }) => loadVersionText(requireDisk(replicaContext), path, hash),
   restore: (replicaContext, request, context) =>
-    (isOutsideFolder(request) ? restoreOutside : restoreVersions)(
+    (isOutsideFolder(request) ? restoreToExternalPath : restoreVersions)(
       { ...requireDisk(replicaContext), publishMissingBlobs: context.onChanged },
       request,
       context,
     ),
   preview: (replicaContext, request, context) =>
-    (isOutsideFolder(request) ? previewOutside : previewRestore)(requireDisk(replicaContext), request, context),
+    (isOutsideFolder(request) ? previewExternalRestore : previewRestore)(requireDisk(replicaContext), request, context),
   allowDeletions: async ({ allowDeletions, peers }) => {
     if (peers === undefined)
       throw new ReplicationError(
@@ -175,7 +177,7 @@ const loadMembershipModules = async ({ coordinator }: HandlerContext, { folder }
   if (coordinator === undefined)
     throw new ReplicationError('FOLDER_AWAY', 'this folder is not being synced right now: start it first');
   const [{ issueInvitation }, members] = await Promise.all([import('./invitation.ts'), import('./members.ts')]);
-  return { coordinator, issueInvitation, regionFile: readRegionFile(folder), ...members };
+  return { coordinator, issueInvitation, regionFile: readReplicaConfig(folder), ...members };
 };
 
 const dispatchRequest = (replicaContext: HandlerContext, request: ControlRequest, context: RequestContext): unknown =>
@@ -239,7 +241,7 @@ export const callReplica = async <Q extends ControlRequest>(
   { clock }: { readonly clock: Clock },
 ): Promise<ControlReplies[Q['ask']]> => {
   const folder = resolve(folderPath);
-  const regionFile = readRegionFile(folder);
+  const regionFile = readReplicaConfig(folder);
   let lockError: StoreError | undefined;
   const tryRequest = async (): Promise<Reply | undefined> => {
     const text = await requestOverSocket(folder, JSON.stringify(request));
@@ -260,7 +262,7 @@ export const callReplica = async <Q extends ControlRequest>(
 
 const queryDatabase = async (
   folder: string,
-  regionFile: RegionFile,
+  regionFile: ReplicaConfig,
   request: ControlRequest,
   clock: Clock,
 ): Promise<unknown> => {

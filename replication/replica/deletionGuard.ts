@@ -4,12 +4,12 @@
  */
 
 /** Minimum number of deletions that can trigger the guard. */
-const guardedDeletionsMin = 10;
+const massDeletionCountMin = 10;
 /**
- * From this many deletions on, the guard triggers if more than half of the files are deleted. With fewer deletions, it
- * triggers only if all files are deleted.
+ * With at least this many deletions, losing more than half of the files counts as a mass deletion. Below this number,
+ * only losing all files does.
  */
-const majorityRuleThreshold = 100;
+const majorityCheckDeletionsMin = 100;
 /**
  * Deletions within this window are counted together. A large directory is deleted in many steps, each of which may look
  * small.
@@ -51,7 +51,7 @@ export class DeletionGuard {
     this.#isDisabled = isDisabled;
   }
 
-  /** Confirms the deletions up to and including the next full scan. */
+  /** Records the user's approval of a mass deletion. The approval expires when used, or after the next full scan. */
   confirm(): void {
     this.#isConfirmed = true;
   }
@@ -60,11 +60,11 @@ export class DeletionGuard {
   async evaluate({ fileCount, countVanished, missingCount, isFullScan, nowMs }: ScanResult): Promise<number> {
     const recentCount = this.#countRecentDeletions(fileCount, nowMs);
     const isMassDeletion = (count: number, total: number): boolean => {
-      if (count < guardedDeletionsMin) return false;
-      // While deletions are held, newly added files do not lift the hold.
+      if (count < massDeletionCountMin) return false;
+      // Deletions that already await confirmation stay blocked, even if new files have raised the total.
       if (this.heldCount > 0 || count >= total) return true;
       const countInWindow = count + recentCount;
-      return countInWindow >= majorityRuleThreshold && countInWindow > (total + recentCount) / 2;
+      return countInWindow >= majorityCheckDeletionsMin && countInWindow > (total + recentCount) / 2;
     };
     if (!isMassDeletion(missingCount, fileCount)) {
       if (isFullScan) this.#isConfirmed = false;

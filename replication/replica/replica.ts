@@ -35,20 +35,20 @@ import {
 } from '../messages/clocks.ts';
 import { hashOf } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
-import { isDisposable, isGitInternal } from '../messages/gitFiles.ts';
+import { isSafeToDiscard, isGitInternal } from '../messages/gitFiles.ts';
 import { withSuffix } from '../messages/paths.ts';
 import {
   addVersion,
   conflictCopyPath,
   conflictingVersionsOf,
-  createCopyChange,
+  createConflictCopyChange,
   createForkChanges,
   createResolutionChange,
   forkCopyPath,
   losingVersions,
   markIfMetadataOnly,
   originalPathOf,
-  republishedAs,
+  reattributeTo,
   sortNewestFirst,
   supersedes,
   type Versions,
@@ -70,7 +70,7 @@ import {
 import { VersionHistory } from './history/history.ts';
 import type { QueuedChange } from './outgoingQueue.ts';
 import { paginate } from './pagination.ts';
-import { type DiskRecord, type FileRecord, ReplicaRecords, regionDatabaseName, regionSchema } from './records.ts';
+import { type DiskRecord, type FileRecord, ReplicaRecords, replicaDatabaseName, replicaMigrations } from './records.ts';
 import type { Rejection } from './rejections.ts';
 
 /** A replica's read position in the change stream. */
@@ -157,8 +157,8 @@ export class Replica {
       this.#createChange(withPermissions(scannedFile.file, record), record, clock),
       record?.versions,
     );
-    // A DELETE waits in the queue for its possible replacement. Here the replacement is a file that cannot be written
-    // until the directory is empty, so the deletion is sent as an UPDATE, which does not wait.
+    // If a file has replaced the parent directory, send this deletion as an UPDATE to avoid a deadlock. A DELETE would
+    // wait for the new file, which cannot be written until the directory is empty.
     const change = this.#keepConflictOpen(
       scannedFile.isParentReplaced === true ? { ...localChange, type: 'UPDATE' } : localChange,
       record,
@@ -172,7 +172,7 @@ export class Replica {
     return change;
   }
 
-  /** Keeps a conflict open when git rewrites one of its internal files, because the user has not reviewed it. */
+  /** Stops git's automatic rewrite of an internal file from closing a conflict that the user has not reviewed. */
   #keepConflictOpen(change: ChangeEvent, record: FileRecord | undefined): ChangeEvent {
     if (record?.disk === undefined || change.file.kind !== 'file' || !isGitInternal(record.path)) return change;
     const { disk, versions } = record;
@@ -327,22 +327,22 @@ export class Replica {
     return this.tables.write(() => {
       this.records.queue.remove(queued);
       for (const { change } of queued) {
-        const redatedChange = { ...change, updatedAt: { ms: Math.floor(nowMs), count: 0, region: this.region } };
+        const retimestampedChange = { ...change, updatedAt: { ms: Math.floor(nowMs), count: 0, region: this.region } };
         const record = this.records.file(change.file.path);
         const versions = record?.versions.map((version) =>
-          changeIdOf(version) === changeIdOf(change) ? redatedChange : version,
-        ) ?? [redatedChange];
+          changeIdOf(version) === changeIdOf(change) ? retimestampedChange : version,
+        ) ?? [retimestampedChange];
         this.#storeVersions(record, sortNewestFirst(versions), record?.disk);
-        this.records.queue.add(redatedChange, this.#clock.now());
+        this.records.queue.add(retimestampedChange, this.#clock.now());
       }
     });
   }
 
-  /** Withdraws the new files that have never been sent. Returns whether there were any. */
+  /** Removes newly created files from the send queue if they were never sent. Returns whether any were removed. */
   withdrawUnsent(queued: readonly QueuedChange[]): Promise<boolean> {
     return this.tables.write(() => {
-      // Withdraw nothing after the server has lost its data. The queue then also holds resent files, which other
-      // replicas already know and which look the same as new files.
+      // After data loss on the server, keep the queue intact. It then also holds previously synced files that must be
+      // resent, and they cannot be distinguished from new files.
       if (this.records.metadata(serverDataLostAtKey) !== undefined) return false;
       const unsentChanges = queued.filter(({ change }) => {
         const versions = this.records.file(change.file.path)?.versions ?? [];
@@ -359,8 +359,7 @@ export class Replica {
     return this.tables.write(() => {
       this.records.queue.remove(queued);
       const { position } = this;
-      // If no other message was stored in between, skip past this one, so that the replica does not read its own
-      // message back.
+      // If the sent message is next in the stream, advance the read position past it to avoid reading it back.
       if (position !== undefined && sequence === position.sequence + 1)
         this.records.setMetadata('position', { ...position, sequence });
     });
@@ -382,7 +381,7 @@ export class Replica {
       await this.tables.write(() => {
         for (const version of files.flatMap(({ versions }) => versions))
           if (version.region !== this.region && shouldRepublish(version))
-            this.#requeue(republishedAs(version, this.region));
+            this.#requeue(reattributeTo(version, this.region));
       });
   }
 
@@ -481,7 +480,7 @@ export class Replica {
     const { path, versions } = record;
     this.createConflictCopies(versions, winner);
     const needsUserAttention =
-      !losingVersions(versions).every((version) => isDisposable(version.file, winner.file)) || !isGitInternal(path);
+      !losingVersions(versions).every((version) => isSafeToDiscard(version.file, winner.file)) || !isGitInternal(path);
     const isConflict = conflictingVersionsOf(versions).length > 1;
     const change = createResolutionChange(versions, this.region, withMergedPermissions(versions, winner));
     // Without a real conflict, the resolution only merges permissions. It is marked as metadata-only, so that it loses
@@ -497,7 +496,7 @@ export class Replica {
    */
   createConflictCopies(versions: Versions, winner: ChangeEvent): void {
     for (const version of conflictingVersionsOf(versions))
-      if (version !== winner && !isSameContent(version.file, winner.file) && !isDisposable(version.file, winner.file))
+      if (version !== winner && !isSameContent(version.file, winner.file) && !isSafeToDiscard(version.file, winner.file))
         this.#createConflictCopy(version);
   }
 
@@ -519,7 +518,7 @@ export class Replica {
       : conflictCopyPath(path, version, `-${hashOf(utf8(hash)).slice(0, disambiguationChars)}`);
   }
 
-  /** Whether the copy of a losing version is still in the share. */
+  /** Whether the conflict copy of a losing version still exists. */
   hasConflictCopy(version: ChangeEvent): boolean {
     return this.records.file(this.conflictCopyPathOf(version))?.versions[0].file.kind === 'file';
   }
@@ -530,7 +529,7 @@ export class Replica {
     if (file.kind !== 'file' || file.size === 0 || path.endsWith(sharedMemorySuffix)) return;
     const conflictPath = this.conflictCopyPathOf(version);
     if (this.records.countConflictCopies(conflictPath) >= conflictCopiesMax) return;
-    this.#applyIdempotent(createCopyChange(version, this.region, conflictPath, `${conflictPath} ${file.hash}`));
+    this.#applyIdempotent(createConflictCopyChange(version, this.region, conflictPath, `${conflictPath} ${file.hash}`));
     // If this is a SQLite journal, copy its database too. The journal holds the latest writes but is useless without
     // the database.
     const databaseVersions = journalSuffixPattern.test(path)
@@ -540,7 +539,7 @@ export class Replica {
     const databaseCopy = conflictPath.replace(journalSuffixPattern, '');
     if (databaseVersion?.file.kind === 'file')
       this.#applyIdempotent(
-        createCopyChange(databaseVersion, this.region, databaseCopy, `${databaseCopy} ${databaseVersion.file.hash}`),
+        createConflictCopyChange(databaseVersion, this.region, databaseCopy, `${databaseCopy} ${databaseVersion.file.hash}`),
       );
   }
 
@@ -596,4 +595,4 @@ export const openReplica = (
   openTables: (name: string, schema: readonly string[]) => Tables,
   clock: Pick<Clock, 'now'>,
   hasDisk = true,
-): Replica => new Replica(region, openTables(regionDatabaseName, regionSchema), clock, hasDisk);
+): Replica => new Replica(region, openTables(replicaDatabaseName, replicaMigrations), clock, hasDisk);

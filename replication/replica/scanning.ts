@@ -16,11 +16,11 @@ import type { ActorWorld } from '../../runtime/core/definition/define.ts';
 import { contentlessMetadata, type FileMetadata } from '../messages/change.ts';
 import { contentHash, hashOf, inlineBytesMax, pieceBytes, releasePieceBuffer } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
-import { gitOrder, isGitObject, isWithin, joinPath, repositoryOf } from '../messages/paths.ts';
+import { gitWriteOrder, isGitObject, isWithin, joinPath, repositoryOf } from '../messages/paths.ts';
 import type { ScannedFile } from './comparing.ts';
 import type { FolderContext, ReplicaContext } from './context.ts';
 import { type DiskEntry, readAndHash } from './disk.ts';
-import { acceptMatchingDisks, heldDeletionsKey, refreshRules, reportMasks } from './exclusions.ts';
+import { acceptMatchingDisks, heldDeletionsKey, refreshRules, reportHiddenPaths } from './exclusions.ts';
 import { packedRefsDirs, unpackBranches } from './git/repositories.ts';
 import { maintainArchive, recoverRecentLateWrites } from './history/retention.ts';
 import { paginate } from './pagination.ts';
@@ -49,7 +49,8 @@ export const scheduleRescan = (world: ActorWorld, context: ReplicaContext, path:
 };
 
 /**
- * Refreshes the ignore rules, and schedules a rescan for when pending rules take effect. Returns whether they changed.
+ * Reloads the ignore rules and returns whether they changed. If a rule change is delayed by the grace period, schedules
+ * a rescan for the end of that period.
  */
 const refreshIgnoreRules = async (world: ActorWorld, context: FolderContext, yielder: Yielder): Promise<boolean> => {
   const haveRulesChanged = await refreshRules(context, yielder);
@@ -82,8 +83,8 @@ export const scanAll = async (world: ActorWorld, context: FolderContext, signal:
 /** Scans the changed paths and everything below them. */
 export const scanChanged = async (world: ActorWorld, context: FolderContext, signal: AbortSignal): Promise<void> => {
   const haveRulesChanged = await refreshIgnoreRules(world, context, new Yielder(world.clock, signal));
-  // Fall back to a full scan if the rules have changed, if files whose deletion is held may have reappeared, or if the
-  // watcher may have dropped events.
+  // Fall back to a full scan if the ignore rules changed, if deletions await confirmation (the files may be back), or
+  // if so many paths changed that the watcher may have dropped events.
   if (haveRulesChanged || context.deletionGuard.heldCount > 0 || context.dirtyPaths.size >= changedPathsMax)
     return scanAll(world, context, signal);
   const paths = [...context.dirtyPaths];
@@ -136,11 +137,11 @@ class Scan {
     const entry = path === '' ? undefined : disk.stat(path);
     if (entry === undefined) this.#clearPathState(path);
     if (entry?.kind === 'link' && this.#isMaskingLink(path)) return;
-    const writtenStamp = writtenStamps.get(path);
-    const lastStamp = this.#gitRefs.get(path)?.stamp ?? replica.records.lastSeenStamp(path);
+    const writtenFingerprint = writtenStamps.get(path);
+    const lastFingerprint = this.#gitRefs.get(path)?.stamp ?? replica.records.lastSeenStamp(path);
     // The file was modified after this replica wrote it but before the write was recorded. The next scan picks it up.
-    if (writtenStamp !== undefined && writtenStamp !== (entry?.stamp ?? '')) this.#rescan(path);
-    else if (writtenStamp === undefined && entry !== undefined && lastStamp !== entry.stamp) {
+    if (writtenFingerprint !== undefined && writtenFingerprint !== (entry?.stamp ?? '')) this.#rescan(path);
+    else if (writtenFingerprint === undefined && entry !== undefined && lastFingerprint !== entry.stamp) {
       // If a file has replaced a directory, record the deletion of the directory's contents first.
       if (entry.kind !== 'folder' && replica.records.file(path)?.disk?.kind === 'folder') {
         const deletedChildren = new Set<string>();
@@ -151,7 +152,7 @@ class Scan {
       const file = await this.#readMetadata(path, entry);
       // The result is undefined if the file is unreadable, or is being written and will be rescanned.
       if (file !== undefined) await this.#recordFile({ file, stamp: entry.stamp });
-    } else if (entry === undefined && lastStamp === undefined && disk.isDeleted(path)) this.#markRepositoryBusy(path);
+    } else if (entry === undefined && lastFingerprint === undefined && disk.isDeleted(path)) this.#markRepositoryBusy(path);
     if (path === '' || entry?.kind === 'folder') await this.scanDirectory(path);
   }
 
@@ -210,11 +211,11 @@ class Scan {
   async #recordGitRefs(repository: string): Promise<void> {
     const refs = [...this.#gitRefs.values()]
       .filter(({ file }) => isWithin(file.path, repository))
-      .toSorted((a, b) => gitOrder(a.file.path) - gitOrder(b.file.path));
-    let areUnchanged: boolean | undefined;
+      .toSorted((a, b) => gitWriteOrder(a.file.path) - gitWriteOrder(b.file.path));
+    let areRefsUnchanged: boolean | undefined;
     await this.#recordChanges(refs, () => {
-      areUnchanged ??= refs.every(this.#isUnchangedSinceRead);
-      return areUnchanged;
+      areRefsUnchanged ??= refs.every(this.#isUnchangedSinceRead);
+      return areRefsUnchanged;
     });
   }
 
@@ -255,7 +256,7 @@ class Scan {
     await this.#flush();
     const areRepositoriesRecorded = await this.#recordRepositories();
     this.#context.disk.refresh();
-    reportMasks(this.#context);
+    reportHiddenPaths(this.#context);
     // Files hidden by a disk that was mounted during the scan do not count as deleted.
     for (const path of this.#missingPaths) if (this.#context.disk.isMasked(path)) this.#missingPaths.delete(path);
     // While a repository is busy, defer all deletions to the next scan. A moved repository must be complete at its new
@@ -400,8 +401,8 @@ class Scan {
   }
 
   /**
-   * Verifies a consistent snapshot of a log's first `size` bytes. If two reads match, the file held exactly that
-   * content between them.
+   * Whether the first `size` bytes of a growing log file were read consistently. It rereads those bytes and compares
+   * their hash with `hash`.
    */
   async #isConsistentSnapshot(path: string, size: number, hash: string): Promise<boolean> {
     const read = (offset: number, length: number) => this.#context.disk.read(path, offset, length);

@@ -12,11 +12,11 @@ import { uptime } from 'node:os';
 import type { Clock, Timer } from '../../timing/clock.ts';
 
 /** The longest delay that Node's timers support (a signed 32-bit integer). Longer delays are chained. */
-const nodeDelayMsMax = 2 ** 31 - 1;
+const nativeTimerDelayMaxMs = 2 ** 31 - 1;
 
 const nsPerMs = 1e6;
 
-/** The largest fraction of a millisecond that is used, so that a time never rounds up to the next millisecond. */
+/** The cap on a timestamp's fractional part, so that floating-point rounding never reaches the next millisecond. */
 const msFractionMax = 1 - 2 ** -10;
 
 /** @throws RangeError unless `delayMs` is a finite number ≥ 0 */
@@ -53,7 +53,7 @@ class RealTimer {
   }
 
   #arm(remainingMs: number): void {
-    this.#handle = setTimeout(() => this.#onTimeout(), Math.min(Math.ceil(remainingMs), nodeDelayMsMax));
+    this.#handle = setTimeout(() => this.#onTimeout(), Math.min(Math.ceil(remainingMs), nativeTimerDelayMaxMs));
   }
 
   #onTimeout(): void {

@@ -16,7 +16,7 @@ import { checkEvent } from '../core/messaging/mailbox.ts';
 import { checkOptions, findOptionFaults } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
 import type { DeadLetterReason } from '../system/deadLetters.ts';
-import { resendingSenderId, syntheticSenderId } from './activation/outcomes.ts';
+import { deadLetterSenderId, syntheticSenderId } from './activation/outcomes.ts';
 import { decodeView } from './keyed/remoteViews.ts';
 import { tokenOf } from './record.ts';
 import { valueFromBytes } from './state/valueBytes.ts';
@@ -74,11 +74,14 @@ export const requestKeyedActor = async (
   return isHandled ? { outcome: 'unknown' } : (outcome as RequestOutcome);
 };
 
-/** Returns the reply to a handled event, or the error of any other. */
+/** Decodes the reply if the event was handled, and otherwise the error. */
 export const decodeCallReply = ({ reply }: CallResult): unknown =>
   reply === undefined || reply.length === 0 ? undefined : valueFromBytes(reply);
 
-/** Reads the state for a retry, whose own resulting state is no longer known. Returns undefined if that fails. */
+/**
+ * Reads the actor's current state for a retried request, because the state after the first attempt is no longer known.
+ * Returns undefined if the read fails.
+ */
 const readCurrentView = async (
   { actors, token, key }: KeyedActorTarget,
   isRequired: boolean,
@@ -108,9 +111,9 @@ interface LazyView {
  */
 const viewProperty = {
   get(this: { readonly [lazyView]: LazyView }): unknown {
-    const lazy = this[lazyView];
-    lazy.view ??= publicView(lazy.read());
-    return lazy.view;
+    const lazyViewState = this[lazyView];
+    lazyViewState.view ??= publicView(lazyViewState.read());
+    return lazyViewState.view;
   },
 };
 
@@ -174,7 +177,7 @@ export class DeadLetterQueue {
     checkEvent(event);
     const actors = this.#getSource();
     const { letters, definition } = actors;
-    const id = resendingSenderId(letter);
+    const id = deadLetterSenderId(letter);
     const summary = toPublicOutcome(await actors.request(tokenOf(definition.name, key), key, event, id));
     if (summary.outcome === 'handled') await letters.remove(number);
     return summary;

@@ -20,7 +20,7 @@ import type { ActorSystem } from '../system/actorSystem.ts';
 import { type Schema, validateBySchema } from '../system/userVerbs.ts';
 import { type Access, type AccessGrant, parseAccessGrant } from './access.ts';
 import type { EventStream, Subscription } from './eventStream.ts';
-import { checkExternalEvent, checkKey, toWireOutcome, viewOfOutcome } from './externalRequest.ts';
+import { checkExternalEvent, checkKey, toWireOutcome, projectOutcomeView } from './externalRequest.ts';
 import { parseActorAddress, parseRequestId, readJson, wantsEventStream } from './httpRequest.ts';
 import { describeError, errorResponse, httpStatusOf, jsonResponse, streamResponse } from './httpResponse.ts';
 import { openStreamsOf, type StreamLimits } from './openStreams.ts';
@@ -51,7 +51,7 @@ type Options = HttpHandlerOptions<string, unknown>;
 const defaultBodyBytesMax = 65_536;
 /** The body limit of a subscribe request. It fits the maximum number of subscriptions with the longest keys. */
 const subscribeBytesMax = 1_048_576;
-/** A shared stream authorises and reads this many subscriptions at a time, because each may be a database query. */
+/** How many subscriptions of a multiplexed stream are authorised and read concurrently. Each may query a database. */
 const subscribeConcurrency = 32;
 const notFoundMessage = 'the path must end in /<actor>/<key>, where <actor> is a name that was passed to `httpHandler`';
 
@@ -133,7 +133,7 @@ class HttpHandler {
       const result = await this.#withCallerTrace(request, send);
       return {
         result,
-        view: readGrant && viewOfOutcome(actor, result, this.#system.internals.world.log, readGrant.audience),
+        view: readGrant && projectOutcomeView(actor, result, this.#system.internals.world.log, readGrant.audience),
       };
     });
     // Clients of version 0.5 take any `outcome` as final, so a request that may be retried gets an error instead.
@@ -188,7 +188,7 @@ class HttpHandler {
     });
     const stream = this.#openStream(request, allowedSubscriptions.length);
     for (const subscription of deniedSubscriptions) stream.reject(subscription, subscription.error);
-    // A caller without any access must not occupy a stream.
+    // End the stream if every subscription was denied, so that unauthorised callers cannot use up the stream limit.
     if (allowedSubscriptions.length === 0) stream.end();
     void inParallel(allowedSubscriptions, subscribeConcurrency, async (subscription) => {
       try {
@@ -224,8 +224,8 @@ class HttpHandler {
   }
 
   /**
-   * Reports every failure as 503, so that the client retries and learns no internals. Clients rely on this: any other
-   * error tells them that their event was not sent.
+   * Runs an operation on a keyed actor, and reports any failure as 503, which hides internals and makes the client
+   * retry. Clients take every other error status to mean that their event was not sent.
    */
   async #withActor<T>(
     definition: AnyDefinition,

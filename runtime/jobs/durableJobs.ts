@@ -15,7 +15,7 @@ import { assign, setup } from '../core/machine/xstate.ts';
 import type { KeyedActors } from '../core/messaging/keyedActors.ts';
 import { restartableTag } from '../durable/activation/deadLetters.ts';
 import { keyed } from '../durable/keyed/keyed.ts';
-import { encodeWithin, recordBytesMax, tokenOf } from '../durable/record.ts';
+import { encodeWithSizeLimit, recordBytesMax, tokenOf } from '../durable/record.ts';
 import type { ChildDefinition } from '../supervisor/tree.ts';
 import type { ActorRef } from '../system/ref.ts';
 import { type AttemptCounts, type AttemptEvent, JobAttempts, type RunningJobs } from './attempts.ts';
@@ -78,7 +78,7 @@ const progressIntervalMs = 500;
 /** How long a job's actor stays in memory while it is idle. */
 const idleMs = 1_000;
 
-/** The progress must fit into one record together with the input or the result. */
+/** Maximum size of a progress report, which shares one stored record with the job's input or result. */
 const progressBytesMax = 50_000;
 const valueBytesMax = recordBytesMax - 2 * progressBytesMax;
 
@@ -127,14 +127,14 @@ export const defineDurableJobs = (
             const onProgress = (progress: unknown): void => {
               if (clock.elapsed() < nextProgressMs) return;
               nextProgressMs = clock.elapsed() + progressIntervalMs;
-              encodeWithin(progress, 'progress', progressBytesMax);
+              encodeWithSizeLimit(progress, 'progress', progressBytesMax);
               void self.send({ type: 'progress', progress });
             };
             try {
               const result = await attempts.run(signal, (beforeStart) =>
                 run(input, { signal, onProgress, beforeStart }),
               );
-              encodeWithin(result, 'result', valueBytesMax);
+              encodeWithSizeLimit(result, 'result', valueBytesMax);
               return result;
             } catch (error) {
               if (!signal.aborted) await storeDeadLetter(input, error);
@@ -150,7 +150,7 @@ export const defineDurableJobs = (
   );
 
 /** Timers need a finite delay, so about 30 years stand for no timeout. */
-const noTimeoutMs = 1e12;
+const infiniteTimeoutMs = 1e12;
 
 /** The codes of errors that a retry cannot fix. */
 const permanentErrorCodes: ReadonlySet<string> = new Set(['NOT_FOUND', 'STATE_UNREADABLE']);
@@ -171,7 +171,7 @@ export interface DurableJob {
 export const runDurableJob = async (job: DurableJob, input: unknown, options: RunOptions): Promise<unknown> => {
   const { ref, clock } = job;
   const { signal, withinMs, onProgress } = options;
-  encodeWithin(input, 'input', valueBytesMax);
+  encodeWithSizeLimit(input, 'input', valueBytesMax);
   let lastProgress: unknown;
   const unsubscribe =
     onProgress &&
@@ -179,15 +179,15 @@ export const runDurableJob = async (job: DurableJob, input: unknown, options: Ru
       if (!isDeepStrictEqual(progress, lastProgress)) onProgress(progress);
       lastProgress = progress;
     });
-  // Progress arrives through the storage. To stop the result from overtaking it, disable the in-process shortcut for
-  // the result.
+  // Progress reports arrive through the storage. If the caller wants them, wait for the result through the storage too,
+  // so that the result cannot overtake them.
   const awaitedJob = onProgress === undefined ? job : { ...job, findLocalAttemptEnd: () => undefined };
   try {
     if (signal === undefined && withinMs === undefined)
       return unwrapJobResult(await submitUntilFinished(awaitedJob, input, undefined));
     const wait = (deadlineSignal: AbortSignal) => submitUntilFinished(awaitedJob, input, deadlineSignal);
     return unwrapJobResult(
-      await deadline(clock, withinMs ?? noTimeoutMs, wait, { what: `'${ref.id}'`, ...(signal && { signal }) }),
+      await deadline(clock, withinMs ?? infiniteTimeoutMs, wait, { what: `'${ref.id}'`, ...(signal && { signal }) }),
     );
   } finally {
     unsubscribe?.();
@@ -195,8 +195,8 @@ export const runDurableJob = async (job: DurableJob, input: unknown, options: Ru
 };
 
 /**
- * Submits the job until it has been accepted, because its owner or the server may be down for a while. The final state is
- * always read from the owner, because an observer may also see one that was never committed.
+ * Submits the job and waits for it to finish. The submission is retried, because the server or the process that owns
+ * the job may be down. The final state is read from that process, because observers may see uncommitted states.
  */
 const submitUntilFinished = async (
   { ref, clock, findLocalAttemptEnd }: DurableJob,
@@ -218,7 +218,7 @@ const submitUntilFinished = async (
     // If this process is running the job, wait for it directly. Watching its stored state would cost more than a short
     // job itself.
     const localAttemptEnd = isAccepted ? findLocalAttemptEnd() : undefined;
-    await (localAttemptEnd ?? waitForEnd(ref, isAccepted ? noTimeoutMs : submitRetryMs, signal));
+    await (localAttemptEnd ?? waitForEnd(ref, isAccepted ? infiniteTimeoutMs : submitRetryMs, signal));
   }
 };
 

@@ -1,3 +1,8 @@
+/**
+ * Validates a call's options against the rules in table.ts. An invalid value is an error, unless an earlier release
+ * accepted it and it is harmless. Such values and unknown option names only cause a warning.
+ */
+
 import { warnAboutUnknownOptions } from '../../protocol/optionNames.ts';
 import { DefinitionError, type DefinitionFault } from '../core/errors.ts';
 import { isModuleLoading } from '../isolation/builtModule.ts';
@@ -13,7 +18,7 @@ export interface OptionRule {
   readonly isRequired?: boolean;
   /** The rules for the fields of an option that is an object. */
   readonly fields?: OptionRules;
-  /** What other libraries call this option, for suggestions. */
+  /** The names that other libraries use for this option, for "did you mean" suggestions. */
   readonly synonyms?: readonly string[];
 }
 

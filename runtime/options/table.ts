@@ -1,12 +1,13 @@
 /**
- * The options of the runtime's public functions, each with one rule. A rule that involves the machine or a second option
- * belongs to the function itself. `lenient` marks the values that versions up to 0.5 accepted and that do no harm.
+ * The validation rule for each option of the runtime's public functions. Checks that depend on the machine or on
+ * another option are done by the functions themselves. `lenient` rules only warn about harmless invalid values that
+ * versions up to 0.5 accepted.
  */
 
 import { shardCounts } from '../../storage/shardCounts.ts';
 import { overflowPolicies } from '../core/messaging/mailbox.ts';
 import { type Backoff, withBackoffDefaults } from '../supervisor/model.ts';
-import { busyAfterMs } from '../watchdog/activityBoard.ts';
+import { busyThresholdMs } from '../watchdog/activityBoard.ts';
 import type { OptionRule, OptionRules } from './check.ts';
 import {
   anything,
@@ -19,12 +20,12 @@ import {
   numberMatching,
   object,
   oneOf,
-  orNumericText,
+  allowNumericString,
   required,
   rule,
   schema,
   text,
-  textList,
+  stringList,
   withSynonyms,
 } from './rules.ts';
 
@@ -47,10 +48,10 @@ const shutdown = rule(
   "must be 'kill', 'infinity' or milliseconds ≥ 0",
   (value) => value === 'kill' || value === 'infinity' || duration.isValid(value),
 );
-const hungAfterMs = orNumericText(
+const hungAfterMs = allowNumericString(
   numberMatching(
-    `must be above ${busyAfterMs}: a shorter delay only means a busy event loop`,
-    (ms) => ms > busyAfterMs,
+    `must be above ${busyThresholdMs}: a shorter delay only means a busy event loop`,
+    (ms) => ms > busyThresholdMs,
   ),
 );
 const withinMs = withSynonyms(lenient(duration), 'timeout', 'timeoutMs');
@@ -75,8 +76,8 @@ const backoffMatching =
   (value: unknown): boolean =>
     value !== null && predicate(withBackoffDefaults(value as Partial<Backoff>));
 
-const jitter = orNumericText(numberMatching('must be between 0 and 1', (fraction) => fraction >= 0 && fraction <= 1));
-const resetAfterMs = orNumericText(numberMatching('must be 0 or more', (ms) => ms >= 0));
+const jitter = allowNumericString(numberMatching('must be between 0 and 1', (fraction) => fraction >= 0 && fraction <= 1));
+const resetAfterMs = allowNumericString(numberMatching('must be 0 or more', (ms) => ms >= 0));
 
 const backoff = {
   ...rule(
@@ -86,7 +87,10 @@ const backoff = {
   fields: { minMs: anything, maxMs: anything, jitter, resetAfterMs },
 };
 
-/** Releases up to 0.5 did not check the backoff of keyed actors, so it is an error only if it yields no valid delay. */
+/**
+ * Versions up to 0.5 did not validate the backoff of keyed actors. An invalid backoff therefore only causes a warning,
+ * unless no valid delay can be computed from it.
+ */
 const keyedBackoff: OptionRule = {
   ...lenient(
     backoff,
@@ -111,7 +115,7 @@ const child = {
 
 /** A function that may be switched off with `null`. */
 const optionalCallback = lenient(callback, (value) => value === null);
-const eventTypes = lenient(textList, (value) => value === null);
+const eventTypes = lenient(stringList, (value) => value === null);
 
 const durable = {
   ...object,
@@ -119,8 +123,8 @@ const durable = {
     version: required(count),
     migrate: lenient(callback),
     renamed: object,
-    except: lenient(textList, Array.isArray),
-    index: lenient(textList),
+    except: lenient(stringList, Array.isArray),
+    index: lenient(stringList),
     unreadable: oneOf('restart', 'refuse'),
     recover: lenient(callback),
   },
@@ -136,7 +140,8 @@ const restore = group({
 });
 
 /**
- * Only the option names are checked here. The bus and the JetStream client validate the values, for cluster nodes too.
+ * The rule for the `nats` option. It checks only field names, because the bus and the JetStream client validate the
+ * values.
  */
 const nats: OptionRule = {
   ...anything,
@@ -212,7 +217,7 @@ export const optionTable = {
     backoff: keyedBackoff,
     idleMs: numberMatching('must be a positive number of milliseconds', (ms) => Number.isFinite(ms) && ms > 0),
     keepMs,
-    historyMs: orNumericText(
+    historyMs: allowNumericString(
       numberMatching(`must be a number of milliseconds, at least ${historyMsMin}`, (ms) => ms >= historyMsMin),
     ),
     sanitize: lenient(callback),
@@ -224,10 +229,10 @@ export const optionTable = {
     shards,
   },
   failureRule: {
-    states: textList,
-    events: textList,
-    codes: textList,
-    reasons: textList,
+    states: stringList,
+    events: stringList,
+    codes: stringList,
+    reasons: stringList,
     remedy: required(oneOf('restart', 'resume', 'stop', 'escalate')),
   },
 

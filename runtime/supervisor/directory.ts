@@ -15,11 +15,11 @@ import {
 import { type Addressee, DeadLetters } from '../system/deadLetters.ts';
 import { Notices } from '../system/notices.ts';
 import type { RuntimeWorld } from '../world/runtimeWorld.ts';
-import type { AddressedChild, Destination, DurableExtension } from './destination.ts';
+import type { DestinationChild, Destination, DurableExtension } from './destination.ts';
 import { type ChildDefinition, childNameOf, leafChildrenOf } from './tree.ts';
 
 /** What the directory needs from a child in order to route messages to it. */
-export interface DirectoryEntry extends AddressedChild {
+export interface DirectoryEntry extends DestinationChild {
   readonly destination: Destination;
 }
 
@@ -37,7 +37,9 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
   readonly metered: boolean;
   /** Adds keyed actors and singletons. Without it, the tree has only children with mailboxes. */
   readonly durable: DurableExtension | undefined;
-  /** The ids of keyed hosts and singletons. They are known even while the child's supervisor is not running. */
+  /**
+   * The kind of each child that hosts keyed actors or a singleton, by id. Entries remain while its supervisor is down.
+   */
   readonly #durableKinds = new Map<string, 'keyed' | 'singleton'>();
   /** Returns the pool that runs a job. */
   pool: PoolFinder = () => {
@@ -93,8 +95,8 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
   }
 
   /**
-   * Finds the child that hosts a keyed actor. The node in the id is ignored if necessary, because all processes share
-   * keyed actors.
+   * Finds the local child that hosts a keyed actor. An id with another node's name also matches, because every process
+   * can reach every keyed actor.
    */
   #findKeyedHost(id: string): Entry | undefined {
     const keyOffset = findKeyOffset(id);

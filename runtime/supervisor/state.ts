@@ -108,10 +108,10 @@ const needsStop: ChildPredicate = ({ status, wanted, recycle }) =>
   (status === 'up' || status === 'starting') && (recycle || !wanted);
 const needsStart: ChildPredicate = ({ status, wanted, ifStartFails }) =>
   wanted && status === 'down' && ifStartFails !== 'give up';
-/** Only a static child that has never been up has the policy `give up`, so that policy identifies a first start. */
+/** Whether a static child is waiting for its first start. Only such a child has `ifStartFails: 'give up'`. */
 const needsFirstStart: ChildPredicate = ({ status, wanted, ifStartFails }) =>
   wanted && status === 'down' && ifStartFails === 'give up';
-const isStartingFirst: ChildPredicate = ({ status, ifStartFails }) =>
+const isInFirstStart: ChildPredicate = ({ status, ifStartFails }) =>
   status === 'starting' && ifStartFails === 'give up';
 
 /**
@@ -175,7 +175,7 @@ export class ChildStates {
   #updateCounts(child: ChildState | undefined, delta: 1 | -1): void {
     if (child === undefined) return;
     if (child.status === 'starting') this.counts.starting += delta;
-    if (isStartingFirst(child)) this.counts.startingFirst += delta;
+    if (isInFirstStart(child)) this.counts.startingFirst += delta;
     if (child.status === 'stopping') this.counts.stopping += delta;
     if (isRunning(child)) this.counts.running += delta;
   }

@@ -14,8 +14,11 @@ const rejectionEvent = 'unhandledRejection';
 /** The number of running systems. They share one set of listeners, so that an actor crashes only once. */
 let systemCount = 0;
 
-/** Attributes stray errors to the actors that cause them, until the returned function is called. */
-export const attributeStrayErrors = (): (() => void) => {
+/**
+ * Routes uncaught exceptions and unhandled rejections to the actors that caused them, until the returned function is
+ * called.
+ */
+export const attributeUncaughtErrors = (): (() => void) => {
   if (systemCount++ === 0) {
     process.on('uncaughtExceptionMonitor', onUncaught);
     process.on('newListener', onListenersChanged).on('removeListener', onListenersChanged);
@@ -32,15 +35,15 @@ export const attributeStrayErrors = (): (() => void) => {
   };
 };
 
-/** Like `attributeStrayErrors`, but also passes errors that no actor caused to `onUnattributed`. */
+/** Like `attributeUncaughtErrors`, but also passes errors that no actor caused to `onUnattributed`. */
 export const installCrashHandlers = (onUnattributed: (error: unknown) => void): (() => void) => {
-  const release = attributeStrayErrors();
-  const onStrayError = (error: unknown): void => {
+  const release = attributeUncaughtErrors();
+  const onUncaughtError = (error: unknown): void => {
     if (currentAttributionTarget() === undefined) onUnattributed(error);
   };
-  process.on('uncaughtException', onStrayError).on(rejectionEvent, onStrayError);
+  process.on('uncaughtException', onUncaughtError).on(rejectionEvent, onUncaughtError);
   return () => {
-    process.off('uncaughtException', onStrayError).off(rejectionEvent, onStrayError);
+    process.off('uncaughtException', onUncaughtError).off(rejectionEvent, onUncaughtError);
     release();
   };
 };
@@ -52,7 +55,7 @@ const onUncaught = (error: unknown, origin: NodeJS.UncaughtExceptionOrigin): voi
   const incarnation = currentAttributionTarget();
   const isRejection = origin === rejectionEvent;
   if (incarnation === undefined) {
-    if (isRejection && isAttributedToRejecter && process.listenerCount('uncaughtException') === 0) printRejectionHint();
+    if (isRejection && usesRejectingContext && process.listenerCount('uncaughtException') === 0) printRejectionHint();
     return;
   }
   // An empty one-time listener stops Node from terminating the process for this error.
@@ -64,8 +67,8 @@ const onUncaught = (error: unknown, origin: NodeJS.UncaughtExceptionOrigin): voi
  * From this major version on, Node attributes a rejection to the code that rejects a promise, not the code that created
  * it.
  */
-const rejecterAttributionNodeVersion = 24;
-const isAttributedToRejecter = Number.parseInt(process.versions.node, 10) >= rejecterAttributionNodeVersion;
+const rejectionContextMinNodeVersion = 24;
+const usesRejectingContext = Number.parseInt(process.versions.node, 10) >= rejectionContextMinNodeVersion;
 
 /** Prints a hint before Node prints the error and terminates the process. */
 const printRejectionHint = (): void => {
@@ -119,9 +122,9 @@ const onListenersChanged = (event: string | symbol, listener: unknown): void => 
 };
 
 /**
- * Returns whether `--unhandled-rejections` is `warn` or `none`. In these modes Node behaves the same with and without
- * listeners. That is not true of `warn-with-error-code`, where an actor's rejection only causes a warning unless other
- * code listens too.
+ * Returns whether `--unhandled-rejections` is `warn` or `none`, the modes in which adding a rejection listener does not
+ * change Node's behaviour. `warn-with-error-code` is excluded because a listener does change it. In that mode, an
+ * actor's rejection only prints a warning, unless the application has its own listener.
  */
 const areRejectionsNonFatal = (): boolean => {
   const options = [process.env.NODE_OPTIONS, ...process.execArgv].join(' ');

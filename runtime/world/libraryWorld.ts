@@ -34,7 +34,7 @@ import type { Identity, Log, Metrics, Random, Tracing } from './world.ts';
 interface WorldParts {
   /** The node's name: 1 to 32 lower-case letters, digits or dashes. */
   readonly name: string;
-  /** Default: `local`. */
+  /** The cluster name. Default: `local`. */
   readonly cluster?: string;
   readonly clock: Clock;
   readonly random: Random;
@@ -81,7 +81,7 @@ export interface LibraryWorldOptions {
   readonly metrics?: Metrics;
 }
 
-export interface OpenWorld {
+export interface WorldHandle {
   readonly world: ProgramWorld;
   close(): void | Promise<void>;
 }
@@ -90,7 +90,7 @@ export interface OpenWorld {
  * Opens a World that runs in real time.
  * @throws the store's or the bus's error if either cannot be opened
  */
-export const openWorld = async (options: LibraryWorldOptions): Promise<OpenWorld> => {
+export const openWorld = async (options: LibraryWorldOptions): Promise<WorldHandle> => {
   const { name: requestedName = 'local', store, nats, log, metrics = createMetrics() } = options;
   const name = toNodeName(requestedName);
   if (nats !== undefined && nats?.servers === undefined)

@@ -19,7 +19,7 @@ import type { LogEntry } from './logEntry.ts';
 import type { ShardScan } from './recordScan.ts';
 import type { RecordStream, RecordVersion } from './recordStream.ts';
 
-type IndexStamp = LogEntry['dueIndex'];
+type DueIndexVersion = LogEntry['dueIndex'];
 
 const pageBytesMax = 4_000;
 /** Maximum encoded size of an index entry, excluding its token. */
@@ -46,17 +46,17 @@ interface DueIndexOptions {
   readonly time: ClockSkewCorrector;
   readonly maxPayload: number;
   /**
-   * The shard's watermark generation, which changes when an operator accepts a data loss. An index from another
-   * generation may not match the records, so it is rebuilt.
+   * A number that changes when an operator chooses to continue after the shard has lost data. An index with a different
+   * number may not match the records, so it is rebuilt.
    */
   readonly generation: number;
-  readonly stamp: IndexStamp;
+  readonly stamp: DueIndexVersion;
 }
 
 /** The part of a checkpoint that stores the index. */
 export interface IndexUpdate {
   readonly pages: readonly RecordVersion[];
-  readonly stamp: IndexStamp;
+  readonly stamp: DueIndexVersion;
   readonly onSaved?: () => void;
 }
 
@@ -80,7 +80,7 @@ export class DueIndex {
   /**
    * Due times that were checkpointed while the index was invalid. `rebuild` applies them over the scan's older results.
    */
-  readonly #changesSinceInvalid = new Map<string, number | undefined>();
+  readonly #changesAwaitingRebuild = new Map<string, number | undefined>();
   #state: 'unread' | 'invalid' | 'valid' = 'unread';
   /**
    * The page that receives new tokens. Actors that start together tend to change together, so few pages get rewritten.
@@ -107,8 +107,8 @@ export class DueIndex {
     while (this.#pages.length < pageCount) this.#dirtyPages.add(this.#addPage());
     for (const [token, { dueMs, timestamp }] of dueTimes)
       this.set(token, dueMs - this.#options.time.writerClockAheadMs(timestamp));
-    for (const [token, dueMs] of this.#changesSinceInvalid) this.set(token, dueMs);
-    this.#changesSinceInvalid.clear();
+    for (const [token, dueMs] of this.#changesAwaitingRebuild) this.set(token, dueMs);
+    this.#changesAwaitingRebuild.clear();
   }
 
   toMap(): Map<string, number> {
@@ -120,7 +120,7 @@ export class DueIndex {
    * so that a former owner's delayed write to that page fails its compare-and-set.
    */
   set(token: string, dueMs: number | undefined): void {
-    if (this.#state !== 'valid') this.#changesSinceInvalid.set(token, dueMs);
+    if (this.#state !== 'valid') this.#changesAwaitingRebuild.set(token, dueMs);
     else if (dueMs === undefined || !Number.isFinite(dueMs)) this.#remove(token);
     else {
       const page = this.#pageByToken.get(token) ?? this.#findPageWithSpace();
@@ -130,8 +130,9 @@ export class DueIndex {
   }
 
   /**
-   * Returns the changed pages and the new stamp. `set` must not be called until the update's `onSaved` has run.
-   * @param hasSpace false in a full store, where the stamp is withdrawn until a later checkpoint can store the pages
+   * Returns the changed pages, and the index version to store in the log. Do not call `set` until the update's
+   * `onSaved` has run.
+   * @param hasSpace false if the store is full, which marks the stored index as invalid until a later checkpoint
    */
   prepareUpdate(hasSpace: boolean): IndexUpdate {
     const { subjectPrefix, time, generation } = this.#options;
@@ -155,7 +156,7 @@ export class DueIndex {
     });
     const pages = results.filter((page) => page !== undefined);
     if (pages.length < stamp.pageCount || sumVersions(pages) < stamp.versionSum) return undefined;
-    // An interrupted checkpoint may have written pages beyond the stamp's count. Load those too, so that deleting an
+    // An interrupted checkpoint may have written more pages than the log records. Load those too, so that deleting an
     // actor also removes its key from them.
     for (;;) {
       const page = await this.#readPage(pages.length);
@@ -169,8 +170,8 @@ export class DueIndex {
     const message = await records.get(subjectPrefix + number);
     if (message === undefined) return undefined;
     const page = decodePage(message.data);
-    // Correct for the writer's clock only towards earlier times. Older entries of the page may already be right, and
-    // activating an actor too early is harmless.
+    // Apply the clock skew correction only if it makes due times earlier. Some entries may already be correct, and an
+    // early activation is harmless.
     const aheadMs = Math.max(0, time.writerClockAheadMs(message));
     return page && { ...page, dueTimes: page.dueTimes.map(([token, dueMs]) => [token, dueMs - aheadMs]) };
   }
@@ -180,8 +181,8 @@ export class DueIndex {
     page.version = version;
     for (const [token, dueMs] of dueTimes) {
       // A former owner's late write can leave a token in two pages. Keep the earlier time, so that no timer is missed.
-      const duplicateMs = this.#pageByToken.get(token)?.dueTimes.get(token) ?? Number.POSITIVE_INFINITY;
-      if (duplicateMs <= dueMs) this.#dirtyPages.add(page);
+      const existingDueMs = this.#pageByToken.get(token)?.dueTimes.get(token) ?? Number.POSITIVE_INFINITY;
+      if (existingDueMs <= dueMs) this.#dirtyPages.add(page);
       else {
         this.#remove(token);
         this.#put(page, token, dueMs);

@@ -29,7 +29,9 @@ const entrySchema = z.object({
   /** The index and the sequence number of the last log entry that has been checkpointed. */
   savedIndex: z.number(),
   savedSeq: z.number(),
-  /** The watermark of the last checkpoint in the record stream. Release 0.5 omits it. */
+  /**
+   * The position of the last checkpoint in the record stream, as `[generation, sequence number]`. Release 0.5 omits it.
+   */
   checkpoint: z.tuple([z.number(), z.number()]).readonly().optional(),
   /** The index of the last entry with a change, and of the last one with a deletion. */
   changedIndex: z.number(),
@@ -47,18 +49,18 @@ const entrySchema = z.object({
   changes: z.array(z.tuple([z.string(), recordSchema, dueTimeSchema])),
 });
 /** A special shard count that marks a log as sealed: resharding has retired the log, and no process may claim it. */
-export const sealedShardCount = 0;
+export const sealedLogMarker = 0;
 
 export interface LogEntry extends z.infer<typeof entrySchema> {
-  /** The stored shard count of the definition, or `sealedShardCount`. */
+  /** The stored shard count of the definition, or `sealedLogMarker`. */
   readonly shardCount?: number | undefined;
 }
 
-const countedEntrySchema = z.tuple([z.int(), entrySchema]);
+const entryWithShardCountSchema = z.tuple([z.int(), entrySchema]);
 
 /**
- * Encodes an entry, as `[count, entry]` if it has a shard count. Release 0.5 deliberately cannot decode that form,
- * because its secure erasure checkpoints other definitions' logs and would assume the wrong shard count.
+ * Encodes an entry, as `[count, entry]` if it has a shard count. That form deliberately locks out release 0.5, which
+ * would otherwise checkpoint this log with the wrong shard count during a secure erasure.
  */
 export const encodeEntry = ({ shardCount, ...entry }: LogEntry): Uint8Array =>
   encodePlain(shardCount === undefined ? entry : [shardCount, entry]);
@@ -66,7 +68,7 @@ export const encodeEntry = ({ shardCount, ...entry }: LogEntry): Uint8Array =>
 export const decodeEntry = (data: Uint8Array): LogEntry => {
   const decoded = decodeCbor(data);
   if (!Array.isArray(decoded)) return entrySchema.parse(decoded);
-  const [shardCount, entry] = countedEntrySchema.parse(decoded);
+  const [shardCount, entry] = entryWithShardCountSchema.parse(decoded);
   return { ...entry, shardCount };
 };
 
@@ -97,8 +99,8 @@ export const tryDecodeStoredEntry = (message: StoredMessage): StoredEntry | unde
 };
 
 /**
- * Decodes a log message. A damaged entry is replaced by one that marks its records as unreadable. Returns undefined for
- * a stray message, which another client has published on the log's subject.
+ * Decodes a log message. A damaged entry is replaced by an entry that marks its records as unreadable. Returns
+ * undefined for a message that an unrelated client has published on the log's subject.
  */
 export const decodeOrSalvageEntry = (message: StoredMessage, previous: StoredEntry): StoredEntry | undefined => {
   const entry = tryDecodeStoredEntry(message);
@@ -106,7 +108,7 @@ export const decodeOrSalvageEntry = (message: StoredMessage, previous: StoredEnt
   const { seq, subject, data } = message;
   const [headerIndex, ...tokens] = message.header(summaryHeader)?.split(' ') ?? [];
   const index = Math.max(previous.index + 1, Number(headerIndex) || 0);
-  const consequence =
+  const impactDescription =
     headerIndex === undefined
       ? 'the actors that it changed are unknown, and continue from their earlier states'
       : `these actors are unreadable until they are restored or deleted: ${tokens.join(', ') || 'none'}`;
@@ -120,7 +122,7 @@ export const decodeOrSalvageEntry = (message: StoredMessage, previous: StoredEnt
     changes: tokens.map((token) => [token, unreadableRecord, null]),
     seq,
     bytes: data.length,
-    damage: new BrokerError('rejected', `the entry ${seq} of the commit log ${subject} is damaged; ${consequence}`),
+    damage: new BrokerError('rejected', `the entry ${seq} of the commit log ${subject} is damaged; ${impactDescription}`),
   };
 };
 

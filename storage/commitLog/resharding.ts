@@ -15,7 +15,7 @@ import { currentView, outdatedError } from '../distributed/provenRead.ts';
 import { inParallel } from '../distributed/readAll.ts';
 import { Watermarks } from '../distributed/watermarks.ts';
 import type { LogEntry, StoredEntry } from './logEntry.ts';
-import { encodeEntry, sealedShardCount } from './logEntry.ts';
+import { encodeEntry, sealedLogMarker } from './logEntry.ts';
 import { readHead } from './logTail.ts';
 import { checkpointUnowned } from './maintenanceClaim.ts';
 import type { MigrationOptions } from './migration.ts';
@@ -94,12 +94,12 @@ const replaceLogs = async (options: ReshardOptions, shardCount: number): Promise
   let highestIndex = 0;
   await forEachShard(options, hashSlots, async (number) => {
     const head = await readCurrentHead(options, number);
-    // Skip logs that are already converted, and empty logs, which are unused because `checkpointAll` wrote to all
-    // others.
+    // Skip logs that already have the new count. Also skip empty logs: `checkpointAll` has written to every log that is
+    // in use.
     if (head.index === 0 || head.shardCount === shardCount) return;
     // Stop if a concurrent run has finished the resharding, because the log may be in use again.
     if ((await registry.state()) !== reshardingState(shardCount)) return;
-    if (head.shardCount !== sealedShardCount)
+    if (head.shardCount !== sealedLogMarker)
       await checkpointUnowned(contextFor(options, head.shardCount), {
         number,
         timeoutMs: checkpointTimeoutMs,
@@ -154,9 +154,10 @@ const startLog = async (
   const names = shardNames(address, number);
   const head = await readCurrentHead(options, number);
   if (head.shardCount === shardCount) return;
-  if (head.index > 0 && head.shardCount !== sealedShardCount) throw outdatedError();
+  if (head.index > 0 && head.shardCount !== sealedLogMarker) throw outdatedError();
   await watermarks.refresh();
-  // This marker follows the last checkpoints of all old shards, so it proves that a read of their records is current.
+  // Write a checkpoint marker after the old shards' final checkpoints. A replica that has this marker has all their
+  // records.
   const savedSeq = await broker
     .stream(names.records.name)
     .append({ subject: names.checkpointMarker, data: emptyPayload });

@@ -42,7 +42,8 @@ export const shardOf = (token: string, sharding?: Sharding): number => hashSlotO
 export const hashSlotsOf = (sharding: Sharding, shard: number): readonly number[] =>
   hashSlots.filter((slot) => slot % shardCountOf(sharding) === shard);
 /**
- * Returns the number of hash slots per shard. Per-shard limits scale with it, so their total is the same for any count.
+ * Returns the number of hash slots per shard. Per-shard limits are multiplied by it, so that their total does not
+ * depend on the shard count.
  */
 export const slotsPerShard = (sharding: Sharding): number => Math.floor(hashSlotCount / shardCountOf(sharding));
 
@@ -61,7 +62,7 @@ export const shardSubject = (address: ActorAddress, shard: number): string => `$
 /** The message on this subject holds the id of the shard's owner. It is empty after a graceful release. */
 export const claimSubject = (address: ActorAddress, shard: number): string => `${shardSubject(address, shard)}.claim`;
 /** A watchdog writes `<process id> <token> <event id>` to this subject before it kills its process. */
-export const hungSubject = (address: ActorAddress, shard: number): string => `${shardSubject(address, shard)}.hung`;
+export const hangReportSubject = (address: ActorAddress, shard: number): string => `${shardSubject(address, shard)}.hung`;
 export const recordPrefix = (address: ActorAddress, shard: number): string => `${shardSubject(address, shard)}.of.`;
 export const recordSubject = (address: ActorAddress, token: string): string =>
   recordPrefix(address, shardOf(token, address)) + token;
@@ -116,6 +117,7 @@ export const historyOf = (address: ActorAddress): MessageLocation =>
 /** A stream of the stream-per-shard layout. */
 export interface LegacyStream {
   readonly name: string;
+  /** Whether the stream holds records, history segments (`past`) or dead letters (`letter`). */
   readonly kind: 'record' | 'past' | 'letter';
   readonly actor: string;
   /** The shard number, or NaN for a stream of dead letters or history. */
@@ -125,8 +127,8 @@ export interface LegacyStream {
 export const parseStreamName = (cluster: string, name: string): LegacyStream | undefined => {
   const prefix = `isochron-${cluster}-`;
   const pattern = /^(?:past-(\S+)|keyed-(\S+)-(\d+|letters))$/;
-  const [, historyActor, actor, part] = (name.startsWith(prefix) && pattern.exec(name.slice(prefix.length))) || [];
-  if (historyActor !== undefined) return { name, kind: 'past', actor: historyActor, shard: Number.NaN };
+  const [, historyActorName, actor, part] = (name.startsWith(prefix) && pattern.exec(name.slice(prefix.length))) || [];
+  if (historyActorName !== undefined) return { name, kind: 'past', actor: historyActorName, shard: Number.NaN };
   if (actor === undefined) return undefined;
   return { name, kind: part === 'letters' ? 'letter' : 'record', actor, shard: Number(part) };
 };

@@ -1,9 +1,9 @@
 /**
  * Reads everything that durable actors have stored on a broker.
  *
- * A consistent cut uses a double collect: if a pass over all states finds that none has changed since the previous
- * pass, they all existed together between the two. Outboxes and deduplication tables are part of the states. The bulk
- * is copied while the application runs, and commits are held only for the last, short passes.
+ * A point-in-time snapshot (consistent cut) uses the double-collect algorithm: it rereads all states until two
+ * consecutive passes are identical. The states include outboxes and deduplication tables. Most data is copied while the
+ * application runs, and commits are paused only for the last, short passes.
  */
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
@@ -13,19 +13,18 @@ import * as commitLogNames from '../commitLog/names.ts';
 import { commitLogDefinitions } from '../commitLog/registry.ts';
 import { retry } from '../retry.ts';
 import { Bucket } from './bucket.ts';
-import { requestHold } from './commitHold.ts';
+import { setCommitsPaused } from './commitHold.ts';
 import { type ActorAddress, actorsBucket, heartbeatSubject, parseStreamName } from './layout.ts';
 import { findDataLosses } from './losses.ts';
-import { subscribeToCombined } from './ownership/combinedHeartbeats.ts';
+import { subscribeToCombinedHeartbeats } from './ownership/combinedHeartbeats.ts';
 import { inParallel, readMessages } from './readAll.ts';
 import { inboxStream, stateKey } from './singleton/singletonRecord.ts';
 import { createKeyedCopy, createSingletonCopy, type Spool, type StateCopy } from './stateCopies.ts';
 
 export interface ReadItemsOptions {
   /**
-   * Requests a consistent cut, in which all states are from the same moment. This briefly pauses a busy application's
-   * commits. If states keep changing, `onMissed` is called, and each state is only as recent as the start of the read
-   * or later.
+   * Requests a point-in-time snapshot, which briefly pauses a busy application's commits. If states keep changing,
+   * `onMissed` is called. The states may then be from different moments during the read.
    */
   readonly cut?: { readonly onMissed: () => void } | undefined;
   /** Temporary storage for the copied records. Default: memory. */
@@ -33,16 +32,17 @@ export interface ReadItemsOptions {
 }
 
 /** The passes before commits are paused: one copies everything, and one catches up with the changes made meanwhile. */
-const passesWithoutHold = 2;
+const passesBeforePause = 2;
 /**
- * The attempt at a consistent cut is abandoned only after both this many passes and this much time with commits paused.
+ * A point-in-time snapshot is attempted for at least this many passes and this much time, counted from when commits are
+ * paused.
  */
-const cutAttemptMin = { passes: 8, ms: 3_000 };
+const snapshotMinimumEffort = { passes: 8, ms: 3_000 };
 /**
  * Maximum total time of pausing commits. On overloaded servers, the pause expires during each pass, so retrying is
  * futile.
  */
-const cutAttemptMaxMs = 60_000;
+const snapshotTimeoutMs = 60_000;
 /** A read is retried for as long as the election of a stream leader takes. */
 const readRetryTimeoutMs = 10_000;
 const concurrentCopies = 8;
@@ -93,25 +93,28 @@ const copyStates = async (
       if (!hasChanged) return stateCopies;
       await inParallel(stateCopies, concurrentCopies, async ({ readInbox }) => readInbox && readWithRetries(readInbox));
       if (cut === undefined) return stateCopies;
-      if (pass < passesWithoutHold) continue;
+      if (pass < passesBeforePause) continue;
       heldSinceMs ??= clock.elapsed();
       const heldMs = clock.elapsed() - heldSinceMs;
       if (
-        heldMs >= cutAttemptMaxMs ||
-        (pass >= passesWithoutHold + cutAttemptMin.passes && heldMs >= cutAttemptMin.ms)
+        heldMs >= snapshotTimeoutMs ||
+        (pass >= passesBeforePause + snapshotMinimumEffort.passes && heldMs >= snapshotMinimumEffort.ms)
       ) {
         cut.onMissed();
         return stateCopies;
       }
       heldCopies = stateCopies;
-      for (const { address } of heldCopies) requestHold(broker, address, true);
+      for (const { address } of heldCopies) setCommitsPaused(broker, address, true);
     }
   } finally {
-    for (const { address } of heldCopies) requestHold(broker, address, false);
+    for (const { address } of heldCopies) setCommitsPaused(broker, address, false);
   }
 };
 
-/** @throws StorageLostError, because a backup with a gap could replace the last complete one */
+/**
+ * Yields the stored states of all actors.
+ * @throws StorageLostError if a stream has lost data, so that an incomplete backup cannot replace a complete one
+ */
 export async function* readSharedStates(
   broker: Broker,
   cluster: string,
@@ -148,7 +151,7 @@ export async function* readSharedItems(
       yield* await read(oldStream.kind, oldStream.actor, stream);
   }
   for (const name of [...migratedDefinitions.keys()].sort()) {
-    const letters = commitLogNames.lettersOf({ cluster, name });
+    const letters = commitLogNames.describeDeadLetterStream({ cluster, name });
     const history = commitLogNames.historyOf({ cluster, name });
     yield* await read('letter', name, letters.config.name, `${letters.prefix}>`);
     yield* await read('past', name, history.config.name, `${history.prefix}>`);
@@ -173,7 +176,7 @@ export const findRunningActors = async (
     return [
       broker.subscribe(lease, noteRunning),
       broker.subscribe(heartbeatSubject(address), noteRunning),
-      subscribeToCombined(broker, address, (name) => name === address.name && noteRunning()),
+      subscribeToCombinedHeartbeats(broker, address, (name) => name === address.name && noteRunning()),
     ];
   });
   await delay(clock, listenMs);

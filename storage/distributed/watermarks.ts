@@ -19,13 +19,13 @@ import { delay, settlesWithin } from '../../timing/waiting.ts';
 import { type Broker, isBrokerFailure, undefinedIfMissing } from '../broker.ts';
 import { type FailureReporter, retry } from '../retry.ts';
 import { Bucket, escapeKeyPart } from './bucket.ts';
-import { stepDownMs, waitForLeaderStepDown } from './deposedLeader.ts';
+import { leaderStepDownMs, waitForLeaderStepDown } from './deposedLeader.ts';
 import { type ActorAddress, actorsBucket } from './layout.ts';
 import { currentView } from './provenRead.ts';
 
 export class StorageLostError extends IsochronError {
   readonly source: string;
-  /** What happened, without the remedy. */
+  /** A description of the data loss, without the recovery advice. */
   readonly summary: string;
 
   constructor(source: string, expectedSeq: number, foundSeq: number | undefined) {
@@ -52,7 +52,7 @@ export interface WatermarksOptions {
 export type Watermark = readonly [generation: number, seq: number];
 const watermarksSchema = z.record(z.string(), z.tuple([z.int(), z.int()]));
 const noWatermark: Watermark = [0, 0];
-const isAbove = ([generation, seq]: Watermark, [baseGeneration, baseSeq]: Watermark = noWatermark): boolean =>
+const isHigherWatermark = ([generation, seq]: Watermark, [baseGeneration, baseSeq]: Watermark = noWatermark): boolean =>
   generation > baseGeneration || (generation === baseGeneration && seq > baseSeq);
 
 const keyPrefix = 'watermarks.';
@@ -61,8 +61,8 @@ const saveTimeoutMs = 5_000;
 /** How long `close` waits for the last save, so that an unreachable server cannot delay a shutdown. */
 const closeTimeoutMs = 500;
 /**
- * In a cluster of nats-server 2.9, a replica can stop storing messages after a failover and still be elected, while the
- * other replicas have the data. A loss is reported there only after this many changes of the leader.
+ * In a nats-server 2.9 cluster, a replica that lacks messages can become the leader. Data loss is therefore reported
+ * only after trying this many leader changes.
  */
 const leaderChangesMax = 8;
 
@@ -77,7 +77,7 @@ export const streamExists = ({ broker, clock }: WatermarksOptions, name: string)
     () => undefined,
   );
 
-/** The marks of one definition. A source is the name of a stream, optionally followed by a space and one subject. */
+/** The high-water marks of one definition. Each tracks a source, written as `<stream>` or `<stream> <subject>`. */
 export class Watermarks {
   readonly #options: WatermarksOptions;
   readonly #bucket: Bucket;
@@ -108,22 +108,22 @@ export class Watermarks {
   }
 
   /**
-   * Returns the watermark's generation. It increases when an operator accepts a loss, after which sequence numbers may
-   * repeat.
+   * Returns the watermark's generation. It increases when an operator chooses to continue without lost data, after
+   * which sequence numbers may repeat.
    */
   generationOf(source: string): number {
     const [generation] = this.#marks.get(source) ?? noWatermark;
     return generation;
   }
 
-  /** Returns the loss that the last `verify` of this source found. */
-  knownLoss(source: string): StorageLostError | undefined {
+  /** Returns the data-loss error from the last `verify` of this stream or subject, if any. */
+  knownDataLoss(source: string): StorageLostError | undefined {
     return this.#losses.get(source);
   }
 
   /** Replaces a source's watermark with one that was read from storage, if that one is higher. */
   adopt(source: string, mark: Watermark = noWatermark): void {
-    if (isAbove(mark, this.#marks.get(source))) this.#marks.set(source, mark);
+    if (isHigherWatermark(mark, this.#marks.get(source))) this.#marks.set(source, mark);
   }
 
   /** Raises a source's watermark to the sequence number of an acknowledged write, and schedules a save. */
@@ -171,7 +171,7 @@ export class Watermarks {
       await waitForLeaderStepDown(this.#options);
       foundSeq = await this.#readLastSeq(source, { needsProof: true });
       if ((foundSeq ?? 0) < expectedSeq && !broker.fencesSubjects)
-        foundSeq = await this.#readFromOtherLeaders(source, expectedSeq);
+        foundSeq = await this.#rereadAfterLeaderChanges(source, expectedSeq);
     }
     if (generation !== this.generationOf(source)) return this.verifyWithoutRefresh(source);
     if ((foundSeq ?? 0) >= expectedSeq) {
@@ -184,7 +184,7 @@ export class Watermarks {
     throw loss;
   }
 
-  /** Returns the losses among all sources that have a mark. */
+  /** Checks every tracked stream and subject, and returns an error for each one that has lost data. */
   async findLosses(): Promise<readonly StorageLostError[]> {
     await this.refresh();
     const find = (source: string) =>
@@ -195,7 +195,9 @@ export class Watermarks {
     return (await Promise.all(this.sources.map(find))).flat();
   }
 
-  /** Accepts any loss in these sources, by starting a new generation of their watermarks at 0. */
+  /**
+   * Resets these watermarks to 0 in a new generation, so that their streams can be used again despite any lost data.
+   */
   async reset(sources: readonly string[]): Promise<void> {
     await this.refresh();
     // The generation is at least the current time, so that it also exceeds generations that were lost with the bucket.
@@ -204,11 +206,11 @@ export class Watermarks {
     await this.#save();
   }
 
-  /** Saves the newest marks, and stops. */
+  /** Saves any unsaved watermarks, and stops the periodic saves. */
   async close(): Promise<void> {
-    const saving = this.#timeout.isPending ? this.#saveInBackground() : this.#lastSave;
+    const pendingSave = this.#timeout.isPending ? this.#saveInBackground() : this.#lastSave;
     this.stop();
-    await settlesWithin(this.#options.clock, closeTimeoutMs, saving);
+    await settlesWithin(this.#options.clock, closeTimeoutMs, pendingSave);
   }
 
   stop(): void {
@@ -216,14 +218,14 @@ export class Watermarks {
     this.#timeout.cancel();
   }
 
-  async #readFromOtherLeaders(source: string, expectedSeq: number): Promise<number | undefined> {
+  async #rereadAfterLeaderChanges(source: string, expectedSeq: number): Promise<number | undefined> {
     const { broker, clock } = this.#options;
     const stream = broker.stream(source.split(' ')[0] ?? '');
     for (let leaderChanges = 1; ; leaderChanges++) {
       // If the step-down is denied, the same leader answers again and the loss is reported, so the error can be
       // ignored.
       await stream.stepDown?.().catch(() => undefined);
-      await delay(clock, stepDownMs);
+      await delay(clock, leaderStepDownMs);
       const foundSeq = await this.#fetchLastSeq(source);
       if ((foundSeq ?? 0) >= expectedSeq || leaderChanges === leaderChangesMax || this.#isStopped) return foundSeq;
     }
@@ -253,9 +255,9 @@ export class Watermarks {
 
   /** Merges the stored watermarks into this process's own, and returns whether the stored ones need updating. */
   #merge(data: Uint8Array | undefined): boolean {
-    const storedMarks = data?.length ? watermarksSchema.parse(JSON.parse(fromUtf8(data))) : {};
-    for (const [source, mark] of Object.entries(storedMarks)) this.adopt(source, mark);
-    return [...this.#marks].some(([source, mark]) => isAbove(mark, storedMarks[source]));
+    const storedWatermarks = data?.length ? watermarksSchema.parse(JSON.parse(fromUtf8(data))) : {};
+    for (const [source, mark] of Object.entries(storedWatermarks)) this.adopt(source, mark);
+    return [...this.#marks].some(([source, mark]) => isHigherWatermark(mark, storedWatermarks[source]));
   }
 
   #scheduleSave(): void {
@@ -301,7 +303,7 @@ export class Watermarks {
   }
 }
 
-/** Returns the marks of every definition that has any, by its name. */
+/** Loads the stored watermarks of all definitions, keyed by definition name. */
 export const loadAllWatermarks = async (
   broker: Broker,
   cluster: string,

@@ -39,13 +39,13 @@ const defaultTickMs = 500;
  * old.
  */
 const probeAfterTicks = 3;
-const suspectAfterTicks = 5;
+const probeMoreStreamsAfterTicks = 5;
 /**
  * Reads are rejected after this many ticks without a quorum. Earlier reads are safe, because an election takes longer.
  */
 const rejectReadsAfterTicks = 7;
 const switchServerAfterTicks = 8;
-/** The time that the next server gets to show a quorum. */
+/** After a switch, the new server has this many ticks to show that it can reach a quorum. */
 const newServerGraceTicks = 4;
 /**
  * The number of streams to probe when a lost quorum is suspected. One failed server is unlikely to have led them all.
@@ -57,7 +57,7 @@ const addressRetentionTicks = 120;
 export class QuorumWatch {
   readonly #options: QuorumWatchOptions;
   readonly #tickMs: number;
-  /** The streams to probe, with the one that last had a quorum at the end. */
+  /** The streams to probe. The last stream in the set is the one that most recently had a quorum. */
   #streams = new Set<string>();
   /** The tick at which each server was last advertised. */
   readonly #lastSeenTickByAddress = new Map<string, number>();
@@ -110,9 +110,9 @@ export class QuorumWatch {
 
   #check(): void {
     if (this.#streams.size === 0) this.committed();
-    const silentTicks = this.#tick - this.#lastQuorumTick;
-    if (silentTicks >= probeAfterTicks) this.#probe(silentTicks >= suspectAfterTicks ? probeSampleSize : 1);
-    if (silentTicks >= switchServerAfterTicks && this.#tick >= this.#earliestSwitchTick) this.#switchServer();
+    const ticksWithoutQuorum = this.#tick - this.#lastQuorumTick;
+    if (ticksWithoutQuorum >= probeAfterTicks) this.#probe(ticksWithoutQuorum >= probeMoreStreamsAfterTicks ? probeSampleSize : 1);
+    if (ticksWithoutQuorum >= switchServerAfterTicks && this.#tick >= this.#earliestSwitchTick) this.#switchServer();
   }
 
   #probe(count: number): void {
@@ -138,7 +138,7 @@ export class QuorumWatch {
 
   #recordQuorum(tick: number): void {
     this.#lastQuorumTick = Math.max(this.#lastQuorumTick, tick);
-    if (!this.#hasSwitchedServer || this.#tick - this.#lastQuorumTick >= suspectAfterTicks) return;
+    if (!this.#hasSwitchedServer || this.#tick - this.#lastQuorumTick >= probeMoreStreamsAfterTicks) return;
     this.#hasSwitchedServer = false;
     this.#options.onChange?.(true, this.#options.connection.getServer());
   }

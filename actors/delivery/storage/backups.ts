@@ -21,9 +21,7 @@ const dayMs = 86_400_000;
 /** Number of backups to retain of each kind. The suffix of a backup's name determines its kind. */
 const retainedBackupsMax = 7;
 const beforeRestoreSuffix = '-before-restore';
-/**
- * Name suffix of a backup that saves changes which only this validator had, before the replicated log overwrote them.
- */
+/** Name suffix of the backup that is taken before the replicated log overwrites a validator's unreplicated changes. */
 export const unreplicatedSuffix = '-lost-elsewhere';
 
 /** Builds a backup name. Names sort chronologically. */
@@ -57,10 +55,10 @@ export const saveBackup = async (
 ): Promise<string | undefined> => {
   const { backups, clock, log } = world;
   if (backups === undefined) return undefined;
-  // Names have a resolution of one second, so a name that is taken is moved to the next second.
-  let nameTimeMs = clock.now();
-  while (backups.names().includes(backupNameAt(nameTimeMs, suffix))) nameTimeMs += 1_000;
-  const name = backupNameAt(nameTimeMs, suffix);
+  // Backup names contain the time in seconds. If a name already exists, try the next second.
+  let backupTimeMs = clock.now();
+  while (backups.names().includes(backupNameAt(backupTimeMs, suffix))) backupTimeMs += 1_000;
+  const name = backupNameAt(backupTimeMs, suffix);
   await backups.write(name, tables.copy());
   log.info('delivery_backup', { name });
   const backupsOfSameKind = listBackupNames(world).filter((backupName) => backupSuffix(backupName) === suffix);
@@ -84,8 +82,8 @@ const removeFormerKeys = (backups: Backups): void => {
 
 // ── Restore ─────────────────────────────────────────────────────────────────
 
-/** The backup name that means "continue without the lost deliveries". */
-const noBackup = 'none';
+/** An operator passes this instead of a backup name to continue without restoring a lost delivery database. */
+const acceptDataLossKeyword = 'none';
 
 /** Lists the backups. Given a name, it backs up the current deliveries and then replaces them with that backup. */
 export const restoreDeliveries = async (
@@ -96,10 +94,10 @@ export const restoreDeliveries = async (
   const { backups, log } = world;
   const names = [...listBackupNames(world)].reverse();
   if (backup === undefined || backups === undefined) return { backups: names };
-  if (backup === noBackup && keys.hasDataLoss) {
+  if (backup === acceptDataLossKeyword && keys.hasDataLoss) {
     await keys.acceptDataLoss();
     log.warn('delivery_begun_anew');
-    return { backups: names, restored: noBackup };
+    return { backups: names, restored: acceptDataLossKeyword };
   }
   if (!names.includes(backup)) {
     const hint = names.length === 0 ? 'no backups exist' : `available backups: ${names.join(', ')}`;
@@ -109,7 +107,7 @@ export const restoreDeliveries = async (
   try {
     await createMissingTables(stagedTables);
     await reencryptShares(server, stagedTables, await createBackupDecryptor(server, backups, backup, stagedTables));
-    const lostResharings = resharingsMissingFrom(tables, stagedTables);
+    const lostResharings = findLostResharings(tables, stagedTables);
     await stagedTables.write(() => {
       preserveKeys(server, stagedTables);
       preserveResealedShares(server, stagedTables);
@@ -131,7 +129,7 @@ export const restoreDeliveries = async (
 };
 
 /** Lists the reshared backups whose new shares are missing from the database that is being restored. */
-const resharingsMissingFrom = (tables: Tables, stagedTables: Tables) => {
+const findLostResharings = (tables: Tables, stagedTables: Tables) => {
   const sql = `SELECT backup_id, next_id FROM retired WHERE next_id IS NOT NULL
     UNION SELECT backup_id, next_id FROM reshare WHERE next_id IS NOT NULL`;
   const records = new DeliveryRecords(stagedTables);
@@ -202,7 +200,7 @@ const restoredTables: readonly unknown[] = [
  */
 const mergedTables: readonly unknown[] = ['client', 'signed_key', 'name', 'event'];
 
-/** Keeps the current keys instead of those in the backup, so that a holder whose key was replaced keeps the new one. */
+/** Copies the current keys into the database being restored, so that a restore does not undo a key replacement. */
 const preserveKeys = (server: ServerContext, stagedTables: Tables): void => {
   const { tables } = server;
   const records = new DeliveryRecords(stagedTables);

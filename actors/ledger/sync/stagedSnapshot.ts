@@ -95,15 +95,15 @@ export class StagedSnapshot {
     for (const [i, leaf] of leaves.entries()) this.#leaves.set(firstBucket + i, leaf);
   }
 
-  /** Reuses the staged buckets of other snapshots that are identical in this one. */
+  /** Reuses buckets from unfinished downloads of other snapshots, if their hashes match those of this snapshot. */
   reuseOtherSnapshots(leaves: readonly Uint8Array[] | undefined): void {
     if (leaves === undefined) return;
     for (const part of this.#parts(this.#isFromOtherSnapshot)) {
       const entriesByBucket = groupByBucket(part.entries);
       for (const [i, leaf] of hashBuckets(part).entries()) {
         const index = part.firstBucket + i;
-        const isSame = equalBytes(leaf, leaves[index] ?? leaf);
-        if (isSame && !this.#isStaged[index]) {
+        const isBucketUnchanged = equalBytes(leaf, leaves[index] ?? leaf);
+        if (isBucketUnchanged && !this.#isStaged[index]) {
           this.stage({ firstBucket: index, bucketCount: 1, entries: entriesByBucket.get(index) ?? new Map() }, [leaf]);
         }
       }

@@ -11,17 +11,18 @@ import { findFreeServerPort, serversMax } from '../../host/servers/ports.ts';
 import { type ClusterFiles, clusterPaths } from '../clusterFiles.ts';
 import type { NodeConfigJson } from '../configSchema.ts';
 import { nodePaths, tlsFiles } from '../nodeFiles.ts';
-import type { FileDraft } from '../write.ts';
+import type { PendingFile } from '../write.ts';
 import { hostAndPort } from './addresses.ts';
 import { issueAddedServerCertificate } from './certificateFiles.ts';
-import { initialValidatorNames, type KnownServer, listServers, type ServerJson, serverDraft } from './serverFile.ts';
+import { initialValidatorNames, type KnownServer, listServers, type ServerJson, prepareServerFile } from './serverFile.ts';
 import { planServer, serverJson, serverMultiaddrs } from './serverPlan.ts';
 
 export interface NewServer {
   readonly url: string;
   readonly addresses: readonly string[];
   readonly tls: NodeConfigJson['nats']['tls'];
-  readonly drafts: readonly FileDraft[];
+  /** The certificate and configuration files to write for this server. */
+  readonly drafts: readonly PendingFile[];
 }
 
 /**
@@ -56,12 +57,12 @@ export const planNewServer = async (
   const { logins, routes } = initialServer.file;
   const peerRoutes = previousFile?.routes.others ?? chooseRoutes(name, initialServer);
   const file = serverJson(plan, { logins, secret: routes.secret }, peerRoutes);
-  const { drafts, tls } = prepareCertificate(files, name, url, previousFile?.url === url);
+  const { drafts: certificateFiles, tls } = prepareCertificate(files, name, url, previousFile?.url === url);
   return {
     url,
     addresses: serverMultiaddrs(plan),
     tls,
-    drafts: [...drafts, serverDraft(clusterPaths(dir).node(name), file)],
+    drafts: [...certificateFiles, prepareServerFile(clusterPaths(dir).node(name), file)],
   };
 };
 
@@ -80,9 +81,9 @@ const pickLocalUrl = async ({ url }: ServerJson, random: Random): Promise<string
 };
 
 /**
- * Returns the routes for a server's `server.json`. An initial server, which the cluster was created with, lists all
- * other initial servers, and derives their number from that list. A server added later lists at most one and discovers
- * the rest through the membership.
+ * Returns the routes for a server's `server.json`. Each of the cluster's original servers lists all other original
+ * servers, so the list's length also tells how many there are. A server added later lists at most one route, and
+ * discovers the other servers through the membership.
  */
 const chooseRoutes = (name: string, { file, name: initialValidator }: KnownServer): string[] => {
   const { others: peerRoutes, port } = file.routes;

@@ -20,7 +20,7 @@ import { messageOf } from '../../errors.ts';
 import { resolveTlsFiles } from '../../files/clusterFiles.ts';
 import { updatedServerFile } from '../../files/membershipFiles.ts';
 import type { NodeFiles } from '../../files/nodeFiles.ts';
-import { readServerFile, type ServerJson, serverDraft } from '../../files/servers/serverFile.ts';
+import { readServerFile, type ServerJson, prepareServerFile } from '../../files/servers/serverFile.ts';
 import { writeFileAtomic } from '../../files/write.ts';
 import { natsServerName } from '../../status/view.ts';
 import { hostRestartBudget } from '../hostSystem.ts';
@@ -32,7 +32,10 @@ import { defineNatsProcess, parseLogLine, validatorServerConfig } from './superv
 
 /** The interval between checks for a free port, in ms. */
 const pollMs = 1_000;
-/** The retry interval in ms when an operator must act first, by stopping their own server or installing nats-server. */
+/**
+ * The retry interval in ms for problems that need an operator: an externally run server, or a missing nats-server
+ * binary.
+ */
 const slowPollMs = 30_000;
 const probeTimeoutMs = 2_000;
 
@@ -70,7 +73,8 @@ export class OwnServer {
   }
 
   /**
-   * Resolves when the server is running or has to wait, or with undefined if the node has no `server.json`.
+   * Starts the server. Resolves once it is running, or once it has to wait, for example for a free port. Resolves with
+   * undefined if the node has no `server.json`.
    * @throws FileError; an error of `startNatsServer` that waiting cannot fix
    */
   static async start(files: NodeFiles, clock: Clock): Promise<OwnServer | undefined> {
@@ -122,7 +126,7 @@ export class OwnServer {
       isLastServer: () => false,
       bus,
       clock: this.#clock,
-      onHung: (heldMs) => log.error('process_silent', { heldMs }),
+      onHung: (unresponsiveMs) => log.error('process_silent', { heldMs: unresponsiveMs }),
     });
     const children = [program(definition)];
     return supervisor(defineSupervisor({ name: 'server', strategy: 'one_for_one', ...hostRestartBudget, children }));
@@ -191,7 +195,7 @@ export class OwnServer {
     if (isDeepStrictEqual(updatedFile, this.#serverJson)) return;
     this.#serverJson = updatedFile;
     try {
-      writeFileAtomic(serverDraft(this.#files.dir, updatedFile));
+      writeFileAtomic(prepareServerFile(this.#files.dir, updatedFile));
     } catch (error) {
       this.#log?.warn('server_file_not_stored', { reason: messageOf(error) });
     }

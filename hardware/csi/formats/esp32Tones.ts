@@ -11,8 +11,8 @@ type ToneRange = readonly [from: number, to: number, step?: number];
 type TonesByCount = ReadonlyMap<number, Int16Array>;
 
 /** Values of `secondary_channel`. */
-const secondaryAbove = 1;
-const secondaryBelow = 2;
+const secondaryChannelAbove = 1;
+const secondaryChannelBelow = 2;
 
 const indexByToneCount = (layouts: readonly Int16Array[]): TonesByCount =>
   new Map(layouts.map((tones) => [tones.length, tones]));
@@ -30,24 +30,24 @@ const stbcRanges: readonly ToneRange[] = [
 ];
 
 /**
- * Layouts of esp-csi's radar tool, which omits null tones from the legacy field and from the two fields that may follow
- * at 20 MHz.
+ * Returns the subcarrier layouts of esp-csi's radar tool, which omits the unused subcarriers. A 20 MHz frame has a
+ * legacy training field and up to two high-throughput (HT) training fields.
  */
 const layoutsWithoutNullTones = (legacy: Int16Array, highThroughput: Int16Array): readonly Int16Array[] => [
   legacy,
   concatTones(legacy, highThroughput),
   concatTones(legacy, highThroughput, highThroughput),
 ];
-const wideUsedTones = toneRanges([2, 29], [31, 58], [-58, -31], [-29, -2]);
-const wideUsedToneCount = 164;
+const usedTones40Mhz = toneRanges([2, 29], [31, 58], [-58, -31], [-29, -2]);
+const usedToneCount40Mhz = 164;
 
 /** Returns the possible tone layouts in a 40 MHz channel, by their total number of tones. */
-const wideLayouts = (legacy: ToneRange, stbc: ToneRange): TonesByCount => {
+const build40MhzLayouts = (legacy: ToneRange, stbc: ToneRange): TonesByCount => {
   const [from] = legacy;
   const usedLegacyTones = toneRanges([from + 6, from + 31], [from + 33, from + 58]);
   return indexByToneCount([
     ...layoutsWithoutNullTones(usedLegacyTones, toneRanges([from + 2, from + 29], [from + 31, from + 58])),
-    concatTones(usedLegacyTones, wideUsedTones, wideUsedTones),
+    concatTones(usedLegacyTones, usedTones40Mhz, usedTones40Mhz),
     ...[
       [legacy],
       [legacy, legacy],
@@ -58,16 +58,16 @@ const wideLayouts = (legacy: ToneRange, stbc: ToneRange): TonesByCount => {
   ]);
 };
 
-const wideLayoutsSecondaryBelow = wideLayouts(upperTones, [0, 62]);
-const wideLayoutsSecondaryAbove = wideLayouts(lowerTones, [-62, -1]);
-const wideSingleFieldTones = toneRanges(...fullRanges);
-const wideUsedTonesSecondaryBelow = concatTones(toneRanges([6, 31], [33, 58]), wideUsedTones);
-const wideUsedTonesSecondaryAbove = concatTones(toneRanges([-58, -33], [-31, -6]), wideUsedTones);
+const ht40MinusLayouts = build40MhzLayouts(upperTones, [0, 62]);
+const ht40PlusLayouts = build40MhzLayouts(lowerTones, [-62, -1]);
+const singleFieldTones40Mhz = toneRanges(...fullRanges);
+const ht40MinusUsedTones = concatTones(toneRanges([6, 31], [33, 58]), usedTones40Mhz);
+const ht40PlusUsedTones = concatTones(toneRanges([-58, -33], [-31, -6]), usedTones40Mhz);
 
 const repeatTones = (tones: Int16Array, times: number): Int16Array =>
   concatTones(...Array.from({ length: times }, () => tones));
 
-const narrowLayouts = indexByToneCount([
+const layouts20Mhz = indexByToneCount([
   ...layoutsWithoutNullTones(toneRanges([1, 26], [-26, -1]), toneRanges([1, 28], [-28, -1])),
   ...[1, 2, 3].map((times) => repeatTones(fftOrder(64), times)),
 ]);
@@ -90,44 +90,45 @@ const ascendingLayouts = indexByToneCount([
   toneRanges([-64, 63]),
   toneRanges([-128, 127]),
 ]);
-const narrowTwoFieldTones = repeatTones(toneRanges([-32, 31]), 2);
-const wideTwoFieldTones = repeatTones(toneRanges([-64, 63]), 2);
+const twoFieldTones20Mhz = repeatTones(toneRanges([-32, 31]), 2);
+const twoFieldTones40Mhz = repeatTones(toneRanges([-64, 63]), 2);
 
 const isZero = (csi: Float64Array, index: number): boolean => csi[2 * index] === 0 && csi[2 * index + 1] === 0;
 const areZero = (csi: Float64Array, indices: readonly number[]): boolean =>
   indices.every((index) => isZero(csi, index));
 
 /**
- * Indices that are zero if the list holds two fields: around each field's carrier, and at the boundary between them.
+ * Layouts of frames with two training fields. They are recognised by zeros around the centre of each field and between
+ * the fields.
  */
 const twoFieldLayouts = new Map([
-  [128, { zeroIndices: [32, 61, 62, 66, 67, 96], tones: narrowTwoFieldTones }],
-  [256, { zeroIndices: [63, 64, 65, 191, 192, 193], tones: wideTwoFieldTones }],
+  [128, { zeroIndices: [32, 61, 62, 66, 67, 96], tones: twoFieldTones20Mhz }],
+  [256, { zeroIndices: [63, 64, 65, 191, 192, 193], tones: twoFieldTones40Mhz }],
 ]);
 
 /**
- * Chips up to Wi-Fi 4, and some C6 firmware, write the carrier first. The positions of the zeros distinguish this order
- * from the ascending one. A carrier-first list has non-zero values at `ascendingEdgeIndices`, and zeros at
- * `carrierFirstEdgeIndices` or at the carrier.
+ * Indices of the unused band edges, whose zeros reveal the subcarrier order. In ascending order, the edges are at both
+ * ends of the list. Chips up to Wi-Fi 4 and some ESP32-C6 firmware start with the centre subcarrier, which puts the
+ * edges in the middle.
  */
 const ascendingEdgeIndices = [1, 2, 3, 61, 62, 63];
 const carrierFirstEdgeIndices = [29, 30, 31, 33, 34, 35];
-const beginsWithCarrier = (csi: Float64Array): boolean =>
+const startsWithDcSubcarrier = (csi: Float64Array): boolean =>
   csi.length % 128 === 0 &&
   csi.length <= 384 &&
   ascendingEdgeIndices.filter((index) => isZero(csi, index)).length < 3 &&
   (areZero(csi, carrierFirstEdgeIndices) || (csi.length === 128 && isZero(csi, 0)));
 
 /**
- * Number of byte pairs in a C5's legacy field if it has 12-bit values. Each pair is then one 16-bit word, and the last
- * is unused.
+ * Number of 16-bit words in the legacy training field of an ESP32-C5 that reports 12-bit values. The last word is
+ * unused.
  */
 const legacyWordCount = 53;
 const nibbleMax = 15;
 
 /**
- * Whether the pairs are 16-bit words. The high bytes of words are never negative, whereas an ordinary frame almost
- * always has a negative real part.
+ * Whether each pair of numbers is the two bytes of a 16-bit word, rather than a complex value. A word's high byte is
+ * never negative, whereas real parts often are.
  */
 const has16BitWords = (csi: Float64Array): boolean => {
   if (csi.length !== 2 * legacyWordCount) return false;
@@ -135,7 +136,7 @@ const has16BitWords = (csi: Float64Array): boolean => {
   return csi.some((value) => value !== 0);
 };
 
-/** Whether the words are intact. Firmware with gain compensation multiplies each byte, which destroys them. */
+/** Whether the 16-bit words can be decoded. Firmware with gain compensation corrupts them by scaling each byte. */
 const areWordsIntact = (csi: Float64Array): boolean =>
   csi.every((value, i) => (i % 2 === 0 ? value <= nibbleMax : value >= -128 && value <= 255));
 
@@ -177,22 +178,22 @@ export interface MappedTones {
 }
 
 /** Tone counts that indicate 40 MHz on an ESP32-C5 or -C6. 256 is excluded, because 802.11ax also uses it at 20 MHz. */
-const wideToneCounts: readonly number[] = [117, 128, 234];
+const toneCounts40Mhz: readonly number[] = [117, 128, 234];
 
 const unknownToneCountReason = 'unknown number of tones';
 
-const withTones = (csi: Float64Array, tones: Int16Array | undefined, isWide = false): MappedTones | string =>
+const toMappedTones = (csi: Float64Array, tones: Int16Array | undefined, isWide = false): MappedTones | string =>
   tones === undefined ? unknownToneCountReason : { tones, csi, isWide };
 
 const mapAscendingTones = (csi: Float64Array): MappedTones | string => {
   if (has16BitWords(csi) && areWordsIntact(csi)) return mapAscendingTones(decode16BitWords(csi));
   if (has16BitWords(csi) && !isSmooth(csi)) return 'numbers are damaged';
   const toneCount = csi.length / 2;
-  if (beginsWithCarrier(csi)) return withTones(csi, narrowLayouts.get(toneCount));
+  if (startsWithDcSubcarrier(csi)) return toMappedTones(csi, layouts20Mhz.get(toneCount));
   const layout = twoFieldLayouts.get(toneCount);
   if (layout !== undefined && areZero(csi, layout.zeroIndices))
-    return withTones(csi, layout.tones, layout.tones === wideTwoFieldTones);
-  return withTones(csi, ascendingLayouts.get(toneCount), wideToneCounts.includes(toneCount));
+    return toMappedTones(csi, layout.tones, layout.tones === twoFieldTones40Mhz);
+  return toMappedTones(csi, ascendingLayouts.get(toneCount), toneCounts40Mhz.includes(toneCount));
 };
 
 /** Maps the values to tones. Returns the reason as a string if the layout is unknown. */
@@ -203,14 +204,14 @@ export const mapEsp32Tones = (
   const toneCount = csi.length / 2;
   if (secondary === undefined) {
     // On older chips, multiple fields can be distinguished only if the secondary channel is known.
-    const isLayoutKnown = !isPreWifi6 || toneCount === 64 || beginsWithCarrier(csi) || toneCount === 52;
+    const isLayoutKnown = !isPreWifi6 || toneCount === 64 || startsWithDcSubcarrier(csi) || toneCount === 52;
     return isLayoutKnown ? mapAscendingTones(csi) : 'the secondary channel is missing';
   }
-  if (isWide && secondary !== 0 && toneCount === wideSingleFieldTones.length)
-    return withTones(csi, wideSingleFieldTones);
-  if (isWide && secondary !== 0 && toneCount === wideUsedToneCount)
-    return withTones(csi, secondary === secondaryBelow ? wideUsedTonesSecondaryBelow : wideUsedTonesSecondaryAbove);
-  if (secondary === secondaryBelow) return withTones(csi, wideLayoutsSecondaryBelow.get(toneCount));
-  if (secondary === secondaryAbove) return withTones(csi, wideLayoutsSecondaryAbove.get(toneCount));
-  return withTones(csi, narrowLayouts.get(toneCount));
+  if (isWide && secondary !== 0 && toneCount === singleFieldTones40Mhz.length)
+    return toMappedTones(csi, singleFieldTones40Mhz);
+  if (isWide && secondary !== 0 && toneCount === usedToneCount40Mhz)
+    return toMappedTones(csi, secondary === secondaryChannelBelow ? ht40MinusUsedTones : ht40PlusUsedTones);
+  if (secondary === secondaryChannelBelow) return toMappedTones(csi, ht40MinusLayouts.get(toneCount));
+  if (secondary === secondaryChannelAbove) return toMappedTones(csi, ht40PlusLayouts.get(toneCount));
+  return toMappedTones(csi, layouts20Mhz.get(toneCount));
 };

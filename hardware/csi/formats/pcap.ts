@@ -10,7 +10,7 @@ import {
   damagedRecord,
   headerRecord,
   incompleteRecord,
-  lostSync,
+  outOfSyncRecord,
   nonCsiRecord,
   type ParsedRecord,
 } from '../records.ts';
@@ -126,8 +126,8 @@ class PcapReader extends PacketReader implements CaptureRecordReader {
   #lastSeconds: number | undefined;
 
   /**
-   * Resynchronisation may hit data that only looks like a record. Its timestamp must therefore be close to that of the
-   * last frame or, before the first frame, to that of the next record.
+   * Whether a record starts at `offset`. To rule out chance matches in corrupt data, its timestamp must be close to the
+   * previous frame's. If there is no previous frame, the next record's timestamp is used.
    */
   isRecordStart({ view, end }: CaptureBytes, offset: number): boolean {
     if (variantsByMagic.has(view.getUint32(offset))) return true;
@@ -172,7 +172,7 @@ class PcapReader extends PacketReader implements CaptureRecordReader {
 
   #readRecord(bytes: CaptureBytes, offset: number): ParsedRecord {
     const { view } = bytes;
-    if (!this.#isRecordHeader(view, offset)) return lostSync('no packet');
+    if (!this.#isRecordHeader(view, offset)) return outOfSyncRecord('no packet');
     const capturedBytes = view.getUint32(offset + 8, this.#isLittleEndian);
     const recordLength = recordHeaderBytes + capturedBytes;
     if (bytes.end - offset < recordLength) return incompleteRecord(recordLength);
@@ -248,9 +248,9 @@ class PcapngReader extends PacketReader implements CaptureRecordReader {
       this.#interfaces = [];
     }
     const recordLength = view.getUint32(offset + 4, this.#isLittleEndian);
-    if (!this.#isValidLength(recordLength, otherBlockBytesMax)) return lostSync('no block');
+    if (!this.#isValidLength(recordLength, otherBlockBytesMax)) return outOfSyncRecord('no block');
     if (bytes.end - offset < recordLength) return incompleteRecord(recordLength);
-    if (view.getUint32(offset + recordLength - 4, this.#isLittleEndian) !== recordLength) return lostSync('no block');
+    if (view.getUint32(offset + recordLength - 4, this.#isLittleEndian) !== recordLength) return outOfSyncRecord('no block');
     const type = view.getUint32(offset, this.#isLittleEndian);
     if (type === interfaceBlock && recordLength >= 20) this.#addInterface(view, offset, recordLength);
     if (type === sectionBlock || type === interfaceBlock)

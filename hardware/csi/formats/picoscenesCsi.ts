@@ -195,17 +195,17 @@ const readSdr: CsiValuesReader = (
 interface Device {
   readonly name: string;
   readonly read: CsiValuesReader;
-  /** Returns the length of its values for a number of tones and antenna pairs. */
+  /** Returns the size of this device's CSI data in bytes, for a number of subcarriers and antenna pairs. */
   readonly csiBytes?: (tones: number, antennaPairs: number) => number;
 }
 
-const axCsiBytes = (tones: number, antennaPairs: number): number => 4 * tones * antennaPairs;
+const intelAxCsiBytes = (tones: number, antennaPairs: number): number => 4 * tones * antennaPairs;
 
 const devices: ReadonlyMap<number, Device> = new Map<number, Device>([
   [0x9300, { name: 'QCA9300', read: readAtheros, csiBytes: atherosCsiBytes }],
   [0x5300, { name: 'IWL5300', read: readIntel5300, csiBytes: (_, antennaPairs) => intelCsiBytes(antennaPairs) }],
-  [0x2000, { name: 'AX200', read: readIntelAx, csiBytes: axCsiBytes }],
-  [0x2100, { name: 'AX210', read: readIntelAx, csiBytes: axCsiBytes }],
+  [0x2000, { name: 'AX200', read: readIntelAx, csiBytes: intelAxCsiBytes }],
+  [0x2100, { name: 'AX210', read: readIntelAx, csiBytes: intelAxCsiBytes }],
   [0x1234, { name: 'USRP', read: readSdr }],
 ]);
 

@@ -1,12 +1,12 @@
 /**
- * Conflicts in git repositories that use the reftable format. All refs are stored in immutable tables, and
- * `tables.list` names the current ones, so any two concurrent commits conflict in that file. The losing list is kept as
- * a conflict copy. It is usable only with all its tables, which git deletes during compaction, so they are restored for
- * as long as the conflict is open.
+ * Handles conflicts in git repositories that use the reftable format. Refs are stored in immutable table files, and
+ * `tables.list` names the current tables, so any two concurrent commits conflict in that file. The losing `tables.list`
+ * is kept as a conflict copy. Git may delete the tables in that list during compaction, so this module restores them
+ * until the conflict is resolved.
  */
 import type { FileMetadata } from '../../messages/change.ts';
 import { hashOf, inlineBytesMax } from '../../messages/content.ts';
-import { inlineLines, isGitInternal, tablesListSuffix } from '../../messages/gitFiles.ts';
+import { inlinedContentLines, isGitInternal, tablesListSuffix } from '../../messages/gitFiles.ts';
 import { joinPath, parentOf } from '../../messages/paths.ts';
 import { losingVersions } from '../../messages/versions.ts';
 import type { FolderContext } from '../context.ts';
@@ -28,10 +28,10 @@ export const describeReftableConflict = (
   { path, versions }: FileRecord,
 ): ReftableConflict | undefined => {
   if (!isGitInternal(path) || !path.endsWith(tablesListSuffix)) return undefined;
-  const losersWithCopies = losingVersions(versions).filter((version) => replica.hasConflictCopy(version));
+  const versionsWithConflictCopies = losingVersions(versions).filter((version) => replica.hasConflictCopy(version));
   return {
     directory: path.slice(0, -tablesListSuffix.length),
-    others: losersWithCopies.map((version) => ({
+    others: versionsWithConflictCopies.map((version) => ({
       region: version.region,
       name: replica.conflictCopyPathOf(version).slice(parentOf(path).length + 1),
     })),
@@ -43,7 +43,7 @@ export const restoreListedTables = async (context: FolderContext): Promise<void>
   const { replica } = context;
   const { records, tables } = replica;
   for (const { path, versions } of records.conflictsEndingWith(tablesListSuffix))
-    for (const name of new Set(versions.flatMap(({ file }) => inlineLines(file) ?? []))) {
+    for (const name of new Set(versions.flatMap(({ file }) => inlinedContentLines(file) ?? []))) {
       const record = records.file(joinPath(parentOf(path), name));
       const table = record?.versions[0].file.kind === 'deleted' ? readLastContent(context, record) : undefined;
       if (table !== undefined) await tables.write(() => replica.overrideVersions(table));

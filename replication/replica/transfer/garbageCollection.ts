@@ -14,7 +14,7 @@ import { type ChangeEvent, wireFieldIndex } from '../../messages/change.ts';
 import { dominatesOrEquals } from '../../messages/clocks.ts';
 import { decodePieceList, inlineBytesMax, pieceBytes } from '../../messages/content.ts';
 import { ReplicationError } from '../../messages/errors.ts';
-import type { RegionState } from '../../messages/regionState.ts';
+import type { ReplicaState } from '../../messages/regionState.ts';
 import { addVersion, type Versions } from '../../messages/versions.ts';
 import { removeOldInvitations } from '../../server/coordinatorEncrypted.ts';
 import type { GarbageCollectionPlan, ReplicaContext } from '../context.ts';
@@ -34,7 +34,7 @@ export const inactiveAfterMsDefault = 30 * 86_400_000;
 const collectorTakeoverMs = 300_000;
 const messagesPerRead = 32;
 
-/** Whether another replica has a pending plan that may delete blobs. */
+/** Whether another replica has announced a garbage collection that may still delete blobs. */
 export const isGarbageCollectionPending = ({ peers }: ReplicaContext): boolean =>
   [...peers.values()].some((peer) => peer.mark !== undefined && peer.keepsShared === true);
 
@@ -53,7 +53,7 @@ export const collectGarbage = async (
   if (replica.records.queue.size > 0) return;
   if (plan !== undefined) {
     const inactiveAfterMs = context.inactiveAfterMs ?? inactiveAfterMsDefault;
-    const isReady = (peer: RegionState): boolean =>
+    const isReady = (peer: ReplicaState): boolean =>
       peer.atMs < nowMs - inactiveAfterMs || hasAcknowledged(peer, replica.region, plan);
     if (![...peers.values()].every(isReady) || (replica.position?.sequence ?? 0) < plan.sequence) return;
     await executePlan(world, context, plan, signal);
@@ -69,7 +69,7 @@ export const collectGarbage = async (
 };
 
 const hasAcknowledged = (
-  { seen: acknowledgedPlans, sequence = 0 }: RegionState,
+  { seen: acknowledgedPlans, sequence = 0 }: ReplicaState,
   region: string,
   plan: GarbageCollectionPlan,
 ): boolean => acknowledgedPlans?.[region] === plan.id && sequence >= plan.sequence;
@@ -126,7 +126,8 @@ const executePlan = async (
         });
   const neededHashes = await collectBlobHashes(context, recentlyReferenced);
   for (const [hash, revision] of blobs) if (!neededHashes.has(hash)) await coordinator.removeBlob(hash, revision);
-  // Every replica has been idle since the plan was made, so an upload that is still incomplete was abandoned.
+  // Every replica has been idle at least once since this collection was planned, so any of these uploads that is still
+  // incomplete was abandoned.
   await coordinator.removeOrphanedUploads(orphanedUploads);
   await coordinator.deleteMessages(messages);
   world.log.info('server_cleared', { changes: messages.length, contents: blobs.size });
@@ -170,7 +171,7 @@ class LiveVersions {
   readonly #sequences = new Map<ChangeEvent, number>();
   /** Number of live changes in each message. */
   readonly #liveCounts = new Map<number, number>();
-  readonly #unknownBlobs: BlobRef[] = [];
+  readonly #invalidChangeBlobs: BlobRef[] = [];
 
   add(sequence: number, batch: ReceivedChanges): void {
     this.#liveCounts.set(sequence, 0);
@@ -182,7 +183,7 @@ class LiveVersions {
         // Keep a change that fails validation, because a later release may understand it.
         this.#adjustLiveCount(sequence, 1);
         if (Array.isArray(wireChange))
-          this.#unknownBlobs.push({ hash: String(wireChange[wireFieldIndex.hash]), size: 0 });
+          this.#invalidChangeBlobs.push({ hash: String(wireChange[wireFieldIndex.hash]), size: 0 });
       }
     }
   }
@@ -215,7 +216,7 @@ class LiveVersions {
   }
 
   *referencedBlobs(): Iterable<BlobRef> {
-    yield* this.#unknownBlobs;
+    yield* this.#invalidChangeBlobs;
     for (const versions of this.#versions.values())
       for (const { file } of versions) if (file.kind === 'file' && file.size > inlineBytesMax) yield file;
   }

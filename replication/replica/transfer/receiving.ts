@@ -12,7 +12,7 @@ import { verifyBody } from '../../messages/change.ts';
 import { ReplicationError } from '../../messages/errors.ts';
 import type { ShareEntry, StoredMessage, StreamState } from '../../server/coordinator.ts';
 import { checkNotEncrypted } from '../../server/coordinatorEncrypted.ts';
-import type { DetectResult, StepResult } from '../../statecharts/replication.ts';
+import type { ConflictDetectionResult, StepResult } from '../../statecharts/replication.ts';
 import { type ReplicaContext, strategyName } from '../context.ts';
 import { clockConfirmedKey } from '../history/retention.ts';
 import { clockSkewMaxMs, type ReceivedChanges, type StreamPosition } from '../replica.ts';
@@ -23,24 +23,24 @@ import { isReadOnlyReplica } from '../status.ts';
 const messagesPerRound = 32;
 
 /** Returns the key of the entry that holds a replica's public key. */
-export const regionEntryKey = (region: string): string => `region.${region}`;
+export const replicaEntryKey = (region: string): string => `region.${region}`;
 const strategyEntryKey = 'strategy';
 
 /**
- * Creates the share on the server if necessary, and registers this replica under its region name.
+ * Creates the sync group on the server if necessary, and registers this replica under its name.
  * @throws ReplicationError `REGION_TAKEN`, `KEY_DIFFERS`, `STRATEGY_DIFFERS`, `CLOCK_AHEAD`
  */
 export const joinShare = async (world: ActorWorld, context: ReplicaContext): Promise<void> => {
   const { coordinator, replica, strategy } = context;
   const { hasLostBlobs = false } = await coordinator.open();
-  // An empty stream ID matches no stream, so the next fetch reports the loss and resends everything.
+  // Clear the stored stream ID, so that the next fetch detects the server's data loss and resends all local changes.
   if (hasLostBlobs && replica.position !== undefined)
     await replica.tables.write(() => replica.records.setMetadata('position', { stream: '', sequence: 0 }));
   await refreshHostState(context);
   if (isReadOnlyReplica(context)) await checkJoinable(context);
   else {
     checkStrategy(context, await getOrCreateEntry(context, strategyEntryKey, strategyName(strategy)));
-    const key = await getOrCreateEntry(context, regionEntryKey(replica.region), world.identity.peerId);
+    const key = await getOrCreateEntry(context, replicaEntryKey(replica.region), world.identity.peerId);
     if (key.text !== world.identity.peerId)
       throw new ReplicationError(
         'REGION_TAKEN',
@@ -56,7 +56,7 @@ export const joinShare = async (world: ActorWorld, context: ReplicaContext): Pro
   const publishInitialState = async (): Promise<void> => {
     checkHostDisk(context);
     await checkClock(world, context);
-    // Other replicas must know about this one before it uses data that they might garbage-collect.
+    // Publish this replica's state first, so that other replicas do not garbage-collect data that it is about to use.
     await exchangeState(world, context, { isJoining: true });
   };
   await publishInitialState().catch((error: unknown) => {
@@ -68,7 +68,7 @@ export const joinShare = async (world: ActorWorld, context: ReplicaContext): Pro
 type JoinContext = Pick<ReplicaContext, 'coordinator' | 'share' | 'strategy'>;
 
 /**
- * Checks that this replica's key and strategy match the share's.
+ * Checks that this replica's key and strategy match the sync group's.
  * @throws ReplicationError `KEY_DIFFERS`, `STRATEGY_DIFFERS`
  */
 export const checkJoinable = async (context: JoinContext): Promise<void> => {
@@ -177,7 +177,7 @@ const resolveStartPosition = async (
   const { position } = replica;
   if (position !== undefined && position.stream === state.id && position.sequence <= state.last) return position;
   if (position !== undefined) await replica.requeueOwnVersions();
-  // An empty ID means that the stream is still missing. The loss is reported only after the stream has been recreated.
+  // An empty ID means that the stream does not exist. Report the server's data loss only once the stream is recreated.
   if (position !== undefined && state.id !== '') {
     log.warn('share_data_lost', { share });
     onDataLost?.();
@@ -192,7 +192,7 @@ export const verifyAndDecodeMessage = async (
   message: StoredMessage,
 ): Promise<ReceivedChanges | undefined> => {
   const { region, data, sequence, storedMs } = message;
-  const key = await fetchRegionKey(context, region);
+  const key = await fetchReplicaPublicKey(context, region);
   const verify = (bytes: Uint8Array, signature: Uint8Array): boolean =>
     key !== undefined && ed25519Verify(key, bytes, signature);
   const body = verifyBody(context.share, region, data, verify);
@@ -211,13 +211,13 @@ export const verifyAndDecodeMessage = async (
   }
 };
 
-const fetchRegionKey = async (
+const fetchReplicaPublicKey = async (
   { coordinator, link: { publicKeys } }: ReplicaContext,
   region: string,
 ): Promise<Uint8Array | undefined> => {
   const cachedKey = publicKeys.get(region);
   if (cachedKey !== undefined) return cachedKey;
-  const entry = await coordinator.getEntry(regionEntryKey(region));
+  const entry = await coordinator.getEntry(replicaEntryKey(region));
   if (entry === undefined) return undefined;
   const key = parsePublicKey(entry.text);
   if (key !== undefined) publicKeys.set(region, key);
@@ -236,7 +236,7 @@ const parsePublicKey = (text: string): Uint8Array | undefined => {
 // ── Merging
 
 /** Merges the fetched changes into the replica, keeping both sides of each conflict. */
-export const mergeFetchedChanges = async (world: ActorWorld, context: ReplicaContext): Promise<DetectResult> => {
+export const mergeFetchedChanges = async (world: ActorWorld, context: ReplicaContext): Promise<ConflictDetectionResult> => {
   const { link, replica } = context;
   const { unmergedBatch: batch } = link;
   link.unmergedBatch = undefined;

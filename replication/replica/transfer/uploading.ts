@@ -33,8 +33,8 @@ import { fetchPieceList, isServerFull, rollBackUploads, storePiece } from './sen
 /** Delay after a peer-to-peer transfer, so that the recipients can finish writing the file, in ms. */
 const uploadDelayMs = 3_000;
 /**
- * Additional delay for a recipient, in ms. It gives the recipient time to learn whether the author is uploading the
- * file.
+ * Extra delay before a replica uploads a file that it received from a peer, in ms. This gives it time to learn whether
+ * the file's author is already uploading the file.
  */
 const recipientExtraDelayMs = 5_000;
 /** Initial backoff after a failed upload, in ms. A read-only replica uses the same backoff between checks. */
@@ -101,7 +101,7 @@ const backfillPendingUploads = async ({ replica }: FolderContext, yielder: Yield
   const largeFiles: PendingUpload[] = [];
   for (const page of paginate((after, limit) => records.diskRecordsBelow('', after, limit))) {
     await yielder.yieldIfDue();
-    // Skip queued changes. They are sent with their content, or not at all if the replica is read-only.
+    // Skip files with queued changes, because sending a change uploads its content anyway.
     largeFiles.push(
       ...page.filter(({ path, size }) => size >= peerTransferBytesMin && records.queue.listForPath(path).length === 0),
     );
@@ -119,7 +119,7 @@ interface TimeSlice {
 }
 
 /** A next-check time that sets no timer, so the file is checked again in the next sync round. */
-const untilNextEvent = Number.POSITIVE_INFINITY;
+const noScheduledCheckMs = Number.POSITIVE_INFINITY;
 
 /** Checks or uploads one file. Returns the monotonic time of its next check, or 0 if its upload was interrupted. */
 const processUpload = async (timeSlice: TimeSlice, file: PendingUpload): Promise<number | 'finished'> => {
@@ -127,7 +127,7 @@ const processUpload = async (timeSlice: TimeSlice, file: PendingUpload): Promise
   const { backgroundUploads, replica } = context;
   const nowMs = world.clock.elapsed();
   const localCopy = findLocalCopy(replica, file);
-  if (localCopy === undefined) return isAboutToBeWritten(context, file) ? untilNextEvent : 'finished';
+  if (localCopy === undefined) return isAboutToBeWritten(context, file) ? noScheduledCheckMs : 'finished';
   const isAuthor = localCopy.versions[0].region === replica.region;
   const isNew = !backgroundUploads.uploads.has(file.hash);
   const upload = backgroundUploads.uploads.get(file.hash) ?? {
@@ -138,7 +138,7 @@ const processUpload = async (timeSlice: TimeSlice, file: PendingUpload): Promise
     notBeforeMs: context.isOnce === true || isAuthor ? nowMs : nowMs + uploadDelayMs + recipientExtraDelayMs,
   };
   backgroundUploads.uploads.set(file.hash, upload);
-  if (isUploadedByPeer(timeSlice, file, localCopy)) return untilNextEvent;
+  if (isUploadedByPeer(timeSlice, file, localCopy)) return noScheduledCheckMs;
   const startMs = Math.max(
     upload.notBeforeMs,
     context.isOnce === true ? 0 : backgroundUploads.lastServedMs + uploadDelayMs,
@@ -154,7 +154,7 @@ const processUpload = async (timeSlice: TimeSlice, file: PendingUpload): Promise
   return outcome === 'inProgress' ? 0 : postpone(timeSlice, upload);
 };
 
-/** Whether the file is about to be written. It is added to the upload list just before it is moved into the folder. */
+/** Whether the file's write to disk is still pending. Downloaded files join the upload list just before that write. */
 const isAboutToBeWritten = ({ replica }: FolderContext, { hash, path }: PendingUpload): boolean => {
   const record = replica.records.file(path);
   return record?.writeState === 'due' && record.versions[0].file.hash === hash;
@@ -173,9 +173,9 @@ const isUploadedByPeer = (
   { hash }: PendingUpload,
   { versions: [version] }: FileRecord,
 ): boolean => {
-  const localRegion = context.replica.region;
+  const localReplicaName = context.replica.region;
   const hasPriority = (region: string): boolean =>
-    isReadOnlyReplica(context) || region === version.region || (localRegion !== version.region && region < localRegion);
+    isReadOnlyReplica(context) || region === version.region || (localReplicaName !== version.region && region < localReplicaName);
   return [...context.peers.values()].some(
     (peer) => isOnline(peer, world.clock.now()) && peer.uploading?.includes(hash) === true && hasPriority(peer.region),
   );

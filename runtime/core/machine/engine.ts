@@ -42,7 +42,7 @@ import { type AnyDefinition, placeholdersOf } from '../definition/define.ts';
 import { hasEventType, isMachine } from '../definition/machineNames.ts';
 import { brandPlaceholder, placeholderKind } from '../definition/placeholder.ts';
 import type { Scope } from '../instance/scope.ts';
-import { guardedCopyOf } from './guardedMachine.ts';
+import { copyWithSafetyChecks } from './machineCopy.ts';
 import { isTaskLogic } from './taskLogic.ts';
 import type { MachineView } from './view.ts';
 import { createActor } from './xstate.ts';
@@ -61,6 +61,7 @@ import {
   runningActorsOf,
   sendToParent,
   stopDescendants,
+  recordRejectedEvents,
   type TakenTransition,
   trackActors,
 } from './xstatePrivate.ts';
@@ -113,7 +114,7 @@ export interface EngineHost {
   crash(error: unknown): void;
 }
 
-/** The values of `Engine.cause` and `Engine.isResuming` during a step. */
+/** The values that `#runStep` assigns to `Engine.cause` and `Engine.isResuming` while its callback runs. */
 interface StepOptions {
   readonly cause?: DispatchCause | undefined;
   readonly isResuming: boolean;
@@ -125,7 +126,10 @@ export class Engine {
   readonly #clock: Clock;
   /** The restore in progress, or undefined once it is complete. */
   #restoration: Restoration | undefined;
-  /** The event that started the current dispatch. It is only set if the state is saved, and the host clears it. */
+  /**
+   * The event that started the current dispatch. It is tracked only for actors that save their state. The owning
+   * instance clears it.
+   */
   cause: DispatchCause | undefined;
   /**
    * Whether a task that starts now is the retry of a task from the saved state, and so must reuse its idempotency key.
@@ -153,7 +157,7 @@ export class Engine {
       ...(host.inspect !== undefined && { inspect: host.inspect }),
       ...(savedState !== undefined && { snapshot: rootSnapshotOf(machine, savedState.state) }),
     });
-    (this.#actor.system as HostedSystem)[hostSymbol] = host;
+    (this.#actor.system as SystemWithHost)[hostSymbol] = host;
     trackActors(this.#actor);
     if (host.isSaved) this.#installInterceptor();
     if (savedState === undefined) {
@@ -249,7 +253,10 @@ export class Engine {
     });
   }
 
-  /** Returns what resending a dead letter of a task or a timer would do, or undefined if it would do nothing. */
+  /**
+   * Plans how to apply the resent dead letter of a task or a timer. Returns undefined if resending would have no
+   * effect.
+   */
   planRepair(event: AnyEventObject, matchesById: boolean, idempotent: IdempotentTasks = []): Repair | undefined {
     return planRepair(event, { root: this.#actor, state: this.state, idempotent, matchesById });
   }
@@ -301,7 +308,7 @@ export class Engine {
   }
 
   /** Whether a promise, callback or other task is running at any depth. A child machine alone does not count. */
-  get hasWork(): boolean {
+  get hasRunningEffects(): boolean {
     return runningActorsOf(this.#actor).some(
       (actor) => !isMachine(logicOf(actor)) && logicOf(actor).start !== undefined,
     );
@@ -365,17 +372,17 @@ const initEvent: AnyEventObject = { type: 'xstate.init' };
 const hostSymbol: unique symbol = Symbol('host');
 
 /** An XState actor system, tagged with the instance whose effects it uses. */
-type HostedSystem = object & { [hostSymbol]?: EngineHost };
+type SystemWithHost = object & { [hostSymbol]?: EngineHost };
 
-const requireHost = (system: HostedSystem): EngineHost => {
+const requireHost = (system: SystemWithHost): EngineHost => {
   const host = system[hostSymbol];
   if (host === undefined) throw new Error('an effect ran in an XState actor system that Isochron does not host');
   return host;
 };
 
 /**
- * Caches the bound copies of each machine. The inner key is the definition's `durable.except` list, on which a copy
- * depends.
+ * Caches the results of `withBoundEffects`, by machine and then by `durable.except` list, because that list changes how
+ * the initial context is copied.
  */
 const boundMachineCache = new WeakMap<AnyStateMachine, Map<string | undefined, AnyStateMachine>>();
 
@@ -389,7 +396,9 @@ export const withBoundEffects = ({ machine, durable }: AnyDefinition): AnyStateM
   const copies = boundMachineCache.get(machine) ?? new Map<string | undefined, AnyStateMachine>();
   const cachedMachine = copies.get(cacheKey);
   if (cachedMachine !== undefined) return cachedMachine;
-  const boundMachine = withEventReporting(guardedCopyOf(machine, unstoredFields, bindPlaceholders));
+  const machineCopy = copyWithSafetyChecks(machine, unstoredFields, bindPlaceholders);
+  if (durable !== undefined) recordRejectedEvents(machineCopy);
+  const boundMachine = withEventReporting(machineCopy);
   boundMachineCache.set(machine, copies.set(cacheKey, boundMachine));
   return boundMachine;
 };
@@ -415,7 +424,7 @@ const bindPlaceholders = (machine: AnyStateMachine) => {
 type AnySystem = AnyActorRef['system'];
 type TransitionScope = ActorScope<Snapshot<unknown>, AnyEventObject, AnySystem>;
 
-/** Returns a copy that reports each event, and whether it was handled, to its host. */
+/** Returns a copy of the machine that tells the owning instance about each event and whether it was handled. */
 const withEventReporting = (machine: AnyStateMachine): AnyStateMachine =>
   Object.create(machine, {
     transition: {

@@ -161,9 +161,22 @@ export const createErrorEvent = (id: string, error: unknown) => ({
 export const hasUnguardedOnError = ({ _nodes }: AnyMachineSnapshot, id: string): boolean =>
   _nodes.some(({ transitions }) => transitions.get(`xstate.error.actor.${id}`)?.some(({ guard }) => !guard));
 
-/** Returns whether an active state has transitions for this event, and their guards all reject it. */
-export const failsAllGuardsIn = (snapshot: AnyMachineSnapshot, event: AnyEventObject): boolean =>
-  isEventHandled(snapshot, event.type) && snapshot.machine.getTransitionData(snapshot, event).length === 0;
+/** The event of the most recent transition selection, if no transition was selected for it. */
+let lastRejectedEvent: AnyEventObject | undefined;
+
+/** Makes a machine record its selections for `hasFailedAllGuards`, so that no guard has to run a second time. */
+export const recordRejectedEvents = (machine: AnyStateMachine): void => {
+  const selectTransitions = machine.getTransitionData.bind(machine);
+  machine.getTransitionData = (snapshot, event) => {
+    const transitions = selectTransitions(snapshot, event);
+    lastRejectedEvent = transitions.length === 0 ? event : undefined;
+    return transitions;
+  };
+};
+
+/** Returns whether an active state has transitions for the event just sent, and all their guards rejected it. */
+export const hasFailedAllGuards = (snapshot: AnyMachineSnapshot, event: AnyEventObject): boolean =>
+  event === lastRejectedEvent && isEventHandled(snapshot, event.type);
 
 /** Returns whether an error handler would handle this event now. A catch-all `*` transition does not count. */
 export const handlesErrorEvent = (snapshot: AnyMachineSnapshot, event: AnyEventObject): boolean =>
@@ -202,7 +215,10 @@ export const sendLater = (
   id: string,
 ): void => source.system.scheduler.schedule(source, target, event, delayMs, id);
 
-/** Replaces the inline actions and the inline `invoke` logic of a state, which must belong to a copy from `provide`. */
+/**
+ * Replaces a state node's inline actions and inline `invoke` logic. It mutates the node, so pass only nodes of a
+ * machine copied with `provide`.
+ */
 export const replaceInlineParts = (
   node: AnyStateMachine['root'],
   mapAction: <T>(action: T) => T,
@@ -248,15 +264,15 @@ export const spawnedLogicOf = (action: unknown): AnyActorLogic | undefined => {
   return type === 'xstate.spawnChild' && typeof src === 'object' ? (src as AnyActorLogic) : undefined;
 };
 
-const promiseLogics = new WeakMap<AnyActorLogic, boolean>();
+const isPromiseLogicCache = new WeakMap<AnyActorLogic, boolean>();
 
 /**
  * Whether `fromPromise` created this logic. XState does not tag its logic objects, so this probes the behaviour: only
  * promise logic finishes when it receives a resolve event.
  */
 export const isPromiseLogic = (logic: AnyActorLogic): boolean => {
-  if (!promiseLogics.has(logic)) promiseLogics.set(logic, finishesOnResolve(logic));
-  return promiseLogics.get(logic) === true;
+  if (!isPromiseLogicCache.has(logic)) isPromiseLogicCache.set(logic, finishesOnResolve(logic));
+  return isPromiseLogicCache.get(logic) === true;
 };
 
 const finishesOnResolve = (logic: AnyActorLogic): boolean => {
@@ -369,7 +385,7 @@ export const trackActors = (root: AnyActorRef): void => {
   system._unregister = unregister;
 };
 
-/** Calls `listener` for each actor that starts, before its logic does. */
+/** Calls `listener` for each starting actor, just before the actor's logic starts to run. */
 export const onActorStart = (root: AnyActorRef, listener: (actor: AnyActorRef) => void): void => {
   const system = systemOf(root);
   const { _register } = system;

@@ -12,7 +12,7 @@ import { hasBroker, withBroker } from '../openStorage.ts';
 import { decodeRecord, type KeyedRecord } from '../record.ts';
 
 /** A local store is synchronous, so the event loop gets a turn after this many records. */
-const recordsPerTurn = 256;
+const recordsBetweenYields = 256;
 const noData = new Uint8Array();
 
 const mayHaveOutbox = ({ buffer, byteOffset, length }: Uint8Array): boolean =>
@@ -39,7 +39,7 @@ const listSenders = ({ kind, data }: StoredItem): readonly string[] => {
   try {
     return mayHaveOutbox(data) ? listOutboxSenders(decodeRecord(data).entries) : [];
   } catch {
-    // A damaged record sends nothing, and its own actor reports the damage.
+    // Skip a damaged record: its outbox cannot be delivered, and its actor reports the damage when it is activated.
     return [];
   }
 };
@@ -53,7 +53,7 @@ export const findPendingSenders = async (world: World): Promise<ReadonlySet<stri
   let count = 0;
   for await (const item of items) {
     for (const sender of listSenders(item)) senders.add(sender);
-    if (++count % recordsPerTurn === 0) await delay(clock, 0);
+    if (++count % recordsBetweenYields === 0) await delay(clock, 0);
   }
   return senders;
 };

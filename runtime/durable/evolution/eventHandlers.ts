@@ -9,7 +9,7 @@ import { type Batch, eventIdOf } from '../activation/batch.ts';
 import { isResentDeadLetter } from '../activation/outcomes.ts';
 import { signatureOf } from './signature.ts';
 
-export const otherVersionError = 'a process with another version of the machine ignored this event';
+export const versionMismatchMessage = 'a process with another version of the machine ignored this event';
 
 const signatureCache = new WeakMap<AnyStateMachine, ReadonlyMap<string, string>>();
 
@@ -33,17 +33,18 @@ export const handlersSignatureOf = (machine: AnyStateMachine, type: string): str
 };
 
 /** Returns the result that makes an ignored event a dead letter, or undefined if it may be dropped. */
-export const lostEventResult = (machine: AnyStateMachine, batch: Batch, index: number) => {
+export const deadLetterResultIfIgnored = (machine: AnyStateMachine, batch: Batch, index: number) => {
   // An event that is not from an outbox needs no dead letter, because its sender is told that it was refused.
   if (batch.origins?.[index] === undefined) return undefined;
   const { type = '' } = batch.events[index] ?? {};
   const id = eventIdOf(batch, index);
   const deadLetterResult = (error: string) => ({ outcome: 'invalid', error }) as const;
-  // A singleton's dead letter is removed as soon as it has been resent to the inbox, so it must be stored again.
+  // If a singleton ignores a resent dead letter, store it again. The original was deleted when the event reached the
+  // inbox.
   if (isResentDeadLetter(id)) return deadLetterResult('the actor ignored this event when it was resent');
   if (!hasEventType(machine, type))
     return deadLetterResult('the machine that received this event does not know its type');
   const senderSignature = batch.handlers?.[index];
   const isSameVersion = senderSignature === undefined || senderSignature === handlersSignatureOf(machine, type);
-  return isSameVersion ? undefined : deadLetterResult(otherVersionError);
+  return isSameVersion ? undefined : deadLetterResult(versionMismatchMessage);
 };

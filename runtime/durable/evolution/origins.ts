@@ -4,7 +4,7 @@
  */
 import type { AnyMachineSnapshot, Snapshot } from 'xstate';
 import { hasEventType } from '../../core/definition/machineNames.ts';
-import type { InvokedWork, PersistedState } from '../../core/machine/persistedState.ts';
+import type { PersistedChild, PersistedState } from '../../core/machine/persistedState.ts';
 import { activeStatesOf, afterEventPrefix } from '../../core/machine/xstatePrivate.ts';
 import { findLogic, isInlineSource } from '../state/actorSources.ts';
 import { type Declaration, declarationsOf } from './declarations.ts';
@@ -13,7 +13,10 @@ import { logicSignature } from './signature.ts';
 const activeDeclarations = (snapshot: AnyMachineSnapshot): readonly Declaration[] =>
   declarationsOf(snapshot.machine, activeStatesOf(snapshot));
 
-/** Returns the origin of an `after` timer. Any other delayed event gets an empty origin if its receiver handles it. */
+/**
+ * Returns the fingerprint of the `after` that started a timer. For other delayed events, returns an empty string if the
+ * receiver handles the event.
+ */
 export const findTimerOrigin = (receiver: Snapshot<unknown>, type: string): string | undefined => {
   if (!('machine' in receiver)) return undefined;
   const snapshot = receiver as AnyMachineSnapshot;
@@ -23,8 +26,8 @@ export const findTimerOrigin = (receiver: Snapshot<unknown>, type: string): stri
 
 export const findChildOrigin = (
   owner: AnyMachineSnapshot,
-  child: InvokedWork,
-): Pick<InvokedWork, 'origin' | 'logic'> => {
+  child: PersistedChild,
+): Pick<PersistedChild, 'origin' | 'logic'> => {
   const declaration = activeDeclarations(owner).find(({ id, source }) => id === child.id && source === child.source);
   if (declaration !== undefined) return { origin: declaration.origin };
   const logic = isInlineSource(child.source) ? findLogic(owner.machine, child.source) : undefined;
@@ -33,20 +36,20 @@ export const findChildOrigin = (
 
 /**
  * Returns the timers and invokes of the active states that have already ended, meaning that they are in none of
- * `lists`. Returns undefined if there are none.
+ * `pendingWorkLists`. Returns undefined if there are none.
  */
-export const findSpentWork = (
+export const findCompletedWork = (
   snapshot: AnyMachineSnapshot,
-  ...lists: readonly (readonly { readonly id: string }[] | undefined)[]
+  ...pendingWorkLists: readonly (readonly { readonly id: string }[] | undefined)[]
 ): PersistedState['spent'] => {
   const { value, machine } = snapshot;
-  // Release 0.5 kept an actor running in a state that an edit had made final. Listing that state as spent keeps the
-  // next restore from rejecting the actor.
+  // In release 0.5, an actor kept running if a new machine version made its current state final. Record that state as
+  // completed, so that the next restore accepts the actor.
   const isFinal = typeof value === 'string' && machine.states[value]?.type === 'final';
   let spent: PersistedState['spent'] = isFinal ? [{ id: value }] : undefined;
   for (const { id, origin } of activeDeclarations(snapshot)) {
     const hasId = (work: { readonly id: string }): boolean => work.id === id;
-    if (!lists.some((list) => list?.some(hasId)) && !spent?.some(hasId)) spent = [...(spent ?? []), { id, origin }];
+    if (!pendingWorkLists.some((list) => list?.some(hasId)) && !spent?.some(hasId)) spent = [...(spent ?? []), { id, origin }];
   }
   return spent;
 };

@@ -1,11 +1,13 @@
 /**
- * Lets the running tasks of a partition finish before it moves to another process or this one stops (connection
- * draining). The partition keeps serving its other keys meanwhile.
+ * Lets a partition's running tasks finish before the partition moves or this process stops (connection draining). The
+ * partition keeps serving its other keys meanwhile.
  *
- * Under load, new tasks start as fast as old ones end. Draining therefore alternates between two phases. While it is
- * open, everything is served, until the actors that were busy at first are done. While it is closed, events that could
- * start a task are turned away, and their senders retry them. One slow task thus delays nobody, and a steady stream of
- * tasks delays new ones by about the duration of one task.
+ * Under load, new tasks start as fast as old ones end, so draining alternates between two phases. In the open phase,
+ * all events are served until the initially busy actors have finished. In the closed phase, events that could start a
+ * task are rejected, and their senders retry them.
+ *
+ * One slow task therefore delays no other actor. Under a steady load, new tasks are delayed by about the duration of
+ * one task.
  */
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import type { Clock } from '../../../timing/clock.ts';
@@ -24,7 +26,7 @@ export const interruptedReason = 'the task did not finish within the shutdown ti
  * With a virtual clock, `system.stop()` stops waiting for tasks if the test has not advanced the clock for this many
  * real milliseconds.
  */
-export const stalledStopMs = 100;
+export const stalledClockTimeoutMs = 100;
 /** The share of the shutdown time for accepted events and running tasks. The rest is for releasing the actors. */
 const drainFraction = 0.8;
 
@@ -34,9 +36,12 @@ export const taskTimeoutMsOf = (shutdown: Shutdown): number =>
 
 const pollMs = 20;
 /** The longest time for which events are turned away. Senders retry for twice as long, so their events do not fail. */
-const closedPhaseMsMax = 10_000;
-/** The share of the time limit that is reserved for the last closed phase. */
-const closedPhaseFraction = 0.8;
+const rejectionPhaseMaxMs = 10_000;
+/**
+ * The fraction of the drain timeout that is reserved for the final phase, in which events that start tasks are
+ * rejected.
+ */
+const rejectionPhaseFraction = 0.8;
 
 export class TaskDrainer {
   /** Whether events that could start a task are turned away. */
@@ -56,26 +61,26 @@ export class TaskDrainer {
   async run(actors: () => readonly DrainableActor[]): Promise<void> {
     const clock = this.#clock;
     const listBusyActors = () => actors().filter(({ isRunningTask }) => isRunningTask);
-    const lastClosedPhaseMs = Math.min(closedPhaseMsMax, closedPhaseFraction * (this.#deadlineMs - clock.elapsed()));
-    const lastOpenMs = this.#deadlineMs - lastClosedPhaseMs;
+    const finalRejectionPhaseMs = Math.min(rejectionPhaseMaxMs, rejectionPhaseFraction * (this.#deadlineMs - clock.elapsed()));
+    const acceptEventsUntilMs = this.#deadlineMs - finalRejectionPhaseMs;
     do {
       this.isClosed = false;
       const initiallyBusy = listBusyActors();
-      if (initiallyBusy.length > 0) await this.waitForTasks(initiallyBusy, lastOpenMs);
+      if (initiallyBusy.length > 0) await this.waitForTasks(initiallyBusy, acceptEventsUntilMs);
       this.isClosed = true;
-      const untilMs = clock.elapsed() + closedPhaseMsMax;
+      const untilMs = clock.elapsed() + rejectionPhaseMaxMs;
       await Promise.all(actors().flatMap((actor) => actor.whenDispatched() ?? []));
       let busyActors = listBusyActors();
-      while (busyActors.length > 0 && this.#hasTimeUntil(untilMs)) {
+      while (busyActors.length > 0 && this.#isBeforeDeadline(untilMs)) {
         await this.waitForTasks(busyActors, untilMs);
         busyActors = listBusyActors();
       }
-    } while (listBusyActors().length > 0 && this.#hasTimeUntil(this.#deadlineMs));
+    } while (listBusyActors().length > 0 && this.#isBeforeDeadline(this.#deadlineMs));
   }
 
   /** Resolves when each of these actors has been seen without a task, or the time is up. */
   async waitForTasks(actors: readonly DrainableActor[], untilMs = this.#deadlineMs): Promise<void> {
-    for (let remainingActors = actors; this.#hasTimeUntil(untilMs); await delay(this.#clock, pollMs)) {
+    for (let remainingActors = actors; this.#isBeforeDeadline(untilMs); await delay(this.#clock, pollMs)) {
       remainingActors = remainingActors.filter(({ isRunningTask }) => isRunningTask);
       if (remainingActors.length === 0) return;
     }
@@ -86,7 +91,7 @@ export class TaskDrainer {
     this.#deadlineMs = Math.min(this.#deadlineMs, endMs);
   }
 
-  #hasTimeUntil(untilMs: number): boolean {
+  #isBeforeDeadline(untilMs: number): boolean {
     return this.#clock.elapsed() < Math.min(untilMs, this.#deadlineMs);
   }
 }
@@ -100,7 +105,7 @@ export const createTaskStartPredicate = (machine: AnyStateMachine): ((type: stri
   const hasInvoke = (node: AnyStateNode): boolean => node.invoke.length > 0;
   if (!nodes.some(hasInvoke)) return () => false;
   // A nested final state or a history state may lead anywhere, so both are assumed to start a task.
-  const entersTask = (target: AnyStateNode, source: AnyStateNode): boolean =>
+  const entersInvokingState = (target: AnyStateNode, source: AnyStateNode): boolean =>
     target.type === 'final'
       ? target.parent !== machine.root
       : target.type === 'history' || enteredStates(target, source).some(hasInvoke);
@@ -108,13 +113,13 @@ export const createTaskStartPredicate = (machine: AnyStateMachine): ((type: stri
   const types = new Set(
     nodes
       .flatMap(({ transitions }) => [...transitions.values()].flat())
-      .filter(({ source, target = [] }) => target.some((node) => isEventless || entersTask(node, source)))
+      .filter(({ source, target = [] }) => target.some((node) => isEventless || entersInvokingState(node, source)))
       .map(({ eventType }) => String(eventType)),
   );
   // Any event may create an actor, which then enters its initial states.
-  const mayAnyEventStart =
+  const mayAnyEventStartTask =
     initialNodesOf(machine.root).some(hasInvoke) || [...types].some((type) => type.endsWith('*'));
-  return (type) => mayAnyEventStart || types.has(type);
+  return (type) => mayAnyEventStartTask || types.has(type);
 };
 
 const initialNodesOf = (node: AnyStateNode): readonly AnyStateNode[] => {

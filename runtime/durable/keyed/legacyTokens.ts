@@ -9,7 +9,7 @@ import { recordPrefix } from '../../../storage/embedded/partition.ts';
 import { decodeEntry, encodeEntry } from '../../../storage/entries.ts';
 import type { Store, StoreValue } from '../../../storage/store.ts';
 import { duePrefix } from '../../../storage/store.ts';
-import { splitWithToken } from '../../../storage/tokens.ts';
+import { splitKeepingTokenIntact } from '../../../storage/tokens.ts';
 import { decodeRecord, encodeRecord, hashPrefix, resolveIdPart } from '../record.ts';
 
 export const migrateLegacyTokens = (store: Store, actor: string): void => {
@@ -21,13 +21,16 @@ export const migrateLegacyTokens = (store: Store, actor: string): void => {
   }
 };
 
-/** The old record is deleted last, so an interrupted move is repeated at the next start. */
+/**
+ * Moves an actor to its new token. The old record is deleted last, so an interrupted move is repeated at the next
+ * start.
+ */
 const moveActor = (store: Store, actor: string, oldToken: string, newToken: string): void => {
   const recordKey = `${recordPrefix}${actor}.${oldToken}`;
   const segmentPrefix = `${historyPrefix}${actor}.${oldToken}.`;
   const keys = [
     ...store.keys(segmentPrefix).filter((key) => !key.includes('.', segmentPrefix.length)),
-    ...store.keys(`${deadLetterPrefix}${actor}.`).filter((key) => splitWithToken(key).at(-1) === oldToken),
+    ...store.keys(`${deadLetterPrefix}${actor}.`).filter((key) => splitKeepingTokenIntact(key).at(-1) === oldToken),
     `${duePrefix}${actor}.${oldToken}`,
     recordKey,
   ];

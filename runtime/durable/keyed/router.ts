@@ -65,7 +65,7 @@ interface Call extends Pick<Batch, 'fingerprint' | 'input'> {
  * Limits how many actors can have their first batch in flight, because a queued event needs only a fifth of the memory
  * of a sent one. A batch that is being retried frees its slot, so that an unreachable partition blocks no others.
  */
-const startingActorsMax = 2_048;
+const firstBatchesInFlightMax = 2_048;
 /**
  * The maximum number of events in a batch. A batch is dispatched without yielding, so a larger one would delay other
  * actors.
@@ -81,11 +81,11 @@ const requestsInFlightMax = 256;
 /** The retry interval for outbox events once the usual timeout has passed. */
 const slowRetryMs = 5_000;
 /**
- * While at most `quickActorsMax` actors have queued events, this many retries use the shortest delay instead of a
+ * While at most `fastRetryActorsMax` actors have queued events, this many retries use the shortest delay instead of a
  * growing backoff.
  */
-const quickAttempts = 30;
-const quickActorsMax = 32;
+const fastRetryAttempts = 30;
+const fastRetryActorsMax = 32;
 /**
  * Acknowledgements are remembered for this many receivers, so that their deduplication entries can be released later.
  */
@@ -99,12 +99,12 @@ export class KeyedRouter {
   readonly #onUndelivered: (event: AnyEventObject, reason: DeadLetterReason) => void;
   /** The queued events, by the token of their receiver. */
   readonly #queues = new Map<string, Fifo<QueuedEvent>>();
-  /** The tokens of the actors that count towards `startingActorsMax`. */
-  readonly #startingTokens = new Set<string>();
+  /** The tokens of the actors that count towards `firstBatchesInFlightMax`. */
+  readonly #tokensSendingFirstBatch = new Set<string>();
   readonly #waitingActors = new Fifo<{ token: string; key: string; queue: Fifo<QueuedEvent> }>();
   /**
-   * The last acknowledged event of each outbox, by receiver. Once the outbox has committed that acknowledgement, the
-   * next batch tells the receiver to drop its deduplication entry.
+   * The last acknowledged outbox event, by receiver and then by sender. Once the sender has committed the
+   * acknowledgement, the next batch tells the receiver to drop the event's deduplication entry.
    */
   readonly #acknowledgedOrigins = new Map<string, Map<string, StoredEvent['origin']>>();
   /** Functions that cut short the current backoff delays. */
@@ -168,7 +168,7 @@ export class KeyedRouter {
       });
       if (existingQueue !== undefined) return;
       this.#queues.set(token, queue);
-      if (this.#startingTokens.size < startingActorsMax || this.#isClosed) void this.#sendAll(token, key, queue);
+      if (this.#tokensSendingFirstBatch.size < firstBatchesInFlightMax || this.#isClosed) void this.#sendAll(token, key, queue);
       else this.#waitingActors.put({ token, key, queue });
     });
   }
@@ -188,7 +188,7 @@ export class KeyedRouter {
   }
 
   async #sendAll(token: string, key: string, queue: Fifo<QueuedEvent>): Promise<void> {
-    if (!this.#isClosed) this.#startingTokens.add(token);
+    if (!this.#isClosed) this.#tokensSendingFirstBatch.add(token);
     while (queue.first !== undefined) {
       const startedAtMs = this.#clock.elapsed();
       const queued = takeBatch(queue);
@@ -201,7 +201,8 @@ export class KeyedRouter {
       this.#eventNumber += queued.length;
       const failure = await this.#sendBatch(token, key, queued, this.#eventNumber - queued.length, startedAtMs);
       if (failure !== 'away' && failure !== 'unreadable') continue;
-      // Events that were queued throughout this timeout fail too, instead of waiting for another one.
+      // Also fail the events that were queued before this batch was sent, because they have already waited for a full
+      // timeout.
       while (queue.first !== undefined && queue.first.queuedAtMs <= startedAtMs && queue.first.stored === undefined)
         this.#fail(queue.take() as QueuedEvent, failure);
     }
@@ -209,10 +210,10 @@ export class KeyedRouter {
   }
 
   /**
-   * Frees this actor's slot under `startingActorsMax`, if it holds one, and starts sending to the next waiting actor.
+   * Frees this actor's slot under `firstBatchesInFlightMax`, if it holds one, and starts sending to the next waiting actor.
    */
-  #releaseStartSlot(token: string): void {
-    const next = this.#startingTokens.delete(token) ? this.#waitingActors.take() : undefined;
+  #releaseFirstBatchSlot(token: string): void {
+    const next = this.#tokensSendingFirstBatch.delete(token) ? this.#waitingActors.take() : undefined;
     if (next !== undefined) void this.#sendAll(next.token, next.key, next.queue);
   }
 
@@ -240,7 +241,7 @@ export class KeyedRouter {
     const stored =
       queued[0]?.stored === undefined ? noStoredEvents : queued.flatMap((queuedEvent) => queuedEvent.stored ?? []);
     const result = await this.#sendWithRetries(batch, stored, startedAtMs);
-    this.#releaseStartSlot(token);
+    this.#releaseFirstBatchSlot(token);
     if (typeof result !== 'string') {
       if (stored.length > 0) this.#recordAcknowledged(token, stored, batch.settled ?? []);
       queued.forEach((queuedEvent, index) => {
@@ -263,7 +264,10 @@ export class KeyedRouter {
     return resendableEvents.length > 0 ? this.#sendBatch(token, key, resendableEvents, first) : result;
   }
 
-  /** Optional fields are assigned instead of spread, which is several times faster, and this runs for every event. */
+  /**
+   * Builds a batch. This is a hot path, so optional fields are assigned, which is several times faster than spreading
+   * them.
+   */
   #createBatch(token: string, key: string, queued: readonly QueuedEvent[], first: number): BatchRequest {
     const { request, call, stored } = queued[0] as QueuedEvent;
     const batch: { -readonly [Field in keyof BatchRequest]: BatchRequest[Field] } = {
@@ -291,7 +295,10 @@ export class KeyedRouter {
     return batch;
   }
 
-  /** Records the newly acknowledged events, and drops the origins that the receiver now knows to be settled. */
+  /**
+   * Records the newly acknowledged outbox events, and stops tracking those whose deduplication entries the receiver has
+   * been told to drop.
+   */
   #recordAcknowledged(
     token: string,
     acknowledgedEvents: readonly StoredEvent[],
@@ -335,7 +342,7 @@ export class KeyedRouter {
         if (error instanceof AskTimeoutError) request = { ...batch, isRepeated: true };
         // Free the slot asynchronously. If deliveries fail synchronously, starting the next actor here would recurse
         // through all waiting actors.
-        this.#clock.soon(() => this.#releaseStartSlot(batch.token));
+        this.#clock.soon(() => this.#releaseFirstBatchSlot(batch.token));
         await this.#backOff(isWithinBudget ? this.#retryDelayMs(error, attempt) : slowRetryMs);
       }
     }
@@ -348,7 +355,7 @@ export class KeyedRouter {
    */
   #retryDelayMs(error: unknown, attempt: number): number {
     const isQuick =
-      isBrokerFailure(error, 'unavailable') && attempt < quickAttempts && this.#queues.size <= quickActorsMax;
+      isBrokerFailure(error, 'unavailable') && attempt < fastRetryAttempts && this.#queues.size <= fastRetryActorsMax;
     return retryDelayMs(isQuick ? 0 : attempt);
   }
 
@@ -379,8 +386,8 @@ const takeBatch = (queue: Fifo<QueuedEvent>): readonly [QueuedEvent, ...QueuedEv
 };
 
 /**
- * Whether an event can be sent together with `first`. Requests with an id go only with each other. Other events need
- * the same scope, and an event with an input must begin a batch, because the machine starts before the first event.
+ * Whether an event can be sent together with `first`. Requests with an id are grouped only with other such requests.
+ * Other events must have the same caller scope. An event that carries the actor's input must start a new batch.
  */
 const canShareBatch = (first: QueuedEvent, { request, call }: QueuedEvent): boolean =>
   first.request !== undefined

@@ -4,7 +4,7 @@ import type { FailureReporter } from '../../../storage/retry.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { Observer } from '../../world/runtimeWorld.ts';
-import { EmittedEventCursor, emittedSuffix } from '../activation/emittedEvents.ts';
+import { EmittedEventCursor, emittedEventsKeySuffix } from '../activation/emittedEvents.ts';
 import { decodeRecord, type KeyedRecord } from '../record.ts';
 import { readRecordEntry, storedView } from './queries/storedActor.ts';
 
@@ -20,10 +20,7 @@ interface Watcher {
   unsubscribe?: () => void;
   /** The position in the actor's log of emitted events. Undefined if the observer does not want emitted events. */
   cursor?: EmittedEventCursor | undefined;
-  /**
-   * Pending while the record is read to move the cursor past the events that were emitted before the listener
-   * subscribed.
-   */
+  /** Resolves once the cursor has skipped the events that were emitted before the listener subscribed. */
   cursorReady?: Promise<void> | undefined;
   version?: number | undefined;
 }
@@ -105,7 +102,7 @@ export class Watchers {
   }
 
   #emittedLogOf(token: string, record: KeyedRecord): StoreValue | undefined {
-    return readRecordEntry(this.#options.definition, token, record, emittedSuffix);
+    return readRecordEntry(this.#options.definition, token, record, emittedEventsKeySuffix);
   }
 
   close(): void {

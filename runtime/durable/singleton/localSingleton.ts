@@ -44,8 +44,8 @@ export class LocalSingleton implements ChildHandle {
   /** The mailbox events that have been taken but are not committed yet. */
   readonly #uncommittedEvents: { readonly event: AnyEventObject }[] = [];
   /**
-   * The origins of received outbox events. Each is held until its sender has committed the acknowledgement, and then
-   * reported as settled.
+   * The ids of received outbox events. Each is kept until its sender has committed the acknowledgement, after which its
+   * deduplication entry can be dropped.
    */
   #receivedOrigins: readonly StoredEvent['origin'][] = [];
   #isKilled = false;
@@ -97,7 +97,7 @@ export class LocalSingleton implements ChildHandle {
       this.deadLetters.letters.close();
       if (this.#uncommittedEvents.length > 0)
         hooks.returned?.(this.#uncommittedEvents.splice(0).map(({ event }) => event));
-      if (this.#actor.hasDeclined && hooks.ignored !== undefined) hooks.ignored();
+      if (this.#actor.hasDeclinedToStart && hooks.ignored !== undefined) hooks.ignored();
       else hooks.exited(reason ?? { type: 'killed', signal: 'SIGKILL' });
     });
     this.#actor.start();
@@ -142,19 +142,19 @@ export class LocalSingleton implements ChildHandle {
     const actor = this.#actor;
     const pendingEvent = { event };
     actor.lastOutcome = undefined;
-    const handling = actor.handle(this.#createBatch(event));
+    const pendingOutcome = actor.handle(this.#createBatch(event));
     if (actor.lastOutcome !== undefined && !this.#store.isFailing) {
       // A failure after the dispatch ends the activation, and is reported as its exit.
-      handling.catch(() => undefined);
+      pendingOutcome.catch(() => undefined);
       return actor.lastOutcome === true;
     }
     this.#uncommittedEvents.push(pendingEvent);
-    handling.then(
+    pendingOutcome.then(
       () => {
         this.#uncommittedEvents.splice(this.#uncommittedEvents.indexOf(pendingEvent), 1);
         this.#settings.hooks.handled?.();
       },
-      // The event stays in the list, and goes back to the mailbox with the exit.
+      // On failure, the event stays in `#uncommittedEvents`, and is returned to the mailbox when this child exits.
       () => undefined,
     );
     return true;

@@ -5,7 +5,7 @@
 import type { AnyActor, AnyActorRef, AnyEventObject, AnyMachineSnapshot } from 'xstate';
 import type { Clock } from '../../../timing/clock.ts';
 import { isMachine } from '../../core/definition/machineNames.ts';
-import type { InvokedWork, PersistedState, RetryState, TaskFailure } from '../../core/machine/persistedState.ts';
+import type { PersistedChild, PersistedState, RetryState, TaskFailure } from '../../core/machine/persistedState.ts';
 import {
   type DelayedSend,
   delayedSendsOf,
@@ -29,7 +29,7 @@ export class MachineState {
    * These four tables are created lazily, because most actors need none, and weak maps slow down the garbage collector.
    */
   #fullDelays: WeakMap<AnyEventObject, number> | undefined;
-  #records: WeakMap<AnyActorRef, InvokedWork> | undefined;
+  #records: WeakMap<AnyActorRef, PersistedChild> | undefined;
   #failures: WeakMap<AnyActorRef, TaskFailure> | undefined;
   #retries: WeakMap<AnyActorRef | AnyEventObject, RetryState> | undefined;
   readonly #root: AnyActor;
@@ -45,14 +45,16 @@ export class MachineState {
     this.#clock = clock;
   }
 
-  /** The full delays of restored timers, which may be scheduled with only the remainder. */
+  /**
+   * The original delay of each restored timer, because the timer itself may be scheduled with only its remaining time.
+   */
   get fullDelays(): WeakMap<AnyEventObject, number> {
     this.#fullDelays ??= new WeakMap();
     return this.#fullDelays;
   }
 
   /** What to store for the children whose live snapshot is unusable, such as placeholders and failed tasks. */
-  get records(): WeakMap<AnyActorRef, InvokedWork> {
+  get records(): WeakMap<AnyActorRef, PersistedChild> {
     this.#records ??= new WeakMap();
     return this.#records;
   }
@@ -63,7 +65,7 @@ export class MachineState {
     return this.#failures;
   }
 
-  /** The backoff of tasks by actor, and of timers by event. */
+  /** The retry state of each task (keyed by its actor) and of each timer (keyed by its event). */
   get retries(): WeakMap<AnyActorRef | AnyEventObject, RetryState> {
     this.#retries ??= new WeakMap();
     return this.#retries;
@@ -98,7 +100,8 @@ export class MachineState {
       const listedChildren = (Object.values(children) as (AnyActorRef | undefined)[]).filter(
         (actor) => actor !== undefined,
       );
-      // The listed children come first to determine the order, and last to win over an unlisted child with the same id.
+      // Insert the children from the snapshot twice: first to fix the map's order, and last to override other children
+      // with the same id.
       const byId = new Map(
         [...listedChildren, ...unlistedChildren, ...listedChildren].map((actor) => [actor.id, actor]),
       );

@@ -20,7 +20,7 @@ import { errorText } from '../../../protocol/errors.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import { isMachine } from '../../core/definition/machineNames.ts';
 import { InterruptedError } from '../../core/errors.ts';
-import type { InvokedWork, PersistedState } from '../../core/machine/persistedState.ts';
+import type { PersistedChild, PersistedState } from '../../core/machine/persistedState.ts';
 import { isTaskLogic } from '../../core/machine/taskLogic.ts';
 import { createActor, getInitialSnapshot } from '../../core/machine/xstate.ts';
 import {
@@ -71,12 +71,12 @@ export interface RestorationHost {
   step(cause: DispatchCause, run: () => void): void;
   /** Runs a step after a delay, during which the actor handles events. */
   stepAfter(delayMs: number, cause: DispatchCause, run: () => void): void;
-  /** Reports work that can neither run again nor be reported to its machine. */
+  /** Called for an interrupted task that cannot be restarted, and whose machine has no handler for the error. */
   abandoned(event: AnyEventObject): void;
 }
 
 interface RestoredChild {
-  readonly stored: InvokedWork;
+  readonly stored: PersistedChild;
   readonly actor: AnyActorRef;
   readonly owner: AnyActorRef;
   readonly parent: RestoredChild | undefined;
@@ -106,7 +106,7 @@ export class Restoration {
     this.#actorsByPath.set(pathKey([]), root);
     for (const stored of [...invoked, ...finished]) this.#createChild(stored, undefined);
     if (this.#children.length > 0) reserveIds(root, new Set(this.#children.map(({ stored }) => stored.id)));
-    // No snapshot has been published yet, so it is safe to complete them in place.
+    // No observer has seen the snapshots yet, so it is safe to mutate them.
     Object.assign(root.getSnapshot(), { context: this.#resolveRefs(context ?? {}, []) });
     restoreEntryOrder(root.getSnapshot(), entryOrder);
     for (const { actor, stored, path } of this.#children) {
@@ -120,13 +120,13 @@ export class Restoration {
     }
   }
 
-  #createChild(stored: InvokedWork, parent: RestoredChild | undefined): void {
+  #createChild(stored: PersistedChild, parent: RestoredChild | undefined): void {
     const owner = parent?.actor ?? this.#root;
     const path = [...(parent?.path ?? []), stored.id];
     const restorableChild = resolveRestorableChild(snapshotOf(owner).machine, stored);
     const { id, source: src, systemId } = stored;
-    // A restarted task begins from scratch, so XState may report its first snapshot. Other children resume reporting in
-    // `resumeState`.
+    // Enable `onSnapshot` events now only for tasks, which restart from scratch. `resumeState` enables them for the
+    // other children.
     const syncSnapshot = stored.syncSnapshot === true && isRunningTask(stored);
     const snapshot =
       restorableChild?.snapshot ?? (hasFinished(stored) ? { ...(stored.snapshot as object) } : undefined);
@@ -289,14 +289,14 @@ export class Restoration {
   }
 }
 
-const interruptedEventOf = ({ id, source }: InvokedWork) => createErrorEvent(id, new InterruptedError(id, source));
+const interruptedEventOf = ({ id, source }: PersistedChild) => createErrorEvent(id, new InterruptedError(id, source));
 
 /**
  * Returns the logic of a stored child and its initial snapshot, or undefined if it cannot start from what is stored.
  */
 const resolveRestorableChild = (
   machine: AnyStateMachine,
-  stored: InvokedWork,
+  stored: PersistedChild,
 ): { readonly logic: AnyActorLogic; readonly snapshot: object } | undefined => {
   const logic = findLogic(machine, stored.source);
   if (logic === undefined || stored.snapshot === undefined || stored.hasFailed === true) return undefined;

@@ -1,13 +1,14 @@
 /**
  * Converts the values in contexts and events to plain data for the store and the bus, and back.
  *
- * Format: plain data is unchanged, so releases up to 0.4 read it as before. A `Date`, `Map`, `Set` or `Error`, and `undefined`
- * in a list, becomes an object whose field `$isochron` names its type. Releases up to 0.4 dropped fields whose value is
- * `undefined`, and would take such an object for a value. A stored state therefore lists the paths of those fields in its
- * top-level field `$undefined`, and an event uses CBOR's own `undefined`.
+ * Format: plain data is unchanged, so releases up to 0.4 can read it. A `Date`, `Map`, `Set`, `Error` or `undefined`
+ * list item becomes a *tagged object*, whose field `$isochron` names the type.
  *
- * CBOR alone would change a `Buffer`, a negative zero and text with a lone surrogate. Each becomes a *refinement*: the tag
- * `Object` with the nearest plain `value`, which is what release 0.5 reads, and a field `as` that names the exact type.
+ * An `undefined` field is not tagged, because releases up to 0.4 would mistake the tag for a value. Instead, a stored
+ * state lists the paths of such fields in `$undefined`, and an event uses CBOR's own `undefined`.
+ *
+ * CBOR cannot preserve a `Buffer`, a negative zero or a lone surrogate. Each is wrapped in an object with the tag
+ * `Object`. Its field `as` names the exact type, and `value` holds a plain approximation for release 0.5.
  */
 import { types } from 'node:util';
 import { IsochronError } from '../../../protocol/errors.ts';
@@ -15,7 +16,7 @@ import type { StoreValue } from '../../../storage/store.ts';
 import { InterruptedError } from '../../core/errors.ts';
 import { isActorRef } from '../../core/machine/xstatePrivate.ts';
 
-/** The message names the path of the value and what is wrong with it. */
+/** Thrown for a value that cannot be stored. The message gives the value's path and the reason. */
 export class UnstorableError extends Error {}
 
 type Fields = Record<string, unknown>;
@@ -26,7 +27,7 @@ export const undefinedField = '$undefined';
 /** The maximum nesting depth, which is slightly below the store's own limit. It also stops circular values. */
 const depthMax = 28;
 /** The starting depth for a whole state, so that the context inside it can use the full nesting limit. */
-export const stateDepth = -1;
+export const stateStartDepth = -1;
 /**
  * At most this many `undefined` fields are recorded. Any others are restored as missing fields, which also read as
  * `undefined`.
@@ -71,9 +72,9 @@ const isWellFormed = (text: string): boolean => (text as string & { isWellFormed
 
 const withoutLoneSurrogates = (text: string): string => text.replace(loneSurrogatePattern, '\ufffd');
 
-const createRefinement = (as: string, value: unknown): Fields => ({ [typeField]: 'Object', as, value });
+const wrapWithExactType = (as: string, value: unknown): Fields => ({ [typeField]: 'Object', as, value });
 
-export const isRefinement = (value: object): boolean => (value as Fields)[typeField] === 'Object' && 'as' in value;
+export const isExactTypeWrapper = (value: object): boolean => (value as Fields)[typeField] === 'Object' && 'as' in value;
 
 /**
  * Copies a value to plain data. The fast path `encodeIfPlain` (storage/cborWriter.ts) must refuse every value that this
@@ -86,8 +87,8 @@ class Encoder {
   /** Collects the paths of `undefined` fields. Without it, they stay in the copy. */
   readonly #undefinedPaths: Path[] | undefined;
   /**
-   * Whether the current value is inside a tagged object. There, `undefined` can be tagged too, because releases up to
-   * 0.4 cannot read it anyway.
+   * Whether the current value is inside a type-tagged object, such as an encoded `Map`. Releases up to 0.4 cannot read
+   * those objects anyway, so `undefined` may be tagged there too.
    */
   #isTagged = false;
   /** The errors that enclose the current value. */
@@ -107,7 +108,7 @@ class Encoder {
     if (Array.isArray(value)) return this.#encodeList(value, depth);
     if (typeof value === 'object' && isPlainObject(value)) {
       const names = Object.keys(value);
-      if (!needsTag(value as Fields, names)) return this.#encodeFields(value, names, depth);
+      if (!needsEscaping(value as Fields, names)) return this.#encodeFields(value, names, depth);
     }
     return this.#encodeSpecial(value, depth);
   }
@@ -115,21 +116,21 @@ class Encoder {
   #encodeIllFormedText(text: string): Fields {
     this.bytesMax = Number.POSITIVE_INFINITY;
     const units = [...text.matchAll(loneSurrogatePattern)].flatMap(({ index }) => [index, text.charCodeAt(index)]);
-    return { ...createRefinement('String', withoutLoneSurrogates(text)), units };
+    return { ...wrapWithExactType('String', withoutLoneSurrogates(text)), units };
   }
 
   /** The bytes are copied, so that a sender and its receivers never share them. */
   #encodeBytes(bytes: Uint8Array): unknown {
     this.bytesMax += bytes.length;
     const copy = new Uint8Array(bytes);
-    return Buffer.isBuffer(bytes) ? createRefinement('Buffer', copy) : copy;
+    return Buffer.isBuffer(bytes) ? wrapWithExactType('Buffer', copy) : copy;
   }
 
   #encodeSpecial(value: unknown, depth: number): unknown {
     this.bytesMax += tagBytesMax;
     if (value === undefined) return encodedUndefined;
     if (typeof value === 'function' || typeof value === 'symbol') throw this.#unstorableError(`is a ${typeof value}`);
-    if (Object.is(value, -0)) return createRefinement('-0', 0);
+    if (Object.is(value, -0)) return wrapWithExactType('-0', 0);
     if (value instanceof Uint8Array) return this.#encodeBytes(value);
     // A bigint can have any size.
     if (typeof value === 'bigint') this.bytesMax = Number.POSITIVE_INFINITY;
@@ -200,7 +201,8 @@ class Encoder {
 
   #encodeError(error: Error, depth: number): Fields {
     const enclosingErrors = this.#enclosingErrors ?? [];
-    // The depth limit would end this cycle too, but only after a time that grows exponentially with the fields.
+    // Detect the cycle explicitly, because reaching the depth limit would take exponential time if several fields are
+    // circular.
     if (enclosingErrors.includes(error)) throw this.#unstorableError('is circular');
     this.#enclosingErrors = [...enclosingErrors, error];
     const [type = 'Error'] = Object.entries(errorClasses).find(([, errorClass]) => error instanceof errorClass) ?? [];
@@ -218,7 +220,10 @@ class Encoder {
     return { [typeField]: 'Error', type, name: String(error.name), message, fields, hidden: hiddenFields };
   }
 
-  /** Errors of client libraries refer to sockets and requests. Such a field is left out, so that every error can be stored. */
+  /**
+   * Encodes one field of an error. An unstorable field, such as a socket, is omitted, so that every error can be
+   * stored.
+   */
   #encodeErrorField(error: Error, name: string, depth: number): unknown {
     const { length } = this.#path;
     try {
@@ -236,7 +241,7 @@ class Encoder {
 }
 
 /** Whether a plain object could be mistaken for a tag, or has a field name or an event type that CBOR would change. */
-const needsTag = ({ type }: Fields, names: readonly string[]): boolean =>
+const needsEscaping = ({ type }: Fields, names: readonly string[]): boolean =>
   names.some((name) => name === typeField || !isWellFormed(name)) || (typeof type === 'string' && !isWellFormed(type));
 
 const unknownActorMessage =
@@ -257,7 +262,7 @@ export interface StateCopy {
 }
 
 /** Like `encodeValue`, with an upper bound of the copy's size in CBOR. @throws UnstorableError */
-export const encodeMeasured = (
+export const encodeWithSizeEstimate = (
   value: unknown,
   name: string,
 ): { readonly value: unknown; readonly bytesMax: number } => {
@@ -272,7 +277,7 @@ export const encodeMeasured = (
 export const copyState = (state: object): StateCopy => {
   const paths: Path[] = [];
   const encoder = new Encoder([], paths);
-  const value = encoder.encode(state, stateDepth) as Record<string, StoreValue>;
+  const value = encoder.encode(state, stateStartDepth) as Record<string, StoreValue>;
   if (paths.length > 0) value[undefinedField] = encoder.encode(paths, 0) as StoreValue;
   return { value, bytesMax: encoder.bytesMax + tagBytesMax };
 };
@@ -335,15 +340,17 @@ const decodeTagged = (tagged: Fields): unknown => {
 const decodeTaggedObject = ({ as, value, units, entries }: Fields): unknown => {
   if (as === 'Buffer') return Buffer.from(value as Uint8Array);
   if (as === '-0') return -0;
-  if (as === 'String') return withCodeUnits(value as string, units as readonly number[]);
+  if (as === 'String') return restoreLoneSurrogates(value as string, units as readonly number[]);
   const fields = mapChildren(value as object, decodeValue);
   return entries === undefined
     ? fields
     : { ...fields, ...Object.fromEntries(decodeValue(entries) as [string, unknown][]) };
 };
 
-/** @param units each index in the text, followed by the code unit that belongs there */
-const withCodeUnits = (text: string, units: readonly number[]): string => {
+/**
+ * Puts lone surrogates back into a string. `units` is a flat list of pairs: an index, and the code unit at that index.
+ */
+const restoreLoneSurrogates = (text: string, units: readonly number[]): string => {
   const characters = text.split('');
   for (let i = 0; i < units.length; i += 2) characters[units[i] ?? 0] = String.fromCharCode(units[i + 1] ?? 0);
   return characters.join('');

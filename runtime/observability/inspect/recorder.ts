@@ -23,8 +23,8 @@ import {
 const actorsMax = 10_000;
 /** The maximum number of steps per report. Beyond it, only the resulting states are reported. */
 const stepsMax = 1_000;
-/** The maximum number of current-state envelopes per report. */
-const currentStatesMax = 500;
+/** The maximum number of actors whose current state is sent in one report, for example after steps were dropped. */
+const snapshotsPerReportMax = 500;
 
 /** The `source` of events that are sent from the web UI. */
 export const webUiSource = 'page';
@@ -105,7 +105,7 @@ export class Recorder {
     this.#steps = [];
     for (const trackedActor of new Set([...steps.map((step) => step.trackedActor), ...this.#unreportedActors]))
       this.#recordCrash(trackedActor, steps);
-    const actorsToReport = [...this.#unreportedActors].slice(0, currentStatesMax);
+    const actorsToReport = [...this.#unreportedActors].slice(0, snapshotsPerReportMax);
     for (const trackedActor of actorsToReport) this.#unreportedActors.delete(trackedActor);
     for (const { trackedActor } of steps) trackedActor.isReported = true;
     for (const trackedActor of actorsToReport) trackedActor.isReported = true;

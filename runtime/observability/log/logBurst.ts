@@ -7,16 +7,16 @@ import { Timeout } from '../../../timing/timeout.ts';
 import type { Log, LogFields } from '../../world/world.ts';
 
 /**
- * Maximum number of concurrent bursts. Any further reasons share one burst, because an attacker may be able to choose
- * the reason.
+ * Maximum number of bursts that are tracked at once. Further events are grouped under the reason `other`, because an
+ * attacker may be able to generate any number of distinct reasons.
  */
 const burstsMax = 256;
 
-/** The number of windows between two reports of an ongoing burst. */
+/** A burst that does not end is logged again after this many multiples of `windowMs`. */
 const windowsPerReport = 60;
 
 /** The reason used for bursts beyond `burstsMax`. */
-const otherReason = 'other';
+const overflowReason = 'other';
 
 /** The fields of an event that may occur in bursts. Each `reason` has its own burst. */
 export type BurstFields = LogFields & { readonly reason: string };
@@ -35,19 +35,19 @@ class Burst {
   repeated = 0;
   lastReportMs: number;
   lastEventMs: number;
-  readonly endCheck: Timeout;
+  readonly expiryTimer: Timeout;
 
   constructor(action: string, reason: string, clock: Clock) {
     this.action = action;
     this.reason = reason;
     this.lastReportMs = clock.elapsed();
     this.lastEventMs = this.lastReportMs;
-    this.endCheck = new Timeout(clock);
+    this.expiryTimer = new Timeout(clock);
   }
 }
 
-/** A remaining window shorter than this counts as expired. */
-const remainingMsMin = 1;
+/** If less than this is left of a burst's quiet period, the burst ends without another timer. */
+const timerDelayMinMs = 1;
 
 class BurstLimitedLog implements BurstLog {
   readonly #log: Log;
@@ -63,7 +63,7 @@ class BurstLimitedLog implements BurstLog {
 
   warn(action: string, fields: BurstFields): void {
     const isFull = this.#bursts.size >= burstsMax;
-    const overflowBurst = isFull ? this.#bursts.get(burstKey(action, otherReason)) : undefined;
+    const overflowBurst = isFull ? this.#bursts.get(burstKey(action, overflowReason)) : undefined;
     const burst = this.#bursts.get(burstKey(action, fields.reason)) ?? overflowBurst;
     if (burst) this.#extendBurst(burst);
     else this.#startBurst(action, fields);
@@ -71,14 +71,14 @@ class BurstLimitedLog implements BurstLog {
 
   end(): void {
     for (const burst of this.#bursts.values()) {
-      burst.endCheck.cancel();
+      burst.expiryTimer.cancel();
       this.#report(burst);
     }
     this.#bursts.clear();
   }
 
   #startBurst(action: string, fields: BurstFields): void {
-    const reason = this.#bursts.size < burstsMax ? fields.reason : otherReason;
+    const reason = this.#bursts.size < burstsMax ? fields.reason : overflowReason;
     const burst = new Burst(action, reason, this.#clock);
     this.#bursts.set(burstKey(action, reason), burst);
     this.#log.warn(action, fields);
@@ -93,11 +93,11 @@ class BurstLimitedLog implements BurstLog {
 
   /** Schedules the check for the end of a burst. There is one timer per burst rather than one per event. */
   #scheduleEndCheck(burst: Burst, delayMs: number): void {
-    burst.endCheck.start(delayMs, () => {
+    burst.expiryTimer.start(delayMs, () => {
       const remainingMs = this.#windowMs - (this.#clock.elapsed() - burst.lastEventMs);
       // The clock may read slightly less than the timer's delay, so without a minimum this would set tiny timers
       // forever.
-      if (remainingMs >= remainingMsMin) this.#scheduleEndCheck(burst, remainingMs);
+      if (remainingMs >= timerDelayMinMs) this.#scheduleEndCheck(burst, remainingMs);
       else this.#endBurst(burst);
     });
   }

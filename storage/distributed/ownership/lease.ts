@@ -72,7 +72,7 @@ interface Term {
 
 const defaultRenewalMs = 500;
 /** A lease is valid for this many renewal intervals. Other processes wait one interval longer before they take over. */
-const validIntervals = 4;
+const leaseDurationIntervals = 4;
 const takeoverIntervals = 5;
 /** How long successor keys are retained. After a day, no process can still be competing for the same term. */
 const successorRetentionMs = 86_400_000;
@@ -166,10 +166,7 @@ export class Lease {
     });
   }
 
-  /**
-   * Acquires or renews the lease, and returns the delay until the next tick. Errors are reported, and that tick
-   * retries.
-   */
+  /** Acquires or renews the lease, and returns the delay until the next tick. After an error, the next tick retries. */
   async #tick(): Promise<number> {
     const { broker, bucket, clock, reporter } = this.#options;
     const nextMs = clock.elapsed() + this.#renewalMs;
@@ -231,8 +228,8 @@ export class Lease {
   }
 
   /**
-   * Registers as the successor of a claim, and returns false if another process was first. That process may die before
-   * it writes the lease, so this one then waits for the last successor in the chain.
+   * Registers this process as the next lease holder, and returns false if another process registered first. That
+   * process may die before it takes the lease, so this process then waits to succeed the last registered process.
    */
   async #registerAsSuccessor(claim: Claim, ownClaim: Claim): Promise<boolean> {
     const { key } = this.#options;
@@ -288,7 +285,7 @@ export class Lease {
   #startOrExtendTerm({ fence, sentMs }: Claim): void {
     const { clock, onHeld } = this.#options;
     const previous = this.#term;
-    const untilMs = sentMs + validIntervals * this.#renewalMs;
+    const untilMs = sentMs + leaseDurationIntervals * this.#renewalMs;
     this.#termExpiry.start(Math.max(0, untilMs - clock.elapsed()), () => this.#endTerm());
     this.#term = { fence, untilMs };
     if (previous === undefined) onHeld?.(fence);

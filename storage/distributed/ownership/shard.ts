@@ -14,7 +14,7 @@ import {
 } from '../../actorStorage.ts';
 import { type Broker, isBrokerFailure } from '../../broker.ts';
 import { type FailureReporter, retry } from '../../retry.ts';
-import { withPages } from '../../tokens.ts';
+import { expandPageChanges } from '../../tokens.ts';
 import type { AckReceiver } from '../acks.ts';
 import { type ActorAddress, requestSubject, slotsPerShard } from '../layout.ts';
 import type { Layout, ShardStore } from '../shardStore.ts';
@@ -26,8 +26,8 @@ import type { ServerClock } from './serverClock.ts';
 /** The time that the server gets to report that a subject has no subscriber. */
 const noRespondersTimeoutMs = 500;
 /**
- * State may be served from memory for this long after an acknowledged write was sent, because peers take over only
- * later.
+ * The read lease: after sending a write that succeeds, the owner may serve reads from memory for this long. Peers wait
+ * longer before they take over.
  */
 const readLeaseMs = 1_500;
 
@@ -68,18 +68,18 @@ export class Shard implements Partition {
   /** When this process took over from an owner that had not released the shard. */
   #crashSeenMs = Number.NEGATIVE_INFINITY;
   /**
-   * The owner id that confirmations write. A release empties it, so that a delayed confirmation cannot reclaim the
+   * The owner id that each ownership check writes. It is cleared on release, so that a delayed check cannot reclaim the
    * shard.
    */
   #owner: string;
   #isPreviousOwnerConnected = false;
-  #pendingConfirmation: Promise<void> | undefined;
+  #pendingOwnershipCheck: Promise<void> | undefined;
 
   private constructor(claim: ClaimOptions, store: ShardStore) {
     const { number, clock, processId } = claim;
     this.number = number;
-    // Only definitions with a stored shard count use pages, because release 0.5, which ignores pages, cannot open
-    // those.
+    // Release 0.5 would ignore pages, so enable them only for definitions that it cannot open: those with a stored
+    // shard count.
     this.hasPages = claim.address.storedShardCount !== undefined;
     this.hashSlotCount = slotsPerShard(claim.address);
     this.processId = processId;
@@ -176,12 +176,12 @@ export class Shard implements Partition {
 
   confirmed(): Promise<void> | undefined {
     if (this.clock.elapsed() < this.confirmedMs + readLeaseMs) return undefined;
-    this.#pendingConfirmation ??= this.probe()
+    this.#pendingOwnershipCheck ??= this.probe()
       .then(() => undefined)
       .finally(() => {
-        this.#pendingConfirmation = undefined;
+        this.#pendingOwnershipCheck = undefined;
       });
-    return this.#pendingConfirmation;
+    return this.#pendingOwnershipCheck;
   }
 
   /** Confirms the claim, and measures the server's clock again. */
@@ -237,7 +237,7 @@ export class Shard implements Partition {
     return changes.map((change) => {
       const { data, erases } = change;
       const commit = () => this.#options.layout.hold.run(() => this.#store.commit(change));
-      const bytes = withPages(change).reduce((sum, row) => sum + (row.data?.length ?? 0), 0);
+      const bytes = expandPageChanges(change).reduce((sum, row) => sum + (row.data?.length ?? 0), 0);
       const isDeletion = data === undefined || erases;
       return this.#trackWrite(
         isDeletion ? getBallast(this.#options).writeUsingReserve(commit) : this.#store.reserve.admit(bytes, commit),

@@ -1,10 +1,10 @@
 /**
- * Stores a generated machine in the middle of a run, edits it, and deploys the edit. Either `check` reports the actor, the
- * runtime refuses it and a rollback resumes it from an untouched record, or it continues exactly like plain XState.
+ * Stores a generated machine in the middle of a run, edits it, and deploys the edit. Either `check` reports the actor,
+ * the runtime refuses it and a rollback resumes it from an untouched record, or it continues exactly like plain XState.
  */
 import { expect } from 'vitest';
 import type { AnyMachineSnapshot } from 'xstate';
-import { stateNodesOf, withChildMachines } from '../../../runtime/core/definition/machineNames.ts';
+import { stateNodesOf, collectMachines } from '../../../runtime/core/definition/machineNames.ts';
 import { activeStatesOf } from '../../../runtime/core/machine/xstatePrivate.ts';
 import { checkStoredActors } from '../../../runtime/durable/admin/checkStored.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
@@ -16,8 +16,8 @@ import {
   type Edit,
   edits,
   makeRealistic,
-  type Site,
-  sitesOf,
+  type EditSite,
+  listEditSites,
   withGeneratedIds,
   withSwitchableDelays,
 } from './machineEdits.ts';
@@ -52,12 +52,12 @@ const observe = async (runner: Runner, step: Step) => {
   return { status, effects: effects.splice(0), running, context: comparable({ log, last }) };
 };
 
-const activeIdsIn = (snapshot: AnyMachineSnapshot): readonly string[] => {
+const activeStateIds = (snapshot: AnyMachineSnapshot): readonly string[] => {
   if (snapshot.status !== 'active' || snapshot.machine === undefined) return [];
   const children = Object.values<AnyMachineSnapshot['children'][string]>(snapshot.children);
   return [
     ...activeStatesOf(snapshot).map(({ id }) => id),
-    ...children.flatMap((child) => activeIdsIn(child.getSnapshot())),
+    ...children.flatMap((child) => activeStateIds(child.getSnapshot())),
   ];
 };
 
@@ -65,10 +65,10 @@ const activeIdsIn = (snapshot: AnyMachineSnapshot): readonly string[] => {
 const chooseEdit = (seed: number, activeIds: readonly string[]) => {
   const random = createSeededRandom(seed + 2);
   const pick = <T>(choices: readonly T[]): T => choices[Math.floor(random.fraction() * choices.length)] as T;
-  const allSites: Site[] = [];
+  const allSites: EditSite[] = [];
   randomMachine(seed, { work: new Map(), effects: [] }, (draft) => {
     makeRealistic(draft);
-    allSites.push(...sitesOf(draft));
+    allSites.push(...listEditSites(draft));
   });
   const sites = random.fraction() < 0.85 ? allSites.filter(({ name }) => activeIds.includes(name)) : allSites;
   const sitesFor = ({ appliesTo = () => true }: Edit) => sites.filter(appliesTo);
@@ -76,17 +76,17 @@ const chooseEdit = (seed: number, activeIds: readonly string[]) => {
   return { name, edit, site: pick(sitesFor(edit)) };
 };
 
-const releaseOf = (edit: Edit = {}, site?: Site): Release => ({
+const buildRelease = (edit: Edit = {}, site?: EditSite): Release => ({
   durable: { unreadable: 'refuse', ...(site && edit.durable?.(site)) },
   revise: (draft) => {
     makeRealistic(draft);
-    const edited = sitesOf(draft).find(({ name }) => name === site?.name);
+    const edited = listEditSites(draft).find(({ name }) => name === site?.name);
     if (edited !== undefined) applyEdit(edit, edited);
     withGeneratedIds(draft);
   },
 });
 
-const recordsIn = (store: Store) =>
+const readRecords = (store: Store) =>
   [...store.keys('actor.'), ...store.keys('keyed')].map((key) => [key, store.get(key)]);
 
 /** Returns undefined if the machine finishes or fails before the edit. */
@@ -98,7 +98,7 @@ const compareAcrossEdit = async (seed: number): Promise<EditResult | undefined> 
   });
   if (plain.failsToStart) return undefined;
   const store = createMemoryStore();
-  const { runner, stop, deploy, definitionOf } = await isochronRunner(seed, kindOf(seed), store, releaseOf());
+  const { runner, stop, deploy, definitionOf } = await isochronRunner(seed, kindOf(seed), store, buildRelease());
   const compare = async (steps: readonly Step[], label: string): Promise<boolean> => {
     for (const step of steps) {
       const expected = await observe(plain, step);
@@ -114,10 +114,10 @@ const compareAcrossEdit = async (seed: number): Promise<EditResult | undefined> 
   if (!isActive) return undefined;
 
   const snapshot = (await plain.view()) as AnyMachineSnapshot;
-  const { name, edit, site } = chooseEdit(seed, activeIdsIn(snapshot));
-  const wasAffected = activeIdsIn(snapshot).includes(site.name);
-  const release = releaseOf(edit, site);
-  const before = recordsIn(store);
+  const { name, edit, site } = chooseEdit(seed, activeStateIds(snapshot));
+  const wasAffected = activeStateIds(snapshot).includes(site.name);
+  const release = buildRelease(edit, site);
+  const before = readRecords(store);
   const [checked] = (await checkStoredActors([definitionOf(release)], readLocalItems(store))).checked;
   const stuckReason = checked?.stuck[0]?.why;
   const label = `seed ${seed}, ${kindOf(seed)}, ${name} in ${site.name}: ${stuckReason ?? 'check passes'}`;
@@ -130,12 +130,12 @@ const compareAcrossEdit = async (seed: number): Promise<EditResult | undefined> 
   expect(refusal, label).toEqual(stuckReason && expect.stringMatching(/its state: /));
   if (stuckReason === undefined) {
     deployed.set(site.name, edit);
-    const states = [...withChildMachines(snapshot.machine)].flatMap(({ root }) => stateNodesOf(root));
+    const states = [...collectMachines(snapshot.machine)].flatMap(({ root }) => stateNodesOf(root));
     edit.invokes?.(states.find(({ id }) => id === site.name)?.invoke ?? []);
-  } else expect(recordsIn(store), label).toEqual(before);
+  } else expect(readRecords(store), label).toEqual(before);
   // This is either the rollback, or a restart from the state that the edited machine has carried over.
   await stop();
-  expect(await deploy(stuckReason === undefined ? release : releaseOf()), label).toBeUndefined();
+  expect(await deploy(stuckReason === undefined ? release : buildRelease()), label).toBeUndefined();
   await plain.advance(3 * phaseMs);
   await compare([...steps.slice(7), ...finalSteps], label);
   await stop();
@@ -143,7 +143,7 @@ const compareAcrossEdit = async (seed: number): Promise<EditResult | undefined> 
   return { edit: name, outcome: stuckReason === undefined ? passed : 'reported', wasAffected };
 };
 
-/** These outlast every timer that was pending at the edit. */
+/** These steps wait longer than every timer that was pending at the edit. */
 const finalSteps: readonly Step[] = [0, 1, 2].flatMap((work) => [{ work, fails: false }, { waitMs: tickMs }]);
 
 /** Tries seeds from `first` on, until `count` of them have reached their edit. */

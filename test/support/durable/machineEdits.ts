@@ -1,13 +1,13 @@
 /**
- * Edits generated machines as a developer would. Each edit also says how an actor that is never interrupted behaves once
- * the edit is deployed, so that plain XState can serve as the reference.
+ * Edits generated machines as a developer would. Each edit also says how an actor that is never interrupted behaves
+ * once the edit is deployed, so that plain XState can serve as the reference.
  */
 import { fromPromise } from 'xstate';
 import type { DurableOptions } from '../../../runtime/durable/state/restore.ts';
 import { type Draft, tickMs, type Untyped } from './randomMachines.ts';
 
 /** A state of a draft. Its name is unique among all machines of one seed. */
-export interface Site {
+export interface EditSite {
   readonly draft: Draft;
   readonly name: string;
   readonly path: readonly string[];
@@ -15,15 +15,15 @@ export interface Site {
   readonly parent: Untyped;
 }
 
-export const sitesOf = (draft: Draft, state = draft.config, path: string[] = [], parent?: Untyped): Site[] => [
+export const listEditSites = (draft: Draft, state = draft.config, path: string[] = [], parent?: Untyped): EditSite[] => [
   { draft, name: state.id, path, state, parent },
-  ...Object.entries(state.states ?? {}).flatMap(([key, child]) => sitesOf(draft, child, [...path, key], state)),
+  ...Object.entries(state.states ?? {}).flatMap(([key, child]) => listEditSites(draft, child, [...path, key], state)),
 ];
 
-const delaysOf = ({ state }: Site): number[] => Object.keys(state.after ?? {}).map(Number);
-const numberIn = (name: string): number => Number(name.replace(/\D/g, ''));
+const listDelays = ({ state }: EditSite): number[] => Object.keys(state.after ?? {}).map(Number);
+const extractNumber = (name: string): number => Number(name.replace(/\D/g, ''));
 
-const transitionsOf = ({ on = {}, after = {}, always, onDone, invoke = [] }: Untyped): Untyped[] =>
+const listTransitions = ({ on = {}, after = {}, always, onDone, invoke = [] }: Untyped): Untyped[] =>
   [
     ...Object.values(on),
     ...Object.values(after),
@@ -34,32 +34,32 @@ const transitionsOf = ({ on = {}, after = {}, always, onDone, invoke = [] }: Unt
 
 /** Makes a draft resemble hand-written code: several timers in a state, invokes without ids, and distinct actions. */
 export const makeRealistic = (draft: Draft): void => {
-  for (const site of sitesOf(draft)) {
+  for (const site of listEditSites(draft)) {
     const { state, name } = site;
-    const [delay] = delaysOf(site);
-    if (delay !== undefined && numberIn(name) % 2 === 0)
+    const [delay] = listDelays(site);
+    if (delay !== undefined && extractNumber(name) % 2 === 0)
       state.after[(delay % (3 * tickMs)) + tickMs] = { actions: [() => draft.outside.effects.push(`${name} reminds`)] };
-    const addressed = transitionsOf(state).flatMap(({ actions = [] }) => actions.map(({ to }: Untyped) => to));
+    const addressed = listTransitions(state).flatMap(({ actions = [] }) => actions.map(({ to }: Untyped) => to));
     for (const invoke of state.invoke ?? []) if (!addressed.includes(invoke.id)) invoke.id = undefined;
-    for (const [index, transition] of transitionsOf(state).entries())
+    for (const [index, transition] of listTransitions(state).entries())
       transition.actions = [...(transition.actions ?? []), `${name} action ${index}`];
   }
 };
 
 /** Replaces most explicit state ids with generated ones, which change with the state's name and the machine's id. */
 export const withGeneratedIds = (draft: Draft): void => {
-  const sites = sitesOf(draft);
-  const generated = sites.filter(({ name, parent }) => parent !== undefined && numberIn(name) % 4 !== 0);
+  const sites = listEditSites(draft);
+  const generated = sites.filter(({ name, parent }) => parent !== undefined && extractNumber(name) % 4 !== 0);
   const targets = new Map(generated.map(({ name, path }) => [`#${name}`, `#${[draft.config.id, ...path].join('.')}`]));
-  for (const transition of sites.flatMap(({ state }) => transitionsOf(state)))
+  for (const transition of sites.flatMap(({ state }) => listTransitions(state)))
     transition.target = targets.get(transition.target) ?? transition.target;
   for (const { state } of generated) state.id = undefined;
 };
 
 export interface Edit {
-  readonly appliesTo?: (site: Site) => boolean;
-  readonly apply?: (site: Site) => void;
-  readonly durable?: (site: Site) => Partial<DurableOptions>;
+  readonly appliesTo?: (site: EditSite) => boolean;
+  readonly apply?: (site: EditSite) => void;
+  readonly durable?: (site: EditSite) => Partial<DurableOptions>;
   /** The state's new delays, in the order of the old ones. */
   readonly delays?: (old: number[]) => number[];
   /** Changes the state's list of invokes in place. */
@@ -68,22 +68,22 @@ export interface Edit {
   readonly expected?: 'continues' | 'reported';
 }
 
-/** A timer with this delay is as good as removed. */
+/** A delay so long that its timer never fires during a test, which emulates removing the timer. */
 const neverMs = 1_000 * tickMs;
 const newName = (name: string): string => `${name}New`;
-const hasTimers = (count: number) => (site: Site) => delaysOf(site).length >= count;
-const hasInvokes = (count: number) => (site: Site) => site.state.invoke?.length >= count;
-const isRoot = ({ parent }: Site): boolean => parent === undefined;
-const isSubstate = (site: Site): boolean => !isRoot(site);
-const misrouted = ({ draft }: Site) => ({ actions: [() => draft.outside.effects.push('misrouted')] });
+const hasTimers = (count: number) => (site: EditSite) => listDelays(site).length >= count;
+const hasInvokes = (count: number) => (site: EditSite) => site.state.invoke?.length >= count;
+const isRoot = ({ parent }: EditSite): boolean => parent === undefined;
+const isSubstate = (site: EditSite): boolean => !isRoot(site);
+const misrouted = ({ draft }: EditSite) => ({ actions: [() => draft.outside.effects.push('misrouted')] });
 
-const rename = ({ parent, name }: Site): void => {
+const rename = ({ parent, name }: EditSite): void => {
   const states = Object.entries(parent.states).map(([key, state]) => [key === name ? newName(name) : key, state]);
   parent.states = Object.fromEntries(states);
   if (parent.initial === name) parent.initial = newName(name);
 };
 
-const renamedOption = ({ draft, path }: Site) => {
+const renamedOption = ({ draft, path }: EditSite) => {
   const child = draft.level === 0 ? '' : `${draft.config.id}/`;
   return { renamed: { [child + path.join('.')]: newName(path.join('.')) } };
 };
@@ -101,7 +101,7 @@ const mapStored = (value: Untyped, mapText: (text: string) => string, dropped: r
 };
 
 /** Renames a state in the four fields that the manual of release 0.5 lists. */
-const renameByHand = ({ name }: Site): Partial<DurableOptions> => ({
+const renameByHand = ({ name }: EditSite): Partial<DurableOptions> => ({
   version: 2,
   migrate: (old) => {
     const { value, history, delayed, invoked } = old;
@@ -110,7 +110,7 @@ const renameByHand = ({ name }: Site): Partial<DurableOptions> => ({
   },
 });
 
-const insertInvoke = (site: Site, src: unknown): void => {
+const insertInvoke = (site: EditSite, src: unknown): void => {
   site.state.invoke.unshift({ src, onDone: misrouted(site) });
 };
 const endless = () => fromPromise(() => new Promise(() => {}));
@@ -123,7 +123,7 @@ export const edits: Readonly<Record<string, Edit>> = {
   },
   'edit every action': {
     apply: ({ draft }) => {
-      for (const { state } of sitesOf(draft)) for (const { actions } of transitionsOf(state)) actions.push('audit');
+      for (const { state } of listEditSites(draft)) for (const { actions } of listTransitions(state)) actions.push('audit');
     },
     expected: 'continues',
   },
@@ -140,7 +140,7 @@ export const edits: Readonly<Record<string, Edit>> = {
   'name a delay': {
     appliesTo: hasTimers(1),
     apply: (site) => {
-      const delay = delaysOf(site)[0] as number;
+      const delay = listDelays(site)[0] as number;
       const { [delay]: named, ...others } = site.state.after;
       site.state.after = { ...others, named };
       site.draft.delays.named = delay;
@@ -195,7 +195,7 @@ export const edits: Readonly<Record<string, Edit>> = {
       const { context } = state;
       state.context = (args: Untyped) => ({ ...context(args), credit: 7 });
       const verify = (args: Untyped) => args.context.credit === 7 || draft.outside.effects.push('no credit');
-      for (const site of sitesOf(draft)) for (const { actions } of transitionsOf(site.state)) actions.push(verify);
+      for (const site of listEditSites(draft)) for (const { actions } of listTransitions(site.state)) actions.push(verify);
     },
     expected: 'continues',
   },
@@ -210,21 +210,21 @@ export const edits: Readonly<Record<string, Edit>> = {
   'raise the version without `migrate`': { durable: () => ({ version: 2 }), expected: 'reported' },
 };
 
-export const applyEdit = ({ apply, delays, invokes }: Edit, site: Site): void => {
+export const applyEdit = ({ apply, delays, invokes }: Edit, site: EditSite): void => {
   const { state } = site;
   apply?.(site);
   invokes?.(state.invoke);
   if (delays === undefined) return;
-  const old = delaysOf(site);
+  const old = listDelays(site);
   const timers = delays(old).map((delay, index) => [delay, state.after[old[index] as number]]);
   state.after = Object.fromEntries(timers.filter(([delay]) => delay !== neverMs));
 };
 
 /** Lets the reference change its delays while it is running. */
 export const withSwitchableDelays = (draft: Draft, deployed: (name: string) => Edit | undefined): void => {
-  for (const site of sitesOf(draft)) {
+  for (const site of listEditSites(draft)) {
     const { state, name } = site;
-    const old = delaysOf(site);
+    const old = listDelays(site);
     for (const [index, delay] of old.entries())
       draft.delays[`${name}-${delay}`] = () => deployed(name)?.delays?.(old)[index] ?? delay;
     state.after = Object.fromEntries(old.map((delay) => [`${name}-${delay}`, state.after[delay]]));

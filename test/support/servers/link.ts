@@ -9,22 +9,22 @@ import { deriveFeatureKeys, type FeatureBits } from '../../../protocol/identity/
 import {
   type AgreementContext,
   type AgreementParty,
-  answerPlaces,
-  type BitsSketch,
-  offerPlaces,
-  type PlacesAnswer,
+  replyToSubcarrierOffer,
+  type SketchMessage,
+  createSubcarrierOffer,
+  type SubcarrierReply,
   recoverBits,
-  sketchBits,
+  createSketchMessage,
 } from '../../../protocol/radio/agreement.ts';
-import { leakedBitCount, openSketch } from '../../../protocol/radio/bch.ts';
+import { leakedBitCount, recoverFromSketch } from '../../../protocol/radio/bch.ts';
 import { estimateEntropy } from '../../../protocol/radio/entropy.ts';
-import { type LinkVector, linkVectorOf, type MeasuredWindow } from '../../../protocol/radio/history.ts';
+import { type LinkVector, computeLinkVector, type MeasuredWindow } from '../../../protocol/radio/history.ts';
 import {
   applyMask,
   packBits,
   type QuantiserConfig,
   quantise,
-  selectPlaces,
+  selectUsableSubcarriers,
   unpackBits,
 } from '../../../protocol/radio/quantise.ts';
 
@@ -67,8 +67,8 @@ export const measure = (end: ChannelEnd, atMs: number, window = 0): MeasuredWind
 
 /** Returns both ends' measurements of one window. */
 export const windowsOf = (channel: SimulatedChannel, atMs: number, window = 0) => ({
-  device: linkVectorOf(measure(channel.device, atMs + turnaroundMs, window), 'device', 1),
-  validator: linkVectorOf(measure(channel.validator, atMs, window), 'validator', 1),
+  device: computeLinkVector(measure(channel.device, atMs + turnaroundMs, window), 'device', 1),
+  validator: computeLinkVector(measure(channel.validator, atMs, window), 'validator', 1),
 });
 
 export const endOf = (windows: readonly LinkVector[], changes: Partial<AgreementParty> = {}): AgreementParty => ({
@@ -83,8 +83,8 @@ export const endOf = (windows: readonly LinkVector[], changes: Partial<Agreement
 const random = (length: number): Uint8Array => new Uint8Array(length).fill(0x5a);
 
 export interface Agreed {
-  readonly answer: PlacesAnswer;
-  readonly sketch: BitsSketch;
+  readonly answer: SubcarrierReply;
+  readonly sketch: SketchMessage;
   readonly device: FeatureBits;
   readonly validator: FeatureBits;
 }
@@ -94,9 +94,9 @@ export interface Agreed {
  * @throws AgreementError if the ends do not agree
  */
 export const agree = (device: AgreementParty, validator: AgreementParty): Agreed => {
-  const offer = offerPlaces(device);
-  const answer = answerPlaces(validator, offer);
-  const { sketch, bits } = sketchBits(device, offer, answer, random);
+  const offer = createSubcarrierOffer(device);
+  const answer = replyToSubcarrierOffer(validator, offer);
+  const { sketch, bits } = createSketchMessage(device, offer, answer, random);
   return { answer, sketch, device: bits, validator: recoverBits(validator, sketch) };
 };
 
@@ -121,7 +121,7 @@ interface Run {
 }
 
 /** Guesses that adjacent subcarriers have equal bits, and that consecutive runs alternate. */
-const runsOf = (places: readonly number[], retainedMask: Uint8Array): readonly Run[] => {
+const guessRuns = (places: readonly number[], retainedMask: Uint8Array): readonly Run[] => {
   const runs: Run[] = [];
   for (const [i, place] of places.entries()) {
     const antenna = Math.floor(place / 52);
@@ -137,12 +137,12 @@ const runsOf = (places: readonly number[], retainedMask: Uint8Array): readonly R
  * Fabricates measurements from the public masks alone. The attacker keeps the longest runs, and as few subcarriers as
  * allowed.
  */
-export const guessOf = (end: AgreementParty, { mask, usable }: PlacesAnswer): AgreementParty => {
-  const places = selectPlaces(end.config, unpackBits(usable, 8 * usable.length));
+export const fabricateMeasurements = (end: AgreementParty, { mask, usable }: SubcarrierReply): AgreementParty => {
+  const places = selectUsableSubcarriers(end.config, unpackBits(usable, 8 * usable.length));
   const all = unpackBits(mask, places.length * end.windows.length);
   const values = end.windows.map((window) => new Float32Array(window.values.length).fill(1));
   const runs = values.flatMap((own, index) =>
-    runsOf(places, all.subarray(index * places.length, (index + 1) * places.length)).map((run) => ({ ...run, own })),
+    guessRuns(places, all.subarray(index * places.length, (index + 1) * places.length)).map((run) => ({ ...run, own })),
   );
   let remaining = Math.ceil(0.5 * runs.flatMap((run) => run.places).length);
   for (const run of runs.toSorted((a, b) => b.places.length - a.places.length))
@@ -163,19 +163,20 @@ const sameBits = (a: FeatureBits, b: FeatureBits): boolean =>
  * sketch.
  */
 const overhear = ({ answer, sketch }: Agreed, own: LinkVector) => {
-  const places = selectPlaces(config, unpackBits(answer.usable, own.usable.length));
+  const places = selectUsableSubcarriers(config, unpackBits(answer.usable, own.usable.length));
   const { bits } = quantise(
     places.map((place) => own.values[place] ?? 0),
     0,
   );
   const masks = [answer.mask, sketch.mask].map((mask) => unpackBits(mask, places.length));
-  const heard = applyMask(
+  const eavesdroppedBits = applyMask(
     bits,
     Uint8Array.from(places, (_, i) => (masks[0]?.[i] ?? 0) & (masks[1]?.[i] ?? 0)),
   );
-  const correctedBits = openSketch(unpackBits(sketch.helper, heard.length), heard) ?? heard;
+  const correctedBits =
+    recoverFromSketch(unpackBits(sketch.helper, eavesdroppedBits.length), eavesdroppedBits) ?? eavesdroppedBits;
   const packed = (all: Uint8Array): FeatureBits => ({ count: all.length, packed: packBits(all) });
-  return { heard: packed(heard), mended: packed(correctedBits) };
+  return { heard: packed(eavesdroppedBits), mended: packed(correctedBits) };
 };
 
 export interface Listener {
@@ -201,7 +202,7 @@ export const listen = (seed: number, windows: number, correlations: readonly num
   let agreed = 0;
   for (let index = 0; index < windows; index++) {
     const ends = windowsOf(channel, index * 1_000);
-    rows.push(selectPlaces(config, ends.validator.usable).map((place) => ends.validator.values[place] ?? 0));
+    rows.push(selectUsableSubcarriers(config, ends.validator.usable).map((place) => ends.validator.values[place] ?? 0));
     let result: Agreed | undefined;
     const code = codeOf(() => {
       result = agree(endOf([ends.device]), endOf([ends.validator]));
@@ -212,12 +213,12 @@ export const listen = (seed: number, windows: number, correlations: readonly num
     const bits = result.device;
     const deriveRealKey = () => deriveFeatureKeys(linkSecret, bits, { ...terms, counter: 0 }).featureKey;
     for (const { end, stats } of listeners) {
-      const { heard, mended: correctedBits } = overhear(
+      const { heard: eavesdroppedBits, mended: correctedBits } = overhear(
         result,
-        linkVectorOf(measure(end, index * 1_000), 'validator', 1),
+        computeLinkVector(measure(end, index * 1_000), 'validator', 1),
       );
       stats.leakBits = Math.max(stats.leakBits, leakedBitCount(result.device.count));
-      if (sameBits(heard, result.device)) stats.heard++;
+      if (sameBits(eavesdroppedBits, result.device)) stats.heard++;
       if (!sameBits(correctedBits, result.device)) continue;
       stats.corrected++;
       // The eavesdropper does not know the link secret, and has to use one of its own.
@@ -231,14 +232,14 @@ export const listen = (seed: number, windows: number, correlations: readonly num
 };
 
 /** Formats an eavesdropper's success rates next to the bounds from the estimate. */
-export const lineOf = (
-  { correlation, statedBits, leakBits, heard, corrected: correctedBits, keys }: Listener,
+export const formatEavesdropperResult = (
+  { correlation, statedBits, leakBits, heard: eavesdroppedBits, corrected: correctedBits, keys }: Listener,
   agreed: number,
 ): string => {
   const allowed = (bits: number): string => Math.min(1, 2 ** -bits).toFixed(4);
   return [
     `correlation ${correlation}: stated ${statedBits.toFixed(2)} bits`,
-    `S measured directly ${(heard / agreed).toFixed(4)} (allowed ${allowed(statedBits)})`,
+    `S measured directly ${(eavesdroppedBits / agreed).toFixed(4)} (allowed ${allowed(statedBits)})`,
     `with the sketch, which gives ${leakBits} bits away, ${(correctedBits / agreed).toFixed(4)} (allowed ${allowed(statedBits - leakBits)})`,
     `K ${keys} times`,
   ].join('; ');

@@ -9,12 +9,12 @@ import type { ActorLiveness } from '../source.ts';
 
 const intervalMs = 1_000;
 /** The polling interval in a background tab. */
-const hiddenIntervalMs = 15_000;
+const backgroundTabPollMs = 15_000;
 /** The connection timeout. A single poll can wait up to 3 s for unresponsive nodes. */
 const silenceMsMax = 8_000;
 /** A timer gap longer than this means that the tab was suspended. It is shorter than the request timeout. */
 const suspendGapMs = 800;
-const hiddenSuspendGapMs = 65_000;
+const backgroundTabSuspendGapMs = 65_000;
 
 export class ClusterWatch {
   view = $state.raw<ClusterView>();
@@ -27,15 +27,12 @@ export class ClusterWatch {
   #timer: ReturnType<typeof setTimeout> | undefined;
   #closed = false;
 
-  /**
-   * `hasMembers` is false for applications that run without a cluster, which are discovered on the server instead.
-   * @param hasMembers false for applications that run without a cluster
-   */
+  /** `hasMembers` is false for standalone applications, which have no member list and are discovered through NATS. */
   constructor(bus: BrowserBus, { hasMembers }: { readonly hasMembers: boolean }) {
     this.#bus = bus;
     const find = hasMembers ? undefined : () => bus.programs();
     this.#gatherer = new Gatherer({ bus, clock: Date, find });
-    // If `isochron up` serves the UI, it also provides the earlier timeline.
+    // Load the timeline from before this page was opened. It is available only if `isochron up` serves the UI.
     void bus.fetchHistory('timeline').then((history) => {
       if (history !== undefined) this.timeline.prependHistory(history as TimelineHistory);
       return this.#poll();
@@ -96,7 +93,7 @@ export class ClusterWatch {
       this.view = view;
       this.revision++;
     }
-    this.#timer = setTimeout(() => void this.#poll(), document.hidden ? hiddenIntervalMs : intervalMs);
+    this.#timer = setTimeout(() => void this.#poll(), document.hidden ? backgroundTabPollMs : intervalMs);
   }
 }
 
@@ -124,7 +121,7 @@ class SuspendDetector {
   #checkGap(): void {
     const now = performance.now();
     // Browsers delay timers in background tabs by up to a minute.
-    this.#wasSuspended ||= now - this.#lastMs > (document.hidden ? hiddenSuspendGapMs : suspendGapMs);
+    this.#wasSuspended ||= now - this.#lastMs > (document.hidden ? backgroundTabSuspendGapMs : suspendGapMs);
     this.#lastMs = now;
   }
 }

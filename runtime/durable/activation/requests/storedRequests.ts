@@ -5,19 +5,19 @@
 import type { PageChanges } from '../../../../storage/actorStorage.ts';
 import type { StoreValue } from '../../../../storage/store.ts';
 import { type InlineTable, inlineRowBytes } from './inlineFormat.ts';
-import { currentSlots, storedLength, usedSlots } from './pagedQueue.ts';
+import { currentSlots, storedLength, everWrittenSlots } from './pagedQueue.ts';
 import { rowBytes } from './requestRow.ts';
-import { type PagedTable, type PageLoss, RequestTable, replySlots, rowSlots } from './requestTable.ts';
+import { type PagedTable, type LostDataKind, RequestTable, replySlots, rowSlots } from './requestTable.ts';
 
 /**
- * The key suffixes of the table's entries. An inline table has outcomes and details, and a paged table has only the
- * third entry.
+ * The key suffixes of the request table. An inline table is stored under `.answers` (outcomes) and `.replies`
+ * (details), and a paged table under `.requests`.
  */
 export const outcomesSuffix = '.answers';
 export const detailsSuffix = '.replies';
-export const pagedSuffix = '.requests';
+export const pagedTableKeySuffix = '.requests';
 
-export const pageLossReasons: Readonly<Record<PageLoss, string>> = {
+export const pageLossReasons: Readonly<Record<LostDataKind, string>> = {
   ids: 'a page of its request ids is damaged, so retries of older requests cannot be recognised',
   replies: 'a page of its replies is damaged, so retries of older requests get no reply',
 };
@@ -29,7 +29,7 @@ export const pageSlots: readonly number[] = [...rowSlots, ...replySlots];
  * false positive.
  */
 export const mayReferToPages = ({ buffer, byteOffset, length }: Uint8Array): boolean =>
-  Buffer.from(buffer, byteOffset, length).includes(pagedSuffix);
+  Buffer.from(buffer, byteOffset, length).includes(pagedTableKeySuffix);
 
 /** The pages of one actor. */
 export interface PageStorage {
@@ -40,7 +40,7 @@ export interface PageStorage {
    * Called when a page is missing or damaged.
    * @throws if the rest of the table must not be used
    */
-  onLoss(loss: PageLoss): void;
+  onLoss(loss: LostDataKind): void;
 }
 
 const readPages = async (storage: PageStorage | undefined, slots: readonly number[]) =>
@@ -50,7 +50,7 @@ export class StoredRequests {
   /** The request table. Undefined until the actor's first request, or until `load` has read the table's pages. */
   table: RequestTable | undefined;
   readonly #storage: PageStorage | undefined;
-  /** The paged form as of the last change to the pages. It is undefined while the table is inline. */
+  /** The table's page metadata, as of the last page write. Undefined while the whole table is inside the record. */
   #pagedTable: PagedTable | undefined;
   /** The pages that the next commit writes or deletes. */
   #pageChanges: Map<number, Uint8Array | undefined> | undefined;
@@ -58,7 +58,7 @@ export class StoredRequests {
   /** @param takeEntry returns the record's entry with this suffix */
   constructor(storage: PageStorage | undefined, takeEntry: (suffix: string) => StoreValue | undefined) {
     this.#storage = storage;
-    this.#pagedTable = takeEntry(pagedSuffix) as PagedTable | undefined;
+    this.#pagedTable = takeEntry(pagedTableKeySuffix) as PagedTable | undefined;
     const outcomes = takeEntry(outcomesSuffix);
     const details = takeEntry(detailsSuffix);
     if (outcomes !== undefined) this.table = new RequestTable({ outcomes, details } as InlineTable);
@@ -103,8 +103,8 @@ export class StoredRequests {
   #releasePages(): void {
     if (this.#pagedTable === undefined) return;
     this.deletePages([
-      ...usedSlots(rowSlots, this.#pagedTable.rows),
-      ...usedSlots(replySlots, this.#pagedTable.replies),
+      ...everWrittenSlots(rowSlots, this.#pagedTable.rows),
+      ...everWrittenSlots(replySlots, this.#pagedTable.replies),
     ]);
     this.#pagedTable = undefined;
   }
@@ -130,14 +130,17 @@ export class StoredRequests {
     return changes;
   }
 
-  /** About how much larger the record is in a backup, where the table is inline. It counts towards the size limit. */
+  /**
+   * The approximate size of the paged table. It counts towards the record's size limit, because backups move the table
+   * into the record.
+   */
   get pagedBytes(): number {
     if (this.#pagedTable === undefined) return 0;
     return (storedLength(this.#pagedTable.rows) / rowBytes) * inlineRowBytes + storedLength(this.#pagedTable.replies);
   }
 
   serialize(addEntry: (suffix: string, value: StoreValue | undefined) => void): void {
-    if (this.#pagedTable !== undefined) addEntry(pagedSuffix, this.table?.toPaged() ?? this.#pagedTable);
+    if (this.#pagedTable !== undefined) addEntry(pagedTableKeySuffix, this.table?.toPaged() ?? this.#pagedTable);
     else if (this.table !== undefined) {
       const { outcomes, details } = this.table.toInline();
       addEntry(outcomesSuffix, outcomes);

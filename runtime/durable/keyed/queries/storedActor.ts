@@ -1,8 +1,8 @@
 /**
  * Reads the state of a keyed actor from its record, without running its machine.
  *
- * To *match* a state is to migrate it and compare it with the current machine (evolution/matchStored.ts). A state's
- * *outline* is a cache key that describes its structure without the actor's own data.
+ * To *match* a state is to migrate it and compare it with the current machine (evolution/matchStored.ts). The result is
+ * cached under a *shape key*, which describes the state's structure without the actor's own data.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { CborItem, toByteString } from '../../../../storage/cborItem.ts';
@@ -10,9 +10,9 @@ import { checksumBytes, decodeEntry } from '../../../../storage/entries.ts';
 import type { StoreValue } from '../../../../storage/store.ts';
 import type { AnyDefinition } from '../../../core/definition/define.ts';
 import type { PersistedState } from '../../../core/machine/persistedState.ts';
-import { type MachineView, type VisibleState, viewOfStored } from '../../../core/machine/view.ts';
+import { type MachineView, type VisibleState, storedStateToView } from '../../../core/machine/view.ts';
 import type { KeyStatus } from '../../../core/messaging/keyedActors.ts';
-import { type Finding, findBlocker } from '../../evolution/findings.ts';
+import { type Finding, findBlockingFinding } from '../../evolution/findings.ts';
 import {
   type MatchedDefinition,
   matchFinalState,
@@ -49,7 +49,10 @@ export const readRecordEntry = (
   return entry && decodeEntry(key, entry, () => {});
 };
 
-/** The result of matching a record. The state is migrated to the current version, unless a finding prevents that. */
+/**
+ * The result of comparing a record with the current machine. The state is migrated to the current version if it is
+ * compatible.
+ */
 export interface RecordMatch {
   readonly findings: readonly Finding[];
   readonly running?: PersistedState | undefined;
@@ -72,7 +75,7 @@ export const matchRecord = (definition: NamedDefinition, token: string, record: 
       ? unreadableMatch('the stored state is damaged')
       : { findings: [] };
   const keys = readRecordEntry(definition, token, record, taskKeysSuffix) as TaskKeys | undefined;
-  const versionProblem = laterVersionText(definition, entry.version ?? 0);
+  const versionProblem = describeNewerVersion(definition, entry.version ?? 0);
   const { state, findings } =
     versionProblem === undefined ? matchStoredState(definition, entry, keys) : unreadableMatch(versionProblem);
   // A failed migration may have changed the entry in place, so it is decoded again.
@@ -80,7 +83,7 @@ export const matchRecord = (definition: NamedDefinition, token: string, record: 
 };
 
 /** Explains that a stored version is too new. A keyed actor is never migrated backwards. */
-export const laterVersionText = ({ durable }: MatchedDefinition, stored: number): string | undefined => {
+export const describeNewerVersion = ({ durable }: MatchedDefinition, stored: number): string | undefined => {
   const { version = 0 } = durable ?? {};
   return stored > version ? `the stored state is of the later version ${stored}, not ${version}` : undefined;
 };
@@ -105,7 +108,7 @@ export const toStoredActor = (
 /** Like `toStoredActor`, but returns the state as callers see it. */
 export const storedView = (definition: AnyDefinition, token: string, record: KeyedRecord): MachineView | undefined => {
   const actor = toStoredActor(definition, token, record);
-  return actor && { ...viewOfStored(definition.machine, actor, actor.status), version: record.version ?? 0 };
+  return actor && { ...storedStateToView(definition.machine, actor, actor.status), version: record.version ?? 0 };
 };
 
 /** The fields of an actor that appear in a list. */
@@ -125,10 +128,10 @@ export const createListReader = (
   const { name, durable } = definition;
   const { index = [] } = durable ?? {};
   /**
-   * The outlines of states that matching leaves unchanged. Thousands of actors share an outline, and only the first is
-   * matched.
+   * The shapes of states that are known to fit the current machine unchanged. Thousands of actors share a shape, so
+   * each shape is checked only once.
    */
-  const unchangedOutlines = new Set<string>();
+  const compatibleShapeKeys = new Set<string>();
   const prefix = `actor.${name}/`;
   const names = index.map((field) => [field, toByteString(field)] as const);
   return (token, data) => {
@@ -148,11 +151,11 @@ export const createListReader = (
     for (const [field, encodedName] of names)
       fields[field] = decodeContextField(state, field, context?.field(encodedName)?.decode());
     const listedActor: ListedActor = { key, value, status, fields, atMs };
-    const outline = outlineOf(entry, state, listedActor);
-    if (unchangedOutlines.has(outline)) return listedActor;
+    const shapeKey = shapeKeyOf(entry, state, listedActor);
+    if (compatibleShapeKeys.has(shapeKey)) return listedActor;
     const matchedActor = { ...listedActor, ...matchListedActor(definition, token, data) };
     const isUnchanged = hasCurrentVersion(definition, entry, state) && isDeepStrictEqual(matchedActor, listedActor);
-    if (isUnchanged && unchangedOutlines.size < outlinesMax) unchangedOutlines.add(outline);
+    if (isUnchanged && compatibleShapeKeys.size < shapeKeysMax) compatibleShapeKeys.add(shapeKey);
     return matchedActor;
   };
 };
@@ -164,17 +167,18 @@ const matchListedActor = (definition: AnyDefinition, token: string, data: Uint8A
   const { value = null, context } = done ?? running ?? {};
   const fields: Record<string, unknown> = {};
   for (const field of definition.durable?.index ?? []) fields[field] = (context as Fields | undefined)?.[field];
-  return { value, fields, ...(findBlocker(findings) && { status: 'unreadable' }) };
+  return { value, fields, ...(findBlockingFinding(findings) && { status: 'unreadable' }) };
 };
 
-const outlinesMax = 10_000;
-const outlineParts = ['history', 'invoked', 'finished', 'timers', 'spent'];
+const shapeKeysMax = 10_000;
+const shapeKeyFields = ['history', 'invoked', 'finished', 'timers', 'spent'];
 const perActorFields = new Set(['input', 'output', 'error', 'dueMs', 'delayMs', 'leftMs', 'retry']);
 
 /**
- * Returns a cache key for matching a state. States of the current version that have the same key match in the same way.
+ * Returns a cache key for a state's structure. Current-version states with the same key are equally compatible with the
+ * machine.
  */
-const outlineOf = (entry: CborItem, state: CborItem, { status, value, fields }: ListedActor): string => {
+const shapeKeyOf = (entry: CborItem, state: CborItem, { status, value, fields }: ListedActor): string => {
   const absentFields = Object.keys(fields).filter((field) => fields[field] === undefined);
   let outline = `${status} ${entry.field('version')?.decode()} ${JSON.stringify(value)} ${absentFields}`;
   outline += state.field('fields')?.decode() ?? '';
@@ -182,7 +186,7 @@ const outlineOf = (entry: CborItem, state: CborItem, { status, value, fields }: 
   // slower.
   for (const timer of state.field('delayed')?.items() ?? [])
     outline += ` ${timer.field('origin')?.decode() || timer.field('event')?.field('type')?.decode()}`;
-  for (const name of outlineParts) {
+  for (const name of shapeKeyFields) {
     const part = state.field(name);
     if (part !== undefined && !part.isEmpty) outline += name + JSON.stringify(part.decode(), withoutActorData);
   }
@@ -196,8 +200,8 @@ const withoutActorData = (name: string, part: unknown): unknown => {
 };
 
 /**
- * Whether a state was stored with the current version and context fields, so that its match does not depend on its
- * context.
+ * Whether a state was stored with the current version and context fields. If so, its compatibility can be checked
+ * without decoding its context.
  */
 const hasCurrentVersion = (definition: AnyDefinition, entry: CborItem, state: CborItem): boolean => {
   const { version, fields } = versionOf(definition);
