@@ -132,7 +132,7 @@ describe('OpenSSL and noble', () => {
         expect(native.x25519Public(seed)).toEqual(reference.x25519Public(seed));
         const peer = native.x25519Public(other);
         expect(native.x25519Agree(seed, peer)).toEqual(reference.x25519Agree(seed, peer));
-        const [ours, theirs] = [native.createKeyAgreement(seed), reference.createAgreer(seed)];
+        const [ours, theirs] = [native.createKeyAgreement(seed), reference.createKeyAgreement(seed)];
         expect([ours.publicKey, ours.agree(peer)]).toEqual([theirs.publicKey, theirs.agree(peer)]);
         expect(native.sha256(message)).toEqual(reference.sha256(message));
         expect(native.hmacSha256(seed, message)).toEqual(reference.hmacSha256(seed, message));
