@@ -6,6 +6,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { randomId } from '../../protocol/bytes.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
+import { backoffMs } from '../../timing/backoff.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { DeadlineError, deadline } from '../../timing/waiting.ts';
 import { anyDefinition, defineActor } from '../core/definition/define.ts';
@@ -155,6 +156,8 @@ const infiniteTimeoutMs = 1e12;
 /** The codes of errors that a retry cannot fix. */
 const permanentErrorCodes: ReadonlySet<string> = new Set(['NOT_FOUND', 'STATE_UNREADABLE']);
 const submitRetryMs = 500;
+/** How often a waiting caller checks that its job still exists, because watchers are not told about a lost record. */
+const existenceCheckBackoff = { minMs: 60_000, maxMs: 900_000 };
 
 /** A caller's view of one durable job. */
 export interface DurableJob {
@@ -203,6 +206,7 @@ const submitUntilFinished = async (
   input: unknown,
   signal: AbortSignal | undefined,
 ): Promise<View<DurableJobMachine>> => {
+  let existenceChecks = 0;
   for (let isAccepted = false; ; ) {
     const retryAtMs = clock.elapsed() + submitRetryMs;
     const view = await ref.snapshot().catch((error: unknown) => {
@@ -211,6 +215,8 @@ const submitUntilFinished = async (
     });
     if (view?.status === 'done') return view;
     signal?.throwIfAborted();
+    if (isAccepted && view?.value === 'unknown')
+      throw new IsochronError('JOB_LOST', 410, `the job '${ref.id}' was deleted or lost before its result was read`);
     if (view !== undefined)
       isAccepted ||= view.value !== 'unknown' || (await ref.send(submitEvent(input, clock.now())));
     // A slow failure needs no further delay. Waiting would add a read and a watcher per job during an outage.
@@ -218,7 +224,8 @@ const submitUntilFinished = async (
     // If this process is running the job, wait for it directly. Watching its stored state would cost more than a short
     // job itself.
     const localAttemptEnd = isAccepted ? findLocalAttemptEnd() : undefined;
-    await (localAttemptEnd ?? waitForEnd(ref, isAccepted ? infiniteTimeoutMs : submitRetryMs, signal));
+    const waitMs = isAccepted ? backoffMs(existenceChecks++, existenceCheckBackoff) : submitRetryMs;
+    await (localAttemptEnd ?? waitForEnd(ref, waitMs, signal));
   }
 };
 

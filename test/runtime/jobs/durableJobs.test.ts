@@ -23,3 +23,19 @@ test('a backlog of jobs causes no retry storm during an outage, and then finishe
   broker.link = 'majority';
   expect(await settle(results)).toEqual(numbers);
 });
+
+test.each([
+  ['waits for the attempt', {}],
+  ['watches the stored state', { onProgress: () => {} }],
+])('a caller that %s gets an error if the record of its job disappears', { tags: 'slow' }, async (_, options) => {
+  const endless = defineJob({ name: 'endless', run: () => new Promise(() => {}) });
+  const { clock, settle, start } = createDeployment('a local store');
+  const { system } = await start([jobs(endless, { isolation: 'inline', keepMs: 3_600_000 })]);
+  const result = system.pool(endless).run(undefined, { id: 'a', ...options });
+  const outcome = result.catch((error) => error.code);
+  await clock.advance(1_000);
+  // This deletes the record without cancelling the job first, as a rolled-back stream would.
+  expect(await settle(system.forget(endless as never, 'a'))).toBe(true);
+  await clock.advance(60_000);
+  expect(await settle(outcome)).toBe('JOB_LOST');
+});
