@@ -29,7 +29,7 @@ export interface Screen {
 
 /** The assumed size of a terminal that does not report one. */
 const columnsDefault = 80;
-const rowsDefault = 24;
+const defaultRows = 24;
 const controlSequenceIntroducer = '\u001b[';
 const hideCursor = `${controlSequenceIntroducer}?25l`;
 const showCursor = `${controlSequenceIntroducer}?25h`;
@@ -61,7 +61,7 @@ class BlockScreen implements Screen {
 
   /** One line is reserved for the cursor, because the terminal would otherwise scroll. */
   get height(): number {
-    return Math.max(1, sizeOrDefault(this.#stream.rows, rowsDefault) - 1);
+    return Math.max(1, sizeOrDefault(this.#stream.rows, defaultRows) - 1);
   }
 
   draw(lines: readonly string[]): void {

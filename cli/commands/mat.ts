@@ -162,8 +162,8 @@ const revoke: Handler<'mat'> = async (context, args) => {
   } = await askVerb(bus, validator, 'mat.revoke', request, signingRequestOptions);
   // Validators on 0.1 and 0.2 omit `already`, and use `revoked: false` to mean that the token was already
   // revoked.
-  const notRevokedText = wasAlreadyRevoked === false ? unknownTokenText : 'was already revoked';
-  const state = revoked ? 'is revoked' : notRevokedText;
+  const noChangeReason = wasAlreadyRevoked === false ? unknownTokenText : 'was already revoked';
+  const state = revoked ? 'is revoked' : noChangeReason;
   const tokenIds = target.matId === undefined ? (matIds ?? []) : [target.matId];
   context.output.result({ ...target, revoked, matIds, cutoffs: cutoffCount }, () =>
     tokenIds.length > 0

@@ -88,11 +88,14 @@ const computeNextOccurrence = (zonedTime: ZonedSchedule, afterMs: number): numbe
   return atMs > afterMs ? atMs : undefined;
 };
 
-const isDate = (zonedTime: ZonedSchedule): boolean => parseCron(zonedTime).getOnce() !== null;
+const isOneTime = (zonedTime: ZonedSchedule): boolean => parseCron(zonedTime).getOnce() !== null;
 
 /** Returns the most recent occurrence up to `nowMs`. `firstMs` is an occurrence that is known to have passed. */
 const lastPassedOccurrence = (zonedTime: ZonedSchedule, firstMs: number, nowMs: number): number =>
-  Math.max(firstMs, isDate(zonedTime) ? 0 : (parseCron(zonedTime).previousRuns(1, new Date(nowMs))[0]?.getTime() ?? 0));
+  Math.max(
+    firstMs,
+    isOneTime(zonedTime) ? 0 : (parseCron(zonedTime).previousRuns(1, new Date(nowMs))[0]?.getTime() ?? 0),
+  );
 
 /** @throws DefinitionError for an unknown event type, or a time that is neither a pattern nor a date */
 export const checkSchedules = (actor: string, times: EventSchedules | undefined, events: readonly string[]): void => {
@@ -297,7 +300,7 @@ export class ScheduleRunner {
       withDefinitionErrors(this.#owner.definition.name, type, () =>
         resolveSchedules(time, state).map((zonedTime) => {
           const existing = previousSchedules.find((schedule) => isSameSchedule(schedule, { type, ...zonedTime }));
-          const isComputedDate = (): boolean => typeof time === 'function' && isDate(zonedTime);
+          const isComputedDate = (): boolean => typeof time === 'function' && isOneTime(zonedTime);
           return existing ?? { type, ...zonedTime, sinceMs: isComputedDate() ? 0 : nowMs };
         }),
       ),

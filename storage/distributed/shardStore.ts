@@ -16,7 +16,7 @@ export interface Layout {
   readonly records: RecordSource;
   /** For each shard, the subject on which a watchdog records a hung dispatch. */
   readonly hungSubjects: readonly string[];
-  /** Creates the streams that hold the records, except those that were lost. */
+  /** Creates the record streams. A lost stream is not recreated. */
   createStreams(): Promise<void>;
   /**
    * Opens a shard in preparation for a claim, without writing to it.

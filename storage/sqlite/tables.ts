@@ -146,8 +146,8 @@ class SqliteTables implements Tables {
     // The integrity check blocks this thread, so warm the page cache asynchronously first.
     const { descriptors } = this.#withDatabase((connection) => connection);
     if (descriptors !== undefined) for await (const _ of readChunks(descriptors.file));
-    const [openedTables] = this.rows('PRAGMA integrity_check(1)');
-    return openedTables?.[0] === 'ok' ? undefined : String(openedTables?.[0]);
+    const [integrityResult] = this.rows('PRAGMA integrity_check(1)');
+    return integrityResult?.[0] === 'ok' ? undefined : String(integrityResult?.[0]);
   }
 
   close(): void {

@@ -57,7 +57,7 @@ export class ActorStatus {
   }
 
   /**
-   * Publishes facts and state after a transition.
+   * Publishes the actor's state, and the facts that are derived from it, after a transition.
    * @throws any error thrown by the definition's `states`
    */
   publishTransition(snapshot: MachineView, event: AnyEventObject | undefined): void {

@@ -84,7 +84,7 @@ export const mapDescendants = (
   };
 };
 
-/** The type prefix of the pseudo-event that stands for running tasks in crash marks and dead letters. */
+/** Crash marks and dead letters represent a running task as an event with this type prefix. */
 export const taskEventPrefix = 'invoke.';
 
 /**
