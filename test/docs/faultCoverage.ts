@@ -10,7 +10,7 @@ Keyed actors | A disk is full or failing | runtime/durable/keyed/keyed | an even
 Keyed actors | A disk is full or failing | runtime/durable/keyed/keyed.acknowledgements.integration | nothing is lost or duplicated while the server stalls, drops replies and fills up, and processes pause and die
 Keyed actors | A stale process or old data returns | runtime/durable/keyed/keyed.acknowledgements.integration | nothing is lost or duplicated while the server stalls, drops replies and fills up, and processes pause and die
 Keyed actors | A stale process or old data returns | runtime/durable/keyed/keyed.faults.integration | during an upgrade, an old process never resumes from a newer state, and its events wait for a new process
-Keyed actors | A stale process or old data returns | long/answered | after a server is restored from an old store, work resumes and only later writes are lost
+Keyed actors | A stale process or old data returns | long/answered | after a rollback to an old store is accepted, work resumes and only later writes are lost
 Keyed actors | An input causes a hang or crash | runtime/durable/keyed/hangWatch.integration | on %s, an event that hangs costs one process and is then quarantined
 Keyed actors | An input causes a hang or crash | runtime/durable/keyed/keyed.integration | an event that kills every process is quarantined, and other events continue
 
@@ -21,7 +21,7 @@ Durable jobs | A process is killed | runtime/jobs/jobs | do not run again once a
 Durable jobs | A disk is full or failing | runtime/jobs/jobs | return their result only once it is stored, even if the disk was full or failing
 Durable jobs | A disk is full or failing | runtime/durable/keyed/keyed.acknowledgements.integration | nothing is lost or duplicated while the server stalls, drops replies and fills up, and processes pause and die
 Durable jobs | A stale process or old data returns | runtime/durable/keyed/keyed.acknowledgements.integration | nothing is lost or duplicated while the server stalls, drops replies and fills up, and processes pause and die
-Durable jobs | A stale process or old data returns | long/answered | after a server is restored from an old store, work resumes and only later writes are lost
+Durable jobs | A stale process or old data returns | long/answered | after a rollback to an old store is accepted, work resumes and only later writes are lost
 Durable jobs | A clock is wrong or jumps | runtime/jobs/jobs | retain their result for keepMs, even if the clock is set ahead
 Durable jobs | An input causes a hang or crash | runtime/jobs/jobs | a poison job is quarantined after three deaths, and the jobs that ran beside it are not
 
@@ -32,7 +32,7 @@ Singletons | A process is killed | long/singleton | a singleton fails over withi
 Singletons | A disk is full or failing | runtime/durable/keyed/keyed.acknowledgements.integration | nothing is lost or duplicated while the server stalls, drops replies and fills up, and processes pause and die
 Singletons | A clock is wrong or jumps | runtime/durable/singleton/singleton | a delay that began on a clock that is a day ahead takes no longer in the next process
 Singletons | A stale process or old data returns | runtime/durable/singleton/singleton.integration | events that arrive after an accepted loss of the newest ones are handled, and a former holder cannot commit
-Singletons | A stale process or old data returns | long/answered | after a server is restored from an old store, work resumes and only later writes are lost
+Singletons | A stale process or old data returns | long/answered | after a rollback to an old store is accepted, work resumes and only later writes are lost
 Singletons | An input causes a hang or crash | runtime/durable/singleton/singleton | an event that kills three processes %s is quarantined, and the next one is handled
 
 Durable actors | A process is killed | storage/sqlite/store.integration | loses no acknowledged write and leaves no lock when its process is killed repeatedly
