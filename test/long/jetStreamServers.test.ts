@@ -19,7 +19,8 @@ beforeEach(() => {
 });
 
 const change = async (...words: readonly string[]): Promise<void> => {
-  expect(await cli.run('--dir', dir, '--yes', 'membership', ...words)).toMatchObject({ code: 0 });
+  const { code, stdout, stderr } = await cli.run('--dir', dir, '--yes', 'membership', ...words);
+  expect(code, stdout + stderr).toBe(0);
 };
 
 it('JetStream retains all data while validators leave and rejoin', async () => {

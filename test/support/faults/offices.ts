@@ -110,15 +110,17 @@ export const openOffices = async (count: number, registerCleanup: CleanupHook = 
   };
   const readNumbers = async (key: string): Promise<readonly number[]> =>
     (await until(`${key} answers`, () => system.actor(page, key).snapshot())).context.numbers;
+  /** Barriers are stored like other numbers, so each must be unique. */
+  let lastBarrier = 0;
   /** A send that was still queued may be acknowledged during a read, in which case the read is repeated. */
-  const readSettled = async (barrier = -1): Promise<{ pages: (readonly number[])[]; inBook: readonly number[] }> => {
+  const readSettled = async (): Promise<{ pages: (readonly number[])[]; inBook: readonly number[] }> => {
     const acknowledged = (): number => answers.stored.book.size + answers.stored.page.size;
     const before = acknowledged();
     answers.book = undefined;
-    tell(0, { barrier });
+    tell(0, { barrier: --lastBarrier });
     const pages = await Promise.all(Array.from({ length: pageCount }, (_, number) => readNumbers(pageKey(number))));
     const bookNumbers = await until('the book', () => answers.book);
-    return acknowledged() === before ? { pages, inBook: bookNumbers } : readSettled(barrier - 1);
+    return acknowledged() === before ? { pages, inBook: bookNumbers } : readSettled();
   };
 
   return {
