@@ -270,7 +270,7 @@ export interface ActorStorage {
   readonly deadLetters: DeadLetterLog;
   readonly history: HistoryLog;
   /**
-   * Runs one attempt to delete a record. If the store is too full even for that, it makes room for the next attempt.
+   * Runs one attempt to delete a record. If the store is too full even for that, it frees space for the next attempt.
    */
   deleteFreeingSpace?<T>(token: string, deletion: () => Promise<T>): Promise<T>;
   join(options: JoinOptions): Promise<Placement>;

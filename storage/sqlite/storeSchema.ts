@@ -90,7 +90,7 @@ const migrateLayout = (db: Database.Database): void => {
 const migrateIfPossible = (file: string, db: Database.Database, onPostponed: (error: StoreError) => void): void => {
   if (!usesWithoutRowidTable(db) && readMeta(db, vacuumMarker) === undefined) return;
   try {
-    // Use a rollback journal. With a write-ahead log, the copy could commit although the main file has no room for it,
+    // Use a rollback journal. With a write-ahead log, the copy could commit although the main file has no space for it,
     // and fill the disk.
     db.pragma('journal_mode = TRUNCATE');
     migrateLayout(db);

@@ -121,7 +121,7 @@ class Waiting {
         this.#checks.delete(check);
         settle();
       };
-      const timer = setTimeout(() => end(() => reject(new Error(`waited in vain: ${description}`))), timeoutMs);
+      const timer = setTimeout(() => end(() => reject(new Error(`timed out: ${description}`))), timeoutMs);
       const check = (): void => {
         try {
           if (condition()) end(resolve);
