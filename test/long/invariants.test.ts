@@ -34,13 +34,13 @@ const seeds = function* (count: number, scenarioOf: (seed: number) => Scenario):
   for (let i = 0; i < count; i++) yield scenarioOf(first + i);
 };
 
-const runCount = 10_000;
+const runCount = Number(process.env.ISOCHRON_RUNS ?? 10_000);
 
 test(`${runCount} six-minute runs with random faults violate no invariant (seeds from ${first})`, async () => {
   expect(await broken(seeds(runCount, (seed) => drawScenario(seed)))).toEqual([]);
 });
 
-const partitionCount = 10_000;
+const partitionCount = runCount;
 const partitionsPerRun = 20;
 
 test(`${partitionCount} random partitions never produce two leaders in one term (seeds from ${first})`, async () => {
