@@ -37,7 +37,7 @@ export const encodePayload = (payload: unknown, format: 'json' | 'cbor' = 'json'
   if (payload instanceof Uint8Array) return { data: payload, contentType: contentTypes.tlv };
   if (payload === undefined) return emptyMessage;
   try {
-    if (format === 'cbor') return { data: encodeCbor(payload), contentType: contentTypes.cbor };
+    if (format === 'cbor') return { data: encodeCborMessage(payload), contentType: contentTypes.cbor };
     const text = JSON.stringify(containsBytes(payload) ? convertBytesToHex(payload) : payload);
     if (text === undefined) throw new TypeError(`a ${typeof payload} cannot be represented in JSON`);
     const firstByte = text.charCodeAt(0);
@@ -210,6 +210,19 @@ const decoder = new Decoder(cborOptions);
  * buffer.
  */
 export const encodeCbor = (value: unknown): Uint8Array => new Uint8Array(encoder.encode(value));
+
+/** Larger CBOR messages are sent without being copied. */
+export const copiedMessageBytesMax = 65_536;
+
+/**
+ * Like `encodeCbor`, but returns a large result as a view, which cbor-x never overwrites. A message is released once it
+ * is sent, and copies of large messages cause frequent full garbage collections.
+ */
+const encodeCborMessage = (value: unknown): Uint8Array => {
+  const encoded = encoder.encode(value);
+  if (encoded.length <= copiedMessageBytesMax) return new Uint8Array(encoded);
+  return new Uint8Array(encoded.buffer, encoded.byteOffset, encoded.length);
+};
 
 export const encodeCborArray = (values: readonly Uint8Array[]): Uint8Array => {
   const header = encoder.encode(values.length);

@@ -14,14 +14,15 @@ import {
   type ConnectionOptions,
   errors,
   type Msg,
+  MsgHdrsImpl,
   type NatsConnection,
   NatsConnectionImpl,
-  headers as natsHeaders,
   type PublishOptions,
   setTransportFactory,
 } from 'nats';
 import { NodeTransport, nodeResolveHost } from 'nats/lib/node_transport.js';
-import type { Transport } from '../bus.ts';
+import type { HeaderList, Transport } from '../bus.ts';
+import { contentTypeHeader, contentTypes, copiedMessageBytesMax } from '../codec.ts';
 import { chainsToTrustedCa, splitPemCertificates } from './certificateChain.ts';
 import { type Handlers, MessageReader, type Parser } from './messageReader.ts';
 import type { ServerTlsOptions } from './servers.ts';
@@ -32,6 +33,7 @@ interface NatsInternals {
   readonly transport: { readonly socket?: Socket };
   readonly parser: Parser;
   readonly sendCommand: (command: Uint8Array) => void;
+  readonly flushPending: () => void;
 }
 
 interface ServerPool {
@@ -223,25 +225,45 @@ export const mayHaveHeader = (message: Msg, name: string): boolean => {
   );
 };
 
+const toNatsHeaders = (headers: HeaderList): MsgHdrsImpl => {
+  const natsHeaders = new MsgHdrsImpl();
+  for (const [name, value] of headers) natsHeaders.append(name, value);
+  return natsHeaders;
+};
+
+const isCbor = (headers: HeaderList): boolean =>
+  headers.some(([name, value]) => name === contentTypeHeader && value === contentTypes.cbor);
+
 /**
  * Creates a fast `publish` that writes one buffer. nats.js uses a `TextEncoder` and three buffers. This saves a
  * quarter of the CPU time of sending and receiving a small bus message.
+ *
+ * A large CBOR payload goes to the socket without being copied. Raw bytes are always copied, because they belong to the
+ * caller, who may overwrite them before the socket has sent them.
  */
 export const createPublisher = (connection: NatsConnection): Transport['publish'] => {
   const internals = natsInternals(connection);
   return (subject, data, headers, reply) => {
+    // The subjects need no further check, because the bus or the server has already validated them.
+    const target = reply === undefined ? subject : `${subject} ${reply}`;
     if (headers === undefined && typeof data === 'string' && internals.sendCommand !== undefined) {
-      // The subjects need no further check, because the bus or the server has already validated them.
-      const target = reply === undefined ? subject : `${subject} ${reply}`;
       internals.sendCommand(Buffer.from(`PUB ${target} ${Buffer.byteLength(data)}\r\n${data}\r\n`));
+      return;
+    }
+    const isLarge = typeof data !== 'string' && data.length > copiedMessageBytesMax;
+    if (isLarge && headers !== undefined && isCbor(headers) && internals.sendCommand !== undefined) {
+      const headerBytes = toNatsHeaders(headers).encode();
+      const controlLine = Buffer.from(`HPUB ${target} ${headerBytes.length} ${headerBytes.length + data.length}\r\n`);
+      // Flush each part alone, because nats.js copies all pending parts into a new buffer if there are several.
+      for (const part of [Buffer.concat([controlLine, headerBytes]), data, Buffer.from('\r\n')]) {
+        internals.sendCommand(part);
+        internals.flushPending?.();
+      }
       return;
     }
     const options: PublishOptions = {};
     if (reply !== undefined) options.reply = reply;
-    if (headers !== undefined) {
-      options.headers = natsHeaders();
-      for (const [name, value] of headers) options.headers.append(name, value);
-    }
+    if (headers !== undefined) options.headers = toNatsHeaders(headers);
     connection.publish(subject, typeof data === 'string' ? Buffer.from(data) : data, options);
   };
 };

@@ -1,5 +1,6 @@
 /** Tests that the fast message reader agrees with the nats.js parser, and that TLS certificates are verified. */
 // @module-tag slow
+import { hash, randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -43,6 +44,7 @@ const login = async (name: string): Promise<NatsConnection> => {
  */
 it.each([
   ['protocol.sendCommand', 'function'],
+  ['protocol.flushPending', 'function'],
   ['protocol.parser.parse', 'function'],
   ['protocol.parser.state', 'number'],
   ['protocol.servers.getServers', 'function'],
@@ -162,6 +164,27 @@ it('the fast reader yields the same messages as nats.js, however the stream is s
     }),
     { numRuns: 200 },
   );
+});
+
+it('large CBOR messages, which are sent without a copy, arrive intact and in order among small ones', async () => {
+  const common = { cluster: 'test', clock: createClock(), random: createRandom(), servers: server.url };
+  const open = (node: string) => connectNats({ ...common, node, role: 'validator', seed: server.seed(node) });
+  const sender = await open('validator-1');
+  const receiver = await open('validator-2');
+  const received: string[] = [];
+  const digest = (bytes: Uint8Array): string => hash('sha256', bytes);
+  receiver.receive('test.bytes', ({ payload }) => void received.push(digest((payload as { bytes: Uint8Array }).bytes)));
+  await receiver.flush();
+  const sent = [10, 900_000, 65_520, 65_540, 10, ...Array(10).fill(700_000), 10].map((length) => {
+    const bytes = randomBytes(length);
+    const expected = digest(bytes);
+    sender.tell('validator-2', 'test.bytes', { bytes }, { format: 'cbor' });
+    bytes.fill(0);
+    return expected;
+  });
+  await sender.drain();
+  await receiver.drain();
+  expect(received).toEqual(sent);
 });
 
 it('a bus connects over TLS only to a server whose certificate it trusts', async () => {
