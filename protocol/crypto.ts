@@ -105,6 +105,16 @@ const digestInto = (target: Uint8Array, offset: number, bytes: Uint8Array): void
   for (let i = 0; i < digestBytes; i++) target[offset + i] = digest.charCodeAt(i);
 };
 
+/**
+ * Checks whether the SHA-256 digest of `bytes` appears in `expected` at an offset, without allocating an array. The
+ * comparison does not run in constant time, so use it only for public data.
+ */
+export const matchesSha256 = (bytes: Uint8Array, expected: Uint8Array, offset = 0): boolean => {
+  const digest = hash('sha256', bytes, 'binary');
+  for (let i = 0; i < digestBytes; i++) if (expected[offset + i] !== digest.charCodeAt(i)) return false;
+  return true;
+};
+
 const totalLength = (parts: readonly Uint8Array[]): number => {
   let length = 0;
   for (const part of parts) length += part.length;

@@ -6,7 +6,7 @@
  * `find…Fault` function returns the first violated rule, or undefined if its input is valid.
  */
 import { concatBytes, u32Bytes, utf8 } from '../bytes.ts';
-import { equalBytes, sha256 } from '../crypto.ts';
+import { equalBytes, matchesSha256, sha256 } from '../crypto.ts';
 import { WireError, WireReader, WireWriter } from '../tlv.ts';
 
 export const hashBytes = 32;
@@ -59,8 +59,8 @@ export const noStateRoot: Uint8Array = emptyHash;
 export const originOf = (chain: string): Uint8Array => sha256(utf8(`isochron/ledger/v1\0${chain}`));
 
 /** Compares hashes. They are public, so the much slower constant-time comparison is unnecessary. */
-const isSameHash = (a: Uint8Array, b: Uint8Array): boolean => {
-  for (let i = 0; i < hashBytes; i++) if (a[i] !== b[i]) return false;
+const isSameHash = (hash: Uint8Array, bytes: Uint8Array, offset = 0): boolean => {
+  for (let i = 0; i < hashBytes; i++) if (hash[i] !== bytes[offset + i]) return false;
   return true;
 };
 
@@ -212,15 +212,20 @@ export class HeaderBatch {
   }
 
   parent(index: number): Uint8Array {
-    return this.#readHash(index * blockHeaderBytes + headerOffsets.parent);
+    const offset = index * blockHeaderBytes + headerOffsets.parent;
+    return this.bytes.subarray(offset, offset + hashBytes);
   }
 
-  payloadRoot(index: number): Uint8Array {
-    return this.#readHash(index * blockHeaderBytes + headerOffsets.payloadRoot);
+  matchesParent(index: number, parentHeader: Uint8Array): boolean {
+    return matchesSha256(parentHeader, this.bytes, index * blockHeaderBytes + headerOffsets.parent);
   }
 
-  nextSet(index: number): Uint8Array {
-    return this.#readHash(index * blockHeaderBytes + headerOffsets.nextSet);
+  matchesPayload(index: number, payload: Uint8Array): boolean {
+    return matchesSha256(payload, this.bytes, index * blockHeaderBytes + headerOffsets.payloadRoot);
+  }
+
+  matchesNextSet(index: number, setHash: Uint8Array): boolean {
+    return isSameHash(setHash, this.bytes, index * blockHeaderBytes + headerOffsets.nextSet);
   }
 
   /** Checks that all headers use the current layout and declare payloads within the limit. */
@@ -233,10 +238,6 @@ export class HeaderBatch {
 
   #readU64(offset: number): number {
     return this.#dataView.getUint32(offset) * 0x1_0000_0000 + this.#dataView.getUint32(offset + 4);
-  }
-
-  #readHash(offset: number): Uint8Array {
-    return this.bytes.subarray(offset, offset + hashBytes);
   }
 }
 
@@ -278,15 +279,16 @@ export const findHeaderChainFault = (
   last: { height: number; hash: Uint8Array },
   getValidatorSet: ValidatorSetHashLookup,
 ) => {
-  let expectedHash = last.hash;
   let { height } = last;
   for (let i = headers.count - 1; i >= 0; i--, height--) {
-    if (!isSameHash(blockHash(headerBytesAt(headers.bytes, i)), expectedHash)) return createFault('wrong_hash', height);
+    const header = headerBytesAt(headers.bytes, i);
+    const isLast = i === headers.count - 1;
+    const hasExpectedHash = isLast ? matchesSha256(header, last.hash) : headers.matchesParent(i + 1, header);
+    if (!hasExpectedHash) return createFault('wrong_hash', height);
     if (headers.height(i) !== height) return createFault('wrong_height', height);
     // The hashes of this header and the next have been verified, so the rules between them can be checked.
-    const successorFault = i + 1 < headers.count ? findSuccessorFault(headers, i + 1, getValidatorSet) : undefined;
+    const successorFault = isLast ? undefined : findSuccessorFault(headers, i + 1, getValidatorSet);
     if (successorFault !== undefined) return createFault(successorFault, height + 1);
-    expectedHash = headers.parent(i);
   }
   return headers.isWellFormed() ? undefined : createFault('malformed', height);
 };
@@ -305,7 +307,7 @@ const findSuccessorFault = (
   if (set !== previousSet && set !== previousSet + 1) return 'wrong_set';
   const knownSet = lookUpSet(set);
   if (knownSet === undefined) return 'unknown_set';
-  return isSameHash(knownSet.hash, headers.nextSet(i - 1)) ? undefined : 'wrong_set';
+  return headers.matchesNextSet(i - 1, knownSet.hash) ? undefined : 'wrong_set';
 };
 
 /** Checks that the first header follows the given block. */
@@ -326,7 +328,7 @@ export const findPayloadFault = (headers: HeaderBatch, payloads: Uint8Array): He
   for (let i = 0; i < headers.count; i++) {
     const end = offset + headers.payloadBytes(i);
     if (end > payloads.length) return createFault('wrong_length', headers.height(i));
-    if (!isSameHash(sha256(payloads.subarray(offset, end)), headers.payloadRoot(i)))
+    if (!headers.matchesPayload(i, payloads.subarray(offset, end)))
       return createFault('wrong_payload', headers.height(i));
     offset = end;
   }

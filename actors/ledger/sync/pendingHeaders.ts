@@ -77,17 +77,23 @@ export class PendingHeaders {
     throw new UselessReplyError(`the header for block ${height} is missing`);
   }
 
-  /** Returns the missing ranges from the highest down, each small enough for one reply. */
+  /**
+   * Returns the missing ranges from the highest down, each small enough for one reply. They are aligned to multiples of
+   * `blockBatchSize`, so that nodes store their blocks in the same batches, and a peer can serve a batch as it is stored.
+   */
   #missingRanges(targetHeight: number, localHeight: number): readonly BlockRange[] {
     const gaps: BlockRange[] = [];
-    const count = Math.ceil(headersMax * this.#context.downloads.share);
+    const { blockBatchSize } = this.#context.config;
+    const countMax = Math.ceil(headersMax * this.#context.downloads.share);
+    const count = countMax < blockBatchSize ? countMax : countMax - (countMax % blockBatchSize);
     for (let to = targetHeight; to > localHeight; ) {
       const piece = this.#verifiedRanges.get(to);
       const previousRangeEnd = Math.max(
         localHeight,
         ...[...this.#verifiedRanges.keys()].filter((height) => height < to),
       );
-      const from = piece?.from ?? Math.max(previousRangeEnd + 1, to - count + 1);
+      const alignedStart = to - ((to - 1) % count);
+      const from = piece?.from ?? Math.max(previousRangeEnd + 1, alignedStart);
       if (piece === undefined) gaps.push({ from, to });
       to = from - 1;
     }

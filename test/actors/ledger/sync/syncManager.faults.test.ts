@@ -34,6 +34,13 @@ test('incremental sync requests a block only after the previous one has arrived'
   expect([asked.length, times.size]).toEqual([100, 100]);
 });
 
+test('ranges start at multiples of the batch size, whatever the chain length', { tags: 'slow' }, async () => {
+  const sync = await start(new TestChain({ hasState: false }).extend(4_000), { config: { blockBatchSize: 1_024 } });
+  await sync.settle(4_000);
+  const starts = sync.network.asked.flatMap(({ question }) => (question.want === 'payloads' ? question.from : []));
+  expect(starts).toEqual([1, 1_025, 2_049, 3_073]);
+});
+
 describe('finding the chain tip', () => {
   test('a peer that claims the maximum height does not prevent the node from syncing', async () => {
     const chain = new TestChain().extend(100);
@@ -342,7 +349,7 @@ describe('fetched data', () => {
     isAway = false;
     chain.extend(100);
     await sync.settle(9_100);
-    expect(asked.toSorted((a, b) => a - b)).toEqual([1, 1_201, 5_101, 9_001]);
+    expect(asked.toSorted((a, b) => a - b)).toEqual([1, 3_585, 7_169, 9_001]);
   });
 
   test('headers that do not fit in memory are spilled to disk', { tags: 'slow' }, async () => {
