@@ -23,6 +23,7 @@ import type { BlockAnnouncement, PeerId, StateMachine } from '../chain.ts';
 import { LocalFaultError, MissingBlockError, SyncArgumentError, toBlockBytes } from '../errors.ts';
 import { DownloadCoordinator, SyncBlockValidator } from '../library.ts';
 import { applyAnnouncedBlock } from './apply.ts';
+import { CompatibleSyncRun } from './compat.ts';
 import {
   type ChainOptions,
   createContext,
@@ -36,7 +37,7 @@ import { type BlockSource, importBlocks } from './fill.ts';
 import type { SyncProgress } from './progress.ts';
 import { installBestSnapshot } from './snapshots.ts';
 import { syncActors } from './sync.ts';
-import { SyncRun } from './syncRun.ts';
+import type { SyncRun } from './syncRun.ts';
 
 export interface SyncManagerOptions extends Omit<ChainOptions, 'state'> {
   /**
@@ -127,7 +128,7 @@ export class SyncManager {
   #state: SyncState | 'closed' = 'looking';
 
   /** @internal Use `createSyncManager`. */
-  constructor(context: ManagerContext, run: SyncRun, system: ActorSystem, close: () => void | Promise<void>) {
+  constructor(context: ManagerContext, run: CompatibleSyncRun, system: ActorSystem, close: () => void | Promise<void>) {
     this.context = context;
     this.#run = run;
     this.#system = system;
@@ -425,7 +426,7 @@ export const createSyncManager = async (options: SyncManagerOptions): Promise<Sy
     ...chainContext,
     downloads: new DownloadCoordinator(chainContext.peers, chainContext.clock, chainContext.config),
   };
-  const run = new SyncRun(context);
+  const run = new CompatibleSyncRun(context);
   const actors = syncActors(() => run, { pollIntervalMs: context.config.progressReportIntervalMs, retryMs });
   const tree = defineSupervisor({
     name: 'ledger',

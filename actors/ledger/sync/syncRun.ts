@@ -17,7 +17,7 @@ import { repairBlocks } from './repair.ts';
 /** Minimum interval between repairs. Scanning all blocks takes about a second per gigabyte. */
 const repairIntervalMs = 60_000;
 
-interface SyncGoal {
+export interface SyncGoal {
   /** The highest proven block. */
   readonly proven: ChainTip;
   /** The height to sync to. */
@@ -119,7 +119,7 @@ export class SyncRun {
   // ── Strategy stages ──
 
   /** @throws PeerUnavailableError before any peer has proved a block */
-  get #requiredGoal(): SyncGoal {
+  get goal(): SyncGoal {
     if (this.#goal === undefined) throw new PeerUnavailableError('unknown');
     return this.#goal;
   }
@@ -145,7 +145,7 @@ export class SyncRun {
   /** @throws NoPeerError, ConflictError */
   async linkHeaders(signal: AbortSignal): Promise<LocalHeight> {
     const { blocks, downloads } = this.context;
-    const { proven, to } = this.#requiredGoal;
+    const { proven, to } = this.goal;
     await this.transfer.linkHeaders?.(proven, signal);
     downloads.begin(to - blocks.height);
     return { height: blocks.height };
@@ -153,14 +153,14 @@ export class SyncRun {
 
   /** @throws LocalFaultError, ConflictError */
   async applyRanges(downloads: readonly DownloadedRange[], signal: AbortSignal): Promise<ApplyResult> {
-    const areBlocksFinal = await this.transfer.applyRanges(downloads, this.#requiredGoal.proven, signal);
+    const areBlocksFinal = await this.transfer.applyRanges(downloads, this.goal.proven, signal);
     return { height: this.context.blocks.height, isNextBlockRejected: !areBlocksFinal };
   }
 
   /** @throws LocalFaultError if the local chain tip is not the proven one */
   verifyChainTip(): void {
     const { blocks, state } = this.context;
-    const { proven, to } = this.#requiredGoal;
+    const { proven, to } = this.goal;
     const { last } = blocks;
     const comparableHash = (header: BlockHeader): Uint8Array =>
       this.customFormat === undefined ? blockHash(header) : header.payloadRoot;
