@@ -100,7 +100,10 @@ const membershipSubcommands = [
     json: changeJsonHelp,
     args: [{ name: 'file', summary: 'restore the members listed in this earlier membership file' }],
     options: [deputyOption],
-    examples: { 'isochron membership hand-over': 'recover from a stolen administrator key' },
+    examples: {
+      'isochron membership hand-over': 'let a new administrator take over',
+      'isochron membership hand-over old.json': 'undo changes made with a stolen key',
+    },
   },
 ] as const satisfies readonly SubcommandSpec[];
 

@@ -269,7 +269,8 @@ const copyInstructions = (
   usesServerPerValidator: boolean,
 ): readonly string[] => [
   ...nodes.map(
-    (name) => `copy ${clusterPaths(dir).node(name)}/ to ${name}'s machine, replacing the existing directory`,
+    (name) =>
+      `copy the files in ${clusterPaths(dir).node(name)}/ into ${name}'s directory on its machine; keep the other files there, which hold its data`,
   ),
   usesServerPerValidator
     ? "open ports 4222, 5222 and 6222 on the validators' machines, or the ports derived from their URLs"
