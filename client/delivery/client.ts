@@ -248,6 +248,11 @@ export class DeliveryClient {
       return mac !== undefined && value !== undefined && equalBytes(mac, systemKeyMac(value, systemKey));
     });
     if (hasValidMacs) this.#learnSystemKey(systemKey);
+    if (this.#key.systemKey === undefined)
+      this.#log(
+        'warn',
+        `the signer of the holder list for ${backupId} cannot be verified as the cluster's administrator`,
+      );
     const trustedSystemKey = this.#key.systemKey ?? systemKey;
     verifyResharedShare(JSON.parse(holderSet), share, this.#publicKey, { cluster, systemKey: trustedSystemKey });
     return share;

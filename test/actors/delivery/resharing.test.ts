@@ -147,6 +147,9 @@ test('a holder takes no system key from forged parts, and is warned about an uns
   const { circle: _, ...unsigned } = given;
   expect(open(backupId, encodeSubShareBundle(unsigned)).share.backupId).toBe(backupId);
   expect(warnings).toEqual([expect.stringContaining('no administrator has signed')]);
+  expect(() => open(backupId, encodeSubShareBundle({ ...given, system_key: 'of an attacker' }))).toThrow();
+  expect(client.systemKey).toBeUndefined();
+  expect(warnings.at(-1)).toContain('cannot be verified');
 });
 
 test('a former administrator cannot sign a holder set after a handover', async () => {
