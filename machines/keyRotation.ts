@@ -189,7 +189,7 @@ const recordAgreementFailure = [
 export const keyRotationMachine = keyRotation.createMachine({
   id: 'keyRotation',
   description:
-    'Derives new keys and pseudonyms in every epoch, and deletes expired ones. Validators and devices without a radio go from `deriving` to `ready` and stay there. A device with a radio also agrees with the leader on bits measured from their channel. It tries this in `firstAgreement`, before it has any keys for the epoch. If that fails, it derives fallback keys without those bits (`ready`), and runs the same exchange again in `agreeing` to replace them. The attempts end for the epoch when one succeeds (`agreed`), or when an application has already received the fallback keys (`inUse`).',
+    'Derives new keys and pseudonyms in every epoch, and deletes expired ones. Most nodes go from `deriving` to `ready`. A device with a radio first runs a key agreement with the leader, which mixes channel measurements into its keys (`firstAgreement`). If that fails, the device derives fallback keys without measurements (`ready`), and retries the agreement (`agreeing`). The retries end when one succeeds (`agreed`), or when an application is already using the fallback keys (`inUse`). Each new epoch or leader restarts `active`.',
   context: ({ input }) => ({ ...input, epoch: null, home: null, entropy: null, ...initialKeyStatus }),
   initial: 'waiting',
   invoke: { id: 'fleet', src: 'replicateFleet' },

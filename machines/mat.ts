@@ -271,7 +271,7 @@ const refuseToken = {
 export const matMachine = matSetup.createMachine({
   id: 'mat',
   description:
-    'Issues and revokes admission tokens (MATs). Issuing starts with `token.requested`. With a threshold of one, the token is issued immediately (`signingAlone`). Otherwise it is queued, and passes through `selectingSigners`, `collectingCommitments` if necessary, and `signing`, which issues it. Revocation has no state, because it must not wait for a signature. It consists of internal transitions of the whole machine: `revocation.requested` stores and broadcasts the revocation, and `revocation.stored` confirms it to the caller or reports it as incomplete. If a validator may run 0.5 or earlier, that reply waits for `uptimes.checked`.',
+    'Issues and revokes admission tokens (MATs). If one signature is enough, this validator issues a token at once (`signingAlone`). Otherwise it queues the token, selects other validators, collects their nonce commitments if necessary, and runs a threshold signature with them (`signing`). At each epoch boundary, `rotating` drops expired tokens. Revocations are handled in every state, so that they never wait for a signature. `revocation.requested` stores and broadcasts a revocation, and `revocation.stored` confirms it, unless some tokens may have been missed.',
   context: ({ input }) => ({
     tokens: zeroTokenCounts,
     epoch: 0,

@@ -12,6 +12,7 @@ import StateName from '../StateName.svelte';
 import type { ActorDataSource, ActorLiveness } from '../source.ts';
 import { guardText } from '../text.ts';
 import type { ActorRow } from '../tree/rows.ts';
+import ChartCaption from './diagram/ChartCaption.svelte';
 import ChartView from './diagram/ChartView.svelte';
 import { requestLayout } from './diagram/layouts.ts';
 import Outline from './diagram/Outline.svelte';
@@ -298,6 +299,9 @@ const finishQuickEvent = (message: string): void => {
         ondone={finishQuickEvent}
       />
     {/if}
+    {#if view === 'chart' && chart?.root.description}
+      <ChartCaption description={chart.root.description} />
+    {/if}
     <div class="main">
       {#if view === 'sequence'}
         <SequenceView
@@ -420,6 +424,7 @@ article {
     "strip strip" auto
     "trouble trouble" auto
     "possible events" auto
+    "caption events" auto
     "main events" minmax(0, 1fr)
     "main about" minmax(0, 1.3fr)
     "time about" auto / minmax(0, 1fr) minmax(340px, 28%);
@@ -524,6 +529,7 @@ article > :global(.bar) {
       "strip" auto
       "trouble" auto
       "possible" auto
+      "caption" auto
       "main" minmax(300px, 62vh)
       "time" auto
       "events" 320px
