@@ -273,7 +273,7 @@ const pollingStates = (
 export const electionMachine = election.createMachine({
   id: 'election',
   description:
-    'Elects the leader (cluster head) among the validators with the bully algorithm: the live validator with the highest priority wins. Each leader has a unique term, and every validator follows the highest term that it has seen.',
+    'Elects the live validator with the highest priority as leader (cluster head), using the bully algorithm. When heartbeats stop, a follower asks its peers whether the leader is alive (`checking`), and announces its candidacy (`electing`). Unless a higher-priority validator answers, it stores a new term (`claiming`) and leads. A follower also takes over if it outranks the leader after a waiting period (`holdDown`), or at once if its epoch is ahead, because epochs must never decrease. A recently deposed leader that reaches no member waits in `isolated`.',
   context: ({ input }) => ({
     ...input,
     higherPriorityPeers: [],

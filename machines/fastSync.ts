@@ -125,7 +125,7 @@ const endWithError = { target: '#fastSync.idle', actions: reportFailure } as con
 export const fastSyncMachine = fastSync.createMachine({
   id: 'fastSync',
   description:
-    'Catches up by installing a verified state snapshot, and then fetches only the blocks after it. If a snapshot fails, it tries the next offer. If no offer is left, it falls back to fetching every block.',
+    'Catches up by installing a verified state snapshot, and then fetches only the blocks after it. If a snapshot fails, it tries the next offer. If no offer is left, it falls back to fetching every block, unless the peers have pruned those blocks.',
   context: ({ input }) => ({ ...input, ...initialProgress, height: 0, targetHeight: 0 }),
   initial: 'idle',
   on: { 'strategy.reset': '.idle' },

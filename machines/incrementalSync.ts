@@ -98,7 +98,7 @@ const endWithError = { target: '#incrementalSync.idle', actions: reportFailure }
 export const incrementalSyncMachine = incrementalSync.createMachine({
   id: 'incrementalSync',
   description:
-    'Catches up block by block, for a node that is only slightly behind. Each block is requested, validated and applied before the next one. A peer that fails is replaced, and a block that cannot be applied is rolled back.',
+    'Catches up block by block, for a node that is only slightly behind. It first verifies the chain of block headers (`linking`). Each block is then requested, validated and applied before the next one. A peer that fails is replaced, and a block that cannot be applied is rolled back.',
   context: ({ input }) => ({ ...input, ...initialProgress, height: 0, targetHeight: 0 }),
   initial: 'idle',
   on: { 'strategy.reset': '.idle' },

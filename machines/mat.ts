@@ -271,7 +271,7 @@ const refuseToken = {
 export const matMachine = matSetup.createMachine({
   id: 'mat',
   description:
-    'Issues and revokes admission tokens (MATs). If one signature is enough, this validator issues a token at once (`signingAlone`). Otherwise it queues the token, selects other validators, collects their nonce commitments if necessary, and runs a threshold signature with them (`signing`). At each epoch boundary, `rotating` drops expired tokens. Revocations are handled in every state, so that they never wait for a signature. `revocation.requested` stores and broadcasts a revocation, and `revocation.stored` confirms it, unless some tokens may have been missed.',
+    'Issues and revokes admission tokens (MATs). If one signature is enough, this validator issues tokens at once (`signingAlone`). Otherwise, it selects co-signers and collects their nonce commitments, and `signing` issues the token with a threshold signature. At each epoch boundary, `rotating` drops expired tokens. A revocation is stored and broadcast in any state, and then confirmed. It is reported as incomplete if a validator did not list the affected tokens. Validators on version 0.5 need every token ID, which a restart can lose, so a mixed cluster also checks uptimes.',
   context: ({ input }) => ({
     tokens: zeroTokenCounts,
     epoch: 0,

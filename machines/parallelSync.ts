@@ -182,7 +182,7 @@ const endWithError = { target: '#parallelSync.idle', actions: reportFailure } as
 export const parallelSyncMachine = parallelSync.createMachine({
   id: 'parallelSync',
   description:
-    'Catches up from several peers at once, for a node that is far behind. One region plans block ranges, downloads them and reassigns those that stall or fail. The other applies the downloaded ranges in order.',
+    'Catches up from several peers at once, for a node that is far behind. It first verifies the chain of block headers (`linking`). One region then plans block ranges, downloads them and reassigns those that time out or fail. The other applies the downloaded ranges in order.',
   context: ({ input }) => ({ ...input, height: 0, targetHeight: 0, ranges: [], reassignments: 0 }),
   initial: 'idle',
   on: { 'strategy.reset': '.idle' },
