@@ -129,6 +129,7 @@ const toSequenceMessage = (actorName: string, invocations: readonly Invocation[]
     return { ...commonFields, from: actorName, text: eventText({ type }), kind: 'timer' };
   }
   // The diagram names an invoked actor by its `src`, whereas events carry its id.
-  const from = invocations.find(({ id }) => id === step.source)?.name ?? step.source ?? unknownSender;
+  const from =
+    invocations.find(({ id }) => id !== undefined && id === step.source)?.name ?? step.source ?? unknownSender;
   return { ...commonFields, from, text: type, kind: 'event' };
 };

@@ -143,3 +143,9 @@ test('the filter includes and excludes steps by their displayed text', () => {
 test('an error that is stored as text is shown on one line, without quotes', () => {
   expect(errorSummary('guard failed:\ntorn cover')).toBe('guard failed: torn cover');
 });
+
+test('an event without a sender is not attributed to an invocation whose id is unknown', () => {
+  const watcher = readStatechart({ initial: 'idle', states: { idle: { invoke: { src: 'watch' } } } }, 'watcher');
+  const messages = buildSequenceMessages('watcher', watcher, stepsOf(step('ping', 'idle')));
+  expect(messages.map(({ from }) => from)).toEqual([unknownSender]);
+});
