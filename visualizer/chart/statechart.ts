@@ -205,6 +205,8 @@ const parseTransitions = (config: unknown, node: StateNode, index: ParseIndex): 
 };
 
 const delayUnits = [
+  { unitMs: 86_400_000, unit: 'd' },
+  { unitMs: 3_600_000, unit: 'h' },
   { unitMs: 60_000, unit: 'min' },
   { unitMs: 1_000, unit: 's' },
 ] as const;

@@ -85,7 +85,7 @@ section {
 
 dl {
   display: grid;
-  grid-template-columns: repeat(auto-fit, minmax(120px, 1fr));
+  grid-template-columns: repeat(auto-fit, minmax(104px, 1fr));
   gap: 12px 16px;
   margin: 0;
 }
@@ -100,9 +100,6 @@ dd {
 }
 a:not(:hover) {
   text-decoration: none;
-}
-small::first-letter {
-  text-transform: uppercase;
 }
 
 small {

@@ -35,8 +35,7 @@ createActor(machine, {'{'} inspect {'}'}).start();</pre>
       {/if}
       <p>
         If your application uses <code>createSystem</code>, start it with <code>ISOCHRON_INSPECT=1</code>, and then run
-        <code>isochron viz</code>
-        again.
+        <code>ISOCHRON_INSPECT=1 isochron viz</code>.
       </p>
     </section>
   {:else}
