@@ -47,13 +47,15 @@ import { assign, createActor, fromPromise, setup, waitFor } from '${import.meta.
 const add = (sum) => assign({ total: ({ context, event }) => context.total + (sum ?? event.output) });
 const machine = setup({ actors: { quote: fromPromise(async () => 9) } }).createMachine({
   id: 'checkout',
+  description: 'Adds shipping to the \`total\`.',
   context: { total: 30 },
   initial: 'cart',
   states: {
     cart: { on: { COUPON: { actions: add(-20) }, NEXT: 'quoting' } },
     quoting: { invoke: { src: 'quote', onDone: { target: 'payment', actions: add() } } },
     payment: { on: { BACK: 'cart', PAY: 'paid' } },
-    paid: {},
+    paid: { after: { 86400000: 'archived' } },
+    archived: {},
   },
 });
 const actor = createActor(machine, { inspect: createInspect({ url: process.argv[2] }) }).start();
@@ -75,6 +77,15 @@ it.concurrent('shows the steps that a program took before it was opened, and fol
   await page.getByLabel('Filter actors').fill('shop.mjs paid');
   await page.getByRole('link', { name: 'checkout' }).click();
   await page.getByText(/total\s*-3/).waitFor();
+  // The caption starts collapsed in a window of the default size, and opening it does not resize the panes.
+  const caption = page.locator('details', { hasText: 'About this statechart' });
+  const contextPane = page.getByRole('region', { name: 'Context' });
+  const paneBounds = await contextPane.boundingBox();
+  expect(await caption.innerText()).toBe('About this statechart');
+  await caption.locator('summary').click();
+  expect(await caption.getByRole('paragraph').innerText()).toBe('Adds shipping to the total.');
+  expect(await contextPane.boundingBox()).toEqual(paneBounds);
+  expect(await page.getByLabel('Statechart outline').textContent()).toContain('after 1 d');
   await page.getByRole('button', { name: 'total', exact: true }).click();
   const changes = page.locator('[data-step]', { hasText: 'total:' });
   await expect

@@ -299,10 +299,7 @@ const finishQuickEvent = (message: string): void => {
         ondone={finishQuickEvent}
       />
     {/if}
-    {#if view === 'chart' && chart?.root.description}
-      <ChartCaption description={chart.root.description} />
-    {/if}
-    <div class="main">
+    <div class="main" class:column={view === 'chart' && layout !== undefined}>
       {#if view === 'sequence'}
         <SequenceView
           name={(recorder.isTrace ? tracedActor?.actor : liveActor?.name) ?? id}
@@ -328,6 +325,9 @@ const finishQuickEvent = (message: string): void => {
           </ul>
         </div>
       {:else if layout !== undefined && chart !== undefined}
+        {#if chart.root.description}
+          <ChartCaption description={chart.root.description} />
+        {/if}
         <ChartView
           {layout}
           {theme}
@@ -424,7 +424,6 @@ article {
     "strip strip" auto
     "trouble trouble" auto
     "possible events" auto
-    "caption events" auto
     "main events" minmax(0, 1fr)
     "main about" minmax(0, 1.3fr)
     "time about" auto / minmax(0, 1fr) minmax(340px, 28%);
@@ -465,6 +464,11 @@ h1 {
   background: var(--sunken);
 }
 
+.main.column {
+  display: flex;
+  flex-direction: column;
+}
+
 .main > p {
   margin: 0;
   padding: 24px;
@@ -501,10 +505,12 @@ article > :global(.bar) {
 
 .about > .tabs {
   flex-wrap: wrap;
+  align-self: stretch;
   margin: 8px 12px 0;
 }
 
 .about > .tabs button {
+  flex: auto;
   padding-inline: 4px;
 }
 
@@ -529,7 +535,6 @@ article > :global(.bar) {
       "strip" auto
       "trouble" auto
       "possible" auto
-      "caption" auto
       "main" minmax(300px, 62vh)
       "time" auto
       "events" 320px

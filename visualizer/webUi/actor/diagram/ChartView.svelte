@@ -251,6 +251,7 @@ const keyHandler =
 .frame {
   position: relative;
   height: 100%;
+  min-height: 0;
 }
 
 .window {

@@ -2,6 +2,7 @@
 /** Shows the statechart as nested lists, for screen readers and as a text alternative. */
 import type { State } from '../../../chart/statechart.ts';
 import { transitionText } from '../../text.ts';
+import Description from '../Description.svelte';
 import Outline from './Outline.svelte';
 
 interface Props {
@@ -31,7 +32,7 @@ const isActive = $derived(state.path !== '' && active.has(state.path));
     <span class="tag">{state.type}</span>
   {/if}
   {#if state.description !== undefined}
-    <p class="dim">{state.description}</p>
+    <p class="dim"><Description text={state.description} /></p>
   {/if}
   {#if state.transitions.length > 0}
     <ul class="transitions">

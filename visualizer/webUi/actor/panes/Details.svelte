@@ -2,6 +2,7 @@
 /** Shows the definition of the selected state or transition. */
 import { flattenStates, type Statechart, type Transition } from '../../../chart/statechart.ts';
 import { dateTimeText, durationText, guardText, triggerText } from '../../text.ts';
+import Description from '../Description.svelte';
 import type { Selection } from '../diagram/selection.ts';
 import type { RunningTimer } from '../timeline/timers.ts';
 
@@ -62,7 +63,7 @@ const sections = $derived([
     {/each}
   </h3>
   {#if state?.description !== undefined}
-    <p>{state.description}</p>
+    <p><Description text={state.description} /></p>
   {/if}
   {#each stateTimers as timer (timer.key)}
     <p class="warn">after {timer.name}: {timerText(timer)}</p>
@@ -100,7 +101,7 @@ const sections = $derived([
           <div class="dim">/ {actions.join(', ')}</div>
         {/if}
         {#if description !== undefined}
-          <div>{description}</div>
+          <div><Description text={description} /></div>
         {/if}
       </li>
     {/each}
