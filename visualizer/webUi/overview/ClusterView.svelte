@@ -173,7 +173,7 @@ const axis = $derived.by(() => {
     <section class="panel changes" aria-label="Events">
       <h2>Events</h2>
       {#if changes.length === 0}
-        <p class="dim">No events in the last hour. Elections, restarts and node failures appear here.</p>
+        <p class="dim">No recent events have been recorded. Elections, restarts and node failures appear here.</p>
       {:else}
         <!-- svelte-ignore a11y_no_noninteractive_tabindex (a scrolled area must be reachable by keyboard) -->
         <ol tabindex="0" aria-label="Events, newest first">
