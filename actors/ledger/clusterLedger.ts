@@ -133,13 +133,18 @@ export class ClusterLedger {
 
   /**
    * Finalises a block if anything has changed.
+   * @param onViewsExhausted called with the term of the next view if a block is due but `term` has no views left
    * @returns whether changes may still be pending
    * @throws RoundError
    */
-  async decide(term: number): Promise<boolean> {
+  async decide(term: number, onViewsExhausted: (laterTerm: number) => void): Promise<boolean> {
     if (!this.voter.isVoting) return true;
+    if (!this.#isBlockDue()) return false;
     const view = Math.max(this.voter.nextView, term * viewsPerTerm);
-    if (!this.#isBlockDue() || termOfView(view) !== term) return false;
+    if (termOfView(view) !== term) {
+      onViewsExhausted(termOfView(view));
+      return true;
+    }
     const decision = await this.#proposer.decide(view);
     if (decision !== undefined) this.#world.log.info('block_decided', { height: decision.block.header.height });
     // The decided block may have come from an interrupted earlier round, so newer changes may still need a block.

@@ -11,6 +11,7 @@ import { actor, type ChildDefinition, supervisor } from '../../runtime/superviso
 import { StoreError } from '../../storage/errors.ts';
 import { clockFact, leaderFact, membersFact, presenceFact } from '../facts.ts';
 import { defineRestartGroup } from '../restartGroup.ts';
+import { canClaimNextTerm } from '../time/terms.ts';
 import { defineNodeActor, type NodeActorWorld, type NodeWorld } from '../world.ts';
 import { ClusterLedger, type NotifyActor } from './clusterLedger.ts';
 import { ledgerPause, storePause, tryStorePause } from './pause.ts';
@@ -104,12 +105,22 @@ const summarizeBlock = (
   };
 };
 
+/**
+ * Asks the election to claim a term above `term`, which gives this leader a new range of views. A healthy leader would
+ * otherwise keep its term indefinitely, and could never propose again.
+ */
+const requestTermAbove = (world: NodeActorWorld, term: number): void => {
+  if (canClaimNextTerm(world, term)) world.actor('election').send({ type: 'term.seen', term });
+};
+
 const defineLedger = (getLedger: GetLedger) =>
   defineNodeActor({
     name: 'ledger',
     machine: ledgerMachine,
     effects: (world) => ({
-      decideBlock: async ({ term }) => ({ hasPendingChanges: await getLedger(world).decide(term) }),
+      decideBlock: async ({ term }) => ({
+        hasPendingChanges: await getLedger(world).decide(term, (laterTerm) => requestTermAbove(world, laterTerm)),
+      }),
     }),
     hears: (world) => {
       let epoch = -1;

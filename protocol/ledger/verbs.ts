@@ -117,7 +117,7 @@ export const roundReplySchema = z.object({
 export type RoundRequest = z.infer<typeof roundRequestSchema>;
 export type RoundReply = z.infer<typeof roundReplySchema>;
 
-/** Number of views per term. At one block per minute, a leader takes two years to use them up. */
+/** Number of views per term. Every round uses one, even if it fails. A leader that runs out claims a new term. */
 export const viewsPerTerm = 2 ** 20;
 /** Returns the election term whose leader may propose in a view. */
 export const termOfView = (view: number): number => Math.floor(view / viewsPerTerm);
