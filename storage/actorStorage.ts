@@ -263,6 +263,8 @@ export interface JoinOptions {
   /** How long this process retains finished actors. */
   readonly keepMs?: number | undefined;
   readonly listener: PlacementListener;
+  /** Called if the shard count has changed since the storage was opened. The caller must leave and open it again. */
+  readonly onResharded?: (error: Error) => void;
 }
 
 /** Everything that is stored for the actors of one namespace and name. */

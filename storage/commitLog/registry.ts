@@ -130,6 +130,16 @@ export class LayoutRegistry {
   }
 
   /**
+   * Returns an error if a finished resharding has replaced the shard count that this process started with.
+   * @throws LayoutUnavailableError while a resharding is unfinished, or BrokerError
+   */
+  async detectResharding(): Promise<Error | undefined> {
+    const shardCount = await this.storedShardCount();
+    if (shardCount === undefined || shardCount === this.#address.storedShardCount) return undefined;
+    return new LayoutUnavailableError(this.#address.name, `its shard count has changed to ${shardCount}`);
+  }
+
+  /**
    * Returns the definition's layout, and registers a new definition with the given shard count.
    * @throws LayoutUnavailableError, BrokerError
    */

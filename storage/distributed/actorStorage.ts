@@ -72,6 +72,7 @@ export const createSharedActorStorage = async ({
         ...options,
         ...joinOptions,
         layout: (context) => commitLog(context, historyMs, joinOptions.keepMs),
+        detectResharding: () => new LayoutRegistry(broker, address, clock).detectResharding(),
       }),
   };
 };

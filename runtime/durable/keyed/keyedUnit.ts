@@ -184,6 +184,8 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
       version,
       keepMs: this.#settings.keepMs,
       listener: actors,
+      // The supervisor restarts this child, which then opens the storage with the new shard count.
+      onResharded: (error) => this.#abort(toExitReason(error)),
     });
     actors.startRetentionSweep(placement);
     return {
@@ -414,7 +416,10 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   }
 
   kill(): void {
-    const reason: ExitReason = { type: 'killed', signal: 'SIGKILL' };
+    this.#abort({ type: 'killed', signal: 'SIGKILL' });
+  }
+
+  #abort(reason: ExitReason): void {
     this.#close(reason);
     this.#openResources?.placement.kill();
     this.#reportExit(reason);

@@ -13,6 +13,7 @@
 import type { BusRandom } from '../../../bus/bus.ts';
 import { AskTimeoutError, LeaseLostError, PayloadTooLargeError } from '../../../bus/errors.ts';
 import { randomId } from '../../../protocol/bytes.ts';
+import { IsochronError } from '../../../protocol/errors.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { settlesWithin } from '../../../timing/waiting.ts';
 import type {
@@ -41,6 +42,8 @@ export interface ShardsOptions extends JoinOptions {
   readonly random: Pick<BusRandom, 'bytes'>;
   readonly observer: StorageObserver;
   readonly layout: (context: LayoutContext) => Layout;
+  /** Resolves with an error if the shard count has changed. It is omitted for a layout with a fixed count. */
+  readonly detectResharding?: () => Promise<Error | undefined>;
 }
 
 const requestTimeoutMs = 2_000;
@@ -84,6 +87,8 @@ export class Shards implements Placement {
   /** When to warn that processes outnumber shards. It is undefined while they do not. */
   #warnAtMs: number | undefined;
   #isProbing = false;
+  #mayHaveMissedResharding = false;
+  #isCheckingForResharding = false;
   #isClosed = false;
 
   private constructor(options: ShardsOptions, watermarks: Watermarks, layout: Layout, serverClock: ServerClock) {
@@ -223,9 +228,31 @@ export class Shards implements Placement {
     if (this.#isClosed) return;
     void this.#probe();
     this.#checkProcessCount();
+    // A standby makes no claim that would reveal a new shard count.
+    if (this.#mayHaveMissedResharding && assignedShards.size === 0) void this.#checkForResharding();
     if (this.#heartbeats.mayClaim)
       for (const number of assignedShards)
         if (!this.#ownedShards.has(number) && !this.#heartbeats.isHeldByPeer(number)) void this.#claim(number);
+  }
+
+  /**
+   * Reports a resharding that this process has missed, because peers keep assigning it shards that it cannot claim. An
+   * unfinished resharding fails the check, which the next heartbeat repeats: the storage could not be reopened yet.
+   */
+  async #checkForResharding(): Promise<void> {
+    if (this.#isCheckingForResharding) return;
+    const { detectResharding, onResharded, observer } = this.#options;
+    this.#isCheckingForResharding = true;
+    this.#mayHaveMissedResharding = false;
+    try {
+      const reshardedError = await detectResharding?.();
+      if (reshardedError !== undefined && !this.#isClosed) onResharded?.(reshardedError);
+    } catch (error) {
+      this.#mayHaveMissedResharding = true;
+      if (!this.#isClosed) observer.failed('claim', error);
+    } finally {
+      this.#isCheckingForResharding = false;
+    }
   }
 
   #checkProcessCount(): void {
@@ -282,6 +309,7 @@ export class Shards implements Placement {
   #pauseAll(): void {
     const { clock, listener } = this.#options;
     const { isCutOff, isValid } = this.#heartbeats;
+    this.#mayHaveMissedResharding = true;
     for (const ownedShard of this.#ownedShards.values()) {
       if (isCutOff || (ownedShard.phase === 'releasing' && !isValid)) this.#dropLostShard(ownedShard);
       else if (ownedShard.phase === 'active') {
@@ -363,6 +391,7 @@ export class Shards implements Placement {
       if (error instanceof StorageLostError) this.#rejectRequests(number, error);
       // Waiting for the previous owner, or losing the race against its last write, is a normal part of a handover.
       else if (!(error instanceof LeaseLostError) && !this.#isClosed) observer.failed('claim', error);
+      if (error instanceof IsochronError && error.code === 'STORAGE_LAYOUT') void this.#checkForResharding();
     } finally {
       this.#claimStartTimes.delete(number);
     }
