@@ -29,7 +29,8 @@ const openBraceByte = 0x7b;
 const openBracketByte = 0x5b;
 
 /**
- * Encodes a payload. A `Uint8Array` is always sent as TLV, and `undefined` becomes the empty payload.
+ * Encodes a payload. A `Uint8Array` is always sent as TLV, and `undefined` becomes the empty payload. The result
+ * may be a view of a shared buffer, so copy it before passing it to application code.
  * @throws `PAYLOAD_UNENCODABLE` if the format cannot represent the value, such as a cycle, a function, or a bigint in
  * JSON
  */

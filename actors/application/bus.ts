@@ -72,7 +72,8 @@ const rejectCustomSubject = (subject: string | undefined): void => {
 const roundTripPayload = (payload: unknown, format: 'json' | 'cbor'): unknown => {
   if (payload instanceof Uint8Array) return new Uint8Array(payload);
   const { data } = encodePayload(payload, format);
-  return decodeFrame({ data: typeof data === 'string' ? utf8(data) : data }, format);
+  // Copy the bytes, because the receiver must not get views of the encoder's shared buffer.
+  return decodeFrame({ data: typeof data === 'string' ? utf8(data) : new Uint8Array(data) }, format);
 };
 
 const callService = async (node: ServedNode, method: string, request: unknown): Promise<unknown> => {

@@ -78,8 +78,8 @@ export class PendingHeaders {
   }
 
   /**
-   * Returns the missing ranges from the highest down, each small enough for one reply. They are aligned to multiples of
-   * `blockBatchSize`, so that nodes store their blocks in the same batches, and a peer can serve a batch as it is stored.
+   * Returns the missing ranges from the highest down, each small enough for one reply. If possible, they are aligned to
+   * multiples of `blockBatchSize`, so that all nodes store the same batches and can serve them without copying.
    */
   #missingRanges(targetHeight: number, localHeight: number): readonly BlockRange[] {
     const gaps: BlockRange[] = [];
