@@ -449,7 +449,7 @@ export const electionMachine = election.createMachine({
         ],
         'term.seen': {
           description:
-            'Members saw a later term during a network partition. Claims a higher term so that they accept this leader.',
+            'Claims a higher term, because members saw a later one during a network partition, or because the ledger has used all views of this term.',
           guard: 'isLaterTerm',
           target: 'claiming',
           actions: adoptSeenTerm,
