@@ -23,6 +23,9 @@ export const sha256 = (...parts: readonly Uint8Array[]): Uint8Array => nobleSha2
 
 export const sha256Hex = (text: string): string => toHex(nobleSha256(utf8(text)));
 
+export const matchesSha256 = (bytes: Uint8Array, expected: Uint8Array, offset = 0): boolean =>
+  nobleSha256(bytes).every((byte, index) => expected[offset + index] === byte);
+
 export const createSha512 = (): Hasher => {
   const hash = sha512.create();
   return { update: (bytes) => void hash.update(bytes), digest: () => hash.digest() };

@@ -25,6 +25,15 @@ describe.each(implementations)('%s', (_name, crypto) => {
     expect(useKeys()).toEqual(expected);
   });
 
+  it('matches a SHA-256 digest at an offset only if every byte is present and equal', () => {
+    const message = utf8('abc');
+    const digest = crypto.sha256(message);
+    expect(crypto.matchesSha256(message, concatBytes(new Uint8Array(5), digest), 5)).toBe(true);
+    expect(crypto.matchesSha256(message, digest.subarray(0, 31))).toBe(false);
+    for (const [index, byte] of digest.entries())
+      expect(crypto.matchesSha256(message, digest.with(index, byte ^ 1))).toBe(false);
+  });
+
   it('computes the SHA-512 of "abc" incrementally (FIPS 180-4)', () => {
     const hash = crypto.createSha512();
     for (const part of ['a', '', 'bc']) hash.update(utf8(part));
