@@ -21,13 +21,24 @@ const equal: Readonly<Record<string, readonly string[]>> = {
     'leading.on.leadership.won#0 does not reenter',
   ],
   sync: ['on.peer.returned#0 is missing'],
-  // An `always` transition returns immediately if the node was ever synchronised, or still lacks the configuration.
   epoch: [
+    // A transition to another state enters that state even without `reenter`.
+    ...['unsynchronized', 'progressing'].flatMap((state) =>
+      ['timeReply.received', 'udpBeacon.verified', 'beacon.sent'].map(
+        (event) => `clock.${state}.on.${event}#0 does not reenter`,
+      ),
+    ),
+    // An `always` transition returns immediately if the node was ever synchronised, or still lacks the configuration.
     'counter.ticking.on.udpBeacon.verified#0 leads to waiting',
     'configuration.fetching.after.refetchInterval#0 leads to current',
   ],
-  // The event is ignored anyway.
-  keyRotation: ['active.on.channel.measured#0 is missing'],
+  // The event is ignored anyway. The model cannot observe the root's invoke, which starts before the first event.
+  keyRotation: ['active.on.channel.measured#0 is missing', ' lacks its invoke 0'],
+  // The capture before the estimate has already reset the count of empty windows.
+  sampler: [
+    'attached.measuring.estimating.invoke.onDone#0 lacks its action 0',
+    'attached.measuring.estimating.invoke.onDone#1 lacks its action 0',
+  ],
   // With an empty queue, selectingSigners moves to idle anyway. Without a target, it evaluates its guards again too.
   mat: [
     'rotating.always#0 is missing',

@@ -84,6 +84,7 @@ const polls = ({ term }: ElectionContext): PollResult[] => {
     { ...emptyPoll, isLeaderAlive: true, term: later },
     { ...emptyPoll, term: later },
     { ...emptyPoll, isIsolated: true },
+    { ...emptyPoll, isIsolated: true, term: later },
   ];
 };
 
@@ -447,6 +448,10 @@ export const election = model<typeof electionMachine>({
           same(higherPriorityPeers, before.context.higherPriorityPeers) && synchronized === before.context.synchronized
         );
       },
+    },
+    {
+      description: 'a new leader starts its stable period',
+      holds: (step) => waits(step, 'stablePeriod') === enters(step, 'leading'),
     },
   ],
 });

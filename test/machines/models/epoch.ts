@@ -394,5 +394,9 @@ export const epoch = model<typeof epochMachine>({
       holds: ({ before, after }) =>
         after.context.everSynchronized === (before.context.everSynchronized || isSynchronized(after)),
     },
+    {
+      description: 'a resync changes the time source, even while a request is pending',
+      holds: ({ event, after }) => event.type !== 'resync.requested' || after.context.timeSource === event.leader,
+    },
   ],
 });

@@ -177,5 +177,12 @@ export const keyRotation = model<typeof keyRotationMachine>({
       holds: (step) =>
         step.event.type !== 'clock.updated' || needsNewKeys(step) || callsTo(step, 'deriveKeys').length === 0,
     },
+    {
+      description: 'the first agreement is retried after 150 ms',
+      holds: ({ before, after, waits }) =>
+        !isIn(after, 'active.awaitingLeader') ||
+        isIn(before, 'active.awaitingLeader') ||
+        same(waits, [{ delay: 'firstAgreementRetry', ms: 150 }]),
+    },
   ],
 });
