@@ -337,7 +337,7 @@ const synchronizingTransitions = {
 export const epochMachine = epochSetup.createMachine({
   id: 'epoch',
   description:
-    "Keeps a node's cluster clock and current epoch. Four regions run in parallel: clock tracks whether the time is trusted, counter advances the epoch, calibration measures the offset from the leader, and configuration keeps the feature configuration current.",
+    "Maintains a node's cluster clock and epoch in four parallel regions. `clock` tracks whether the time is trusted. A single beacon could be a replay, so it can only keep a node synchronised (`beacon.accepted`). To become synchronised, the node needs a reply to its own time request, or two consistent UDP beacons. `calibration` sends that request periodically, and whenever a beacon cannot be trusted yet (`beacon.unconfirmed`). `counter` advances the epoch even without beacons, and `configuration` fetches a missing feature configuration.",
   context: ({ input }) => initialContext(input),
   type: 'parallel',
   states: {

@@ -235,8 +235,8 @@ const matSetup = setup({
       const { scope, unreachable, hasOlderValidator } = narrowEvent(event, 'revocation.stored');
       return unreachable.length > 0 && (scope === 'device' || hasOlderValidator);
     },
-    hasOlderValidator: ({ event }) => narrowEvent(event, 'revocation.stored').hasOlderValidator,
-    hasRecentRestart: ({ event }) => narrowEvent(event, 'uptimes.checked').restarted.length > 0,
+    isUpgradeInProgress: ({ event }) => narrowEvent(event, 'revocation.stored').hasOlderValidator,
+    mayHaveLostTokenIds: ({ event }) => narrowEvent(event, 'uptimes.checked').restarted.length > 0,
     isQueueEmpty: ({ context }) => context.queue.length === 0,
     hasEnoughSigners: ({ context }) => availableSigners(context).length >= context.threshold,
     /** Too few validators can sign, although all were just asked for commitments. */
@@ -271,7 +271,7 @@ const refuseToken = {
 export const matMachine = matSetup.createMachine({
   id: 'mat',
   description:
-    'Issues and revokes admission tokens (MATs). If one signature is enough, this validator issues tokens at once (`signingAlone`). Otherwise, it selects co-signers and collects their nonce commitments, and `signing` issues the token with a threshold signature. At each epoch boundary, `rotating` drops expired tokens. A revocation is stored and broadcast in any state, and then confirmed. It is reported as incomplete if a validator did not list the affected tokens. Validators on version 0.5 need every token ID, which a restart can lose, so a mixed cluster also checks uptimes.',
+    'Issues and revokes admission tokens (MATs). If one signature is enough, `signingAlone` issues tokens at once. Otherwise, `signing` issues each token jointly with other validators. A failed signer is replaced, and the request is rejected if too few remain. At each new epoch, `rotating` drops expired tokens. Revoking takes two steps, in any state: `revocation.requested` stores and broadcasts the revocation, and `revocation.stored` confirms it to the caller. The reply is an error if tokens may have been missed, because a validator is unreachable or, during an upgrade, has just restarted (`uptimes.checked`).',
   context: ({ input }) => ({
     tokens: zeroTokenCounts,
     epoch: 0,
@@ -314,12 +314,12 @@ export const matMachine = matSetup.createMachine({
           }),
         },
       },
-      { guard: 'hasOlderValidator', actions: { type: 'checkUptimes', params: requestParams } },
+      { guard: 'isUpgradeInProgress', actions: { type: 'checkUptimes', params: requestParams } },
       { actions: confirmRevocation },
     ],
     'uptimes.checked': [
       {
-        guard: 'hasRecentRestart',
+        guard: 'mayHaveLostTokenIds',
         actions: {
           type: 'reportIncomplete',
           params: ({ event }) => ({
