@@ -141,13 +141,13 @@ export const ledgerBench: Bench = {
         logProgress(`round ${isochron.length}/${rounds}: ${lastRate(isochron)}/s, hypercore ${lastRate(hypercore)}/s`);
       }
       const { client } = await sync({ isProfiled: false });
-      const applyDelays = client.runTask('follow', announcedBlockCount);
+      await client.runTask('follow', announcedBlockCount);
       await supplier.runTask('announce', announcedBlockCount);
       return buildLedgerReport(blocks, {
         isochron,
         hypercore,
         memory,
-        delays: await applyDelays,
+        delays: await client.runTask('collectDelays', undefined),
         peerSelectionShare: profiledSync.peerSelectionShare,
       });
     } finally {

@@ -278,11 +278,20 @@ const syncHypercore = async (
 
 // ── Tasks ──
 
+let applyDelays: Promise<readonly number[]> = Promise.resolve([]);
+
+/** Resolves once the server knows the subscription, because a missed announcement would never be measured. */
+const followAnnouncements = async (count: number): Promise<void> => {
+  applyDelays = measureApplyDelays(count);
+  await bus?.flush();
+};
+
 const tasks = {
   supply: serveChain,
   sync,
   announce,
-  follow: measureApplyDelays,
+  follow: followAnnouncements,
+  collectDelays: () => applyDelays,
   supplyHypercore: serveHypercore,
   syncHypercore,
 };
