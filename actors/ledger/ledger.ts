@@ -3,6 +3,7 @@ import { ledgerMachine } from '../../machines/ledger.ts';
 import { fromUtf8, toHex } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { blockHash } from '../../protocol/ledger/block.ts';
+import { ledgerValidatorsOf } from '../../protocol/ledger/recovery.ts';
 import { decodeDelta } from '../../protocol/ledger/state.ts';
 import type { BlockSummary, LedgerStatus } from '../../protocol/ledger/verbs.ts';
 import { type AnswersOf, anyDefinition, hears } from '../../runtime/core/definition/define.ts';
@@ -14,7 +15,9 @@ import { defineRestartGroup } from '../restartGroup.ts';
 import { canClaimNextTerm } from '../time/terms.ts';
 import { defineNodeActor, type NodeActorWorld, type NodeWorld } from '../world.ts';
 import { ClusterLedger, type NotifyActor } from './clusterLedger.ts';
+import { currentMembership } from './content.ts';
 import { ledgerPause, storePause, tryStorePause } from './pause.ts';
+import { rebuildLedger } from './rebuild.ts';
 import { acceptRecovery, describeNextSet } from './recovery.ts';
 import { dropLedger, findLedgerCorruption } from './sync/context.ts';
 import { type SyncHandlers, syncActors } from './sync/sync.ts';
@@ -168,7 +171,7 @@ const defineLedger = (getLedger: GetLedger) =>
 
 /**
  * Opens the ledger. A corrupt ledger must never prevent a node from starting, so it is dropped, except for the votes,
- * and fetched again from the other validators.
+ * and fetched again from the other validators. A sole validator first tries to rebuild it.
  * @throws StoreError if the disk fails
  */
 const openLedger = (world: NodeActorWorld, notify: NotifyActor): ClusterLedger => {
@@ -177,6 +180,12 @@ const openLedger = (world: NodeActorWorld, notify: NotifyActor): ClusterLedger =
     const ledger = new ClusterLedger(world, notify);
     reason = findLedgerCorruption(ledger.context);
     if (reason === undefined) return ledger;
+    const hasOnlyCopy =
+      ledger.context.sets.isSole || ledgerValidatorsOf(currentMembership(world).snapshot).length === 1;
+    if (hasOnlyCopy && rebuildLedger(ledger)) {
+      world.log.warn('ledger_rebuilt', { reason });
+      return new ClusterLedger(world, notify);
+    }
   } catch (error) {
     if (!(error instanceof IsochronError) || error instanceof StoreError) throw error;
     reason = error.message;
