@@ -271,7 +271,7 @@ const refuseToken = {
 export const matMachine = matSetup.createMachine({
   id: 'mat',
   description:
-    'Issues and revokes admission tokens (MATs). If one signature is enough, `signingAlone` issues tokens at once. Otherwise, `signing` issues each token jointly with other validators. A failed signer is replaced, and the request is rejected if too few remain. At each new epoch, `rotating` drops expired tokens. Revoking takes two steps, in any state: `revocation.requested` stores and broadcasts the revocation, and `revocation.stored` confirms it to the caller. The reply is an error if tokens may have been missed, because a validator is unreachable or, during an upgrade, has just restarted (`uptimes.checked`).',
+    'Issues and revokes admission tokens (MATs). If one signature is enough, `signingAlone` issues tokens at once. Otherwise, requests are queued, and several validators sign each token together. Each signer must first supply a commitment, which is a single-use random value (`collectingCommitments`). When `signing` is done, the caller receives the token. After an error, the failed signer is replaced, or the request is rejected if too few signers remain. At each new epoch, `rotating` drops expired tokens. Revoking takes two steps, in any state: `revocation.requested` stores and broadcasts the revocation, and `revocation.stored` confirms it to the caller. The reply is an error if tokens may have been missed, because a validator is unreachable or, during an upgrade, has just restarted (`uptimes.checked`).',
   context: ({ input }) => ({
     tokens: zeroTokenCounts,
     epoch: 0,
