@@ -152,6 +152,11 @@ export class BlockEntries {
 
   // ── Reading ───────────────────────────────────────────────────────────────
 
+  /** Returns the blocks of the highest entry, or undefined if it is missing or corrupt. */
+  readLast(): BlockSegment | undefined {
+    return this.#read(this.#startHeights.at(-1) ?? 0);
+  }
+
   /** Returns the entry that contains a block, or undefined if it is missing or corrupt. */
   find(height: number): BlockEntry | undefined {
     const start = this.#findEntryStart(height);

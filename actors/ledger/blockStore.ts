@@ -222,6 +222,14 @@ export class BlockStore {
     this.#entries.isIntegrityChecked = true;
   }
 
+  /** Returns the highest header in the stored blocks and the last proof, for replacing a lost chain tip. */
+  findHighestHeader(): BlockHeader | undefined {
+    const headers = this.#entries.readLast()?.headers;
+    const storedHeader = headers && headerAt(headers.subarray(-blockHeaderBytes));
+    const provenHeader = this.#provenHeader?.header;
+    return (storedHeader?.height ?? 0) > (provenHeader?.height ?? 0) ? storedHeader : provenHeader;
+  }
+
   /** Checks whether a block should be stored but is missing. */
   isLost(height: number): boolean {
     return (

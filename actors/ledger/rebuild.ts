@@ -12,20 +12,18 @@ const replayBlocks = (blocks: BlockStore): KeyValueState => {
 };
 
 /**
- * Restores a lost chain tip from the last proof, or a lost state from the blocks. It writes nothing unless the result
- * matches the state root of the last block. Open the ledger again afterwards.
- * @returns whether the ledger was rebuilt
+ * Restores a lost chain tip from the last block or proof, and a lost state from the blocks. Open the ledger again
+ * afterwards. If a crash interrupts this, the state still differs from the tip, so the next start continues it.
+ * @returns whether the state now matches the chain tip
  * @throws MissingBlockError, StoreError
  */
 export const rebuildLedger = ({ context: { blocks, store }, state }: ClusterLedger): boolean => {
-  if (blocks.last === undefined) {
-    const header = blocks.proven?.header;
-    if (header === undefined || !equalBytes(header.stateRoot, state.root)) return false;
-    blocks.skipTo(header);
-    return true;
-  }
+  const tip = blocks.last ?? blocks.findHighestHeader();
+  if (tip === undefined) return false;
+  blocks.skipTo(tip);
+  if (equalBytes(tip.stateRoot, state.root)) return true;
   const replayedState = replayBlocks(blocks);
-  if (!equalBytes(blocks.last.stateRoot, replayedState.root)) return false;
+  if (!equalBytes(tip.stateRoot, replayedState.root)) return false;
   state.restore([replayedState.chunk(0, Number.POSITIVE_INFINITY)]);
   store.putAll(state.takeChanges());
   return true;

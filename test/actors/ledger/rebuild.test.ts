@@ -26,18 +26,28 @@ const restartWithout = async (cluster: SimulatedCluster, keys: readonly string[]
   await cluster.clock.advance(5_000);
 };
 
-test('a sole validator continues its chain after losing any one ledger record', { tags: 'slow' }, async () => {
+test('a sole validator continues its chain after losing any one record, or several redundant ones', {
+  tags: 'slow',
+}, async () => {
   const intactCluster = await startCluster();
   await addBlock(intactCluster, 'ab');
   const keys = intactCluster.store(node).keys('ledger.');
   expect(keys).toContain('ledger.last');
-  for (const key of keys) {
+  const stateKeys = intactCluster.store(node).keys('ledger.state.');
+  const losses = [
+    ...keys.map((key) => [key]),
+    ['ledger.last', 'ledger.proven'],
+    ['ledger.last', ...stateKeys],
+    ['ledger.last', 'ledger.proven', ...stateKeys],
+    ['ledger.last', ...intactCluster.store(node).keys('ledger.blocks.')],
+  ];
+  for (const lostKeys of losses) {
     const cluster = await startCluster();
     const { height, hash } = await addBlock(cluster, 'ab');
-    await restartWithout(cluster, [key]);
+    await restartWithout(cluster, lostKeys);
     await addBlock(cluster, 'cd');
     const nextBlock = await ask(cluster, node, 'ledger.show', { height: height + 1 }).catch(String);
-    expect.soft(nextBlock, key).toMatchObject({ parent: hash });
+    expect.soft(nextBlock, lostKeys.join()).toMatchObject({ parent: hash });
   }
 });
 
