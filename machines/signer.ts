@@ -10,17 +10,20 @@ import type { Commitment, SignatureShare } from '../protocol/tokens/groupKey.ts'
 import { action, task } from '../runtime/core/definition/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
 
-/** An operation that needs the key share. */
+/**
+ * An operation that needs the key share. Inspection redacts `unsignedToken` because of its name. Otherwise, a viewer
+ * could combine it with the signature in the reply, and obtain a valid token.
+ */
 export type SignerTask =
   /** Round one: generate nonce commitments. */
   | { readonly type: 'prepare'; readonly count: number }
   /** Round two: compute this validator's signature share. */
-  | { readonly type: 'sign'; readonly commitments: readonly Commitment[]; readonly message: Uint8Array }
+  | { readonly type: 'sign'; readonly commitments: readonly Commitment[]; readonly unsignedToken: Uint8Array }
   /** Aggregate the signature shares into a signature. */
   | {
       readonly type: 'join';
       readonly commitments: readonly Commitment[];
-      readonly message: Uint8Array;
+      readonly unsignedToken: Uint8Array;
       readonly parts: readonly SignatureShare[];
     };
 export type SignerRequest = {

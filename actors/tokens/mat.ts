@@ -162,7 +162,7 @@ const createSignatureShare = async (
   const signatureShare = (await runSignerTask(world, {
     type: 'sign',
     commitments: request.commitments.map(commitmentFromJson),
-    message: tokenSignedBytes(mat, world.identity.cluster),
+    unsignedToken: tokenSignedBytes(mat, world.identity.cluster),
   })) as SignatureShare;
   return { part: toHex(signatureShare.part) };
 };

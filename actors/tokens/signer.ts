@@ -48,9 +48,9 @@ class SigningShare {
       case 'prepare':
         return Array.from({ length: task.count }, () => this.#prepare());
       case 'sign':
-        return this.#sign(task.commitments, task.message);
+        return this.#sign(task.commitments, task.unsignedToken);
       case 'join':
-        return this.#signer.join(task.commitments, task.message, task.parts);
+        return this.#signer.join(task.commitments, task.unsignedToken, task.parts);
     }
   }
 

@@ -165,7 +165,7 @@ export const runSigningRound = async (
     const signature = await runSignerTask(world, {
       type: 'join',
       commitments,
-      message: messageToSign,
+      unsignedToken: messageToSign,
       parts: signatureShares,
     });
     return { token: withSignature(signature as Uint8Array), tookMs: world.clock.elapsed() - startedMs };
@@ -190,7 +190,7 @@ const collectShares = async (
   const commitments = chosenSigners.map(({ commitment }) => commitment);
   const requestShare = async ({ name, commitment }: ChosenSigner): Promise<SignatureShare> => {
     if (name === identity.name)
-      return (await runSignerTask(world, { type: 'sign', commitments, message })) as SignatureShare;
+      return (await runSignerTask(world, { type: 'sign', commitments, unsignedToken: message })) as SignatureShare;
     const { part } = await askVerb(bus, name, 'signer.sign', request, { timeoutMs: signerTimeoutMs });
     return { index: commitment.index, part: fromHex(part) };
   };

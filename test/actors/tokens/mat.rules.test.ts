@@ -28,6 +28,7 @@ import { type Commitment, dealGroupKey } from '../../../protocol/tokens/groupKey
 import type { MatReason } from '../../../protocol/tokens/mats.ts';
 import { signMessage } from '../../../protocol/wire.ts';
 import { FactBoard } from '../../../runtime/core/messaging/facts.ts';
+import { toBoundedPlainData } from '../../../runtime/observability/plain.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { requestRevocation } from '../../support/cluster/revocation.ts';
 import { filled, firstSnapshot, macOf, startMs, TestNode } from '../../support/cluster/testNode.ts';
@@ -237,6 +238,15 @@ describe('co-signing', () => {
     });
   });
 
+  test('hides the token from anyone who inspects the signer', async () => {
+    const node = createValidator(thresholdKey.shares[1]);
+    // The request fails, because no signer runs in this test.
+    await expect(node.load(mat).request('validator-1', 'signer.sign', requestOf({}))).rejects.toThrow();
+    const displayedEvents = JSON.stringify(toBoundedPlainData(node.events, 10_000).value);
+    expect(displayedEvents).toContain('task.requested');
+    expect(displayedEvents).not.toContain(toHex(fields.matId));
+  });
+
   test('uses a prepared nonce only once', async () => {
     const node = createValidator(thresholdKey.shares[1]);
     const { effects } = node.load(signer);
@@ -247,8 +257,8 @@ describe('co-signing', () => {
     };
     const [own] = (run({ type: 'prepare', count: 1 }) as { value: [Commitment] }).value;
     const both = [{ index: 1, hiding: groupSigner.publicKey, binding: nextGroupKey }, own];
-    expect(run({ type: 'sign', commitments: both, message: utf8('first') })).toHaveProperty('value.part');
-    expect(run({ type: 'sign', commitments: both, message: utf8('second') })).toMatchObject({
+    expect(run({ type: 'sign', commitments: both, unsignedToken: utf8('first') })).toHaveProperty('value.part');
+    expect(run({ type: 'sign', commitments: both, unsignedToken: utf8('second') })).toMatchObject({
       message: expect.stringContaining('no unused nonces'),
     });
   });
