@@ -45,8 +45,9 @@ const hangingLoop = async (h: Harness, options: Group, behind: readonly string[]
   // Send all commands before the next retry.
   const pendingReplies = [system.startChild('group', h.child('a')), system.restartChild('a'), system.deleteChild('a')];
   assert.equal(run.counts()[0], 2);
+  const terminated = system.terminateChild('a');
   assert.deepEqual(await outcomeCodes(run, pendingReplies), ['ALREADY_PRESENT', 'RESTARTING', 'RESTARTING']);
-  await run.terminate('a');
+  await run.wait(terminated);
   await run.stage.pass(100);
   for (const name of behind) assert.equal(run.status(name), 'stopped', `${name} was to start with a`);
   const starts = run.times('start a');
