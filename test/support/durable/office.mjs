@@ -44,15 +44,25 @@ const write = async (input) => {
 const enter = async (into, ref, number) =>
   report({ into, number, isStored: await ref.send({ type: 'enter', number }) });
 
+/**
+ * Enters a last number and reads the book once that number, and so every earlier one, is handled. Returns `null` while
+ * the book refuses events or reads, as it does until a loss of storage is accepted.
+ */
+const readBookAfter = async (barrier) => {
+  const ref = system.actor(book);
+  if (!(await ref.send({ type: 'enter', number: barrier }))) return null;
+  try {
+    const { context } = await ref.waitFor(({ context }) => context.numbers.includes(barrier), { withinMs: 60_000 });
+    return context.numbers;
+  } catch (error) {
+    if (error.code === 'STORAGE_LOST') return null;
+    throw error;
+  }
+};
+
 process.on('message', async ({ letter: input, number, pageOf, barrier }) => {
   if (input !== undefined) void write(input);
-  if (barrier !== undefined) {
-    // Once this last number is handled, all earlier ones are too.
-    const ref = system.actor(book);
-    await ref.send({ type: 'enter', number: barrier });
-    const { context } = await ref.waitFor(({ context }) => context.numbers.includes(barrier), { withinMs: 60_000 });
-    report({ book: context.numbers });
-  }
+  if (barrier !== undefined) report({ book: await readBookAfter(barrier) });
   if (number === undefined) return;
   void enter('book', system.actor(book), number);
   void enter('page', system.actor(page, pageOf), number);

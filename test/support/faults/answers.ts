@@ -4,7 +4,7 @@ export type OfficeReport =
   | { readonly letter: number; readonly result: string; readonly atMs: number }
   | { readonly letter: number; readonly error: string }
   | { readonly into: 'book' | 'page'; readonly number: number; readonly isStored: boolean }
-  | { readonly book: readonly number[] };
+  | { readonly book: readonly number[] | null };
 
 export class Acknowledgements {
   readonly letters = new Map<number, { readonly result: string; readonly atMs: number }>();
@@ -13,7 +13,8 @@ export class Acknowledgements {
   readonly stored = { book: new Set<number>(), page: new Set<number>() };
   /** The last error of each letter that has no result yet. */
   readonly errors = new Map<number, string>();
-  book: readonly number[] | undefined;
+  /** The value is `null` if the book refused the read, and `undefined` until it answers. */
+  book: readonly number[] | null | undefined;
 
   get count(): number {
     return Math.min(this.letters.size, this.stored.book.size, this.stored.page.size);

@@ -112,14 +112,20 @@ export const openOffices = async (count: number, registerCleanup: CleanupHook = 
     (await until(`${key} answers`, () => system.actor(page, key).snapshot())).context.numbers;
   /** Barriers are stored like other numbers, so each must be unique. */
   let lastBarrier = 0;
+  const requestBook = (): void => {
+    answers.book = undefined;
+    tell(0, { barrier: --lastBarrier });
+  };
   /** A send that was still queued may be acknowledged during a read, in which case the read is repeated. */
   const readSettled = async (): Promise<{ pages: (readonly number[])[]; inBook: readonly number[] }> => {
     const acknowledged = (): number => answers.stored.book.size + answers.stored.page.size;
     const before = acknowledged();
-    answers.book = undefined;
-    tell(0, { barrier: --lastBarrier });
+    requestBook();
     const pages = await Promise.all(Array.from({ length: pageCount }, (_, number) => readNumbers(pageKey(number))));
-    const bookNumbers = await until('the book', () => answers.book);
+    const bookNumbers = await until('the book', () => {
+      if (answers.book === null) requestBook();
+      return answers.book ?? undefined;
+    });
     return acknowledged() === before ? { pages, inBook: bookNumbers } : readSettled();
   };
 
