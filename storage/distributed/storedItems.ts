@@ -47,6 +47,11 @@ const snapshotTimeoutMs = 60_000;
 const readRetryTimeoutMs = 10_000;
 const concurrentCopies = 8;
 
+const isTransient = (error: unknown): boolean => isBrokerFailure(error, 'timeout', 'unavailable');
+
+const readWithRetries = <T>(clock: Clock, read: () => Promise<T>): Promise<T> =>
+  retry(read, { clock, withinMs: readRetryTimeoutMs, isTransient });
+
 const copyStates = async (
   broker: Broker,
   cluster: string,
@@ -78,20 +83,21 @@ const copyStates = async (
     }
     return [...copies.values()];
   };
-  const isTransient = (error: unknown): boolean => isBrokerFailure(error, 'timeout', 'unavailable');
-  const readWithRetries = <T>(read: () => Promise<T>) =>
-    retry(read, { clock, withinMs: readRetryTimeoutMs, isTransient });
   let heldCopies: readonly StateCopy[] = [];
   let heldSinceMs: number | undefined;
   try {
     for (let pass = 1; ; pass++) {
-      const stateCopies = await readWithRetries(findDefinitions);
+      const stateCopies = await readWithRetries(clock, findDefinitions);
       let hasChanged = false;
       await inParallel(stateCopies, concurrentCopies, async (copy) => {
-        if (await readWithRetries(copy.update)) hasChanged = true;
+        if (await readWithRetries(clock, copy.update)) hasChanged = true;
       });
       if (!hasChanged) return stateCopies;
-      await inParallel(stateCopies, concurrentCopies, async ({ readInbox }) => readInbox && readWithRetries(readInbox));
+      await inParallel(
+        stateCopies,
+        concurrentCopies,
+        async ({ readInbox }) => readInbox && readWithRetries(clock, readInbox),
+      );
       if (cut === undefined) return stateCopies;
       if (pass < passesBeforePause) continue;
       heldSinceMs ??= clock.elapsed();
@@ -121,7 +127,7 @@ export async function* readSharedStates(
   clock: Clock,
   options: ReadItemsOptions = {},
 ): AsyncGenerator<StoredItem> {
-  const [loss] = await findDataLosses({ broker, cluster, clock });
+  const [loss] = await readWithRetries(clock, () => findDataLosses({ broker, cluster, clock }));
   if (loss !== undefined) throw loss.error;
   for (const copy of await copyStates(broker, cluster, clock, options)) yield* copy.items();
 }
@@ -136,7 +142,9 @@ export async function* readSharedItems(
   yield* readSharedStates(broker, cluster, clock, options);
   // Dead letters and history segments are read last, so they include all that the states refer to.
   const read = async (kind: StoredItem['kind'], actor: string, stream: string, filter?: string) => {
-    const messages = await readMessages(broker.stream(stream), { clock, filter }).catch(undefinedIfMissing);
+    const messages = await readWithRetries(clock, () =>
+      readMessages(broker.stream(stream), { clock, filter }).catch(undefinedIfMissing),
+    );
     return (messages ?? []).map(({ subject, data }) => ({
       kind,
       actor,
@@ -144,8 +152,9 @@ export async function* readSharedItems(
       data,
     }));
   };
-  const migratedDefinitions = await commitLogDefinitions(broker, cluster, clock);
-  for (const stream of [...(await broker.streamNames())].sort()) {
+  const migratedDefinitions = await readWithRetries(clock, () => commitLogDefinitions(broker, cluster, clock));
+  const streams = await readWithRetries(clock, () => broker.streamNames());
+  for (const stream of [...streams].sort()) {
     const oldStream = parseStreamName(cluster, stream);
     if (oldStream !== undefined && oldStream.kind !== 'record' && !migratedDefinitions.has(oldStream.actor))
       yield* await read(oldStream.kind, oldStream.actor, stream);

@@ -17,10 +17,10 @@ import { BrokerError } from '../broker.ts';
 import { quorumAgeMs } from './leaderInfo.ts';
 
 /**
- * The delays add up to more than the leader's heartbeat interval, so a read succeeds even if `startRound` has no
- * effect.
+ * If `startRound` has no effect, a read must wait for the leader's next heartbeat. The delays add up to more than two
+ * heartbeat intervals of one second, because the leader skips the heartbeat after a write (`notActive` in nats-server).
  */
-const retryDelaysMs = [0, 5, 50, 200, 400, 400, 400];
+const retryDelaysMs = [0, 5, 50, 200, 400, 400, 400, 400, 400, 400];
 
 export interface StreamLeaderClient {
   /** Makes the leader contact its followers now. */

@@ -1,6 +1,8 @@
 /** A backup of a busy application is from one moment, or it says that it is not. */
 // @module-tag slow
 import { expect, test, vi } from 'vitest';
+import { utf8 } from '../../../protocol/bytes.ts';
+import { BrokerError } from '../../../storage/broker.ts';
 import { readSharedItems } from '../../../storage/distributed/storedItems.ts';
 import { layouts, selectLayout } from '../../support/durable/layouts.ts';
 import { memoryNetwork } from '../../support/durable/memoryBroker.ts';
@@ -36,6 +38,37 @@ test.each(cases)('a backup finishes beside a writer that never rests: %o', ({ la
     expect(counts).toHaveLength(tokens.length);
     expect(onMissed).toHaveBeenCalledTimes(pauses ? 0 : 1);
     if (pauses) expect(Math.max(...counts) - Math.min(...counts)).toBe(tokens.length - 1);
+  };
+  return network.settled(run());
+});
+
+test.each(layouts)('a backup is complete whichever read finds its stream without a leader: %s', (layout) => {
+  const network = memoryNetwork();
+  network.server.shardCount = 2;
+  const run = async (): Promise<void> => {
+    const broker = network.connect();
+    await selectLayout(layout, broker, { cluster: 'local', name: 'order' });
+    const { commit, storage } = await joinStorage(network);
+    await commit('a', 'state');
+    await storage.history.add('a', utf8('step'));
+    await storage.deadLetters.add('a', [{ id: 'one', data: utf8('letter') }]);
+    let readsUntilFailure = 0;
+    const openStream = broker.stream.bind(broker);
+    vi.spyOn(broker, 'stream').mockImplementation((name) => {
+      const stream = openStream(name);
+      const readIndex = stream.readIndex.bind(stream);
+      stream.readIndex = () =>
+        --readsUntilFailure === 0 ? Promise.reject(new BrokerError('unavailable', 'no leader')) : readIndex();
+      return stream;
+    });
+    let failingRead = 0;
+    while (readsUntilFailure <= 0) {
+      readsUntilFailure = ++failingRead;
+      const kinds: string[] = [];
+      for await (const { kind } of readSharedItems(broker, 'local', network.clock)) kinds.push(kind);
+      expect(kinds.sort()).toEqual(['letter', 'past', 'record']);
+    }
+    expect(failingRead).toBeGreaterThan(3);
   };
   return network.settled(run());
 });

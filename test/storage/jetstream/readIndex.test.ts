@@ -9,6 +9,7 @@ test.each([
   ['just before the read began', -1, 'STORAGE_FAILED'],
   ['during the read', 1, 'accepted'],
   ['to the next heartbeat', 1_000, 'accepted'],
+  ['to the heartbeat after a skipped one', 2_000, 'accepted'],
 ])('a follower that last responded %s', async (_, responseMs, verdict) => {
   const { clock, settled } = memoryNetwork();
   const beganMs = clock.elapsed();
