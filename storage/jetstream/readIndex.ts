@@ -18,7 +18,7 @@ import { quorumAgeMs } from './leaderInfo.ts';
 
 /**
  * If `startRound` has no effect, a read must wait for the leader's next heartbeat. The delays add up to more than two
- * heartbeat intervals of one second, because the leader skips the heartbeat after a write (`notActive` in nats-server).
+ * heartbeat intervals of one second, because nats-server skips the first heartbeat after a write.
  */
 const retryDelaysMs = [0, 5, 50, 200, 400, 400, 400, 400, 400, 400];
 
