@@ -127,6 +127,24 @@ test('a node follows changing signers even if a peer offers unsigned blocks', as
   expect(ban).toBe('bad_proof');
 });
 
+test('parallel sync downloads a range with a bad signature only once more', async () => {
+  const blocks = chainOf(120);
+  const unsignedBlocks = blocks.map((block) => utf8(fromUtf8(block).replace(/"signature":"..../, '"signature":"0000')));
+  const honest = await filled(blocks);
+  const liar = await filled(unsignedBlocks, { format: { ...chainParts().format, isFinal: () => true } });
+  const askedPeers: string[] = [];
+  const ask = async (peer: string, question: Question) => {
+    if (question.want !== 'blocks' || question.from !== 31) return honest.answer('me', question);
+    askedPeers.push(peer);
+    // The first peer to be asked lies, so the result does not depend on how the peers are ranked.
+    return (askedPeers.length === 1 ? liar : honest).answer('me', question);
+  };
+  const manager = await open({}, { link: { discover: () => ['a', 'b', 'c'], ask } });
+  await manager.startSync();
+  expect(textOf(manager, 120)).toBe('block 120');
+  expect(askedPeers.map((peer) => manager.context.peers.bannedFor(peer))).toEqual(['bad_proof', undefined]);
+});
+
 test('a database gets each block after the trusted one once and in order, even after a failure', async () => {
   const blocks = chainOf(300);
   const { format, database, got } = chainParts(90);

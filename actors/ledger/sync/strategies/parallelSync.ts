@@ -13,8 +13,31 @@ import type { GetSyncRun, SyncRun } from '../syncRun.ts';
 import { DownloadSession } from './downloadSession.ts';
 import { createSharedEffects, failInterruptedAttempt, requireDefined } from './sharedEffects.ts';
 
-/** The downloaded ranges, keyed by their first height. */
-type RangeBuffer = Map<number, DownloadedRange>;
+/**
+ * Holds the downloaded ranges until they are applied. It uses an array, because values that are deleted from a
+ * long-lived Map can survive until V8's next full garbage collection, and these values hold large buffers.
+ */
+class RangeBuffer {
+  #downloads: readonly DownloadedRange[] = [];
+
+  /** Adds a range. It replaces an earlier download of the same range, whose blocks were rejected. */
+  add(download: DownloadedRange): void {
+    this.#downloads = [...this.#downloads.filter(({ from }) => from !== download.from), download];
+  }
+
+  startingAt(height: number): DownloadedRange {
+    const download = this.#downloads.find(({ from }) => from === height);
+    return requireDefined(download, `block ${height}`);
+  }
+
+  dropUpTo(height: number): void {
+    this.#downloads = this.#downloads.filter(({ to }) => to > height);
+  }
+
+  clear(): void {
+    this.#downloads = [];
+  }
+}
 
 const planRanges = ({ context, transfer }: SyncRun, { from, to, rangesMax }: PlanRequest): readonly BlockRange[] => {
   const ranges: BlockRange[] = [];
@@ -37,14 +60,14 @@ const downloadRange = async (
   signal.throwIfAborted();
   const download = reply && verifyReply(context, reply);
   if (download === undefined) return { type: 'range.failed', from, peer };
-  buffer.set(from, download);
+  buffer.add(download);
   return { type: 'range.downloaded', from, to: download.to, peer: download.peer };
 };
 
 const applyRanges = async (run: SyncRun, buffer: RangeBuffer, ranges: readonly BlockRange[], signal: AbortSignal) => {
-  const downloads = ranges.map(({ from }) => requireDefined(buffer.get(from), `block ${from}`));
+  const downloads = ranges.map(({ from }) => buffer.startingAt(from));
   const result = await run.applyRanges(downloads, signal);
-  for (const { from, to } of buffer.values()) if (to <= result.height) buffer.delete(from);
+  buffer.dropUpTo(result.height);
   return result;
 };
 
@@ -65,7 +88,7 @@ export const defineParallelSync = (getRun: GetSyncRun) =>
       failInterruptedAttempt(world, run, 'parallel');
       const { failures } = run;
       const session = new DownloadSession<RangeEvent>(failures);
-      const buffer: RangeBuffer = new Map();
+      const buffer = new RangeBuffer();
       return {
         ...createSharedEffects(world, run, 'parallel'),
         runDownloads: (_, signal, send) => session.open(signal, send).finally(() => buffer.clear()),
