@@ -16,6 +16,8 @@ import {
 } from '../../protocol/membership/types.ts';
 import { issuerClockSkewMs, type SnapshotExpectations, verifySnapshot } from '../../protocol/membership/verify.ts';
 import { adjustThreshold } from '../../protocol/tokens/groupKey.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { pollUntil } from '../../timing/waiting.ts';
 import { formatClockOffset } from '../status/view.ts';
 
 type Requester = Pick<Bus, 'ask'>;
@@ -201,19 +203,51 @@ const findConnectionError = async (bus: Requester, node: string): Promise<Isochr
 /** The timeout of the connection check. A timeout means that the node is connected but slow, so the push proceeds. */
 const connectionCheckTimeoutMs = 1_000;
 
+/** How long pushes are retried after the connection is lost, and the interval between attempts. */
+const reconnectTimeoutMs = 10_000;
+const retryIntervalMs = 200;
+
+type Push = (node: string) => Promise<PushResult>;
+
+const isDisconnected = ({ error }: PushResult): boolean =>
+  error?.code === 'BUS_UNAVAILABLE' || error?.code === 'NO_RESPONDERS';
+
+/**
+ * Retries pushes after the connection is lost, as it is when a removed validator's server shuts down. Nodes may have
+ * lost the same server, so they get time to reconnect too. If no retry reaches a node, its first error is reported.
+ */
+const retryAfterDisconnect = (clock: Clock, push: Push): Push => {
+  let deadlineMs: number | undefined;
+  return async (node) => {
+    const firstResult = await push(node);
+    if (!isDisconnected(firstResult)) return firstResult;
+    if (firstResult.error?.code === 'BUS_UNAVAILABLE') deadlineMs ??= clock.elapsed() + reconnectTimeoutMs;
+    if (deadlineMs === undefined) return firstResult;
+    const retry = async (): Promise<PushResult | undefined> => {
+      const result = await push(node);
+      return isDisconnected(result) || result.error?.code === 'ASK_TIMEOUT' ? undefined : result;
+    };
+    const timeoutMs = deadlineMs - clock.elapsed();
+    return (await pollUntil(clock, retry, { intervalMs: retryIntervalMs, timeoutMs })) ?? firstResult;
+  };
+};
+
 /**
  * Pushes a snapshot to all nodes. Removed nodes go first, while their server still accepts them. `host`, which runs the
  * local servers and nodes under `up`, goes last.
+ * @param retryClock enables retries after a lost connection. Omit it if the push revokes the connection's own key.
  */
 export const pushMembership = async (
   bus: Requester,
   { envelope, present: currentMembership, next, by: sender }: MembershipPush,
+  retryClock?: Clock,
 ): Promise<{ readonly nodes: readonly PushResult[]; readonly hasHost: boolean; readonly isRefused: boolean }> => {
-  const push = async (node: string): Promise<PushResult> => {
+  const pushOnce: Push = async (node) => {
     const error = await findConnectionError(bus, node);
     if (error === undefined) return pushToNode(bus, node, { envelope, by: sender });
     return { node, taken: false, error: { code: error.code, message: error.message } };
   };
+  const push = retryClock === undefined ? pushOnce : retryAfterDisconnect(retryClock, pushOnce);
   const remainingNames = new Set(next.members.map(({ name }) => name));
   const names = currentMembership.members.flatMap(({ name, role }) => (role === 'client' ? [] : [name]));
   const removedNodeResults = await Promise.all(names.filter((name) => !remainingNames.has(name)).map(push));

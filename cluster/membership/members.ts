@@ -122,14 +122,16 @@ export const replaceMembership = async (
   writeFilesAtomic(files.dir, allPendingFiles);
   if (connection === undefined) return { nodes: [], hasHost: false, needsManualServerReload: false };
   const push = { envelope, present: currentMembership.snapshot, next: snapshot, by: callerName() };
-  const { hasHost, isRefused, nodes } = await pushMembership(connection.bus, push);
+  const hasNewOperatorKey = existsSync(clusterPaths(files.dir).formerOperator);
+  const retryClock = hasNewOperatorKey ? undefined : caller.clock;
+  const { hasHost, isRefused, nodes } = await pushMembership(connection.bus, push, retryClock);
   if (isRefused) {
     undo();
     const { code = 'MEMBERSHIP_REFUSED', message = '' } = nodes.find(isRejection)?.error ?? {};
     throw new IsochronError(code, 409, `the nodes rejected this change: ${message}; nothing has changed`);
   }
   const needsManualServerReload = !hasHost && serverConfigFiles.length > 0 && !reloadSingleServer(files.dir);
-  const isOperatorKeyReplaced = !needsManualServerReload && existsSync(clusterPaths(files.dir).formerOperator);
+  const isOperatorKeyReplaced = !needsManualServerReload && hasNewOperatorKey;
   const { servers: serverUrls } = files.config.nats;
   const remainingKeys = new Set(snapshot.members.map(({ natsKey }) => natsKey));
   const hasRemovedUser =

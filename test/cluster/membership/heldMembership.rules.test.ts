@@ -15,6 +15,7 @@ import {
   systemKey,
   verify,
 } from '../../support/cluster/membership.ts';
+import { TestNode } from '../../support/cluster/testNode.ts';
 import { verdictOf } from '../../support/verdict.ts';
 
 const versionOf = (seq: number) => ({ seq, issuedAtNs: ns(nowMs + seq) });
@@ -75,4 +76,25 @@ test.each([
   });
   // The removed device must learn of its removal before the servers disconnect it.
   expect([...asked]).toEqual(['device-1', 'validator-1', 'validator-2', ...(isRefused ? [] : ['host'])]);
+});
+
+test.each([
+  ['succeeds once the command has reconnected', 1_000, 0, undefined],
+  ['waits for nodes that lost the same server', 1_000, 3_000, undefined],
+  ['fails if no server returns', Infinity, 0, 'BUS_UNAVAILABLE'],
+  ['fails if no node returns', 1_000, Infinity, 'BUS_UNAVAILABLE'],
+  ['does not wait for absent nodes if the connection was never lost', 0, 1_000, 'NO_RESPONDERS'],
+])('a push during an outage %s', async (_, serverOutageMs, nodeOutageMs, errorCode) => {
+  const { clock } = new TestNode();
+  const startMs = clock.elapsed();
+  const ask = async () => {
+    const elapsedMs = clock.elapsed() - startMs;
+    if (elapsedMs < serverOutageMs) throw new IsochronError('BUS_UNAVAILABLE', 503, 'no server');
+    if (elapsedMs < nodeOutageMs) throw new IsochronError('NO_RESPONDERS', 503, 'no node');
+    return { taken: true, seq: 3 };
+  };
+  const push = { envelope, present: known.snapshot, next: known.snapshot, by: 'ada' };
+  const [{ nodes, hasHost }] = await Promise.all([pushMembership({ ask }, push, clock), clock.advance(11_000)]);
+  expect(nodes.map(({ error }) => error?.code)).toEqual([errorCode, errorCode, errorCode]);
+  expect(hasHost).toBe(errorCode === undefined);
 });
