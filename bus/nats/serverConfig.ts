@@ -100,6 +100,8 @@ export interface ServerConfig {
   readonly users: readonly ServerUser[];
   /** JetStream's storage directory, or undefined to disable JetStream. Each server in a cluster has its own. */
   readonly storeDirectory?: string;
+  /** Turns JetStream off but retains its account, so that its users can still connect through this server. */
+  readonly isJetStreamDisabled?: boolean;
   /** JetStream's memory and disk limits. */
   readonly storeMemoryMb?: number;
   readonly storeFileMb?: number;
@@ -238,6 +240,7 @@ const routeLines = (
 
 const jetStreamLines = (directory: string, config: ServerConfig): readonly string[] => [
   ...configBlock('jetstream', [
+    ...(config.isJetStreamDisabled ? ['enabled: false'] : []),
     `store_dir: ${quote(directory)}`,
     `max_memory_store: ${config.storeMemoryMb ?? storeMemoryDefaultMb}MB`,
     `max_file_store: ${config.storeFileMb ?? storeFileDefaultMb}MB`,

@@ -26,6 +26,19 @@ export type Members = Pick<Snapshot, 'members' | 'rankMax'>;
 export const isJetStreamPeer = (store: string): boolean =>
   existsSync(join(store, 'jetstream', '$SYS', '_js_', '_meta_'));
 
+/** Like `isJetStreamPeer`, for the store that belongs to the server's current name. */
+const isPeerUnderCurrentName = ({ routes, storeDirectory = '' }: ServerConfig): boolean =>
+  isJetStreamPeer(routes?.life === undefined ? storeDirectory : `${storeDirectory}-${routes.life}`);
+
+/**
+ * Whether a running server has been removed as a peer. That happens only to spare servers and to the servers of removed
+ * validators.
+ */
+export const hasLeftJetStream = (config: ServerConfig): boolean => {
+  const { routes, users } = config;
+  return routes !== undefined && users.every(({ name }) => name !== routes.server) && !isPeerUnderCurrentName(config);
+};
+
 /**
  * Adapts a server's configuration to the membership. JetStream never readmits a removed peer, so the server of a
  * validator that was removed and added again gets a new name, which includes the validator's new rank.
@@ -46,8 +59,7 @@ export const withCurrentServerName = (config: ServerConfig, members: Members['me
 export const limitNewJetStreamPeers = <T extends { readonly config: ServerConfig }>(
   plans: readonly T[],
 ): readonly T[] => {
-  const isNew = ({ config: { routes, storeDirectory } }: T): boolean =>
-    routes?.life !== undefined && !isJetStreamPeer(`${storeDirectory}-${routes.life}`);
+  const isNew = ({ config }: T): boolean => config.routes?.life !== undefined && !isPeerUnderCurrentName(config);
   const firstNewPlan = plans.find(isNew);
   return plans.map((plan) => {
     if (plan === firstNewPlan || !isNew(plan)) return plan;

@@ -9,6 +9,7 @@ import { toHex } from '../../../protocol/bytes.ts';
 import { sha256 } from '../../../protocol/crypto.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { Timeout } from '../../../timing/timeout.ts';
+import { hasLeftJetStream } from './jetStreamPlan.ts';
 
 /**
  * Returns the text of `nats.conf`. It includes a digest of the certificates, so that new certificates trigger a reload.
@@ -66,8 +67,8 @@ const routeRenewalIndex = ({ routes, users }: ServerConfig): number | undefined 
 
 /**
  * Replaces all routes with one route to the server itself, which nats-server ignores. An empty list could crash
- * nats-server 2.15.1: on a removed validator's server, a reload tries to re-enable JetStream, which fails without any
- * route.
+ * nats-server 2.15.1: if the server is removed as a peer just before the reload, it tries to re-enable JetStream, which
+ * fails without any route.
  */
 const withoutPeerRoutes = (config: ServerConfig): ServerConfig => {
   const { routes, host = '127.0.0.1' } = config;
@@ -127,7 +128,11 @@ export class ServerReloader {
   #reload(): boolean {
     const config = this.#config;
     if (config === undefined) return true;
-    const text = renderNatsConf(this.#areRoutesDropped ? withoutPeerRoutes(config) : config);
+    const text = renderNatsConf({
+      ...(this.#areRoutesDropped ? withoutPeerRoutes(config) : config),
+      // A reload would otherwise restart JetStream on a removed peer, which would then look like a current one.
+      isJetStreamDisabled: hasLeftJetStream(config),
+    });
     const isApplied = text === this.#configText || this.#applyConfig(text);
     if (isApplied) this.#configText = text;
     else this.#nextStep.start(retryAfterMs, () => this.scheduleReload(config));
