@@ -270,7 +270,7 @@ const systemAccounts = ({ systemKey }: ServerConfig): readonly ServerAccount[] =
 /** The system user may send only the requests of `findPeers`, `removePeer` and `fetchServerStats`. */
 const systemUser = {
   name: 'system',
-  publish: ['$SYS.REQ.SERVER.PING.JSZ', statsSubject, '$JS.API.SERVER.REMOVE'],
+  publish: ['$SYS.REQ.SERVER.PING.JSZ', statsSubject, '$JS.API.SERVER.REMOVE', '$JS.API.META.LEADER.STEPDOWN'],
   subscribe: ['_INBOX.>'],
 };
 

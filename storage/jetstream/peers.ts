@@ -31,6 +31,7 @@ export interface Peers {
   readonly answering: ReadonlySet<string>;
   /** The ids of all peers, or undefined while JetStream has no quorum. */
   readonly ids: ReadonlySet<string> | undefined;
+  readonly leaderId?: string | undefined;
   readonly streams: ReadonlyMap<string, StreamReplicas>;
 }
 
@@ -54,6 +55,8 @@ const responseSchema = z.object({
     .optional(),
 });
 
+const apiReplySchema = z.object({ error: z.object({ description: z.string() }).optional() });
+
 /** All servers count as having responded once no further response has arrived for this long. */
 const stallMs = 500;
 const timeoutMs = 5_000;
@@ -73,12 +76,16 @@ export const findPeers = async (systemConnection: NatsConnection): Promise<Peers
   const respondingServers = new Set<string>();
   const streams = new Map<string, { ids: Set<string>; lastSeqByPeer: Map<string, number>; isFromLeader: boolean }>();
   let ids: ReadonlySet<string> | undefined;
+  let leaderId: string | undefined;
   const request = JSON.stringify({ account: storeAccount, streams: true });
   const options = { strategy: 'stall', stall: stallMs, maxWait: timeoutMs } as const;
   for await (const message of await systemConnection.requestMany('$SYS.REQ.SERVER.PING.JSZ', request, options)) {
     const { server, data } = responseSchema.parse(message.json());
     respondingServers.add(server.name);
-    if (data?.meta_cluster?.leader === server.name) ids = new Set(listGroupPeerIds(server.name, data.meta_cluster));
+    if (data?.meta_cluster?.leader === server.name) {
+      ids = new Set(listGroupPeerIds(server.name, data.meta_cluster));
+      leaderId = peerIdOf(server.name);
+    }
     for (const { cluster, name, state } of data?.account_details.flatMap((account) => account.stream_detail) ?? []) {
       const stream = streams.get(name) ?? { ids: new Set(), lastSeqByPeer: new Map(), isFromLeader: false };
       const group = listGroupPeerIds(server.name, cluster ?? { leader: '', replicas: [] });
@@ -88,15 +95,26 @@ export const findPeers = async (systemConnection: NatsConnection): Promise<Peers
       streams.set(name, stream);
     }
   }
-  return { answering: respondingServers, ids, streams };
+  return { answering: respondingServers, ids, leaderId, streams };
 };
 
 /**
- * Requests the removal of a peer. A leader that removes itself may not reply, so call `findPeers` to learn the outcome.
+ * Requests the removal of a peer. The reply may be lost, so call `findPeers` to learn the outcome.
+ *
+ * The leader is only asked to step down. A leader that removes itself may never learn that it has left, and then
+ * answers all JetStream API requests with errors.
+ * @returns false if the peer was the leader, in which case the caller must try again
  */
-export const removePeer = async (systemConnection: NatsConnection, id: string): Promise<void> => {
+export const removePeer = async (systemConnection: NatsConnection, id: string, peers: Peers): Promise<boolean> => {
+  if (id === peers.leaderId) {
+    const reply = await systemConnection.request('$JS.API.META.LEADER.STEPDOWN', '', { timeout: timeoutMs });
+    const { error } = apiReplySchema.parse(reply.json());
+    if (error !== undefined) throw new Error(`the JetStream leader did not step down: ${error.description}`);
+    return false;
+  }
   const request = JSON.stringify({ peer: '', peer_id: id });
   await systemConnection.request('$JS.API.SERVER.REMOVE', request, { timeout: timeoutMs }).catch(() => undefined);
+  return true;
 };
 
 /**
@@ -123,7 +141,8 @@ export const moveReplicas = async (
   replicas: number,
   attempt: number,
 ): Promise<ReadonlySet<string>> => {
-  const manager = await jetstreamManager(storeConnection, { timeout: timeoutMs });
+  // Skip the API check, because a server that has missed its own removal may answer it first, with an error.
+  const manager = await jetstreamManager(storeConnection, { timeout: timeoutMs, checkAPI: false });
   const onlineNames = new Map([...respondingServers].map((name) => [peerIdOf(name), name]));
   const removeReplica = async (stream: string, peer: string | undefined): Promise<void> => {
     await storeConnection.request(`$JS.API.STREAM.PEER.REMOVE.${stream}`, JSON.stringify({ peer }), {

@@ -195,7 +195,7 @@ describe('the server configuration', () => {
 
   test('restricts the system user', () => {
     expect(config).toContain(
-      `${keyOf(4)}, permissions: { publish: ["$SYS.REQ.SERVER.PING.JSZ", "$SYS.REQ.SERVER.PING.STATSZ", "$JS.API.SERVER.REMOVE"], subscribe: ["_INBOX.>"] }`,
+      `${keyOf(4)}, permissions: { publish: ["$SYS.REQ.SERVER.PING.JSZ", "$SYS.REQ.SERVER.PING.STATSZ", "$JS.API.SERVER.REMOVE", "$JS.API.META.LEADER.STEPDOWN"], subscribe: ["_INBOX.>"] }`,
     );
   });
 

@@ -231,8 +231,11 @@ export class JetStreamServers {
     this.#areReplicasMoved = removableId === undefined && peersWithReplicas.size === 0;
     if (removableId !== undefined) {
       this.#attempt = 0;
-      await removePeer(await this.#connectionFor(deriveSystemAccountKey(hostSeed).seed), removableId);
-      log.info('jetstream_server_removed', { server: leavingServers.get(removableId)?.name });
+      const systemConnection = await this.#connectionFor(deriveSystemAccountKey(hostSeed).seed);
+      if (await removePeer(systemConnection, removableId, peers))
+        log.info('jetstream_server_removed', { server: leavingServers.get(removableId)?.name });
+      // The connections may lead to the removed server, which no longer serves the JetStream API.
+      await this.#disconnect();
     }
     return busyIntervalMs;
   }

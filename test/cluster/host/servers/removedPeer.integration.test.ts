@@ -16,6 +16,7 @@ import { temporaryDirectory } from '../../../support/temporary.ts';
 import { until } from '../../../support/until.ts';
 
 const names = ['validator-1', 'validator-2', 'validator-3'];
+const peerIds = names.map((name) => peerIdOf(`isochron-lab-${name}`));
 const users = clusterLogins();
 const systemKey = deriveSystemAccountKey(users[0]!.seed);
 
@@ -44,17 +45,30 @@ const startCluster = async () => {
   const system = await connectJetStream({ servers: [servers[1]!.url], node: 'test', seed: systemKey.seed });
   onTestFinished(() => system.close());
   await waitForPeers(system, ...names);
-  return { leavingServer: servers[0]!, system };
+  const removeServer = async (index: number) => {
+    const id = peerIds[index]!;
+    await until('the removal', async () => {
+      const peers = await findPeers(system);
+      if (peers.ids?.has(id)) await removePeer(system, id, peers);
+      return isJetStreamPeer(servers[index]!.storeDirectory) ? undefined : true;
+    });
+    await until('the shutdown', () => servers[index]!.countLogLines('] JetStream Shutdown') || undefined);
+  };
+  return { leavingServer: servers[0]!, system, removeServer };
 };
 
+it('the leader steps down before it is removed, and then shuts JetStream down', async () => {
+  const { system, removeServer } = await startCluster();
+  const peers = await until('a leader', () => findPeers(system).then((found) => found.ids && found));
+  await removePeer(system, peers.leaderId!, peers);
+  const ids = await until('the next leader', async () => (await findPeers(system)).ids);
+  expect(ids).toContain(peers.leaderId);
+  await removeServer(peerIds.indexOf(peers.leaderId!));
+});
+
 it('a reload does not restart JetStream on a server that was removed as a peer', async () => {
-  const { leavingServer, system } = await startCluster();
-  await until('the removal', async () => {
-    const id = peerIdOf('isochron-lab-validator-1');
-    if ((await findPeers(system)).ids?.has(id)) await removePeer(system, id);
-    return isJetStreamPeer(leavingServer.storeDirectory) ? undefined : true;
-  });
-  await until('the shutdown', () => leavingServer.countLogLines('] JetStream Shutdown') || undefined);
+  const { leavingServer, removeServer } = await startCluster();
+  await removeServer(0);
   await leavingServer.reloadWithout('validator-1');
   expect(isJetStreamPeer(leavingServer.storeDirectory)).toBe(false);
 });
