@@ -136,7 +136,7 @@ const attemptsPerReplica = 5;
 export const moveReplicas = async (
   storeConnection: NatsConnection,
   departingServers: ReadonlyMap<string, { readonly name: string }>,
-  { answering: respondingServers, streams }: Peers,
+  { answering: respondingServers, ids: peerIds, streams }: Peers,
   previousPeerSnapshot: Peers,
   replicas: number,
   attempt: number,
@@ -149,12 +149,14 @@ export const moveReplicas = async (
       timeout: timeoutMs,
     });
   };
-  const peersStillHoldingReplicas = new Set<string>();
+  const replicaIds = [...streams.values()].flatMap(({ ids }) => [...ids]);
+  const peersStillHoldingReplicas = new Set(replicaIds.filter((id) => departingServers.has(id)));
+  // All streams leave the same server, because JetStream may place a replacement on another departing server. Replicas
+  // could otherwise swap places forever. The servers take turns, in case one of them cannot be drained yet.
+  const departingIds = [...departingServers.keys()].filter((id) => peerIds?.has(id) || replicaIds.includes(id));
+  const nextToRemove = departingIds[Math.floor(attempt / attemptsPerReplica) % departingIds.length];
   for (const [stream, { ids, lastSeqByPeer }] of streams) {
-    const departingIds = [...ids].filter((id) => departingServers.has(id));
-    const nextToRemove = departingIds[attempt % departingIds.length];
-    if (nextToRemove === undefined) continue;
-    for (const id of departingIds) peersStillHoldingReplicas.add(id);
+    if (nextToRemove === undefined || !ids.has(nextToRemove)) continue;
     const expectedSeq = Math.max(
       ...(previousPeerSnapshot.streams.get(stream)?.lastSeqByPeer.values() ?? [Number.POSITIVE_INFINITY]),
     );
