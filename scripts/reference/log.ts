@@ -136,6 +136,10 @@ export const logActions: Readonly<Record<string, EventDescriptions>> = {
       'jetstream_server_added jetstream_server_removed',
       'A server joined JetStream, or the server of a [removed validator](membership.md#remove-a-validator) was dropped from it.',
     ],
+    [
+      'jetstream_change_slow',
+      'Adding or removing a JetStream server has taken more than two minutes and is still in progress. Keep the servers in `leaving` running, and check the others with `isochron servers`.',
+    ],
     ['jetstream_servers_unknown', "JetStream's server list could not be read. The request will be retried."],
     [
       'air_open air_away',

@@ -24,11 +24,15 @@ interface StreamReplicas {
   readonly ids: ReadonlySet<string>;
   /** The last sequence number on each server that responded. */
   readonly lastSeqByPeer: ReadonlyMap<string, number>;
+  /** Whether the stream's leader responded. */
+  readonly isFromLeader: boolean;
 }
 
 export interface Peers {
   /** The names of the servers that responded. */
   readonly answering: ReadonlySet<string>;
+  /** The names of the servers that responded, but are not running JetStream. */
+  readonly disabled: ReadonlySet<string>;
   /** The ids of all peers, or undefined while JetStream has no quorum. */
   readonly ids: ReadonlySet<string> | undefined;
   readonly leaderId?: string | undefined;
@@ -49,6 +53,7 @@ const responseSchema = z.object({
   server: z.object({ name: z.string() }),
   data: z
     .object({
+      disabled: z.boolean().default(false),
       meta_cluster: raftGroupSchema.optional(),
       account_details: z.array(z.object({ stream_detail: z.array(streamSchema).default([]) })).default([]),
     })
@@ -74,6 +79,7 @@ const listGroupPeerIds = (server: string, { leader, replicas }: RaftGroup): read
 /** @param systemConnection a connection to the system account */
 export const findPeers = async (systemConnection: NatsConnection): Promise<Peers> => {
   const respondingServers = new Set<string>();
+  const disabled = new Set<string>();
   const streams = new Map<string, { ids: Set<string>; lastSeqByPeer: Map<string, number>; isFromLeader: boolean }>();
   let ids: ReadonlySet<string> | undefined;
   let leaderId: string | undefined;
@@ -82,6 +88,7 @@ export const findPeers = async (systemConnection: NatsConnection): Promise<Peers
   for await (const message of await systemConnection.requestMany('$SYS.REQ.SERVER.PING.JSZ', request, options)) {
     const { server, data } = responseSchema.parse(message.json());
     respondingServers.add(server.name);
+    if (data?.disabled) disabled.add(server.name);
     if (data?.meta_cluster?.leader === server.name) {
       ids = new Set(listGroupPeerIds(server.name, data.meta_cluster));
       leaderId = peerIdOf(server.name);
@@ -95,31 +102,33 @@ export const findPeers = async (systemConnection: NatsConnection): Promise<Peers
       streams.set(name, stream);
     }
   }
-  return { answering: respondingServers, ids, leaderId, streams };
+  return { answering: respondingServers, disabled, ids, leaderId, streams };
 };
 
 /**
- * Requests the removal of a peer. The reply may be lost, so call `findPeers` to learn the outcome.
+ * Requests the removal of a peer. The reply may be lost, so call `findPeers` to learn whether to try again.
  *
  * The leader is only asked to step down. A leader that removes itself may never learn that it has left, and then
  * answers all JetStream API requests with errors.
- * @returns false if the peer was the leader, in which case the caller must try again
  */
-export const removePeer = async (systemConnection: NatsConnection, id: string, peers: Peers): Promise<boolean> => {
+export const removePeer = async (systemConnection: NatsConnection, id: string, peers: Peers): Promise<void> => {
   if (id === peers.leaderId) {
     const reply = await systemConnection.request('$JS.API.META.LEADER.STEPDOWN', '', { timeout: timeoutMs });
     const { error } = apiReplySchema.parse(reply.json());
     if (error !== undefined) throw new Error(`the JetStream leader did not step down: ${error.description}`);
-    return false;
+    return;
   }
   const request = JSON.stringify({ peer: '', peer_id: id });
   await systemConnection.request('$JS.API.SERVER.REMOVE', request, { timeout: timeoutMs }).catch(() => undefined);
-  return true;
 };
 
-/**
- * nats-server 2.9 sometimes never fills a new replica. After this many attempts, the replica moves to another server.
- */
+/** Whether a replica has not started to catch up. */
+const hasEmptyReplica = ({ ids, lastSeqByPeer, isFromLeader }: StreamReplicas): boolean => {
+  const lastSeqs = [...ids].flatMap((id) => lastSeqByPeer.get(id) ?? []);
+  return isFromLeader && lastSeqs.includes(0) && lastSeqs.some((seq) => seq > 0);
+};
+
+/** A replica that makes no progress moves to another server after this many attempts. */
 const attemptsPerReplica = 5;
 
 /**
@@ -131,7 +140,7 @@ const attemptsPerReplica = 5;
  * @param previousPeerSnapshot an earlier result of `findPeers`
  * @param replicas the replica count for streams that are on only one server
  * @param attempt the number of unsuccessful attempts so far
- * @returns the ids of the departing servers that still hold replicas
+ * @returns the ids of the departing servers that are still needed
  */
 export const moveReplicas = async (
   storeConnection: NatsConnection,
@@ -144,34 +153,43 @@ export const moveReplicas = async (
   // Skip the API check, because a server that has missed its own removal may answer it first, with an error.
   const manager = await jetstreamManager(storeConnection, { timeout: timeoutMs, checkAPI: false });
   const onlineNames = new Map([...respondingServers].map((name) => [peerIdOf(name), name]));
-  const removeReplica = async (stream: string, peer: string | undefined): Promise<void> => {
-    await storeConnection.request(`$JS.API.STREAM.PEER.REMOVE.${stream}`, JSON.stringify({ peer }), {
-      timeout: timeoutMs,
-    });
+  /** Returns false if JetStream refused. A later attempt then repeats the request. */
+  const removeReplica = async (stream: string, peer: string | undefined): Promise<boolean> => {
+    const subject = `$JS.API.STREAM.PEER.REMOVE.${stream}`;
+    const reply = await storeConnection.request(subject, JSON.stringify({ peer }), { timeout: timeoutMs });
+    return apiReplySchema.parse(reply.json()).error === undefined;
   };
   const replicaIds = [...streams.values()].flatMap(({ ids }) => [...ids]);
-  const peersStillHoldingReplicas = new Set(replicaIds.filter((id) => departingServers.has(id)));
+  const neededIds = new Set(replicaIds.filter((id) => departingServers.has(id)));
   // All streams leave the same server, because JetStream may place a replacement on another departing server. Replicas
   // could otherwise swap places forever. The servers take turns, in case one of them cannot be drained yet.
   const departingIds = [...departingServers.keys()].filter((id) => peerIds?.has(id) || replicaIds.includes(id));
   const nextToRemove = departingIds[Math.floor(attempt / attemptsPerReplica) % departingIds.length];
-  for (const [stream, { ids, lastSeqByPeer }] of streams) {
-    if (nextToRemove === undefined || !ids.has(nextToRemove)) continue;
-    const expectedSeq = Math.max(
-      ...(previousPeerSnapshot.streams.get(stream)?.lastSeqByPeer.values() ?? [Number.POSITIVE_INFINITY]),
-    );
+  const isLastAttempt = attempt % attemptsPerReplica === attemptsPerReplica - 1;
+  const onlineDepartingIds = departingIds.filter((id) => onlineNames.has(id));
+  for (const [stream, streamReplicas] of streams) {
+    const { ids, lastSeqByPeer } = streamReplicas;
+    // An empty replica may have to be replaced, and a departing server may be the only place for its replacement.
+    const needsDepartingServer = onlineDepartingIds.length > 0 && hasEmptyReplica(streamReplicas);
+    if (needsDepartingServer) for (const id of onlineDepartingIds) neededIds.add(id);
+    if (nextToRemove === undefined || !(ids.has(nextToRemove) || needsDepartingServer)) continue;
+    const previousSeqs = previousPeerSnapshot.streams.get(stream)?.lastSeqByPeer;
+    const expectedSeq = Math.max(...(previousSeqs?.values() ?? [Number.POSITIVE_INFINITY]));
     const otherReplicas = [...ids].filter((id) => id !== nextToRemove && onlineNames.has(id));
     const isCaughtUp = (id: string): boolean => (lastSeqByPeer.get(id) ?? -1) >= expectedSeq;
-    const laggingReplica = otherReplicas.find((id) => !isCaughtUp(id));
+    const stalledReplica = otherReplicas.find(
+      (id) => !isCaughtUp(id) && lastSeqByPeer.get(id) === previousSeqs?.get(id),
+    );
     if (ids.size === 1) await manager.streams.update(stream, { num_replicas: replicas });
-    else if (otherReplicas.length > 0 && laggingReplica === undefined)
+    else if (ids.has(nextToRemove) && otherReplicas.length > 0 && otherReplicas.every(isCaughtUp))
       await removeReplica(stream, departingServers.get(nextToRemove)?.name);
-    else if (
-      laggingReplica !== undefined &&
-      [...ids].some(isCaughtUp) &&
-      attempt % attemptsPerReplica === attemptsPerReplica - 1
-    )
-      await removeReplica(stream, onlineNames.get(laggingReplica));
+    else if (stalledReplica !== undefined && [...ids].some(isCaughtUp) && isLastAttempt) {
+      const isRemoved = await removeReplica(stream, onlineNames.get(stalledReplica));
+      // In nats-server 2.9, a leader sometimes answers no catch-up requests until the next election. An incomplete
+      // replica could win that election, unless it is so new that its Raft log is still empty.
+      if (isRemoved && [...ids].every((id) => id === stalledReplica || isCaughtUp(id)))
+        await storeConnection.request(`$JS.API.STREAM.LEADER.STEPDOWN.${stream}`, '', { timeout: timeoutMs });
+    }
   }
-  return peersStillHoldingReplicas;
+  return neededIds;
 };

@@ -2,11 +2,13 @@
  * Tests that JetStream retains its data when validators, and with them their servers, leave and rejoin a running
  * cluster.
  */
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { jetstream, jetstreamManager } from '@nats-io/jetstream';
 import { beforeEach, expect, it } from 'vitest';
 import { readNkey } from '../../cluster/files/clusterFiles.ts';
 import { deriveSystemAccountKey, hostStoreKey } from '../../cluster/files/servers/serverFile.ts';
+import { findPeers } from '../../storage/jetstream/peers.ts';
 import { type Cli, createCli } from '../support/cli.ts';
 import { connectAs, waitForPeers } from '../support/servers/jetStreamPeers.ts';
 import { until } from '../support/until.ts';
@@ -51,4 +53,52 @@ it('JetStream retains all data while validators leave and rejoin', async () => {
 
   await change('add', 'validator-1', '--role', 'validator');
   await waitForPeers(system, 'validator-3', 'validator-3-spare-6', 'validator-1-4');
+  await until('the message on every replica', async () => {
+    const replicas = [...(await findPeers(system)).streams.values()];
+    const lastSeqs = replicas.flatMap(({ ids, lastSeqByPeer }) => [...ids].map((id) => lastSeqByPeer.get(id) ?? 0));
+    return (replicas.length === 4 && lastSeqs.every((seq) => seq > 0)) || undefined;
+  });
 });
+
+/** Each way of running a cluster returns its system key and functions that stop and start the server of validator-3. */
+const deployments = {
+  up: async () => {
+    await cli.start(['up', dir, '--json']).line('ready');
+    return {
+      keyFile: 'keys/host.nk',
+      // The reply is lost if the command is connected to the server that it stops.
+      stop: () => cli.run('--dir', dir, '--yes', 'stop', 'nats-server-3'),
+      start: () => undefined,
+      readLog: () => readFileSync(join(dir, 'logs/host.ndjson'), 'utf8'),
+    };
+  },
+  node: async () => {
+    const startNode = (number: number) => cli.start(['node', join(dir, `nodes/validator-${number}`)]);
+    const nodes = [1, 2, 3].map(startNode);
+    for (const node of nodes) await until('a start', () => node.lines().find(({ action }) => action === 'started'));
+    return {
+      keyFile: 'nodes/validator-1/nats.nk',
+      stop: () => nodes[2]!.signal('SIGKILL'),
+      start: () => startNode(3),
+      readLog: () => JSON.stringify(nodes[0]!.lines()),
+    };
+  },
+};
+
+it.each(['up', 'node'] as const)(
+  'a server that was down during its removal rejoins under isochron %s',
+  async (mode) => {
+    await cli.run('init', dir, '--validators', '3', '--devices', '0');
+    const { keyFile, stop, start, readLog } = await deployments[mode]();
+    const system = await connectAs(dir, deriveSystemAccountKey(readNkey(join(dir, keyFile)).seed).seed);
+    await waitForPeers(system, 'validator-1', 'validator-2', 'validator-3');
+    await stop();
+    await until('the server to stop', async () => (await findPeers(system)).answering.size === 2 || undefined);
+    await change('remove', 'validator-3');
+    await waitForPeers(system, 'validator-1', 'validator-2', 'validator-1-spare-6');
+    await until('the log entry', () => readLog().includes('jetstream_server_removed') || undefined);
+    await change('add', 'validator-3', '--role', 'validator');
+    start();
+    await waitForPeers(system, 'validator-1', 'validator-2', 'validator-3-4');
+  },
+);

@@ -97,7 +97,7 @@ export const startServers = async (
       };
       const firstIncarnation = await restart();
       const applyMembership = (membership: Snapshot, routeSecret?: string): void => {
-        config = withCurrentServerName(withMembership(config, membership, routeSecret), membership.members);
+        config = withCurrentServerName(withMembership(config, membership, routeSecret), membership);
         runningServer?.reload(config);
       };
       // With TLS, clients must use the name in the server's certificate instead of its listen address.
@@ -160,6 +160,8 @@ export const manageServers = (
     hostSeed: loadedCluster.hostSeed,
     storeSeed: hostStoreKey(loadedCluster.hostSeed).seed,
     onRemoved: (validator) => void removeServer(validator),
+    onRenamed: (validator) =>
+      findServer(validator)?.applyMembership(membership, membershipRouteSecret(loadedCluster.dir, membership)),
   });
   let membership = loadedCluster.snapshot;
   const routesMonitor = monitorRoutes(loadedCluster, servers, () => membership, system, clock);

@@ -1,10 +1,10 @@
 /**
  * Decides which nats-servers should be JetStream peers (members of its Raft group), and under which names.
  * `servers/jetStreamServers.ts` applies the plan. Only the original validators, which the cluster was created with, run
- * JetStream. When too few of them remain, one runs spare servers to hold the missing replicas. JetStream never readmits
- * a removed name, so new names are derived from validator ranks, which only increase.
+ * JetStream. When too few of them remain, one runs spare servers to hold the missing replicas. A removed name cannot be
+ * reused reliably, so new names are derived from validator ranks, which only increase.
  */
-import { existsSync } from 'node:fs';
+import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { type ServerConfig, serverName } from '../../../bus/nats/serverConfig.ts';
 import { highestAssignedRank } from '../../../protocol/membership/successor.ts';
@@ -20,15 +20,23 @@ const sparesPerValidator = replicasMax - 1;
 export type Members = Pick<Snapshot, 'members' | 'rankMax'>;
 
 /**
- * Whether the server that uses this store directory is a JetStream peer. nats-server deletes the `_meta_` directory
- * when it is removed as a peer.
+ * Whether the server that uses this store directory considers itself a JetStream peer. nats-server deletes the `_meta_`
+ * directory when it learns of its removal. A server that was unreachable at that time may never learn of it.
  */
 export const isJetStreamPeer = (store: string): boolean =>
   existsSync(join(store, 'jetstream', '$SYS', '_js_', '_meta_'));
 
+/** Each name of a server has its own store. The original name has no rejoin rank. */
+const storeForRank = (storeDirectory: string, rejoinRank: number | undefined): string =>
+  rejoinRank === undefined ? storeDirectory : `${storeDirectory}-${rejoinRank}`;
+
+/** Lists the ranks with which an original validator may have been added again, in ascending order. */
+const listRejoinRanks = (initialCount: number, rankMax: number): readonly number[] =>
+  Array.from({ length: rankMax - initialCount }, (_, index) => initialCount + 1 + index);
+
 /** Like `isJetStreamPeer`, for the store that belongs to the server's current name. */
 const isPeerUnderCurrentName = ({ routes, storeDirectory = '' }: ServerConfig): boolean =>
-  isJetStreamPeer(routes?.life === undefined ? storeDirectory : `${storeDirectory}-${routes.life}`);
+  isJetStreamPeer(storeForRank(storeDirectory, routes?.life));
 
 /**
  * Whether a running server has been removed as a peer. That happens only to spare servers and to the servers of removed
@@ -40,16 +48,27 @@ export const hasLeftJetStream = (config: ServerConfig): boolean => {
 };
 
 /**
- * Adapts a server's configuration to the membership. JetStream never readmits a removed peer, so the server of a
- * validator that was removed and added again gets a new name, which includes the validator's new rank.
+ * Adapts a server's configuration to the membership. A server retains its latest name for as long as it is a peer,
+ * because it may hold the only replica of a stream. A removed name cannot be reused reliably, so if the validator is
+ * added again after that, its server gets a new name, which includes the validator's new rank.
  */
-export const withCurrentServerName = (config: ServerConfig, members: Members['members']): ServerConfig => {
+export const withCurrentServerName = (config: ServerConfig, snapshot: Members): ServerConfig => {
   if (!hasJetStream(config)) return withoutStore(config);
-  const { routes, storeDirectory = '' } = config;
-  const rank = members.find(({ name }) => name === routes?.server)?.rank;
-  if (routes === undefined || rank === undefined) return config;
-  const rejoinRank = rank > initialServerCount(config) && !isJetStreamPeer(storeDirectory) ? rank : undefined;
-  return { ...config, routes: { ...routes, life: rejoinRank } };
+  const { routes, storeDirectory } = config;
+  if (routes === undefined || storeDirectory === undefined) return config;
+  const rank = snapshot.members.find(({ name }) => name === routes.server)?.rank;
+  const initialCount = initialServerCount(config);
+  const latestRank = listRejoinRanks(initialCount, rank ?? highestAssignedRank(snapshot)).findLast((rejoinRank) =>
+    existsSync(storeForRank(storeDirectory, rejoinRank)),
+  );
+  const hasRejoined = rank !== undefined && rank > initialCount;
+  const needsNewName = hasRejoined && !isJetStreamPeer(storeForRank(storeDirectory, latestRank));
+  return { ...config, routes: { ...routes, life: needsNewName ? rank : latestRank } };
+};
+
+/** Creates the store for a server's new name, so that `withCurrentServerName` selects that name from now on. */
+export const createRejoinStore = (storeDirectory: string, rank: number): void => {
+  mkdirSync(storeForRank(storeDirectory, rank), { recursive: true, mode: 0o700 });
 };
 
 /**
@@ -97,7 +116,7 @@ export const listPossibleServers = (
 ): readonly KnownServer[] => {
   const rankMax = highestAssignedRank(members);
   const suffixNumbers = Array.from({ length: sparesPerValidator * (rankMax + 1) }, (_, index) => index);
-  const rejoinRanks = suffixNumbers.filter((rank) => rank > initialCount && rank <= rankMax);
+  const rejoinRanks = listRejoinRanks(initialCount, rankMax);
   return initialValidatorNames(initialCount).flatMap((validator) => {
     const describeServer = (suffix: string, { isSpare = false } = {}): KnownServer => {
       const server = `${validator}${suffix}`;
@@ -117,7 +136,7 @@ export const listPossibleServers = (
 export const planPeerChanges = (
   snapshot: Members,
   knownServers: readonly KnownServer[],
-  { answering: respondingNames, ids = new Set() }: Peers,
+  { answering: respondingNames, disabled, ids = new Set() }: Peers,
   initialCount: number,
 ) => {
   const members = snapshot.members.filter(({ name }) => initialValidatorNames(initialCount).includes(name));
@@ -143,7 +162,22 @@ export const planPeerChanges = (
     ...servers.filter(({ validator }) => !activeValidators.has(validator)),
   ];
   const retainedIds = new Set(retainedServers.map(({ id }) => id));
+  // The leader sometimes readmits a removed name. That server then replays its own removal and turns JetStream off.
+  const workingPeers = runningServers.filter(({ id, name }) => ids.has(id) && !disabled.has(name));
+  const validatorsWithPeer = new Set(workingPeers.map(({ validator }) => validator));
+  const rejectedServers = runningServers.flatMap(({ id, server, store, validator }) => {
+    const rank = members.find(({ name }) => name === validator)?.rank ?? 0;
+    const hasOldName = rank > initialCount && server !== `${validator}-${rank}`;
+    return hasOldName && !validatorsWithPeer.has(validator) ? { id, store, validator, rank } : [];
+  });
+  const isUsable = (id: string): boolean => retainedIds.has(id) && rejectedServers.every((server) => server.id !== id);
   return {
+    /** The servers of validators that were added again, but still run under a name that JetStream has removed. */
+    rejectedServers,
+    /** Whether a new server is running, but has not become a peer yet. */
+    isServerJoining: runningServers.some(
+      ({ id, name, validator }) => isUsable(id) && !disabled.has(name) && !validatorsWithPeer.has(validator),
+    ),
     /** The original validator with the lowest rank, which runs the spare servers. */
     firstValidator,
     validators,
@@ -151,7 +185,7 @@ export const planPeerChanges = (
     /** The spare server to start next. */
     nextSpare: spares.length < missingCount ? spareCandidates.find(isUnusedSpare) : undefined,
     leavingServers: new Map(knownServers.filter(({ id }) => !retainedIds.has(id)).map((server) => [server.id, server])),
-    hasEnoughPeers: [...ids].filter((id) => retainedIds.has(id)).length >= replicas,
+    hasEnoughPeers: [...ids].filter(isUsable).length >= replicas,
     /** Whether the servers of all remaining original validators are responding. */
     areValidatorsResponding: activeValidators.size === validators.size,
     unresponsiveServers: knownServers.filter(({ name }) => !respondingNames.has(name)),

@@ -17,8 +17,9 @@ import type { Clock } from '../../../timing/clock.ts';
 import { Timeout } from '../../../timing/timeout.ts';
 import { messageOf } from '../../errors.ts';
 import { hostAndPort } from '../../files/servers/addresses.ts';
-import { deriveSystemAccountKey } from '../../files/servers/serverFile.ts';
+import { deriveSystemAccountKey, initialValidatorNames } from '../../files/servers/serverFile.ts';
 import {
+  createRejoinStore,
   hasJetStream,
   initialServerCount,
   isJetStreamPeer,
@@ -41,6 +42,8 @@ const waitingIntervalMs = 5_000;
 const idleIntervalMs = 60_000;
 /** JetStream is assumed to have lost its quorum after this many ms without a leader. An election takes less time. */
 const leaderlessTimeoutMs = 10_000;
+/** A warning is logged each time that a change of peers has been pending for this many ms. */
+const slowChangeMs = 120_000;
 
 /**
  * Returns the configuration of a spare server. The spare opens all routes itself, because other machines may be unable
@@ -71,6 +74,7 @@ const spareConfig = (
   };
 };
 
+type Plan = ReturnType<typeof planPeerChanges>;
 type Connection = Parameters<typeof findPeers>[0];
 
 export interface OwnedServer {
@@ -93,6 +97,8 @@ export interface JetStreamServersOptions {
   readonly log: Log;
   /** Called, possibly more than once, when JetStream no longer needs this validator's server. */
   readonly onRemoved?: (validator: string) => void;
+  /** Called when this validator's server must restart under the name that `withCurrentServerName` now returns. */
+  readonly onRenamed: (validator: string) => void;
 }
 
 export class JetStreamServers {
@@ -107,6 +113,9 @@ export class JetStreamServers {
   readonly #nextStep: Timeout;
   #pendingStep: Promise<void> | undefined;
   #leaderlessSinceMs: number | undefined;
+  #pendingSinceMs: number | undefined;
+  /** The names of the departing servers whose removal has not been logged yet. */
+  readonly #unloggedRemovals = new Set<string>();
   #attempt = 0;
   /** Whether all replicas have been moved off the servers that have left. */
   #areReplicasMoved = false;
@@ -119,6 +128,10 @@ export class JetStreamServers {
     this.#snapshot = options.snapshot;
     this.#cluster = config.cluster;
     this.#initialServerCount = initialServerCount(config);
+    // The previous process may have stopped between a removal and its log entry, which operators wait for.
+    for (const validator of initialValidatorNames(this.#initialServerCount))
+      if (this.#snapshot.members.every(({ name }) => name !== validator))
+        this.#unloggedRemovals.add(serverName(this.#cluster, validator));
     this.#scheduleStep(0);
   }
 
@@ -195,6 +208,8 @@ export class JetStreamServers {
       return busyIntervalMs;
     }
     this.#leaderlessSinceMs = undefined;
+    this.#trackChange(plan, peers.ids);
+    if (this.#renameRejectedServer(plan, peers, previousPeers)) return waitingIntervalMs;
     if (hostServer !== undefined && plan.nextSpare !== undefined) {
       await this.#startExtraServer(hostServer, plan.nextSpare.server, plan.nextSpare.store);
       return busyIntervalMs;
@@ -202,12 +217,61 @@ export class JetStreamServers {
     if (!plan.hasEnoughPeers) return waitingIntervalMs;
     if (!this.#areReplicasMoved || [...peers.ids].some((id) => plan.leavingServers.has(id)))
       return this.#removeLeavingPeer(plan.leavingServers, peers, previousPeers);
+    this.#finishChange(plan);
     await this.#stopExtraServers(plan.spares);
     for (const { config } of this.#ownServers) {
       const { server = '' } = config.routes ?? {};
       if (snapshot === this.#snapshot && !plan.validators.has(server)) this.#options.onRemoved?.(server);
     }
     return idleIntervalMs;
+  }
+
+  /** Logs removals only when all departing peers are gone, because a validator may also have run spare servers. */
+  #finishChange({ leavingServers }: Plan): void {
+    for (const { name } of leavingServers.values())
+      if (this.#unloggedRemovals.has(name)) this.#options.log.info('jetstream_server_removed', { server: name });
+    this.#unloggedRemovals.clear();
+    this.#pendingSinceMs = undefined;
+  }
+
+  /** Records the departing peers, and warns about a change that takes unusually long. */
+  #trackChange({ leavingServers, hasEnoughPeers }: Plan, peerIds: ReadonlySet<string>): void {
+    const { clock, log } = this.#options;
+    const leavingNames = [...peerIds].flatMap((id) => leavingServers.get(id)?.name ?? []);
+    for (const name of leavingNames) this.#unloggedRemovals.add(name);
+    this.#pendingSinceMs ??= clock.elapsed();
+    if (clock.elapsed() - this.#pendingSinceMs < slowChangeMs) return;
+    this.#pendingSinceMs = undefined;
+    log.warn('jetstream_change_slow', {
+      reason: hasEnoughPeers ? 'stream replicas are still moving' : 'too few servers have joined JetStream',
+      leaving: leavingNames.join(' '),
+    });
+  }
+
+  /**
+   * Gives a new name to a server that rejoined before it learned of its removal. It then starts with an empty store, so
+   * the removal must be confirmed, either by the server itself or by two consecutive peer lists.
+   * @returns whether one of this process's servers needs a new name
+   */
+  #renameRejectedServer(
+    { rejectedServers, isServerJoining }: Plan,
+    peers: Peers,
+    previousPeers: Peers | undefined,
+  ): boolean {
+    for (const { id, store, validator, rank } of rejectedServers) {
+      const server = this.#ownServers.find(({ config }) => config.routes?.server === validator);
+      if (server?.config.storeDirectory === undefined) continue;
+      const hasSeenRemoval = !isJetStreamPeer(join(server.directory, store));
+      // This peer has turned JetStream off for another reason, such as a full disk.
+      if (!hasSeenRemoval && peers.ids?.has(id)) continue;
+      // Empty servers join one at a time, because they could otherwise elect each other.
+      if (!isServerJoining && (hasSeenRemoval || previousPeers?.ids?.has(id) === false)) {
+        createRejoinStore(server.config.storeDirectory, rank);
+        this.#options.onRenamed(validator);
+      }
+      return true;
+    }
+    return false;
   }
 
   /** Removes one peer at a time, after its replicas have moved. */
@@ -217,9 +281,9 @@ export class JetStreamServers {
     previousPeers: Peers | undefined,
   ): Promise<number> {
     if (previousPeers === undefined) return busyIntervalMs;
-    const { hostSeed, log, storeSeed } = this.#options;
+    const { hostSeed, storeSeed } = this.#options;
     const replicas = Math.min(replicasMax, this.#initialServerCount);
-    const peersWithReplicas = await moveReplicas(
+    const neededIds = await moveReplicas(
       await this.#connectionFor(storeSeed),
       leavingServers,
       peers,
@@ -227,15 +291,12 @@ export class JetStreamServers {
       replicas,
       this.#attempt++,
     );
-    const removableId = [...(peers.ids ?? [])].find((id) => leavingServers.has(id) && !peersWithReplicas.has(id));
-    this.#areReplicasMoved = removableId === undefined && peersWithReplicas.size === 0;
+    const removableId = [...(peers.ids ?? [])].find((id) => leavingServers.has(id) && !neededIds.has(id));
+    this.#areReplicasMoved = removableId === undefined && neededIds.size === 0;
     if (removableId !== undefined) {
       this.#attempt = 0;
       const systemConnection = await this.#connectionFor(deriveSystemAccountKey(hostSeed).seed);
-      if (await removePeer(systemConnection, removableId, peers))
-        log.info('jetstream_server_removed', { server: leavingServers.get(removableId)?.name });
-      // The connections may lead to the removed server, which no longer serves the JetStream API.
-      await this.#disconnect();
+      await removePeer(systemConnection, removableId, peers);
     }
     return busyIntervalMs;
   }

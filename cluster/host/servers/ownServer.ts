@@ -144,12 +144,16 @@ export class OwnServer {
       if (membership.snapshot.seq > this.#files.snapshot.seq) this.#warnOutdatedConfig();
       this.#updateServerFile();
       this.#jetStream?.updateMembership(membership.snapshot);
-      // The server's supervisor reports a failed start, and the restart uses the new configuration.
-      void this.#server.then(
-        (server) => server.reload(this.#buildConfig()),
-        () => undefined,
-      );
+      this.#reload();
     });
+  }
+
+  #reload(): void {
+    // The server's supervisor reports a failed start, and the restart uses the new configuration.
+    void this.#server.then(
+      (server) => server.reload(this.#buildConfig()),
+      () => undefined,
+    );
   }
 
   /**
@@ -181,6 +185,7 @@ export class OwnServer {
         tls: resolveTlsFiles(directory, nats.tls),
         hostSeed: natsSeed,
         storeSeed: memberSeed,
+        onRenamed: () => this.#reload(),
       });
     };
     void this.#server.then(startManaging, () => undefined);

@@ -46,10 +46,7 @@ export const validatorServerConfig = (
     parameters,
     storeKey,
   });
-  return withCurrentServerName(
-    { ...config, systemKey: deriveSystemAccountKey(ownerSeed).publicKey },
-    membership.members,
-  );
+  return withCurrentServerName({ ...config, systemKey: deriveSystemAccountKey(ownerSeed).publicKey }, membership);
 };
 
 interface NatsProcessOptions extends LivenessOptions {

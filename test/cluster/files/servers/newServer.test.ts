@@ -37,7 +37,7 @@ const configOf = (name: string, { config, parameters, snapshot }: ReturnType<typ
   if (file === undefined) throw new Error(`${name} has no server`);
   const tls = resolveServerTls(own, { certFile: 'cert.pem', keyFile: 'cert.key', caFile: 'ca.pem' });
   const about = { cluster: config.cluster, name, membership: snapshot, tls, dir: own, parameters };
-  return withCurrentServerName(clusteredServerConfig(file, about), snapshot.members);
+  return withCurrentServerName(clusteredServerConfig(file, about), snapshot);
 };
 
 it('each server advertises the address that its certificate is valid for', () => {
