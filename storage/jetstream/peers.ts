@@ -24,8 +24,6 @@ interface StreamReplicas {
   readonly ids: ReadonlySet<string>;
   /** The last sequence number on each server that responded. */
   readonly lastSeqByPeer: ReadonlyMap<string, number>;
-  /** Whether the stream's leader responded. */
-  readonly isFromLeader: boolean;
 }
 
 export interface Peers {
@@ -122,10 +120,13 @@ export const removePeer = async (systemConnection: NatsConnection, id: string, p
   await systemConnection.request('$JS.API.SERVER.REMOVE', request, { timeout: timeoutMs }).catch(() => undefined);
 };
 
-/** Whether a replica has not started to catch up. */
-const hasEmptyReplica = ({ ids, lastSeqByPeer, isFromLeader }: StreamReplicas): boolean => {
-  const lastSeqs = [...ids].flatMap((id) => lastSeqByPeer.get(id) ?? []);
-  return isFromLeader && lastSeqs.includes(0) && lastSeqs.some((seq) => seq > 0);
+/**
+ * Whether a replica has not started to catch up. This relies on what the peers themselves report, because the stream's
+ * leader lists a new replica only after a delay.
+ */
+const hasEmptyReplica = (lastSeqByPeer: StreamReplicas['lastSeqByPeer'], peerIds: Peers['ids']): boolean => {
+  const lastSeqs = [...(peerIds ?? [])].flatMap((id) => lastSeqByPeer.get(id) ?? []);
+  return lastSeqs.includes(0) && lastSeqs.some((seq) => seq > 0);
 };
 
 /** A replica that makes no progress moves to another server after this many attempts. */
@@ -167,10 +168,9 @@ export const moveReplicas = async (
   const nextToRemove = departingIds[Math.floor(attempt / attemptsPerReplica) % departingIds.length];
   const isLastAttempt = attempt % attemptsPerReplica === attemptsPerReplica - 1;
   const onlineDepartingIds = departingIds.filter((id) => onlineNames.has(id));
-  for (const [stream, streamReplicas] of streams) {
-    const { ids, lastSeqByPeer } = streamReplicas;
+  for (const [stream, { ids, lastSeqByPeer }] of streams) {
     // An empty replica may have to be replaced, and a departing server may be the only place for its replacement.
-    const needsDepartingServer = onlineDepartingIds.length > 0 && hasEmptyReplica(streamReplicas);
+    const needsDepartingServer = onlineDepartingIds.length > 0 && hasEmptyReplica(lastSeqByPeer, peerIds);
     if (needsDepartingServer) for (const id of onlineDepartingIds) neededIds.add(id);
     if (nextToRemove === undefined || !(ids.has(nextToRemove) || needsDepartingServer)) continue;
     const previousSeqs = previousPeerSnapshot.streams.get(stream)?.lastSeqByPeer;
@@ -180,9 +180,11 @@ export const moveReplicas = async (
     const stalledReplica = otherReplicas.find(
       (id) => !isCaughtUp(id) && lastSeqByPeer.get(id) === previousSeqs?.get(id),
     );
+    // An unreachable replica may be empty, so a working one is not given up until it responds or has been replaced.
+    const mustWait = onlineNames.has(nextToRemove) && [...ids].some((id) => peerIds?.has(id) && !onlineNames.has(id));
+    const canMove = ids.has(nextToRemove) && !mustWait && otherReplicas.length > 0 && otherReplicas.every(isCaughtUp);
     if (ids.size === 1) await manager.streams.update(stream, { num_replicas: replicas });
-    else if (ids.has(nextToRemove) && otherReplicas.length > 0 && otherReplicas.every(isCaughtUp))
-      await removeReplica(stream, departingServers.get(nextToRemove)?.name);
+    else if (canMove) await removeReplica(stream, departingServers.get(nextToRemove)?.name);
     else if (stalledReplica !== undefined && [...ids].some(isCaughtUp) && isLastAttempt) {
       const isRemoved = await removeReplica(stream, onlineNames.get(stalledReplica));
       // In nats-server 2.9, a leader sometimes answers no catch-up requests until the next election. An incomplete

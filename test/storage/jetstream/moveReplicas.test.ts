@@ -42,8 +42,14 @@ const runAttempts = async (seqsAt: (attempt: number) => Record<string, number>, 
   };
   const peersAt = (attempt: number) => {
     const lastSeqByPeer = new Map(Object.entries(seqsAt(attempt)).map(([name, seq]) => [peerIdOf(name), seq]));
-    const streams = new Map([['orders', { ids: new Set(lastSeqByPeer.keys()), lastSeqByPeer, isFromLeader: true }]]);
-    return { answering: new Set(names), disabled: new Set<string>(), ids: new Set(names.map(peerIdOf)), streams };
+    const streams = new Map([['orders', { ids: new Set(lastSeqByPeer.keys()), lastSeqByPeer }]]);
+    lastSeqByPeer.delete(peerIdOf('offline'));
+    return {
+      answering: new Set(names),
+      disabled: new Set<string>(),
+      ids: new Set([...names, 'offline'].map(peerIdOf)),
+      streams,
+    };
   };
   const connection = { request, options: {} } as never;
   let neededIds: ReadonlySet<string> = new Set();
@@ -75,4 +81,9 @@ test('departing servers stay until the last new replica has started to catch up'
   const { requests, neededIds } = await runAttempts(() => ({ 'new-2': 1_000, 'new-1': 0 }));
   expect(neededIds).toEqual(new Set(departingServers.keys()));
   expect(requests).toEqual([replacement, stepDown]);
+});
+
+test('a complete replica stays while another replica is unreachable, because that one may be empty', async () => {
+  const { requests } = await runAttempts(() => ({ 'old-1': 1_000, 'new-1': 1_000, offline: 0 }));
+  expect(requests).toEqual([]);
 });
