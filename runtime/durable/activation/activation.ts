@@ -230,6 +230,8 @@ export class Activation<R extends Runner> {
       }
     } catch (error) {
       for (const { reject } of round) reject(error);
+      // An activation that ended while it waited for the lock has acquired it since, and `abort` would not release it.
+      this.#releaseSuspectLockIfHeld();
       // The queued tasks did not cause the record to be too large, so give them the default error, which makes their
       // senders retry.
       this.abort(error instanceof RecordTooLargeError ? undefined : error);

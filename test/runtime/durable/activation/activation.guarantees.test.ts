@@ -1,5 +1,5 @@
 /** The guarantees of the activation loop, with a handler and commits that the test controls. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { AnyEventObject } from 'xstate';
 import { anyDefinition } from '../../../../runtime/core/definition/define.ts';
 import { type ActorRouter, nullRouter } from '../../../../runtime/core/messaging/recipient.ts';
@@ -60,6 +60,7 @@ const activate = (disk: Disk, overrides: Partial<Ownership> = {}, timerDueMs?: n
     },
   };
   const deadLetters = { add: async () => {} } as unknown as DeadLetterStore;
+  const isolator = new PoisonMessageIsolator(clock);
   const activation: Activation<Runner> = new Activation({
     host: {
       world,
@@ -68,7 +69,7 @@ const activate = (disk: Disk, overrides: Partial<Ownership> = {}, timerDueMs?: n
       router: reach,
       deadLetters,
       senderSweep: new SenderSweep(world),
-      probation: new PoisonMessageIsolator(clock),
+      probation: isolator,
       reportUndelivered: () => {},
     },
     id: 'node/order/a',
@@ -94,7 +95,7 @@ const activate = (disk: Disk, overrides: Partial<Ownership> = {}, timerDueMs?: n
     await clock.advance(0);
     return answer;
   };
-  return { activation, clock, ownership, dispatched, receiver, send };
+  return { activation, clock, ownership, dispatched, receiver, send, isolator };
 };
 
 describe('commits', () => {
@@ -298,4 +299,18 @@ describe('quarantine', () => {
   ])("after a watchdog's verdict on actor %s and event %s, the outcome is %s", async (token, eventId, outcome) => {
     expect(await activate({}, { hungDispatch: { token, eventId } }).send('pay', retry)).toEqual({ outcome });
   });
+});
+
+test('an activation that ends while it waits to run a suspected poison message does not block other suspects', async () => {
+  const disk: Disk = {};
+  await activate(disk).send('poison', { isRepeated: true });
+  const { activation, isolator, send, clock } = activate(disk, { processId: 'second' });
+  const releaseLock = await isolator.acquireLock();
+  await send('poison', { isRepeated: true });
+  activation.abort();
+  releaseLock();
+  const runNextSuspect = vi.fn();
+  void isolator.acquireLock().then(runNextSuspect);
+  await clock.advance(0);
+  expect(runNextSuspect).toHaveBeenCalled();
 });
