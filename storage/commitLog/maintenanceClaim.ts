@@ -2,6 +2,7 @@
 
 import { randomId } from '../../protocol/bytes.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
+import { ServerClock } from '../distributed/ownership/serverClock.ts';
 import { Watermarks } from '../distributed/watermarks.ts';
 import { LogShard } from './logShard.ts';
 import { streamPairNumber } from './names.ts';
@@ -22,8 +23,8 @@ export const checkpointUnowned = async (
   settings: Omit<LayoutContext, 'watermarks'>,
   { number, timeoutMs, seals }: MaintenanceOptions,
 ): Promise<void> => {
-  const { clock, random } = settings;
-  const context = { ...settings, watermarks: new Watermarks(settings) };
+  const clock = new ServerClock(settings.clock);
+  const context = { ...settings, clock, watermarks: new Watermarks(settings) };
   const endMs = clock.elapsed() + timeoutMs;
   let shard: LogShard | undefined;
   try {
@@ -31,12 +32,12 @@ export const checkpointUnowned = async (
       number,
       pair: createStreamPair(context, streamPairNumber(number)),
       keepMs: 0,
-      claimId: randomId(random),
+      claimId: randomId(settings.random),
       mayWrite: () => clock.elapsed() < endMs,
       // No handler is needed, because losing the shard also rejects one of the calls below.
       onLost: () => {},
     });
-    await shard.setOwner(shard.previousOwner);
+    await clock.measure(shard.stream, shard.setOwner.bind(shard, shard.previousOwner));
     await shard.load();
     await shard.checkpoint();
     if (seals) await shard.seal();

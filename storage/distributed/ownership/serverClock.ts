@@ -5,6 +5,8 @@
  */
 import type { Clock } from '../../../timing/clock.ts';
 import { atEndOfTurn } from '../../../timing/waiting.ts';
+import type { Stream } from '../../broker.ts';
+import { outdatedError, readUntilCurrent } from '../provenRead.ts';
 
 export class ServerClock implements Clock {
   readonly #clock: Clock;
@@ -16,13 +18,23 @@ export class ServerClock implements Clock {
   }
 
   /**
-   * Adjusts the estimated offset by the smallest amount that makes it consistent with a new measurement.
-   * @param storedMs the timestamp of a message that was sent after `sentMs` and acknowledged before `ackedMs`
+   * Times a write, and adjusts the estimate by the smallest amount that makes it consistent with the write's timestamp.
+   * Every claim of a shard needs this measurement, because an owner with a wrong estimate shifts the timers it inherits.
+   * @returns the sequence number of the write
+   * @throws BrokerError
    */
-  measure(storedMs: number, sentMs: number, ackedMs: number): void {
-    const min = storedMs - ackedMs;
-    const max = storedMs - sentMs;
+  async measure(stream: Stream, write: () => Promise<number>): Promise<number> {
+    const sentMs = this.elapsed();
+    const seq = await write();
+    const ackedMs = this.elapsed();
+    // If the message has been replaced, a later one gives a less precise time. Only a stale replica has neither.
+    const read = async () => (await stream.get(seq)) ?? stream.next(seq - 1, '>');
+    const message = await readUntilCurrent(this, read, (result) => result !== undefined);
+    if (message === undefined) throw outdatedError();
+    const min = message.storedMs - (message.seq === seq ? ackedMs : this.elapsed());
+    const max = message.storedMs - sentMs;
     this.#offsetMs = Math.min(Math.max(this.#offsetMs ?? (min + max) / 2, min), max);
+    return seq;
   }
 
   now(): number {

@@ -189,14 +189,8 @@ export class Shard implements Partition {
     await this.#store.reserve.admit(0, () => this.#claimAndMeasureClock());
   }
 
-  async #claimAndMeasureClock(): Promise<number> {
-    const sentMs = this.clock.elapsed();
-    const seq = await this.confirm();
-    const ackedMs = this.clock.elapsed();
-    const claim = await this.#store.stream.get(seq);
-    // The message is gone if a later claim has already replaced it.
-    if (claim !== undefined) this.clock.measure(claim.storedMs, sentMs, ackedMs);
-    return seq;
+  #claimAndMeasureClock(): Promise<number> {
+    return this.clock.measure(this.#store.stream, () => this.confirm());
   }
 
   /**
