@@ -103,6 +103,12 @@ export class StaleRecordGuard {
   }
 }
 
+interface RecordWrite {
+  readonly seq: number;
+  /** A deleted record may have no message at all, because a compaction removes its tombstone. */
+  readonly isDeletion: boolean;
+}
+
 /**
  * Guards a shard of the stream-per-shard layout against stale reads. Recently written records are compared with their
  * cached sequence numbers. Records with a due time are verified with extra reads, because their outbox events and tasks
@@ -111,31 +117,31 @@ export class StaleRecordGuard {
 export class StaleStreamGuard {
   readonly #stream: Stream;
   readonly #onOutdated: () => Promise<unknown>;
-  /** The sequence numbers of the records that were written last, by subject and oldest first. */
-  readonly #recentSeqs = new Map<string, number>();
+  /** The most recent writes of records, by subject and oldest first. */
+  readonly #recentWrites = new Map<string, RecordWrite>();
 
   constructor(stream: Stream, onOutdated: () => Promise<unknown>) {
     this.#stream = stream;
     this.#onOutdated = onOutdated;
   }
 
-  /** @param seq undefined for a deletion, whose tombstone a compaction may remove */
-  noteWritten(subject: string, seq: number | undefined): void {
-    this.#recentSeqs.delete(subject);
-    if (seq !== undefined) this.#recentSeqs.set(subject, seq);
-    if (this.#recentSeqs.size > recentSeqsMax) this.#recentSeqs.delete(this.#recentSeqs.keys().next().value ?? '');
+  noteWritten(subject: string, write: RecordWrite): void {
+    this.#recentWrites.delete(subject);
+    this.#recentWrites.set(subject, write);
+    if (this.#recentWrites.size > recentSeqsMax)
+      this.#recentWrites.delete(this.#recentWrites.keys().next().value ?? '');
   }
 
   /** @param lastSeq the sequence number of the owner's last write */
   async read(subject: string, lastSeq: number): Promise<StoredMessage | undefined> {
     const stream = this.#stream;
-    const writtenSeq = this.#recentSeqs.get(subject);
+    const write = this.#recentWrites.get(subject);
     const message = await stream.last(subject);
-    if (writtenSeq === undefined) {
+    if (write === undefined) {
       if (message?.header(dueHeader) === undefined) return message;
       const hasLastWrite = (await stream.state()).lastSeq >= lastSeq;
       if (hasLastWrite && (await stream.last(subject))?.seq === message.seq) return message;
-    } else if ((message?.seq ?? 0) >= writtenSeq) return message;
+    } else if (message === undefined ? write.isDeletion : message.seq >= write.seq) return message;
     await this.#onOutdated();
     throw outdatedError();
   }

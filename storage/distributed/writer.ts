@@ -72,7 +72,10 @@ export class FencedWriter {
     return this.#enqueue(() => this.#write(message, waiter));
   }
 
-  /** Stores a message that depends on the stream's content. `create` runs after all earlier writes have finished. */
+  /**
+   * Stores a message that depends on the stream's content. `create` runs after all earlier writes have finished. It must
+   * not wait for another write, which would be queued behind it and deadlock.
+   */
   writeComputed(create: () => Promise<NewMessage | undefined>): Promise<number | undefined> {
     return this.#enqueue(async () => {
       const message = await create();

@@ -6,8 +6,8 @@
  * compaction.
  */
 import { utf8 } from '../../protocol/bytes.ts';
-import type { RecordChange, StoredRecord } from '../actorStorage.ts';
-import type { StoredMessage, Stream } from '../broker.ts';
+import type { CommitWaiter, RecordChange, StoredRecord } from '../actorStorage.ts';
+import type { NewMessage, StoredMessage, Stream } from '../broker.ts';
 import { CommitHold } from '../distributed/commitHold.ts';
 import { StaleStreamGuard } from '../distributed/deposedLeader.ts';
 import {
@@ -22,12 +22,13 @@ import {
   shardSubject,
 } from '../distributed/layout.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
-import { outdatedError, readConsistent } from '../distributed/provenRead.ts';
+import { outdatedError, readConsistent, readUntilCurrent } from '../distributed/provenRead.ts';
 import { readAll } from '../distributed/readAll.ts';
 import { ClockSkewCorrector } from '../distributed/recordTime.ts';
 import type { Layout, ShardStore, ShardStoreOptions } from '../distributed/shardStore.ts';
 import {
   Eraser,
+  type Filler,
   ignoreStoreFullError,
   visitMessagesInOldFiles,
   withCopyHeaders,
@@ -80,6 +81,11 @@ export const streamPerShard = (context: LayoutContext): Layout => {
   };
 };
 
+interface OldMessage {
+  readonly seq: number;
+  readonly isTombstone: boolean;
+}
+
 class StreamShard implements ShardStore {
   readonly stream: Stream;
   readonly writer: FencedWriter;
@@ -97,6 +103,8 @@ class StreamShard implements ShardStore {
   #erasureCount = 0;
   readonly #staleReadGuard: StaleStreamGuard;
   #owner = '';
+  /** The last sequence number of each subject that was written since the running compaction began. */
+  #writtenDuringCompaction: Map<string, number> | undefined;
 
   constructor(context: LayoutContext, options: ShardStoreOptions, lastSeq: number, previousOwner: string) {
     const { broker, address, clock, reporter } = context;
@@ -123,7 +131,13 @@ class StreamShard implements ShardStore {
 
   setOwner(processId: string): Promise<number> {
     this.#owner = processId;
-    return this.writer.write({ subject: claimSubject(this.#context.address, this.#number), data: utf8(processId) });
+    return this.#write({ subject: claimSubject(this.#context.address, this.#number), data: utf8(processId) });
+  }
+
+  async #write(message: NewMessage, waiter?: CommitWaiter): Promise<number> {
+    const seq = await this.writer.write(message, waiter);
+    this.#writtenDuringCompaction?.set(message.subject, seq);
+    return seq;
   }
 
   async load(): Promise<void> {
@@ -164,10 +178,10 @@ class StreamShard implements ShardStore {
     if (erases) this.#erasureCount++;
     // The marker comes first, so that the next owner finishes the erasure if this process dies after the write.
     if (erases)
-      await this.writer.write({ subject: this.#erasureSubject, data: new Uint8Array() }).catch(ignoreStoreFullError);
-    const seq = await this.writer.write({ subject, data: data ?? new Uint8Array(), headers }, waiter);
+      await this.#write({ subject: this.#erasureSubject, data: new Uint8Array() }).catch(ignoreStoreFullError);
+    const seq = await this.#write({ subject, data: data ?? new Uint8Array(), headers }, waiter);
     this.#raiseWatermark(seq);
-    this.#staleReadGuard.noteWritten(subject, data && seq);
+    this.#staleReadGuard.noteWritten(subject, { seq, isDeletion: data === undefined });
     if (data === undefined) this.#tombstones.add(1);
     if (erases) this.#eraser.schedule();
   }
@@ -231,20 +245,46 @@ class StreamShard implements ShardStore {
   async #compact(): Promise<number> {
     const { stream, writer } = this;
     const { broker } = this.#context;
-    const filler = await writeFiller(this.#context, stream, `${this.#subject}.filler`, (message) =>
-      writer.write(message),
+    const writtenSeqs = new Map<string, number>();
+    this.#writtenDuringCompaction = writtenSeqs;
+    try {
+      const filler = await writeFiller(this.#context, stream, `${this.#subject}.filler`, (message) =>
+        this.#write(message),
+      );
+      const copies: number[] = [];
+      for (const [subject, { seq, isTombstone }] of await this.#listOldMessages(filler)) {
+        if (isTombstone && broker.fencesSubjects) continue;
+        const copySeq = await writer.writeComputed(async () => {
+          const message = await stream.get(seq);
+          const isReplaced = (writtenSeqs.get(subject) ?? 0) > seq;
+          return message === undefined || isReplaced ? undefined : withCopyHeaders(message);
+        });
+        if (copySeq !== undefined && isTombstone) copies.push(copySeq);
+      }
+      await dropTombstones(broker, stream, filler, copies);
+      this.#tombstones.resetThreshold();
+      return copies.length;
+    } finally {
+      this.#writtenDuringCompaction = undefined;
+    }
+  }
+
+  /**
+   * Lists the newest message of each subject before the end of the filler. Nothing may be copied until the list is
+   * complete, because a deposed leader can return a message whose replacement appears later in the stream.
+   */
+  async #listOldMessages(filler: Filler): Promise<ReadonlyMap<string, OldMessage>> {
+    const { firstSeq } = await readUntilCurrent(
+      this.#context.clock,
+      () => this.stream.state(),
+      ({ lastSeq }) => lastSeq >= filler.endSeq,
     );
-    const copies: number[] = [];
-    await visitMessagesInOldFiles(stream, filler, async (oldMessage) => {
-      if (isObsoleteTombstone(oldMessage, filler) && broker.fencesSubjects) return;
-      const seq = await writer.writeComputed(async () => {
-        const current = await this.#readCurrent(oldMessage.subject);
-        return current?.seq === oldMessage.seq ? withCopyHeaders(oldMessage) : undefined;
-      });
-      if (seq !== undefined && isObsoleteTombstone(oldMessage, filler)) copies.push(seq);
+    const messages = new Map<string, OldMessage>();
+    await visitMessagesInOldFiles(this.stream, filler, async (message) => {
+      const { subject, seq } = message;
+      // A deposed leader may also have records whose tombstones an earlier compaction has removed.
+      if (seq >= firstSeq) messages.set(subject, { seq, isTombstone: isObsoleteTombstone(message, filler) });
     });
-    await dropTombstones(broker, stream, filler, copies);
-    this.#tombstones.resetThreshold();
-    return copies.length;
+    return messages;
   }
 }
