@@ -33,7 +33,7 @@ export class ServerClock implements Clock {
     if (message === undefined) throw outdatedError();
     const min = message.storedMs - (message.seq === seq ? ackedMs : this.elapsed());
     const max = message.storedMs - sentMs;
-    this.#offsetMs = Math.min(Math.max(this.#offsetMs ?? (min + max) / 2, min), max);
+    this.#offsetMs = Math.min(Math.max(this.now() - this.elapsed(), min), max);
     return seq;
   }
 
