@@ -5,12 +5,29 @@
  * deletes the placeholder in the normal way.
  */
 import type { ActorStorage } from '../../actorStorage.ts';
-import { isBrokerFailure } from '../../broker.ts';
+import { isBrokerFailure, type Stream } from '../../broker.ts';
 import type { FailureReporter } from '../../retry.ts';
 import { readDueMs, unreadableRecord } from '../layout.ts';
 import { type BallastContext, getBallast } from './ballast.ts';
+import { tombstoneHeader } from './tombstones.ts';
 
 type LocateRecord = (token: string) => { readonly stream: string; readonly subject: string };
+
+/**
+ * Stores an empty message, which readers ignore, and then replaces it with the placeholder. A single write could arrive
+ * after the erasure has emptied the subject again, and would then make the deleted actor unreadable.
+ */
+const storePlaceholder = async (stream: Stream, subject: string): Promise<void> => {
+  const lastSubjectSeq = await stream
+    .append({ subject, data: new Uint8Array() }, { lastSubjectSeq: 0 })
+    .catch(async (error: unknown) => {
+      // An earlier attempt may have stored the empty message.
+      const last = isBrokerFailure(error, 'conflict') ? await stream.last(subject) : undefined;
+      if (last?.data.length !== 0 || last.header(tombstoneHeader) !== undefined) throw error;
+      return last.seq;
+    });
+  await stream.append({ subject, data: unreadableRecord }, { lastSubjectSeq });
+};
 
 export const forcedDeletion = (
   context: BallastContext & { readonly observer: FailureReporter },
@@ -22,7 +39,7 @@ export const forcedDeletion = (
   const removedTokens = new Set<string>();
   const writePlaceholder = async (token: string): Promise<void> => {
     const { stream, subject } = locate(token);
-    const write = () => broker.stream(stream).append({ subject, data: unreadableRecord }, { lastSubjectSeq: 0 });
+    const write = () => storePlaceholder(broker.stream(stream), subject);
     await ballast.writeUsingReserve(write).catch((error: unknown) => {
       // A conflict means that the subject has a message again, so no placeholder is needed.
       if (!isBrokerFailure(error, 'conflict')) throw error;

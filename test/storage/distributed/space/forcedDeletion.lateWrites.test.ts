@@ -1,0 +1,32 @@
+/** A write of a forced deletion may time out and still reach the server much later. */
+import { expect, test, vi } from 'vitest';
+import { utf8 } from '../../../../protocol/bytes.ts';
+import { recordSubject, shardConfig, shardOf } from '../../../../storage/distributed/layout.ts';
+import { getBallast } from '../../../../storage/distributed/space/ballast.ts';
+import { forcedDeletion } from '../../../../storage/distributed/space/forcedDeletion.ts';
+import { onMemoryBroker } from '../../../support/durable/brokerScenario.ts';
+import { unobserved } from '../../../support/durable/memoryBroker.ts';
+
+const address = { cluster: 'local', name: 'order' };
+
+test('writes that arrive after the erasure leave no unreadable record', () =>
+  onMemoryBroker(undefined, async ({ clock, connect, server }) => {
+    const config = shardConfig(address, shardOf('a'));
+    const subject = recordSubject(address, 'a');
+    server.create(config, false);
+    const broker = connect();
+    const stream = broker.stream(config.name);
+    await stream.append({ subject, data: utf8('a record') });
+    const context = { broker, address, clock, observer: unobserved };
+    vi.spyOn(getBallast(context), 'isExhausted').mockResolvedValue(true);
+    vi.spyOn(broker, 'stream').mockReturnValue(stream);
+    const append = vi.spyOn(stream, 'append');
+    const deleteRecord = forcedDeletion(context, () => ({ stream: config.name, subject }));
+    await expect(deleteRecord('a', () => Promise.reject(new Error('full')))).rejects.toThrow('full');
+    const placeholder = await stream.last(subject);
+    expect(placeholder?.data).toHaveLength(1);
+
+    await stream.remove(placeholder?.seq ?? 0);
+    await Promise.allSettled([...append.mock.calls].map((call) => stream.append(...call)));
+    expect((await stream.last(subject))?.data).toHaveLength(0);
+  }));
