@@ -13,8 +13,9 @@ import { compareBytes } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { deadLetterLimits } from '../actorStorage.ts';
-import { type Broker, isBrokerFailure, type StoredMessage, type Stream } from '../broker.ts';
+import { type Broker, isBrokerFailure, type StoredMessage, type Stream, type StreamState } from '../broker.ts';
 import { createDeadLetterStream } from '../distributed/deadLetterLog.ts';
+import { waitForLeaderStepDown } from '../distributed/deposedLeader.ts';
 import {
   type ActorAddress,
   dueHeader,
@@ -23,6 +24,7 @@ import {
   namespaceOf,
   parseStreamName,
 } from '../distributed/layout.ts';
+import { currentState } from '../distributed/provenRead.ts';
 import { inParallel, readInPages } from '../distributed/readAll.ts';
 import { withCopyHeaders } from '../distributed/space/secureErasure.ts';
 import { Watermarks } from '../distributed/watermarks.ts';
@@ -87,7 +89,10 @@ export const migrate = async (options: MigrationOptions): Promise<MigratedCounts
     if ((await step(() => registry.replaceState(undefined, 'migrating'))) === 'migrating') {
       await step(async () => Promise.all((await listOwnStreams()).map((stream) => makeReadOnly(options, stream))));
       await step(() => registry.addGuard());
-      for (const stream of await step(listOwnStreams))
+      const streams = await step(listOwnStreams);
+      for (const stream of await Promise.all(
+        streams.map((oldStream) => step(() => readFinalState(options, oldStream))),
+      ))
         counts[stream.kind] += await step(() => copyStream(options, stream));
       await step(() => setInitialWatermarks(options, watermarks));
       await step(() => registry.replaceState('migrating', 'ready'));
@@ -135,30 +140,52 @@ const makeReadOnly = async ({ broker, address }: MigrationOptions, { name }: Leg
   await broker.editSubjects(name, () => [`iso.v1.${address.cluster}.frozen.${name}`]);
 };
 
+interface ReadOnlyStream extends LegacyStream {
+  readonly state: StreamState;
+}
+
+/** Reads the state twice, because one reply may come from a deposed leader if the server cannot prove its reads. */
+const readFinalState = async (options: MigrationOptions, oldStream: LegacyStream): Promise<ReadOnlyStream> => {
+  const stream = options.broker.stream(oldStream.name);
+  const first = await currentState(stream, options.clock);
+  await waitForLeaderStepDown(options);
+  const second = await stream.state();
+  return { ...oldStream, state: second.lastSeq > first.lastSeq ? second : first };
+};
+
 /** Returns where a message of an old stream goes, or undefined if it is not needed any more. */
-const targetSubject = (address: ActorAddress, { kind, shard }: LegacyStream, { subject, data }: StoredMessage) => {
+const targetSubject = (address: ActorAddress, { kind, shard }: LegacyStream, { subject }: StoredMessage) => {
   if (kind !== 'record') return targetLocationByKind[kind](address).prefix + tokenFromSubject(subject);
-  const isRecord = splitKeepingTokenIntact(subject).at(-2) === 'of' && data.length > 0;
+  const isRecord = splitKeepingTokenIntact(subject).at(-2) === 'of';
   return isRecord ? shardNames(address, shard).record(tokenFromSubject(subject)) : undefined;
 };
 
+const lastPerSubject = (messages: readonly StoredMessage[]): readonly StoredMessage[] => [
+  ...new Map(messages.map((message) => [message.subject, message])).values(),
+];
+
 /** Copies one stream, verifies the copy, and returns the number of messages. */
-const copyStream = async (options: MigrationOptions, oldStream: LegacyStream): Promise<number> => {
+const copyStream = async (options: MigrationOptions, oldStream: ReadOnlyStream): Promise<number> => {
   const { broker, address, clock } = options;
   const { kind, shard } = oldStream;
   const { name } = kind === 'record' ? shardNames(address, shard).records : targetLocationByKind[kind](address).config;
   const source = broker.stream(oldStream.name);
   const target = broker.stream(name);
   let count = 0;
-  for await (const messages of readInPages(source)) {
+  for await (const page of readInPages(source, clock, oldStream.state)) {
     // Stop if a concurrent migration has finished, because further copies could overwrite live data.
     if ((await new LayoutRegistry(broker, address, clock).state()) !== 'migrating') return count;
+    const messages = kind === 'record' ? lastPerSubject(page) : page;
     const copies = messages.flatMap((message) => {
       const subject = targetSubject(address, oldStream, message);
       return subject === undefined ? [] : [{ subject, message }];
     });
     // Copy dead letters and history segments one at a time, to preserve their order.
     await inParallel(copies, kind === 'record' ? concurrentCopies : 1, async ({ subject, message }) => {
+      const isTombstone = kind === 'record' && message.data.length === 0;
+      // A tombstone is needed only if a deposed leader has returned the deleted record, and that record was copied.
+      if (isTombstone && (await target.last(subject)) === undefined) return;
+      if (!isTombstone) count++;
       const copy = await copyOnce(target, subject, message);
       const isEqual = copy && compareBytes(copy.data, message.data) === 0;
       if (!isEqual || copy.header(dueHeader) !== message.header(dueHeader)) {
@@ -166,7 +193,6 @@ const copyStream = async (options: MigrationOptions, oldStream: LegacyStream): P
         throw new IsochronError('MIGRATION_FAILED', 409, `'${address.name}' was not migrated: ${reason}`);
       }
     });
-    count += copies.length;
   }
   return count;
 };

@@ -1,7 +1,9 @@
 /** Reads a stream completely, even if the replica that serves the scan lags behind the leader. */
 import type { Clock } from '../../timing/clock.ts';
-import { BrokerError, type ScanOptions, type StoredMessage, type Stream } from '../broker.ts';
+import { delay } from '../../timing/waiting.ts';
+import { BrokerError, type ScanOptions, type StoredMessage, type Stream, type StreamState } from '../broker.ts';
 import { retry } from '../retry.ts';
+import { leaderStepDownMs } from './deposedLeader.ts';
 import { currentState, currentView, readUntilCurrent } from './provenRead.ts';
 
 /** Up to this many missed messages are fetched from the leader one by one. For more, the scan is repeated. */
@@ -119,12 +121,29 @@ const messagesPerPage = 1_000;
 
 /**
  * Yields the messages of a stream that nothing writes to, in pages that fit into memory. Each message is read from the
- * leader, because a replica that lags may still hold removed messages.
+ * leader, because a replica that lags may still hold removed messages. A deposed leader can still return a replaced
+ * message, in which case the replacement follows later.
+ * @param state the stream's current state
  */
-export async function* readInPages(stream: Stream): AsyncGenerator<readonly StoredMessage[]> {
+export async function* readInPages(
+  stream: Stream,
+  clock: Clock,
+  state: StreamState,
+): AsyncGenerator<readonly StoredMessage[]> {
+  const readAfter = async (seq: number): Promise<StoredMessage | undefined> => {
+    const message = await stream.next(seq, '>');
+    if (message !== undefined || seq >= state.lastSeq) return message;
+    // Either the last messages were removed, or a deposed leader that lacks them has replied.
+    await delay(clock, leaderStepDownMs);
+    return stream.next(seq, '>');
+  };
   let page: StoredMessage[] = [];
   let bytes = 0;
-  for (let next = await stream.next(0, '>'); next !== undefined; next = await stream.next(next.seq, '>')) {
+  for (
+    let next = await readAfter(Math.max(0, state.firstSeq - 1));
+    next !== undefined;
+    next = await readAfter(next.seq)
+  ) {
     page.push(next);
     bytes += next.data.length;
     if (bytes < pageBytes && page.length < messagesPerPage) continue;

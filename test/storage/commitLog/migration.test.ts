@@ -5,6 +5,7 @@ import type { StoredItem } from '../../../storage/actorStorage.ts';
 import { findUnmigrated, migrate } from '../../../storage/commitLog/migration.ts';
 import { recordSubject, shardConfig, shardOf, shardStream } from '../../../storage/distributed/layout.ts';
 import { readSharedItems } from '../../../storage/distributed/storedItems.ts';
+import { numberedTokens } from '../../support/durable/brokerScenario.ts';
 import { selectLayout } from '../../support/durable/layouts.ts';
 import { memoryNetwork } from '../../support/durable/memoryBroker.ts';
 import { joinStorage, textOf } from '../../support/durable/storageOwner.ts';
@@ -92,3 +93,31 @@ test('a definition with a lost stream is not migrated', async () => {
   server.streams.delete(shardStream(address, shardOf('a')));
   await expect(settled(migrate({ broker: connect(), address, clock }))).rejects.toMatchObject({ code: 'STORAGE_LOST' });
 });
+
+test.each([1, 2, 3, 4, 5, 6])(
+  'a deposed leader that answers read %i of an old stream neither hides a change nor undoes a deletion',
+  async (staleReadNumber) => {
+    const network = memoryNetwork();
+    const { connect, clock, server, settled } = network;
+    Object.assign(server, { shardCount: 1, provesReads: false });
+    await settled(selectLayout('stream-per-shard', connect(), address));
+    const name = shardStream(address, 0);
+    const [deleted = '', changed = ''] = numberedTokens(200).filter((token) => shardOf(token) === 0);
+    const write = (token: string, text: string) =>
+      settled(
+        connect()
+          .stream(name)
+          .append({ subject: recordSubject(address, token), data: utf8(text) }),
+      );
+    await write(deleted, 'old');
+    await write(changed, 'old');
+    const outdated = server.log(name).snapshot();
+    await write(deleted, '');
+    await write(changed, 'new');
+    let readCount = 0;
+    server.responder = (read) => (read === name && ++readCount === staleReadNumber ? outdated : server.log(read));
+    await settled(migrate({ broker: connect(), address, clock }));
+    const { scan } = await settled(joinStorage(network, { name: address.name }));
+    expect(await settled(scan())).toEqual({ [changed]: 'new' });
+  },
+);
