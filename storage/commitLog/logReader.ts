@@ -11,7 +11,7 @@ import type { RecordSource, RecordVisitor } from '../actorStorage.ts';
 import { BrokerError, type Subscription, undefinedIfMissing } from '../broker.ts';
 import { readDueMs, shardNumbersOf, shardOf } from '../distributed/layout.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
-import { currentView, listSubjects, outdatedError } from '../distributed/provenRead.ts';
+import { currentState, currentView, listSubjects, outdatedError } from '../distributed/provenRead.ts';
 import { readAll } from '../distributed/readAll.ts';
 import { type RecordVersion, RecordWatchers } from '../distributed/recordWatchers.ts';
 import { decodeEntry } from './logEntry.ts';
@@ -308,6 +308,7 @@ export class LogReader implements RecordSource {
     const from = isIncremental ? position.lastSeq + 1 : 1;
     const filter = recordFilter(address, pair);
     let scannedSeq = lastSeq;
+    let oldestNewRecordSeq: number | undefined;
     // Skip the record stream if no checkpoint has finished since the last scan, because all newer changes are still in
     // the logs.
     const endSeq = isIncremental && checkpointSeq < from ? 0 : lastSeq;
@@ -315,6 +316,7 @@ export class LogReader implements RecordSource {
       if (!isRecordSubject(message.subject)) return;
       const token = tokenFromSubject(message.subject);
       const shard = this.#shard(shardOf(token, this.#context.address));
+      if (!shardsWithRecords.has(shard)) oldestNewRecordSeq ??= message.seq;
       const change = tails.get(shard)?.changes.get(token);
       if (change === undefined) reportRecord(visitor, shard, token, message.data, readDueMs(message));
       // The stored record is newer than the logged change, because a checkpoint ran during this scan or a log was lost.
@@ -326,11 +328,17 @@ export class LogReader implements RecordSource {
       await Promise.all(shards.map(({ names }) => watermarks.verify(names.checkpointSource)));
       throw outdatedError();
     }
+    // Even a shard's first scan can miss a deletion, because a lagging follower still has the records that a compaction
+    // has removed together with their tombstones.
+    const hasReadRemovedRecords =
+      broker.mayBeClustered &&
+      oldestNewRecordSeq !== undefined &&
+      oldestNewRecordSeq < (await currentState(stream, clock)).firstSeq;
     for (const [shard, { head, changes }] of tails) {
       // A checkpointed deletion leaves no trace once its tombstone is compacted, so list the subjects to find such
       // deletions.
       const mayHaveMissedDeletion = !isIncremental || Math.min(head.deletedIndex, head.savedIndex) > shard.scannedIndex;
-      if (mayHaveMissedDeletion && shardsWithRecords.has(shard)) {
+      if (mayHaveMissedDeletion && (hasReadRemovedRecords || shardsWithRecords.has(shard))) {
         const listings = shard.names.recordFilters.map((slotFilter) =>
           listSubjects(stream, clock, slotFilter, reachedSeq),
         );

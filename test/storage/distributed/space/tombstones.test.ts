@@ -47,3 +47,17 @@ describe.each(layouts)('%s', (layout) => {
     return network.settled(run());
   });
 });
+
+test.each(layouts)('a first scan on a lagging follower returns no erased record: %s', async (layout) => {
+  const network = memoryNetwork();
+  const { server, clock, settled } = network;
+  Object.assign(server, { shardCount: 1, fileBytes: 1_000 });
+  await settled(selectLayout(layout, network.connect(), { cluster: 'local', name: 'order' }));
+  const { commit, scan } = await settled(joinStorage(network));
+  for (const token of ['erased', 'live']) await settled(commit(token, 'old'));
+  await clock.advance(15_000);
+  await settled(commit('erased', undefined, { erases: true }));
+  await clock.advance(2_000);
+  server.faults.followerLagMs = 5_000;
+  expect(await settled(scan())).toEqual({ live: 'old' });
+});
