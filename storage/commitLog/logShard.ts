@@ -233,6 +233,10 @@ export class LogShard implements ShardStore {
     return this.#records.verify();
   }
 
+  verifyWatermark(): Promise<unknown> {
+    return this.#context.watermarks.verify(this.#names.logSource);
+  }
+
   get(token: string): Promise<StoredRecord | undefined> {
     return this.#records.get(token);
   }

@@ -59,6 +59,11 @@ export interface ShardStore {
    * @throws StorageLostError
    */
   verify?(): Promise<void>;
+  /**
+   * Checks that `stream` has the commits of all owners. A rollback can undo a takeover, so that `setOwner` succeeds.
+   * @throws StorageLostError
+   */
+  verifyWatermark(): Promise<unknown>;
   get(token: string): Promise<StoredRecord | undefined>;
   commit(change: RecordChange): Promise<void>;
   dueTimes(): Promise<ReadonlyMap<string, number>>;

@@ -147,6 +147,10 @@ class StreamShard implements ShardStore {
     );
   }
 
+  verifyWatermark(): Promise<unknown> {
+    return this.#context.watermarks.verify(shardStream(this.#context.address, this.#number));
+  }
+
   async get(token: string): Promise<StoredRecord | undefined> {
     const message = await this.#readCurrent(recordSubject(this.#context.address, token));
     if (message === undefined || message.data.length === 0) return undefined;

@@ -166,12 +166,14 @@ export class Shard implements Partition {
    * @throws LeaseLostError, StorageLostError
    */
   async revalidate(): Promise<void> {
-    await this.confirm();
-    await retry(async () => this.#store.verify?.(), {
+    const options = {
       clock: this.clock,
       isWanted: () => !this.#store.writer.hasEnded && this.#options.mayWrite(),
-      isTransient: (error) => isBrokerFailure(error, 'timeout', 'unavailable'),
-    });
+      isTransient: (error: unknown) => isBrokerFailure(error, 'timeout', 'unavailable'),
+    };
+    await retry(() => this.#store.verifyWatermark(), options);
+    await this.confirm();
+    await retry(async () => this.#store.verify?.(), options);
   }
 
   confirmed(): Promise<void> | undefined {
