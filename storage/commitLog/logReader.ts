@@ -60,6 +60,8 @@ interface ShardReadState {
 interface ScanPosition {
   readonly lastSeq: number;
   readonly generations: string;
+  /** Whether the scan has left a record for the next one. A compaction may have moved it past the last checkpoint. */
+  readonly hasDeferredRecord: boolean;
 }
 
 const reportRecord = (
@@ -307,11 +309,11 @@ export class LogReader implements RecordSource {
         if (!isIncremental || entry.index > shard.scannedIndex) reportRecord(visitor, shard, token, data, dueMs);
     const from = isIncremental ? position.lastSeq + 1 : 1;
     const filter = recordFilter(address, pair);
-    let scannedSeq = lastSeq;
+    let firstDeferredSeq = Number.POSITIVE_INFINITY;
     let oldestNewRecordSeq: number | undefined;
     // Skip the record stream if no checkpoint has finished since the last scan, because all newer changes are still in
     // the logs.
-    const endSeq = isIncremental && checkpointSeq < from ? 0 : lastSeq;
+    const endSeq = isIncremental && !position.hasDeferredRecord && checkpointSeq < from ? 0 : lastSeq;
     const reachedSeq = await readAll(stream, { clock, from, lastSeq: endSeq, filter }, (message) => {
       if (!isRecordSubject(message.subject)) return;
       const token = tokenFromSubject(message.subject);
@@ -322,7 +324,7 @@ export class LogReader implements RecordSource {
       // The stored record is newer than the logged change, because a checkpoint ran during this scan or a log was lost.
       // The logged change is valid in both cases, but the next scan must read this record again.
       else if (Number(message.header(indexHeader) ?? 0) > change.entry.index)
-        scannedSeq = Math.min(scannedSeq, message.seq - 1);
+        firstDeferredSeq = Math.min(firstDeferredSeq, message.seq);
     });
     if (reachedSeq < checkpointSeq) {
       await Promise.all(shards.map(({ names }) => watermarks.verify(names.checkpointSource)));
@@ -349,7 +351,11 @@ export class LogReader implements RecordSource {
       }
     }
     for (const [shard, { head }] of tails) shard.scannedIndex = head.index;
-    this.#scanPositions.set(pair, { lastSeq: Math.min(scannedSeq, reachedSeq), generations });
+    this.#scanPositions.set(pair, {
+      lastSeq: Math.min(lastSeq, firstDeferredSeq - 1, reachedSeq),
+      generations,
+      hasDeferredRecord: Number.isFinite(firstDeferredSeq),
+    });
     return reachedSeq >= from;
   }
 }

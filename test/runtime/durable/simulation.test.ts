@@ -18,6 +18,8 @@ test.each(seeds.slice(quickSeedCount))(title, { tags: 'slow' }, expectSafeRun);
 
 test('an actor that finishes just after a clock jump expires on time', { tags: 'slow' }, () => expectSafeRun(1_350));
 
+test('the key index catches up after a scan that overlaps a compaction', { tags: 'slow' }, () => expectSafeRun(4_879));
+
 test('a seed determines the whole run', async () => {
   const traceOf = async (): Promise<readonly string[]> => {
     const lines: string[] = [];
