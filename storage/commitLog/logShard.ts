@@ -166,8 +166,13 @@ export class LogShard implements ShardStore {
     const [logStreamSeq, recordStreamSeq, checkpointSeq] = await Promise.all(
       sources.map((source) => watermarks.verifyWithoutRefresh(source)),
     );
-    if (logStreamSeq === undefined || recordStreamSeq === undefined) {
-      const loss = await createStreams(context, [names.logs, names.records]);
+    // Leave out a stream that exists. An operator may be about to delete and restore it, and it must not be recreated.
+    const missingStreams = [
+      ...(logStreamSeq === undefined ? [names.logs] : []),
+      ...(recordStreamSeq === undefined ? [names.records] : []),
+    ];
+    if (missingStreams.length > 0) {
+      const loss = await createStreams(context, missingStreams);
       if (loss !== undefined) throw loss;
     }
     // If the first log stream was recreated, restore the subjects that keep releases up to 0.4 from creating their own
