@@ -83,19 +83,29 @@ export const oneHeadASide: Invariant = {
 interface RecoveryProblem {
   readonly description: string;
   readonly node?: string;
+  /** Additional time for which this problem is tolerated. */
+  readonly graceMs?: number;
 }
+
+/**
+ * Number of additional attempts that a node may need to resynchronise on a lossy network. Each beacon starts one
+ * attempt, which fails if the beacon, the time request or the reply is lost.
+ */
+const resyncRetriesMax = 5;
 
 /** Lists the reasons why the cluster has not fully recovered yet. */
 const recoveryProblems = (cluster: SimulatedCluster): readonly RecoveryProblem[] => {
   const { nodes } = cluster.material;
   const validators = nodes.filter(({ role, name }) => role === 'validator' && cluster.isRunning(name));
   const leaders = new Set(validators.map(({ name }) => cluster.facts(name).get(leaderFact)?.name ?? 'nobody'));
+  const resyncGraceMs = cluster.network.loss > 0 ? resyncRetriesMax * cluster.parameters.beaconIntervalMs : 0;
   const problems: RecoveryProblem[] = [];
   if (leaders.size !== 1 || leaders.has('nobody'))
     problems.push({ description: `the validators follow ${[...leaders].join(' and ')}` });
   for (const { name } of nodes) {
     if (!cluster.isRunning(name)) problems.push({ description: 'is not running', node: name });
-    else if (!cluster.isSynchronized(name)) problems.push({ description: 'is not synchronised', node: name });
+    else if (!cluster.isSynchronized(name))
+      problems.push({ description: 'is not synchronised', node: name, graceMs: resyncGraceMs });
   }
   return problems;
 };
@@ -114,9 +124,10 @@ export const everyoneIsBack: Invariant = {
     let faultFreeSinceMs = 0;
     let lastHealthyAtMs = Number.NEGATIVE_INFINITY;
     const check = (): void => {
-      if (activeFaults > 0 || nowMs() - faultFreeSinceMs < settleMs || nowMs() - lastHealthyAtMs < toleratedOutageMs)
-        return;
-      for (const { description, node } of recoveryProblems(cluster)) reportViolation(description, node);
+      if (activeFaults > 0 || nowMs() - faultFreeSinceMs < settleMs) return;
+      const outageMs = nowMs() - lastHealthyAtMs;
+      for (const { description, node, graceMs = 0 } of recoveryProblems(cluster))
+        if (outageMs >= toleratedOutageMs + graceMs) reportViolation(description, node);
     };
     return {
       look: () => {
