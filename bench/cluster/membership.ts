@@ -10,6 +10,7 @@ import { askVerb } from '../../bus/requester.ts';
 import { cliMainFile } from '../../cluster/commandText.ts';
 import { clusterPaths, readClusterFiles, readClusterMembership, readNkey } from '../../cluster/files/clusterFiles.ts';
 import { signNextMembership } from '../../cluster/files/nextMembership.ts';
+import type { VerifiedMembership } from '../../cluster/membership/heldMembership.ts';
 import { generateClusterMaterial } from '../../protocol/material.ts';
 import { verifySnapshot } from '../../protocol/membership/verify.ts';
 import { createRandom } from '../../runtime/world/random.ts';
@@ -53,14 +54,10 @@ const adoptionTimes = ({ dir, nodes }: RealCluster, seq: number): readonly numbe
   });
 
 /** Pushes a snapshot, and returns the time in ms until each node adopted it. */
-const pushSnapshot = async (cluster: RealCluster): Promise<readonly number[]> => {
-  const files = readClusterFiles(cluster.dir);
-  const currentMembership = readClusterMembership(files);
-  const admin = readNkey(clusterPaths(cluster.dir).key('admin'));
-  const { envelope, snapshot } = signNextMembership(
-    { files, present: currentMembership, admin, nowMs: cluster.clock.now() },
-    {},
-  );
+const pushSnapshot = async (
+  cluster: RealCluster,
+  { envelope, snapshot }: VerifiedMembership,
+): Promise<readonly number[]> => {
   const startMs = cluster.clock.now();
   await askVerb(cluster.bus, 'validator-1', 'membership.push', { envelope, by: 'bench' });
   const allAdoptionTimes = async () => {
@@ -87,8 +84,13 @@ const measureSnapshotPropagation = async (logProgress: (line: string) => void): 
   const cluster = await startCluster(dir);
   try {
     const samples: number[] = [];
+    const files = readClusterFiles(dir);
+    const admin = readNkey(clusterPaths(dir).key('admin'));
+    // Read the directory only once, because it may be updated after the nodes have adopted a snapshot.
+    let membership = readClusterMembership(files);
     for (let push = 0; push < pushCount; push++) {
-      const times = await pushSnapshot(cluster);
+      membership = signNextMembership({ files, present: membership, admin, nowMs: cluster.clock.now() }, {});
+      const times = await pushSnapshot(cluster, membership);
       logProgress(`the last of ${times.length} nodes after ${Math.round(Math.max(...times))} ms`);
       samples.push(...times);
     }
