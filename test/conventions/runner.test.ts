@@ -52,6 +52,11 @@ test.each([
   expect(status).toBe(exitCode);
 });
 
+test('the last lines of the output name each failed test and its error', () => {
+  const { stdout } = run(`test('breaks', () => { process.stderr.write('noise'); throw new Error('why'); });`, 'quick');
+  expect(stdout).toMatch(/Failed: test\/sample\.test\.ts > breaks: why\nRan .*\n0 passed, 1 failed, 0 skipped\n$/);
+});
+
 test('an endless loop fails the run, and the output names its test', () => {
   const { status, stdout } = run(`test('spins', { timeout: 100 }, () => { for (;;); });`, 'quick');
   expect(stdout).toMatch(/blocked its event loop.*sample\.test\.ts > spins/);

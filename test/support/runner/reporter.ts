@@ -26,6 +26,11 @@ const describeSkip = (test: TestCase): Skip => {
   };
 };
 
+const describeFailure = (test: TestCase): string => {
+  const reason = test.result().errors?.[0]?.message?.split('\n')[0];
+  return `Failed: ${test.module.relativeModuleId} > ${test.fullName}: ${reason}`;
+};
+
 const countTests = (count: number): string => `${count} ${count === 1 ? 'test' : 'tests'}`;
 
 export class BriefReporter extends DefaultReporter {
@@ -70,6 +75,8 @@ export class BriefReporter extends DefaultReporter {
     if (failures > 0) this.#printWorkerOutput();
     this.#printSkips(skips);
     this.#rejectUnexpected(skips);
+    // Repeat the failures, because CI services often keep only the end of the output.
+    for (const test of withState('failed')) this.log(describeFailure(test));
     this.log(`Ran ${modules.length} test files in ${Math.round((this.end - this.start) / 1_000)} s.`);
     this.log(`${withState('passed').length} passed, ${failures} failed, ${skips.length} skipped`);
   }
