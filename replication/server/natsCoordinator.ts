@@ -341,7 +341,7 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
   async #open(): Promise<BlobStoreHandles> {
     if (this.#connection?.isClosed() !== false) {
       this.#connection = await this.#connect();
-      this.#provisioner = new Provisioner(this.#connection, this.#access, this.#access.clock, timeoutMs);
+      this.#provisioner = new Provisioner(this.#connection, this.#access, this.#world.clock, timeoutMs);
       this.#quorumWatch = this.#watchQuorum(this.#connection);
     }
     const connection = this.#connection;

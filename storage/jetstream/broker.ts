@@ -22,7 +22,7 @@ import {
 import { AccountSpace } from './accountSpace.ts';
 import { noStreamText, throwBrokerError } from './brokerErrors.ts';
 import { type JetStreamAccess, type JetStreamSettings, jetStreamOptions } from './connection.ts';
-import { HedgedReads } from './hedging.ts';
+import { HedgedReads, hedgedSetup } from './hedging.ts';
 import { openTimeoutMs, requestTimeoutMs } from './jetStream.ts';
 import { DeliveredMessage } from './messages.ts';
 import { bucketConfig, Provisioner, type StreamPlan } from './provisioning.ts';
@@ -200,11 +200,16 @@ export class JetStreamBroker implements Broker, StreamHost {
 
   async editSubjects(name: string, edit: (subjects: readonly string[]) => readonly string[]): Promise<boolean> {
     const { streams } = await this.clients(openTimeoutMs).manager;
-    const { config } = await streams.info(name).catch(throwBrokerError);
-    const subjects = [...edit(config.subjects)];
-    if (subjects.join(' ') === config.subjects.join(' ')) return false;
-    await streams.update(name, { subjects }).catch(throwBrokerError);
-    return true;
+    let hasChanged = false;
+    // Each attempt reads the subjects again, so that it keeps those that another process has added meanwhile.
+    await hedgedSetup(this.clock, async () => {
+      const { config } = await streams.info(name);
+      const subjects = [...edit(config.subjects)];
+      if (subjects.join(' ') === config.subjects.join(' ')) return;
+      hasChanged = true;
+      await streams.update(name, { subjects });
+    }).catch(throwBrokerError);
+    return hasChanged;
   }
 
   async deleteStream(name: string): Promise<void> {

@@ -42,10 +42,7 @@ export interface JetStreamSettings extends Pick<StreamOptions, 'domain' | 'maxBy
 export interface JetStreamAccess extends JetStreamSettings {
   /** The server's size limit for one message, in bytes. It is known only after `open` has resolved. */
   readonly maxPayload?: number | undefined;
-  /**
-   * If a clock is given, folder sync periodically adds missing replicas, and disconnects from a server without a
-   * quorum.
-   */
+  /** If a clock is given, folder sync disconnects from a server without a quorum. */
   readonly clock?: Clock | undefined;
   /** Waits until a server is reachable. It always resolves with the same connection. */
   readonly open: () => Promise<NatsConnection>;

@@ -16,17 +16,26 @@ const scanHedgeMs = 250;
 /** Reading from the leader takes one round trip for each message, so only short scans are hedged. */
 const hedgedScanMax = { messages: 256, bytes: 4_000_000 };
 
-/** Repeats a read at the given interval, without cancelling earlier attempts, and settles with the first to settle. */
-const hedgedRead = <T>(clock: Clock, intervalMs: number, read: () => Promise<T>): Promise<T> => {
+/** The interval between the attempts of a setup request. It is long, so that a slow server gets little extra load. */
+const setupHedgeMs = 4_000;
+
+/** Repeats a request at an interval, without cancelling earlier attempts, and settles with the first to settle. */
+const hedge = <T>(clock: Clock, intervalMs: number, request: () => Promise<T>): Promise<T> => {
   let timer: object;
   return new Promise<T>((resolve, reject) => {
     const attempt = (): void => {
       timer = clock.after(intervalMs, attempt);
-      read().then(resolve, reject);
+      request().then(resolve, reject);
     };
     attempt();
   }).finally(() => clock.cancel(timer));
 };
+
+/**
+ * Runs an idempotent step of creating or configuring a stream. Even a cluster that reports itself healthy can lose the
+ * reply, especially just after its start, and waiting for the timeout would use up the application's time to start.
+ */
+export const hedgedSetup = <T>(clock: Clock, step: () => Promise<T>): Promise<T> => hedge(clock, setupHedgeMs, step);
 
 /**
  * The reads of one connection. After a read has failed, the stream's reads are hedged more often until one succeeds, so
@@ -47,7 +56,7 @@ export class HedgedReads {
   async run<T>(stream: string, timeoutMs: number, read: () => Promise<T>, isDirect = false): Promise<T> {
     const intervalMs = isDirect || this.#failingStreams.has(stream) ? electionHedgeMs : requestTimeoutMs;
     try {
-      const reply = await (timeoutMs > intervalMs ? hedgedRead(this.#clock, intervalMs, read) : read());
+      const reply = await (timeoutMs > intervalMs ? hedge(this.#clock, intervalMs, read) : read());
       this.#failingStreams.delete(stream);
       return reply;
     } catch (error) {

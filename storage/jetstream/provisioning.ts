@@ -22,6 +22,7 @@ import {
   type StreamSize,
 } from './accountLimits.ts';
 import { type JetStreamSettings, jetStreamOptions } from './connection.ts';
+import { hedgedSetup } from './hedging.ts';
 import { isConfigMismatch, isStreamMissing, openTimeoutMs, requestTimeoutMs } from './jetStream.ts';
 import { limitExceededError } from './refusals.ts';
 import { createReplicated, raiseReplicas } from './replicas.ts';
@@ -65,7 +66,7 @@ const replicaRaiseIntervalMs = 15_000;
 export class Provisioner {
   readonly #connection: NatsConnection;
   readonly #settings: JetStreamSettings;
-  readonly #clock: Clock | undefined;
+  readonly #clock: Clock;
   readonly #lookupTimeoutMs: number;
   /** The streams of this process that may have too few replicas. */
   readonly #maybeUnderReplicated = new Set<string>();
@@ -74,18 +75,17 @@ export class Provisioner {
   #riskCheck: Promise<void> | undefined;
   #replicaRaiseTimer: object | undefined;
 
-  /** @param clock without it, replica counts are raised only by `ensure` */
   constructor(
     connection: NatsConnection,
     settings: JetStreamSettings,
-    clock: Clock | undefined,
+    clock: Clock,
     lookupTimeoutMs = requestTimeoutMs,
   ) {
     this.#connection = connection;
     this.#settings = settings;
     this.#clock = clock;
     this.#lookupTimeoutMs = lookupTimeoutMs;
-    void connection.closed().then(() => this.#replicaRaiseTimer && clock?.cancel(this.#replicaRaiseTimer));
+    void connection.closed().then(() => this.#replicaRaiseTimer && clock.cancel(this.#replicaRaiseTimer));
   }
 
   /** Registers a stream that this process uses but may never create, so that its replica count is raised too. */
@@ -105,9 +105,13 @@ export class Provisioner {
     const { lookups, limits } = await checked;
     const manager = await this.#createManager(plan.timeoutMs ?? openTimeoutMs);
     const lookupResult = lookups[index];
-    const currentConfig = typeof lookupResult === 'object' ? lookupResult : await this.#create(manager, plan, limits);
+    const currentConfig =
+      typeof lookupResult === 'object'
+        ? lookupResult
+        : await hedgedSetup(this.#clock, () => this.#create(manager, plan, limits));
     const changes = requiredConfigChanges(currentConfig, plan);
-    if (changes !== undefined) await manager.streams.update(currentConfig.name, changes);
+    if (changes !== undefined)
+      await hedgedSetup(this.#clock, () => manager.streams.update(currentConfig.name, changes));
     if (currentConfig.num_replicas >= this.#settings.replicas) this.#markReplicated(currentConfig.name);
     else if (typeof lookupResult === 'object') await this.#raiseReplicas(manager, currentConfig.name);
     else this.track(currentConfig.name);
@@ -126,7 +130,8 @@ export class Provisioner {
       this.#batch = undefined;
       const lookups = await Promise.all(plans.map(({ config }) => lookUpStream(manager, config.name)));
       const missingPlans = plans.filter((_, index) => lookups[index] === 'missing');
-      return { lookups, limits: missingPlans.length === 0 ? undefined : await this.#checkCapacity(missingPlans) };
+      if (missingPlans.length === 0) return { lookups, limits: undefined };
+      return { lookups, limits: await hedgedSetup(this.#clock, () => this.#checkCapacity(missingPlans)) };
     });
     return { plans, checked };
   }
@@ -204,7 +209,7 @@ export class Provisioner {
   /** Retries until every stream has its replicas, because the missing servers may join at any time. */
   #scheduleReplicaRaise(): void {
     if (this.#settings.replicas === 1 || this.#maybeUnderReplicated.size === 0 || this.#connection.isClosed()) return;
-    this.#replicaRaiseTimer ??= this.#clock?.after(replicaRaiseIntervalMs, async () => {
+    this.#replicaRaiseTimer ??= this.#clock.after(replicaRaiseIntervalMs, async () => {
       const manager = await this.#createManager(openTimeoutMs);
       for (const name of [...this.#maybeUnderReplicated])
         if (!this.#connection.isClosed()) await this.#raiseReplicas(manager, name);

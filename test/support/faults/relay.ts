@@ -15,6 +15,8 @@ type Effect = 'delayMs' | 'msPerByte' | 'isHeld' | 'isUnanswered' | 'isCut' | 'm
 
 /** The active faults. If several have the same effect, the strongest applies. */
 class ActiveFaults extends Set<readonly [effect: Effect, strength: number]> {
+  shouldDropReply: ((reply: string) => boolean) | undefined;
+
   of(effect: Effect): number {
     return Math.max(0, ...[...this].map(([activeEffect, strength]) => (activeEffect === effect ? strength : 0)));
   }
@@ -59,10 +61,14 @@ class Pipe {
     this.#to = to;
     this.#faults = faults;
     from.setNoDelay(true);
-    const messages = isFromServer && faults.of('mixedMs') > 0 ? new MessageSplitter() : undefined;
+    const inspectsReplies = faults.of('mixedMs') > 0 || faults.shouldDropReply !== undefined;
+    const messages = isFromServer && inspectsReplies ? new MessageSplitter() : undefined;
     from.on('data', (data) => {
       if (isFromServer && faults.of('isUnanswered') > 0) return;
-      for (const part of messages?.take(data) ?? [data]) this.#push(part);
+      for (const part of messages?.take(data) ?? [data]) {
+        const isDropped = messages !== undefined && isReply(part) && faults.shouldDropReply?.(String(part));
+        if (!isDropped) this.#push(part);
+      }
     });
     // `close` follows every error.
     from.on('error', () => undefined);
@@ -149,6 +155,11 @@ export class Relay {
       lift();
       this.#endAll();
     };
+  }
+
+  /** Drops selected replies, as a missing route between two servers does. It applies only to new connections. */
+  dropReplies(shouldDrop: (reply: string) => boolean): void {
+    this.#faults.shouldDropReply = shouldDrop;
   }
 
   /** Closes all connections, and closes each new one immediately. */
