@@ -55,6 +55,13 @@ export const clockFact = fact<ClockFact>('epoch.clock', {
   orphaned: (lastClock) => ({ ...lastClock, synchronized: false }),
 });
 
+/** Whether beacons arrive from the leader itself. It is false in holdover, and while another validator relays them. */
+export const receivesBeaconsFact = fact<boolean>('epoch.receivesBeacons');
+
+/** Whether the actors that do a leader's work are running. */
+export const isBeaconActorUpFact = fact<boolean>('beacon.isUp', { orphaned: () => false });
+export const isKeyActorUpFact = fact<boolean>('keyRotation.isUp', { orphaned: () => false });
+
 /** Number of epochs spent in holdover, or null if the node is not in holdover. */
 export const holdoverEpochsFact = fact<number | null>('epoch.alone');
 

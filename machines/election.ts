@@ -20,14 +20,19 @@
  * it also waits in `isolated` before electing itself, because a term claimed during the outage would depose the leader
  * as soon as the link returns. Trade-off: if all other members really are down, it takes over later.
  *
- * Epoch catch-up. A follower whose epoch is ahead of the cluster's claims the next term, regardless of its priority, so
- * that the cluster adopts its epoch. A higher-priority validator then takes over again after its hold-down.
+ * Epoch catch-up. A follower that is ahead of the cluster time claims the next term, regardless of its priority, so
+ * that the cluster adopts its time. A higher-priority validator then takes over again after its hold-down.
+ *
+ * Fitness. A validator that cannot do a leader's whole job, for example on a full disk, steps down for a fitter one. It
+ * neither answers candidates nor takes over. If it can still send beacons, it leads as a last resort, once it has
+ * abstained from one election and still finds no leader. Only such a leader may use a term that it could not persist.
  *
  * Replay protection. Followers remember the sequence number of the last heartbeat in a term, and reject heartbeats with
  * the same or a lower number.
  */
 import { assign, setup } from 'xstate';
 import { nextTerm, roundOf } from '../protocol/messages.ts';
+import type { Fitness } from '../protocol/time/verbs.ts';
 import { action, activity, task } from '../runtime/core/definition/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
 
@@ -63,6 +68,10 @@ export type ElectionContext = ElectionInput & {
   readonly synchronized: boolean;
   /** How many times this validator has recently lost leadership without a handover. */
   readonly flaps: number;
+  /** How much of a leader's job this validator can do. */
+  readonly fitness: Fitness;
+  /** Whether this validator has left an election to the others since it last knew a leader. */
+  readonly hasAbstained: boolean;
 };
 
 /** The combined replies of the other validators to a poll. */
@@ -103,12 +112,19 @@ export type ElectionEvent =
   | { readonly type: 'candidacy.answered'; readonly name: string; readonly term: number }
   /** Some members have seen this term, so they will not follow a leader with an older one. */
   | { readonly type: 'term.seen'; readonly term: number }
-  /** This follower's epoch is ahead of the leader's, and the cluster time may be stepped forward to it. */
+  /** This follower is ahead of the leader, and the cluster time may be stepped forward to it. */
   | { readonly type: 'epoch.ahead' }
+  /** The clocks of other members show that this leader's time is behind. Only a new term can step it forward. */
+  | { readonly type: 'clock.behind' }
+  /** A fault has limited what this validator can do as leader, or has ended. */
+  | { readonly type: 'fitness.changed'; readonly fitness: Fitness }
+  /** Another validator can do more of the leader's job than this leader. */
+  | { readonly type: 'successor.found' }
   /** An operator makes the leader step down. */
   | { readonly type: 'operator.stepDown' };
 
 export type TermParams = { readonly term: number };
+export type ClaimParams = TermParams & { readonly fitness: Fitness };
 export type PeerParams = { readonly name: string; readonly term: number };
 export type ElectionParams = { readonly term: number; readonly higherPriorityPeers: readonly string[] };
 
@@ -142,10 +158,12 @@ const election = setup({
   },
   actors: {
     pollValidators: task<PollResult, TermParams>(),
-    /** Persists the term that this validator is about to claim. The task fails if the write fails. */
-    storeClaim: task<void, TermParams>(),
+    /** Persists the term that this validator is about to claim. The task fails if the validator must not lead. */
+    storeClaim: task<void, ClaimParams>(),
+    /** Periodically checks how much of a leader's job this validator can do. */
+    watchFitness: activity(),
     sendHeartbeats: activity<TermParams>(),
-    /** Periodically asks members whether they have seen a later term than this leader's. */
+    /** Periodically asks members for a later term, a later time, and a successor if this leader needs one. */
     watchTerms: activity<TermParams>(),
     /** Periodically compares this follower's epoch with the time of the leader. */
     watchEpoch: activity<TermParams>(),
@@ -166,8 +184,10 @@ const election = setup({
     })),
     followLeader: assign(({ event }) => {
       const { name, term, atMs: leaderSeenAtMs } = narrowEvent(event, 'leader.seen');
-      return { leader: { name, term }, term, leaderSeenAtMs, hadLeader: true };
+      return { leader: { name, term }, term, leaderSeenAtMs, hadLeader: true, hasAbstained: false };
     }),
+    updateFitness: assign(({ event }) => ({ fitness: narrowEvent(event, 'fitness.changed').fitness })),
+    recordAbstention: assign({ hasAbstained: true }),
     updateTerm: assign(({ context }, { term }: TermParams) => ({ term: Math.max(context.term, term) })),
     clearLeader: assign({ leader: null }),
     /** Counts a loss of leadership as a flap, unless a higher-priority validator announced a deliberate takeover. */
@@ -212,9 +232,13 @@ const election = setup({
       return !hasHigherPriority && roundOf(term) > roundOf(context.term) + 1;
     },
     isLowerPriority: ({ event }) => !narrowEvent(event, 'candidacy.received').hasHigherPriority,
+    outranksCandidate: ({ context, event }) =>
+      context.fitness === 'full' && !narrowEvent(event, 'candidacy.received').hasHigherPriority,
+    mustAbstain: ({ context: { fitness, hasAbstained } }) =>
+      fitness === 'none' || (fitness === 'time' && !hasAbstained),
     hasHighestPriority: ({ context }) => context.higherPriorityPeers.length === 0,
-    mayTakeOver: ({ context }) =>
-      context.synchronized && context.leader !== null && !context.higherPriorityPeers.includes(context.leader.name),
+    mayTakeOver: ({ context: { fitness, higherPriorityPeers, leader, synchronized } }) =>
+      fitness === 'full' && synchronized && leader !== null && !higherPriorityPeers.includes(leader.name),
     isLeaderAlive: (_, { isLeaderAlive }: PollResult) => isLeaderAlive,
     hasReachedMember: (_, { isIsolated }: PollResult) => !isIsolated,
     isFlappingAndIsolated: ({ context }, { isIsolated }: PollResult) => isIsolated && context.flaps > 0,
@@ -273,7 +297,7 @@ const pollingStates = (
 export const electionMachine = election.createMachine({
   id: 'election',
   description:
-    'Elects the live validator with the highest priority as leader (cluster head), using the bully algorithm. When heartbeats stop, a follower asks its peers whether the leader is alive (`checking`), and announces its candidacy (`electing`). Unless a higher-priority validator answers, it stores a new term (`claiming`) and leads. A follower also takes over if it outranks the leader after a waiting period (`holdDown`), or at once if its epoch is ahead, because epochs must never decrease. A recently deposed leader that reaches no member waits in `isolated`.',
+    'Elects the live validator with the highest priority as leader (cluster head), using the bully algorithm. When heartbeats stop, a follower asks its peers whether the leader is alive (`checking`), and announces its candidacy (`electing`). Unless a higher-priority validator answers, it stores a new term (`claiming`) and leads. A follower also takes over if it outranks the leader after a waiting period (`holdDown`), or at once if its epoch is ahead, because epochs must never decrease. A recently deposed leader that reaches no member waits in `isolated`. A validator with a fault, such as a full disk, leaves the leadership to the others (`abstaining`).',
   context: ({ input }) => ({
     ...input,
     higherPriorityPeers: [],
@@ -282,16 +306,20 @@ export const electionMachine = election.createMachine({
     hadLeader: false,
     synchronized: false,
     flaps: 0,
+    fitness: 'full',
+    hasAbstained: false,
   }),
   initial: 'unconfigured',
+  invoke: { id: 'fitnessWatch', src: 'watchFitness' },
   on: {
+    'fitness.changed': { actions: 'updateFitness' },
     'membership.updated': { actions: 'updatePeers' },
     'clock.updated': { actions: 'updateClockStatus' },
     'leader.seen': [
       { guard: 'isNewerLeader', target: '.following', actions: followLeader },
       { guard: 'isCurrentLeader', target: '.following', actions: 'followLeader' },
     ],
-    'candidacy.received': { guard: 'isLowerPriority', actions: replyToCandidate },
+    'candidacy.received': { guard: 'outranksCandidate', actions: replyToCandidate },
   },
   states: {
     unconfigured: {
@@ -336,7 +364,7 @@ export const electionMachine = election.createMachine({
           on: {
             'epoch.ahead': {
               description:
-                'Takes over as leader to bring the cluster up to its own epoch, because epochs must never decrease.',
+                'Takes over as leader to bring the cluster up to its own time, because cluster time is never reused.',
               target: '#election.claiming',
             },
           },
@@ -366,6 +394,7 @@ export const electionMachine = election.createMachine({
             target: 'starting',
             actions: updateTerm,
           },
+          { guard: 'mustAbstain', target: 'abstaining', actions: ['clearLeader', updateTerm] },
           {
             guard: { type: 'isFlappingAndIsolated', params: pollResult },
             target: 'isolated',
@@ -404,7 +433,7 @@ export const electionMachine = election.createMachine({
       invoke: {
         id: 'claim',
         src: 'storeClaim',
-        input: ({ context }) => ({ term: nextTerm(context) }),
+        input: ({ context }) => ({ term: nextTerm(context), fitness: context.fitness }),
         onDone: 'leading',
         onError: { target: 'abstaining', actions: 'clearOwnLeadership' },
       },
@@ -412,8 +441,9 @@ export const electionMachine = election.createMachine({
       on: { 'leader.seen': [{ guard: 'isNewerLeader', target: 'following', actions: followLeader }, {}] },
     },
     abstaining: {
-      description: 'Cannot persist a term, so it must not lead. Follows any other leader, and retries later.',
+      description: 'Has a fault, such as a full disk, so it lets another validator lead. Retries later if none does.',
       tags: 'seeking',
+      entry: 'recordAbstention',
       after: { electionTimeout: 'starting' },
       on: { 'candidacy.received': {} },
     },
@@ -454,6 +484,8 @@ export const electionMachine = election.createMachine({
           target: 'claiming',
           actions: adoptSeenTerm,
         },
+        'clock.behind': 'claiming',
+        'successor.found': { target: 'abstaining', actions: 'clearLeader' },
         'operator.stepDown': { target: 'starting', actions: 'clearLeader' },
       },
     },

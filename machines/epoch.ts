@@ -5,11 +5,12 @@
  *
  * Cluster time is the monotonic clock plus `baseMs`. Epochs are counted from genesis, keep advancing without beacons
  * (holdover), and never decrease. To prevent replay, an unsynchronised node accepts a beacon only inside a reply to its
- * own nonce. A beacon with a corrupt configuration still provides the time.
+ * own nonce. A beacon with a corrupt configuration still provides the time. A node that cannot reach the leader asks
+ * the other validators, whose replies relay the leader's latest beacon.
  *
  * The feature configuration, which each beacon carries, tells the radios which subcarriers to measure for the keys.
  */
-import { assign, setup } from 'xstate';
+import { assign, not, setup } from 'xstate';
 import { equalBytes } from '../protocol/crypto.ts';
 import type { Beacon, FeatureConfig } from '../protocol/messages.ts';
 import { epochStart, epochsAround } from '../protocol/time/epochs.ts';
@@ -20,6 +21,7 @@ interface EpochTiming {
   readonly genesisMs: number;
   readonly epochDurationMs: number;
   readonly epochTolerance: number;
+  readonly beaconIntervalMs: number;
   readonly beaconTimeoutMs: number;
   readonly answerTimeoutMs: number;
   readonly calibrationIntervalMs: number;
@@ -74,6 +76,8 @@ export type EpochContext = {
   readonly leader: string | null;
   /** The validator from which to request the time instead of `leader`, such as the sender of an unconfirmed beacon. */
   readonly timeSource: string | null;
+  /** How the last accepted beacon arrived: sent by this node, sent by the leader, or relayed by another validator. */
+  readonly beaconPath: 'own' | 'direct' | 'relayed';
   readonly pendingRequest: TimeRequest | null;
   readonly everSynchronized: boolean;
   /** The epoch in which holdover began. It is null while beacons are arriving, and before the first beacon. */
@@ -90,12 +94,12 @@ export type EpochEvent =
   | ({ readonly type: 'beacon.accepted' } & BeaconParams)
   /** This node is the leader and has broadcast this beacon. */
   | ({ readonly type: 'beacon.sent' } & BeaconParams)
-  /** This node has become the leader. */
-  | { readonly type: 'leadership.won'; readonly atMs: number }
+  /** This node has become the leader, and leads with the clock offset `baseMs`. */
+  | { readonly type: 'leadership.won'; readonly atMs: number; readonly baseMs: number }
   /** This node has requested the time with a fresh nonce. */
   | { readonly type: 'timeRequest.sent'; readonly pendingRequest: TimeRequest }
   /** A validator has replied to that nonce with its time and its last beacon. */
-  | ({ readonly type: 'timeReply.received'; readonly sample: ClockSample } & BeaconParams)
+  | ({ readonly type: 'timeReply.received'; readonly from: string; readonly sample: ClockSample } & BeaconParams)
   /** Two UDP beacons have arrived at an interval that matches their timestamps. */
   | ({ readonly type: 'udpBeacon.verified'; readonly sample: ClockSample } & BeaconParams)
   /** Holdover has expired, so this node must request the time from a validator. */
@@ -115,9 +119,11 @@ export type EpochEvent =
   /** An operator starts a clock measurement. */
   | { readonly type: 'operator.calibrate' };
 
-type RecordParams = { readonly record: EpochRecord };
+/** `timeMs` is the cluster time of the beacon or epoch boundary that changed the record. */
+type RecordParams = { readonly record: EpochRecord; readonly timeMs: number };
 type TickInput = { readonly baseMs: number; readonly epoch: number };
-type TimeRequestInput = { readonly leader: string | null; readonly epoch: number };
+/** Without a `validator`, the request goes to all validators. */
+type TimeRequestInput = { readonly validator?: string | null; readonly epoch: number };
 /** `beacon` is the last accepted beacon, which is included as proof of the time. */
 type ReplyParams = {
   readonly request: Extract<EpochEvent, { readonly type: 'timeRequest.received' }>;
@@ -155,8 +161,9 @@ const initialContext = ({ timing, record, baseMs, previous }: EpochInput): Epoch
     correctedAtMs: 0,
     beacon: null,
     timeSource: null,
+    beaconPath: 'direct',
     pendingRequest: null,
-  };
+  } as const;
   const { leader = null, holdoverStartEpoch = null, config = null } = previous ?? {};
   return {
     timing,
@@ -202,6 +209,15 @@ const estimateDrift = (samples: readonly ClockSample[]): number => {
 
 const beaconEventTypes = ['beacon.accepted', 'beacon.sent', 'timeReply.received', 'udpBeacon.verified'] as const;
 
+/** Returns the validator that relayed the beacon in this event, or null if the beacon came from the leader. */
+const relayOf = (event: EpochEvent): string | null =>
+  event.type === 'timeReply.received' && event.from !== event.leader ? event.from : null;
+
+const beaconPathOf = (event: EpochEvent): EpochContext['beaconPath'] => {
+  if (event.type === 'beacon.sent') return 'own';
+  return relayOf(event) === null ? 'direct' : 'relayed';
+};
+
 const epochSetup = setup({
   types: {
     input: {} as EpochInput,
@@ -223,7 +239,8 @@ const epochSetup = setup({
       const { leader, beacon, isConfigValid } = narrowEvent(event, ...beaconEventTypes);
       return {
         leader,
-        timeSource: null,
+        timeSource: relayOf(event),
+        beaconPath: beaconPathOf(event),
         beacon,
         config: isConfigValid ? beacon.featureConfig : context.config,
         everSynchronized: true,
@@ -250,14 +267,13 @@ const epochSetup = setup({
       };
     }),
     /**
-     * Moves a new leader's clock forward if it is behind the current epoch. Epochs never decrease, and other nodes
-     * reject a beacon whose epoch does not match its timestamp. They then take the time from this leader.
+     * Sets a new leader's clock, from which the other nodes then take the time. A clock that has been synchronised only
+     * moves forward. Any other clock shows the system time, which may be wrong in either direction.
      */
-    advanceClockToEpoch: assign(({ context, event }) => {
-      const { atMs } = narrowEvent(event, 'leadership.won');
-      const minBaseMs = epochStart(context.record.epoch, context.timing) - atMs;
-      return minBaseMs > context.baseMs
-        ? { baseMs: minBaseMs, correctedAtMs: atMs, samples: [], pendingRequest: null }
+    setLeaderClock: assign(({ context, event }) => {
+      const { atMs, baseMs } = narrowEvent(event, 'leadership.won');
+      return !context.everSynchronized || baseMs > context.baseMs + correctionMinMs
+        ? { baseMs, correctedAtMs: atMs, samples: [], pendingRequest: null }
         : {};
     }),
     advanceEpoch: assign(({ context: { record }, event }) => ({
@@ -275,6 +291,7 @@ const epochSetup = setup({
     adoptConfig: assign(({ event }) => ({ config: narrowEvent(event, 'config.fetched').config })),
     recordRequest: assign(({ event }) => ({ pendingRequest: narrowEvent(event, 'timeRequest.sent').pendingRequest })),
     clearRequest: assign({ pendingRequest: null }),
+    clearTimeSource: assign({ timeSource: null }),
     recordLeader: assign(({ event }) => ({
       timeSource: narrowEvent(event, 'beacon.unconfirmed', 'resync.requested').leader,
     })),
@@ -285,6 +302,9 @@ const epochSetup = setup({
       return isNewer(context.record, term, beaconSeq);
     },
     knowsLeader: ({ context }) => (context.timeSource ?? context.leader) !== null,
+    isLeader: ({ context }) => context.beaconPath === 'own' && context.holdoverStartEpoch === null,
+    receivesBeacons: ({ context }) =>
+      context.everSynchronized && context.holdoverStartEpoch === null && context.beaconPath !== 'relayed',
     /** The leader that was asked may be dead, so a beacon from a different leader starts a new request. */
     isDifferentLeader: ({ context, event }) =>
       narrowEvent(event, 'beacon.unconfirmed').leader !== (context.timeSource ?? context.leader),
@@ -300,20 +320,32 @@ const epochSetup = setup({
     beaconTimeout: ({ context }) => context.timing.beaconTimeoutMs,
     answerTimeout: ({ context }) => context.timing.answerTimeoutMs,
     /**
-     * Clock measurements are frequent at first, while the estimate is still inaccurate. A node in holdover uses the
-     * normal interval, because it has no leader to ask and the next beacon triggers a measurement anyway.
+     * Clock measurements are frequent at first, while the estimate is still inaccurate. A node without the time uses
+     * the normal interval, because the next beacon triggers a measurement anyway. A node that depends on a relay gets
+     * its beacons only in replies, so it asks for each one.
      */
-    calibrationInterval: ({ context: { samples, holdoverStartEpoch, timing } }) =>
-      samples.length < initialSampleCount && holdoverStartEpoch === null
-        ? timing.answerTimeoutMs
-        : timing.calibrationIntervalMs,
+    calibrationInterval: ({ context: { beaconPath, everSynchronized, samples, holdoverStartEpoch, timing } }) => {
+      if (!everSynchronized || holdoverStartEpoch !== null) return timing.calibrationIntervalMs;
+      if (beaconPath === 'relayed') return timing.beaconIntervalMs;
+      return samples.length < initialSampleCount ? timing.answerTimeoutMs : timing.calibrationIntervalMs;
+    },
     refetchInterval: ({ context }) => context.timing.calibrationIntervalMs,
   },
 });
 
 const storeRecord = {
   type: 'storeRecord',
-  params: ({ context }: { context: EpochContext }): RecordParams => ({ record: context.record }),
+  params: ({ context: { beacon, record, timing } }: { context: EpochContext }): RecordParams => ({
+    record,
+    timeMs: beacon?.timestampMs ?? epochStart(record.epoch, timing),
+  }),
+} as const;
+const storeNewEpoch = {
+  type: 'storeRecord',
+  params: ({ context: { record, timing } }: { context: EpochContext }): RecordParams => ({
+    record,
+    timeMs: epochStart(record.epoch, timing),
+  }),
 } as const;
 const storeConfig = {
   type: 'storeConfig',
@@ -334,10 +366,20 @@ const synchronizingTransitions = {
   'beacon.sent': acceptBeacon,
 };
 
+const measurementTriggers = {
+  'beacon.unconfirmed': { target: 'measuring', actions: 'recordLeader' },
+  'resync.requested': { target: 'measuring', actions: 'recordLeader' },
+} as const;
+const pendingRequestTransitions = {
+  'resync.requested': { actions: 'recordLeader' },
+  'timeRequest.sent': { actions: 'recordRequest' },
+  'timeReply.received': { target: 'idle', actions: 'applyMeasurement' },
+} as const;
+
 export const epochMachine = epochSetup.createMachine({
   id: 'epoch',
   description:
-    "Maintains a node's cluster clock and epoch in four parallel regions. `clock` tracks whether the time is trusted. A single beacon could be a replay, so it can only keep a node synchronised (`beacon.accepted`). To become synchronised, the node needs a reply to its own time request, or two consistent UDP beacons. `calibration` sends that request periodically, and whenever a beacon cannot be trusted yet (`beacon.unconfirmed`). `counter` advances the epoch even without beacons, and `configuration` fetches a missing feature configuration.",
+    "Maintains a node's cluster clock and epoch in four parallel regions. `clock` tracks whether the time is trusted. A single beacon could be a replay, so it can only keep a node synchronised (`beacon.accepted`). To become synchronised, the node needs a reply to its own time request, or two consistent UDP beacons. `calibration` sends that request periodically, and whenever a beacon cannot be trusted yet (`beacon.unconfirmed`). If the leader does not reply, it asks all validators. `counter` advances the epoch even without beacons, and `configuration` fetches a missing feature configuration.",
   context: ({ input }) => initialContext(input),
   type: 'parallel',
   states: {
@@ -381,7 +423,7 @@ export const epochMachine = epochSetup.createMachine({
           always: { guard: 'wasSynchronized', target: 'ticking' },
           on: {
             'timeReply.received': 'ticking',
-            'leadership.won': { actions: 'advanceClockToEpoch' },
+            'leadership.won': { actions: 'setLeaderClock' },
           },
         },
         ticking: {
@@ -396,11 +438,11 @@ export const epochMachine = epochSetup.createMachine({
               guard: 'isLaterEpoch',
               target: 'ticking',
               reenter: true,
-              actions: ['advanceEpoch', 'correctDrift', storeRecord],
+              actions: ['advanceEpoch', 'correctDrift', storeNewEpoch],
             },
             'timeReply.received': { target: 'ticking', reenter: true },
             'udpBeacon.verified': { guard: 'isNewerBeacon', target: 'ticking', reenter: true },
-            'leadership.won': { target: 'ticking', reenter: true, actions: 'advanceClockToEpoch' },
+            'leadership.won': { target: 'ticking', reenter: true, actions: 'setLeaderClock' },
           },
         },
       },
@@ -411,26 +453,28 @@ export const epochMachine = epochSetup.createMachine({
       states: {
         idle: {
           description: 'Uses the current clock correction until the next calibration.',
-          after: {
-            calibrationInterval: [
-              { guard: 'knowsLeader', target: 'measuring' },
-              { target: 'idle', reenter: true },
-            ],
-          },
-          on: {
-            'beacon.unconfirmed': { target: 'measuring', actions: 'recordLeader' },
-            'resync.requested': { target: 'measuring', actions: 'recordLeader' },
-            'operator.calibrate': 'measuring',
-          },
+          always: { guard: 'isLeader', target: 'leading' },
+          after: { calibrationInterval: [{ guard: 'knowsLeader', target: 'measuring' }, { target: 'askingAll' }] },
+          on: { ...measurementTriggers, 'operator.calibrate': 'measuring' },
+        },
+        leading: {
+          description: 'This node is the leader, so its clock is the reference and needs no calibration.',
+          always: { guard: not('isLeader'), target: 'idle' },
+          on: { ...measurementTriggers, 'operator.calibrate': {} },
         },
         measuring: {
           description: 'Has requested the time with a fresh nonce, and is waiting for the reply.',
           invoke: {
             id: 'timeRequest',
             src: 'requestTime',
-            input: ({ context }) => ({ leader: context.timeSource ?? context.leader, epoch: context.record.epoch }),
+            input: ({ context }) => ({ validator: context.timeSource ?? context.leader, epoch: context.record.epoch }),
           },
-          after: { answerTimeout: { target: 'idle', actions: 'clearRequest' } },
+          after: {
+            answerTimeout: [
+              { guard: 'receivesBeacons', target: 'idle', actions: 'clearRequest' },
+              { target: 'askingAll', actions: ['clearRequest', 'clearTimeSource'] },
+            ],
+          },
           on: {
             'beacon.unconfirmed': {
               guard: 'isDifferentLeader',
@@ -438,10 +482,14 @@ export const epochMachine = epochSetup.createMachine({
               reenter: true,
               actions: 'recordLeader',
             },
-            'resync.requested': { actions: 'recordLeader' },
-            'timeRequest.sent': { actions: 'recordRequest' },
-            'timeReply.received': { target: 'idle', actions: 'applyMeasurement' },
+            ...pendingRequestTransitions,
           },
+        },
+        askingAll: {
+          description: "Has no contact with a leader. Asks all validators, because one may relay the leader's time.",
+          invoke: { id: 'relayRequest', src: 'requestTime', input: ({ context }) => ({ epoch: context.record.epoch }) },
+          after: { answerTimeout: { target: 'idle', actions: 'clearRequest' } },
+          on: { 'beacon.unconfirmed': measurementTriggers['beacon.unconfirmed'], ...pendingRequestTransitions },
         },
       },
     },

@@ -21,12 +21,18 @@ export type KeyRotationInput = {
   readonly retentionEpochs: number;
   /** Whether this node is a device with a radio, and therefore starts each epoch with a key agreement. */
   readonly isDeviceWithRadio?: boolean;
+  /** Whether the keys from before a restart of this actor are still in service. */
+  readonly hasEarlierKeys?: boolean;
 };
 export type KeyRotationContext = KeyRotationInput & {
-  /** The current epoch, or null while the node is not synchronised. */
+  /** The current epoch, or null while the node does not know the time. */
   readonly epoch: number | null;
   /** The validator with which a device derives its keys. It is null on a validator, and while there is no leader. */
   readonly home: string | null;
+  /** The validator that a device's keys come from instead, because its home validator could not serve it. */
+  readonly substitute: string | null;
+  /** Whether a derivation has failed in this epoch. A device then also tries the other validators. */
+  readonly hasDerivationFailed: boolean;
   /** Number of devices that have keys for this epoch. */
   readonly devices: number;
   /** Source of the channel bits. With `test` the bits are public, and only the link secret protects the keys. */
@@ -46,7 +52,8 @@ export type KeyRotationContext = KeyRotationInput & {
 export type ClockUpdate = {
   readonly epoch: number;
   readonly home: string | null;
-  readonly isSynchronized: boolean;
+  /** Whether the node is synchronised, or is in a holdover that has not expired. */
+  readonly knowsTime: boolean;
 };
 export type KeyRotationEvent =
   /** The epoch, the leader or the synchronisation status has changed. */
@@ -59,8 +66,9 @@ export type KeyRotationEvent =
   | { readonly type: 'resync.forced' };
 
 export type KeysInput = { readonly epoch: number; readonly home: string | null };
+export type DerivationInput = KeysInput & { readonly maySubstitute: boolean };
 /** `isAgreed` is set if the keys come from an earlier agreement, such as one before a restart. */
-export type DerivedKeys = { readonly devices: number; readonly isAgreed?: boolean };
+export type DerivedKeys = { readonly devices: number; readonly isAgreed?: boolean; readonly substitute?: string };
 export type RotationParams = KeysInput & { readonly devices: number };
 export type DeleteKeysParams = { readonly before: number };
 export type KeyFailure = { readonly error: unknown };
@@ -69,6 +77,8 @@ export type AgreementFailureParams = { readonly reason: string };
 
 /** The key status at the start of an epoch. `NO_WINDOW` means that the radio has not measured the channel yet. */
 const initialKeyStatus = {
+  substitute: null,
+  hasDerivationFailed: false,
   devices: 0,
   channel: 'test',
   agreements: 0,
@@ -76,7 +86,7 @@ const initialKeyStatus = {
   retries: 0,
   reason: 'NO_WINDOW',
 } as const;
-const measuredKeyStatus = { channel: 'sampler', reason: null } as const;
+const measuredKeyStatus = { channel: 'sampler', reason: null, substitute: null } as const;
 
 /**
  * Error codes after which the first agreement is retried. They are expected briefly, because the device and the leader
@@ -113,7 +123,7 @@ const keyRotation = setup({
     tags: {} as 'current',
   },
   actors: {
-    deriveKeys: task<DerivedKeys, KeysInput>(),
+    deriveKeys: task<DerivedKeys, DerivationInput>(),
     agreeKeys: task<AgreementEntropy, KeysInput>(),
     /** Replicates the list of enrolled devices from the other validators. */
     replicateFleet: activity(),
@@ -130,7 +140,8 @@ const keyRotation = setup({
       const agreements = context.earlyAgreements;
       return { epoch, home, ...initialKeyStatus, agreements, ...(agreements > 0 && measuredKeyStatus) };
     }),
-    countDevices: assign((_, { devices }: { readonly devices: number }) => ({ devices })),
+    countDevices: assign((_, { devices, substitute }: DerivedKeys) => ({ devices, substitute: substitute ?? null })),
+    recordFailure: assign({ hasDerivationFailed: true }),
     countAgreement: assign(({ context }, { entropy }: AgreementParams) => ({
       ...measuredKeyStatus,
       agreements: context.agreements + 1,
@@ -143,7 +154,7 @@ const keyRotation = setup({
     })),
     countRetry: assign(({ context }) => ({ retries: context.retries + 1 })),
     recordReason: assign((_, { reason }: AgreementFailureParams) => ({ reason })),
-    clearEpoch: assign({ epoch: null, ...initialKeyStatus }),
+    clearEpoch: assign({ epoch: null, hasEarlierKeys: false, ...initialKeyStatus }),
   },
   guards: {
     isDeviceWithRadio: ({ context }) => context.isDeviceWithRadio === true,
@@ -152,7 +163,7 @@ const keyRotation = setup({
     isAlreadyAgreed: (_, { isAgreed }: DerivedKeys) => isAgreed === true,
     areKeysInUse: (_, { reason }: AgreementFailureParams) => reason === 'KEYS_IN_USE',
     isForNextEpoch: ({ context, event }) => narrowEvent(event, 'device.agreed').epoch - 1 === context.epoch,
-    isSynchronized: ({ event }) => narrowEvent(event, 'clock.updated').isSynchronized,
+    knowsTime: ({ event }) => narrowEvent(event, 'clock.updated').knowsTime,
     isNewEpochOrLeader: ({ context, event }) => {
       const { epoch, home } = narrowEvent(event, 'clock.updated');
       return epoch !== context.epoch || home !== context.home;
@@ -174,6 +185,7 @@ const reportRotation = {
   type: 'reportRotation',
   params: ({ context }: { context: KeyRotationContext }): RotationParams => ({
     ...keysInput({ context }),
+    home: context.substitute ?? context.home,
     devices: context.devices,
   }),
 } as const;
@@ -198,7 +210,7 @@ export const keyRotationMachine = keyRotation.createMachine({
       description: 'Does not know the epoch yet, so it derives no keys.',
       on: {
         'clock.updated': [
-          { guard: 'isSynchronized', target: 'active', actions: ['adoptEpoch', deleteExpiredKeys] },
+          { guard: 'knowsTime', target: 'active', actions: ['adoptEpoch', deleteExpiredKeys] },
           { actions: deleteExpiredKeys },
         ],
       },
@@ -252,7 +264,7 @@ export const keyRotationMachine = keyRotation.createMachine({
           invoke: {
             id: 'derivation',
             src: 'deriveKeys',
-            input: keysInput,
+            input: ({ context }) => ({ ...keysInput({ context }), maySubstitute: context.hasDerivationFailed }),
             onDone: [
               {
                 guard: { type: 'isAlreadyAgreed', params: derivedKeys },
@@ -309,7 +321,8 @@ export const keyRotationMachine = keyRotation.createMachine({
           after: { retryDelay: 'ready' },
         },
         derivationFailed: {
-          description: 'Key derivation failed, and will be retried.',
+          description: 'Key derivation failed, and will be retried. A device then also tries the other validators.',
+          entry: 'recordFailure',
           after: { retryDelay: 'deriving' },
         },
       },

@@ -13,11 +13,12 @@
  * keys by pseudonym from each validator, and a validator that lacks them fetches them, encrypted, from the leader.
  * Trade-off: two small requests per device, epoch and additional validator.
  */
+import { isRetryable } from '../../bus/hedgedRequests.ts';
 import { askVerb } from '../../bus/requester.ts';
-import type { KeysInput } from '../../machines/keyRotation.ts';
+import type { DerivationInput, DerivedKeys, KeysInput } from '../../machines/keyRotation.ts';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
-import { IsochronError } from '../../protocol/errors.ts';
+import { IsochronError, ignoreIsochronError } from '../../protocol/errors.ts';
 import { deriveFeatureKeys, type KeyContext } from '../../protocol/identity/featureKeys.ts';
 import type { KeyMaterialReply } from '../../protocol/identity/verbs.ts';
 import type { Member } from '../../protocol/membership/types.ts';
@@ -117,6 +118,28 @@ export const deriveDeviceKeys = async (
   const reply = await askVerb(bus, validator.name, 'keys.derive', request, options);
   adoptKeys(world, validator, epoch, reply);
   return reply.channel;
+};
+
+/**
+ * Derives this device's keys with the home validator. If that validator cannot serve the device, any other one does,
+ * because every validator accepts keys by their pseudonym.
+ * @throws the home validator's error if no validator provides keys
+ */
+export const obtainDeviceKeys = async (
+  world: NodeActorWorld,
+  { epoch, home, maySubstitute }: DerivationInput,
+  signal: AbortSignal,
+): Promise<DerivedKeys> => {
+  try {
+    return { devices: 1, isAgreed: (await deriveDeviceKeys(world, { epoch, home }, signal)) === 'sampler' };
+  } catch (error) {
+    const validators = maySubstitute && isRetryable(error) ? (world.facts.get(membersFact)?.validators ?? []) : [];
+    for (const { name } of validators.filter((validator) => validator.name !== home)) {
+      const channel = await deriveDeviceKeys(world, { epoch, home: name }, signal).catch(ignoreIsochronError);
+      if (channel !== undefined) return { devices: 1, substitute: name };
+    }
+    throw error;
+  }
 };
 
 /**

@@ -7,10 +7,17 @@ import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { keyRetentionEpochs } from '../../protocol/parameters.ts';
 import { hears } from '../../runtime/core/definition/define.ts';
 import { createBurstLog } from '../../runtime/observability/log/logBurst.ts';
-import { type ClockFact, channelMeasurementsFact, clockFact, currentKeysFact, isResyncForcedFact } from '../facts.ts';
+import {
+  type ClockFact,
+  channelMeasurementsFact,
+  clockFact,
+  currentKeysFact,
+  isKeyActorUpFact,
+  isResyncForcedFact,
+} from '../facts.ts';
 import { recordWindows } from '../radio/links.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
-import { agreeDeviceKeys, deriveDeviceKeys } from './deviceKeys.ts';
+import { agreeDeviceKeys, obtainDeviceKeys } from './deviceKeys.ts';
 import { corruptFleetEntries } from './enrolled.ts';
 import { keyHandlers } from './keyRequests.ts';
 import { keyring } from './keyring.ts';
@@ -21,14 +28,15 @@ import { persistKeys, rotateKeys } from './validatorKeys.ts';
 const logSuppressionMs = 60_000;
 
 /** Maps clock updates to events. Only a change of epoch, leader or synchronisation matters, not a clock correction. */
-const createClockEventMapper = (isValidator: boolean) => {
+const createClockEventMapper = ({ facts, identity }: NodeActorWorld) => {
   let lastFingerprint = '';
   return ({ epoch, head, synchronized }: ClockFact) => {
-    const home = isValidator ? null : head;
+    const home = identity.role === 'validator' ? null : head;
+    const knowsTime = synchronized || (head !== null && facts.get(isResyncForcedFact) !== true);
     const fingerprint = `${epoch} ${home} ${synchronized}`;
     if (fingerprint === lastFingerprint) return undefined;
     lastFingerprint = fingerprint;
-    return { type: 'clock.updated', epoch, home, isSynchronized: synchronized } as const;
+    return { type: 'clock.updated', epoch, home, knowsTime } as const;
   };
 };
 
@@ -46,7 +54,12 @@ export const keyRotation = defineNodeActor({
     reportCorruptEntries(world);
     const { hardware, parameters } = world.config;
     const isDeviceWithRadio = world.identity.role === 'device' && hardware !== undefined;
-    return { retryMs: parameters.beaconIntervalMs, retentionEpochs: keyRetentionEpochs(parameters), isDeviceWithRadio };
+    return {
+      retryMs: parameters.beaconIntervalMs,
+      retentionEpochs: keyRetentionEpochs(parameters),
+      isDeviceWithRadio,
+      hasEarlierKeys: Boolean(world.facts.get(currentKeysFact)),
+    };
   },
 
   effects: (world) => {
@@ -64,7 +77,7 @@ export const keyRotation = defineNodeActor({
       },
       deriveKeys: async (input, signal) => {
         if (identity.role === 'validator') return { devices: await rotateKeys(world, input.epoch, signal) };
-        return { devices: 1, isAgreed: (await deriveDeviceKeys(world, input, signal)) === 'sampler' };
+        return obtainDeviceKeys(world, input, signal);
       },
       reportRotation: ({ devices, epoch, home }) =>
         log.info('keys_rotated', { epoch, devices, ...(home === null ? {} : { home }) }),
@@ -85,7 +98,7 @@ export const keyRotation = defineNodeActor({
     const isValidator = world.identity.role === 'validator';
     return [
       hears(isResyncForcedFact, (isForced) => (isForced ? { type: 'resync.forced' } : undefined)),
-      hears(clockFact, createClockEventMapper(isValidator)),
+      hears(clockFact, createClockEventMapper(world)),
       // Only devices start a key agreement after a radio measurement. A validator just records the measurement.
       hears(channelMeasurementsFact, (measurements) => {
         recordWindows(world, measurements);
@@ -96,10 +109,12 @@ export const keyRotation = defineNodeActor({
 
   states: (state) => [
     state(currentKeysFact, (snapshot) => {
-      const { epoch, home, channel } = snapshot.context;
-      if (epoch === null) return null;
-      return snapshot.hasTag('current') ? { epoch, home, channel } : undefined;
+      const { epoch, home, substitute, channel, hasEarlierKeys } = snapshot.context;
+      // A restarted actor leaves the published keys alone, because they stay valid until holdover expires.
+      if (epoch === null) return hasEarlierKeys ? undefined : null;
+      return snapshot.hasTag('current') ? { epoch, home: substitute ?? home, channel } : undefined;
     }),
+    state(isKeyActorUpFact, () => true),
   ],
 
   answers: (world) => (world.identity.role === 'validator' ? keyHandlers(world) : {}),

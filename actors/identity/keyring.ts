@@ -46,6 +46,7 @@ export class Keyring {
    * The oldest retained epoch. Keys of earlier epochs are ignored, so that a late reply cannot restore deleted keys.
    */
   #oldestRetainedEpoch = 0;
+  #hasSaveFailed = false;
 
   constructor(store: Store) {
     this.#store = store;
@@ -152,11 +153,20 @@ export class Keyring {
     );
   }
 
-  /**
-   * Writes all changes. Deletions come first, because they succeed even on a full disk.
-   * @throws StoreError
-   */
+  /** Whether the last `save` failed and left changes that are still unwritten. */
+  get hasSaveFailed(): boolean {
+    return this.#hasSaveFailed && this.isChanged;
+  }
+
+  /** @throws StoreError */
   save(): void {
+    this.#hasSaveFailed = true;
+    this.#writeChanges();
+    this.#hasSaveFailed = false;
+  }
+
+  /** Deletions come first, because they succeed even on a full disk. */
+  #writeChanges(): void {
     if (this.#pendingDeletes.size > 0)
       this.#store.putAll(Object.fromEntries([...this.#pendingDeletes].map((key) => [key, null])));
     this.#pendingDeletes.clear();

@@ -4,7 +4,7 @@ import { type Beacon, signatureBytes } from '../../protocol/messages.ts';
 import { epochStart } from '../../protocol/time/epochs.ts';
 import { signMessage } from '../../protocol/wire.ts';
 import { hears } from '../../runtime/core/definition/define.ts';
-import { clockFact, clusterNow, epochTiming, lastSentBeaconFact, leaderFact } from '../facts.ts';
+import { clockFact, clusterNow, epochTiming, isBeaconActorUpFact, lastSentBeaconFact, leaderFact } from '../facts.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { createConfig, NotConfiguredError, newestConfig } from './featureConfig.ts';
 
@@ -61,5 +61,8 @@ export const beacon = defineNodeActor({
       leader?.self ? { type: 'leadership.won', term: leader.term } : { type: 'leadership.lost' },
     ),
   ],
-  states: (state) => [state(lastSentBeaconFact, ({ context }) => context.lastBeacon ?? undefined)],
+  states: (state) => [
+    state(lastSentBeaconFact, ({ context }) => context.lastBeacon ?? undefined),
+    state(isBeaconActorUpFact, () => true),
+  ],
 });

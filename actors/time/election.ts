@@ -8,16 +8,17 @@
  * accepted beacon, because their clock may have accepted a beacon that their election never saw. A leader whose term is
  * older than a known one does not count as alive. Trade-off: these extra requests.
  *
- * Full disks. A validator leads only after it has persisted its term. If it cannot, it follows without interfering and
- * retries later. All other time-related writes are optional, so a follower works without a writable disk. Trade-off: a
- * node that restarts after its disk was full may begin with an older epoch. That is safe, because it accepts no epoch
- * until it is synchronised.
+ * Full disks. A validator persists its term before it leads, unless no other validator can lead. It may then claim the
+ * same term again after a restart, which it detects when a node rejects its beacons. All other time-related writes are
+ * optional, so a follower works without a writable disk. Trade-off: a node that restarts after its disk was full may
+ * begin with an older epoch. That is safe, because it accepts no epoch until it is synchronised.
  */
 
 import type { BusMessage } from '../../bus/bus.ts';
 import { askVerb } from '../../bus/requester.ts';
 import {
   type ElectionContext,
+  type ElectionEvent,
   type ElectionParams,
   electionMachine,
   type PeerParams,
@@ -35,7 +36,7 @@ import {
   type UnsignedMessage,
 } from '../../protocol/messages.ts';
 import type { ElectionFactor } from '../../protocol/parameters.ts';
-import type { ElectionReply } from '../../protocol/time/verbs.ts';
+import { type ElectionReply, type EpochReply, type Fitness, fitnessLevels } from '../../protocol/time/verbs.ts';
 import { signMessage } from '../../protocol/wire.ts';
 import {
   type AnswersOf,
@@ -50,8 +51,10 @@ import { clockFact, clusterNow, type LeaderFact, leaderFact, membersFact } from 
 import { type VerifiedMessage, verifyBusMessage } from '../signedMessages.ts';
 import { tryStore } from '../tryStore.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
-import { measureEpochsAhead } from './epochAhead.ts';
-import { canClaimNextTerm, checkClaimedTerm, claimTerm, knownTerm, recordTerm } from './terms.ts';
+import { isEpochTooFarAhead, measureEpochsAhead } from './epochAhead.ts';
+import { FitnessMonitor } from './fitness.ts';
+import { chooseLeaderTime, polledClocks } from './leaderTime.ts';
+import { canClaimNextTerm, checkClaimedTerm, claimTerm, isTermStored, knownTerm, recordTerm } from './terms.ts';
 
 /** Maximum values of the u32 and u16 fields of a candidacy. */
 const uptimeSecondsMax = 0xffff_ffff;
@@ -99,10 +102,10 @@ const higherPriorityCandidates = (world: NodeActorWorld, members: Members): stri
     .map(({ name }) => name);
 };
 
-/** This validator won an election but could not persist the term, so it must not claim it. */
+/** This validator won an election, but must not claim the term. */
 class TermNotStoredError extends IsochronError {
-  constructor(term: number) {
-    super('TERM_NOT_STORED', 503, `cannot claim term ${term}: it could not be stored`, { details: { term } });
+  constructor(term: number, reason: string) {
+    super('TERM_NOT_STORED', 503, `cannot claim term ${term}: ${reason}`, { details: { term } });
   }
 }
 
@@ -124,6 +127,7 @@ const electionEffects = (world: NodeActorWorld): EffectsOf<typeof electionMachin
   };
   const splitBrainLog = createBurstLog(log, clock, splitBrainLogSuppressionMs);
   let lastAnnouncement = { term: 0, atMs: Number.NEGATIVE_INFINITY };
+  const fitnessMonitor = new FitnessMonitor(world);
   return {
     pollValidators: ({ term }) => pollLeaderAndTerms(world, term),
     sendHeartbeats: ({ term }: { readonly term: number }, signal: AbortSignal) => {
@@ -136,17 +140,12 @@ const electionEffects = (world: NodeActorWorld): EffectsOf<typeof electionMachin
       every(clock, config.parameters.heartbeatIntervalMs, sendHeartbeat, signal);
     },
     watchTerms: ({ term }, signal, send) => {
-      const leadingSinceMs = clock.elapsed();
-      const checkTerms = async () => {
-        const highestSeenTerm = highestTerm(world, await pollPeerTerms(world));
-        if (highestSeenTerm <= term || clock.elapsed() - leadingSinceMs < preemptionDelayMs(world)) return;
-        // Wait for two heartbeats first. If the leader of the later term is alive, this node then follows it instead.
-        clock.after(2 * config.parameters.heartbeatIntervalMs, () => {
-          if (!signal.aborted) send({ type: 'term.seen', term: highestSeenTerm });
-        });
-      };
-      every(clock, config.parameters.electionTimeoutMs, () => void checkTerms(), signal);
+      const leadership = { term, sinceMs: clock.elapsed(), signal, send };
+      const review = () => void reviewLeadership(world, leadership, fitnessMonitor.fitness);
+      every(clock, config.parameters.electionTimeoutMs, review, signal);
     },
+    watchFitness: (_input, signal, send) =>
+      fitnessMonitor.watch(signal, (fitness) => send({ type: 'fitness.changed', fitness })),
     watchEpoch: ({ term }, signal, send) => {
       let isReported = false;
       const checkEpoch = () => {
@@ -160,8 +159,11 @@ const electionEffects = (world: NodeActorWorld): EffectsOf<typeof electionMachin
       every(clock, config.parameters.electionTimeoutMs, checkEpoch, signal);
     },
     storeTerm: ({ term }) => recordTerm(world, term),
-    storeClaim: async ({ term }) => {
-      if (!tryStore(world, () => claimTerm(world, term))) throw new TermNotStoredError(term);
+    storeClaim: async ({ term, fitness }) => {
+      if (isEpochTooFarAhead(world)) throw new TermNotStoredError(term, 'this validator is too far ahead');
+      if (fitness !== 'full') recordTerm(world, term);
+      else if (!tryStore(world, () => claimTerm(world, term)))
+        throw new TermNotStoredError(term, 'it could not be stored');
     },
     reportElected: ({ term }) => log.info('head_won', { term }),
     broadcastCoordinator: ({ term }) => {
@@ -182,6 +184,54 @@ const electionEffects = (world: NodeActorWorld): EffectsOf<typeof electionMachin
       splitBrainLog.warn('split_brain', { reason: 'two_heads', rival: name, term });
     },
   };
+};
+
+interface Leadership {
+  readonly term: number;
+  /** The monotonic time at which the term began. */
+  readonly sinceMs: number;
+  readonly signal: AbortSignal;
+  readonly send: (event: ElectionEvent) => void;
+}
+
+/** Polls other members, and tells the leader if it must step down or claim a new term. */
+const reviewLeadership = async (world: NodeActorWorld, leadership: Leadership, fitness: Fitness): Promise<void> => {
+  const { clock, config, log } = world;
+  const { term, sinceMs, signal, send } = leadership;
+  const [replies, successor] = await Promise.all([pollPeerTerms(world), findFitterValidator(world, fitness)]);
+  if (signal.aborted) return;
+  if (successor !== undefined) {
+    log.warn('leader_stepped_down', { term, successor });
+    return send({ type: 'successor.found' });
+  }
+  if (chooseLeaderTime(world).witnesses.length > 0) return send({ type: 'clock.behind' });
+  const leadingMs = clock.elapsed() - sinceMs;
+  // A node that remembers this term from before this leader's restart rejects its beacons as replays.
+  const isTermReused =
+    !isTermStored(world) &&
+    leadingMs > config.parameters.beaconTimeoutMs &&
+    replies.some((reply) => reply?.term === term && !reply.synchronized);
+  const highestSeenTerm = Math.max(highestTerm(world, replies), isTermReused ? term + 1 : 0);
+  if (highestSeenTerm <= term || leadingMs < preemptionDelayMs(world)) return;
+  // Wait for two heartbeats first. If the leader of the later term is alive, this node then follows it instead.
+  clock.after(2 * config.parameters.heartbeatIntervalMs, () => {
+    if (!signal.aborted) send({ type: 'term.seen', term: highestSeenTerm });
+  });
+};
+
+/** Returns a validator that can do more of the leader's job. Releases up to 0.6 do not say, and count as fit. */
+const findFitterValidator = async (world: NodeActorWorld, ownFitness: Fitness): Promise<string | undefined> => {
+  if (ownFitness === 'full') return undefined;
+  const names = otherValidators(world).map(({ name }) => name);
+  const replies = await pollElections(world, names);
+  const isFitter = (reply: ElectionReply | undefined): boolean =>
+    reply !== undefined && fitnessLevels.indexOf(reply.fitness ?? 'full') > fitnessLevels.indexOf(ownFitness);
+  return names[replies.findIndex(isFitter)];
+};
+
+const pollElections = ({ bus, config }: NodeActorWorld, names: readonly string[]) => {
+  const timeoutMs = config.parameters.answerTimeoutMs;
+  return Promise.all(names.map((name) => ignoreFailure(askVerb(bus, name, 'election.get', {}, { timeoutMs }))));
 };
 
 /**
@@ -213,15 +263,22 @@ const polledDevicesMax = 8;
 const ignoreFailure = <Reply>(reply: Promise<Reply>): Promise<Reply | undefined> => reply.catch(() => undefined);
 
 /**
- * Asks members for the term of their last accepted beacon. Validators are asked too, because their `epoch` actor may
- * know a later term than their `election` actor.
+ * Asks members for the term of their last accepted beacon, and records their clocks. Validators are asked too, because
+ * their `epoch` actor may know a later term than their `election` actor.
  */
-const pollPeerTerms = (world: NodeActorWorld): Promise<readonly ({ readonly term: number } | undefined)[]> => {
+const pollPeerTerms = async (world: NodeActorWorld): Promise<readonly (EpochReply | undefined)[]> => {
   const timeoutMs = world.config.parameters.answerTimeoutMs;
-  const polledNodes = [...otherValidators(world).map(({ name }) => name), ...sampleDevices(world)];
-  return Promise.all(
-    polledNodes.map((name) => ignoreFailure(askVerb(world.bus, name, 'epoch.get', {}, { timeoutMs }))),
+  const results = await Promise.all(
+    [...otherValidators(world), ...sampleDevices(world)].map(async (member) => {
+      const reply = await ignoreFailure(askVerb(world.bus, member.name, 'epoch.get', {}, { timeoutMs }));
+      return reply && { member, reply, atMs: world.clock.elapsed() };
+    }),
   );
+  polledClocks.set(
+    world,
+    results.filter((result) => result !== undefined),
+  );
+  return results.map((result) => result?.reply);
 };
 
 const highestTerm = (world: NodeActorWorld, replies: readonly ({ readonly term: number } | undefined)[]): number => {
@@ -230,13 +287,11 @@ const highestTerm = (world: NodeActorWorld, replies: readonly ({ readonly term: 
   return Math.max(ownTerm, ...terms);
 };
 
-/** Returns the names of a few devices, starting at a random position. */
-const sampleDevices = ({ facts, random }: NodeActorWorld): string[] => {
+/** Returns a few devices, starting at a random position. */
+const sampleDevices = ({ facts, random }: NodeActorWorld): readonly Member[] => {
   const devices = facts.get(membersFact)?.devices ?? [];
   const startIndex = Math.floor(random.fraction() * devices.length);
-  return [...devices.slice(startIndex), ...devices.slice(0, startIndex)]
-    .slice(0, polledDevicesMax)
-    .map(({ name }) => name);
+  return [...devices.slice(startIndex), ...devices.slice(0, startIndex)].slice(0, polledDevicesMax);
 };
 
 /**
@@ -244,14 +299,9 @@ const sampleDevices = ({ facts, random }: NodeActorWorld): string[] => {
  * @param ownTerm the highest term known to this validator, whether persisted or not
  */
 const pollLeaderAndTerms = async (world: NodeActorWorld, ownTerm: number): Promise<PollResult> => {
-  const { bus, config, identity } = world;
-  const timeoutMs = config.parameters.answerTimeoutMs;
-  const [replies, termReplies] = await Promise.all([
-    Promise.all(
-      otherValidators(world).map(({ name }) => ignoreFailure(askVerb(bus, name, 'election.get', {}, { timeoutMs }))),
-    ),
-    pollPeerTerms(world),
-  ]);
+  const { config, identity } = world;
+  const names = otherValidators(world).map(({ name }) => name);
+  const [replies, termReplies] = await Promise.all([pollElections(world, names), pollPeerTerms(world)]);
   const allReplies = [...replies, ...termReplies];
   const term = Math.max(ownTerm, highestTerm(world, allReplies));
   // A leader counts as alive if any validator has heard from it within two heartbeat intervals. That is too short to
@@ -385,11 +435,12 @@ export const election = defineNodeActor({
   ],
   answers: ({ clock }): AnswersOf<typeof electionMachine> => ({
     'election.get': ({ value, context }, _request, { stateMs }): ElectionReply => {
-      const { leader, term, hadLeader, leaderSeenAtMs, self } = context;
+      const { fitness, leader, term, hadLeader, leaderSeenAtMs, self } = context;
       const state: string = typeof value === 'string' ? value : (Object.keys(value)[0] ?? '');
       const silentMs = isLeader(context, self) ? 0 : Math.round(clock.elapsed() - leaderSeenAtMs);
       const headSilentMs = leader === null ? null : silentMs;
-      return { clusterHead: leader?.name ?? null, term, state, sinceMs: stateMs, hadHead: hadLeader, headSilentMs };
+      const clusterHead = leader?.name ?? null;
+      return { clusterHead, term, state, sinceMs: stateMs, hadHead: hadLeader, headSilentMs, fitness };
     },
   }),
   operable: ['operator.stepDown'],

@@ -12,11 +12,9 @@
  * epoch may be ahead of the timestamp, but by at most `maxLocalEpochs` + 1. Otherwise a single beacon with the highest
  * possible epoch would stop the count permanently.
  *
- * A new leader steps its clock forward to its epoch. A leader whose clock ran an hour fast leaves epochs that are an
- * hour ahead, and epochs never decrease. Without the step, all beacons of the next leader would be rejected as
- * inconsistent. A synchronised node that sees a new term with a different time immediately requests the time with a
- * nonce. Trade-off: after a leader with a wrong clock, cluster time may stay ahead of the wall clock, as shown by
- * `offsetMs`.
+ * A new leader may step its clock forward (`leaderTime.ts`). A synchronised node that sees a new term with a different
+ * time immediately requests the time with a nonce. A validator rejects a time that it has already used, and takes over
+ * instead (`epochAhead.ts`). Trade-off: cluster time may differ from the wall clock, as shown by `offsetMs`.
  */
 
 import type { BusMessage } from '../../bus/bus.ts';
@@ -26,7 +24,6 @@ import {
   type ConfigFetchInput,
   type EpochContext,
   type EpochInput,
-  type EpochRecord,
   epochMachine,
   holdoverEpochs,
   isNewer,
@@ -41,7 +38,6 @@ import type { EpochReply } from '../../protocol/time/verbs.ts';
 import { signMessage } from '../../protocol/wire.ts';
 import { type AnswersOf, type EffectsOf, hears, type Refusal, refuse } from '../../runtime/core/definition/define.ts';
 import { createBurstLog } from '../../runtime/observability/log/logBurst.ts';
-import { memo } from '../../runtime/world/memory.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import {
   clockFact,
@@ -52,44 +48,39 @@ import {
   lastSentBeaconFact,
   leaderFact,
   membersFact,
+  receivesBeaconsFact,
   skewFact,
   timeRequestFact,
   type UdpBeaconFact,
   udpBeaconFact,
 } from '../facts.ts';
 import { checkNonceReplay, verifyBusMessage, verifySigner } from '../signedMessages.ts';
-import { tryStore } from '../tryStore.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
+import { laggingLeader } from './epochAhead.ts';
 import { isValidConfig, NotConfiguredError, recordConfig } from './featureConfig.ts';
+import { takeLeaderClock } from './leaderTime.ts';
+import { earliestTime, epochRecord, isTimeUsed, storeEpochRecord } from './storedTime.ts';
 import { checkClaimedTerm, recordTerm } from './terms.ts';
 
-const recordKey = 'epoch.record';
 const nonceBytes = 16;
 /** Timestamps on the wire are rounded down to whole milliseconds, which loses half a millisecond on average. */
 const roundingCorrectionMs = 0.5;
 /** Corrupt configurations are logged only once. Logging resumes after this long without one. */
 const corruptionLogSuppressionMs = 60_000;
 
-/**
- * The current epoch record. It is also held in memory, so that an actor that restarts while the disk is full does not
- * resume from an outdated stored record.
- */
-const epochRecord = memo('epoch.record', ({ store }: Pick<NodeActorWorld, 'store'>): EpochRecord => {
-  const storedRecord = store.get(recordKey) as Partial<EpochRecord> | undefined;
-  return { epoch: storedRecord?.epoch ?? 0, term: storedRecord?.term ?? 0, seq: storedRecord?.seq ?? 0 };
-});
+const otherValidators = ({ facts, identity }: NodeActorWorld): readonly string[] =>
+  (facts.get(membersFact)?.validators ?? []).map(({ name }) => name).filter((name) => name !== identity.name);
 
 // ── Effects ─────────────────────────────────────────────────────────────────
 
 const epochEffects = (world: NodeActorWorld): EffectsOf<typeof epochMachine> => {
-  const { bus, clock, identity, log, random, store } = world;
+  const { bus, clock, identity, log, random } = world;
   const schedule = epochTiming(world);
   const corruptionLog = createBurstLog(log, clock, corruptionLogSuppressionMs);
   let lastLoggedEpoch = -1;
   return {
-    storeRecord: ({ record }) => {
-      epochRecord.set(world, record);
-      tryStore(world, () => store.put(recordKey, record));
+    storeRecord: ({ record, timeMs }) => {
+      storeEpochRecord(world, record, timeMs);
       recordTerm(world, record.term);
       if (record.epoch === lastLoggedEpoch) return;
       lastLoggedEpoch = record.epoch;
@@ -132,14 +123,15 @@ const epochEffects = (world: NodeActorWorld): EffectsOf<typeof epochMachine> => 
       signal.addEventListener('abort', () => nextEpochTimeout.cancel(), { once: true });
       beginEpoch(0);
     },
-    requestTime: ({ leader, epoch }, _signal, send) => {
-      if (leader === null || leader === identity.name) return;
+    requestTime: ({ validator, epoch }, _signal, send) => {
+      if (validator === null || validator === identity.name) return;
       const nonce = random.bytes(nonceBytes);
       const timestampMs = Math.floor(clock.now());
       const request = { type: 'sync_request', from: identity.mac, epoch, nonce, timestampMs } as const;
       const bytes = signMessage(request, identity.cluster, identity.sign);
       send({ type: 'timeRequest.sent', pendingRequest: { nonce, sentAtMs: clock.elapsed() } });
-      bus.tell(leader, 'resync.request', bytes);
+      for (const name of validator === undefined ? otherValidators(world) : [validator])
+        bus.tell(name, 'resync.request', bytes);
     },
   };
 };
@@ -197,6 +189,16 @@ const beaconFields = (world: NodeActorWorld, { message, member }: SignedBeacon) 
   isConfigValid: isValidConfig(world, message.featureConfig, message.epoch),
 });
 
+/**
+ * Checks whether this validator has already used the time that a leader's clock shows, and if so, tells the `election`
+ * actor. A device cannot take over, so it follows any leader.
+ */
+const isLeaderLagging = (world: NodeActorWorld, { term, epoch }: Beacon, baseMs: number): boolean => {
+  const isLagging = world.identity.role === 'validator' && isTimeUsed(world, world.clock.elapsed() + baseMs);
+  if (isLagging) laggingLeader.set(world, { term, epoch });
+  return isLagging;
+};
+
 const epochReceivers = (world: NodeActorWorld) => {
   const { clock, config, identity } = world;
   const { parameters } = config;
@@ -236,7 +238,9 @@ const epochReceivers = (world: NodeActorWorld) => {
     if (refusal !== undefined) return refusal;
     if (Math.abs(receiveTimeMs - beacon.timestampMs) > parameters.beaconTimeoutMs) return refuse('not_fresh');
     const sample = computeClockSample(pendingRequest.sentAtMs, arrivedMs, receiveTimeMs);
-    return { type: 'timeReply.received', ...beaconFields(world, signedBeacon), sample } as const;
+    if (isLeaderLagging(world, beacon, sample.baseMs)) return refuse('time_used');
+    const from = verification.member.name;
+    return { type: 'timeReply.received', from, ...beaconFields(world, signedBeacon), sample } as const;
   };
 
   const onRequest = (busMessage: BusMessage<'resync.request'>, snapshot: EpochSnapshot) => {
@@ -271,6 +275,7 @@ const onUdpBeacon = (
   if (isSynchronized && Math.abs(lateMs) > world.config.parameters.beaconFreshnessMs) return undefined;
   const signedBeacon = { leader, beacon, isConfigValid: isValidConfig(world, beacon.featureConfig, beacon.epoch) };
   if (!isVerified) return { type: 'beacon.accepted', ...signedBeacon } as const;
+  if (isLeaderLagging(world, beacon, baseMs)) return undefined;
   return {
     type: 'udpBeacon.verified',
     ...signedBeacon,
@@ -304,6 +309,7 @@ const epochReply = (world: NodeActorWorld, snapshot: EpochSnapshot): EpochReply 
     configVersion: context.config?.version ?? null,
     offsetMs: roundToMicroseconds(context.baseMs + world.clock.elapsed() - world.clock.now()),
     lastBeaconMs: context.beacon?.timestampMs ?? null,
+    clocks: { systemMs: Math.floor(world.clock.now()), earliestMs: Math.floor(earliestTime(world)) },
   };
 };
 
@@ -322,11 +328,9 @@ const previousClock = ({ clock, facts }: NodeActorWorld): Pick<EpochInput, 'base
 };
 
 /** Chooses the validator to ask for the time in a forced resync: the last leader first, then the others in turn. */
-const validatorToAsk = ({ facts, identity }: NodeActorWorld, attempt: number): string | undefined => {
-  const peers = (facts.get(membersFact)?.validators ?? [])
-    .map(({ name }) => name)
-    .filter((name) => name !== identity.name);
-  const leader = facts.get(clockFact)?.head;
+const validatorToAsk = (world: NodeActorWorld, attempt: number): string | undefined => {
+  const peers = otherValidators(world);
+  const leader = world.facts.get(clockFact)?.head;
   const peersLeaderFirst = [...peers.filter((name) => name === leader), ...peers.filter((name) => name !== leader)];
   return peersLeaderFirst[(attempt - 1) % peersLeaderFirst.length];
 };
@@ -336,9 +340,11 @@ export const epoch = defineNodeActor({
   machine: epochMachine,
   input: (world) => {
     const { genesisMs, parameters } = world.config;
-    const { epochDurationMs, epochTolerance, beaconTimeoutMs, answerTimeoutMs, calibrationIntervalMs } = parameters;
+    const { epochDurationMs, epochTolerance, beaconIntervalMs, beaconTimeoutMs } = parameters;
+    const { answerTimeoutMs, calibrationIntervalMs } = parameters;
+    const intervals = { beaconIntervalMs, beaconTimeoutMs, answerTimeoutMs, calibrationIntervalMs };
     return {
-      timing: { genesisMs, epochDurationMs, epochTolerance, beaconTimeoutMs, answerTimeoutMs, calibrationIntervalMs },
+      timing: { genesisMs, epochDurationMs, epochTolerance, ...intervals },
       record: epochRecord.of(world),
       ...previousClock(world),
     };
@@ -353,7 +359,11 @@ export const epoch = defineNodeActor({
       beacon,
       isConfigValid: true,
     })),
-    hears(leaderFact, (leader) => (leader?.self ? { type: 'leadership.won', atMs: world.clock.elapsed() } : undefined)),
+    hears(leaderFact, (leader) =>
+      leader?.self
+        ? { type: 'leadership.won', atMs: world.clock.elapsed(), baseMs: takeLeaderClock(world) }
+        : undefined,
+    ),
     hears(timeRequestFact, (attempt) => {
       const leader = attempt === 0 ? undefined : validatorToAsk(world, attempt);
       return leader === undefined ? undefined : { type: 'resync.requested', leader };
@@ -369,6 +379,10 @@ export const epoch = defineNodeActor({
     state(configFact, ({ context }) => context.config),
     state(holdoverEpochsFact, ({ context }) => holdoverEpochs(context)),
     state(skewFact, ({ context }) => context.skewMs),
+    state(
+      receivesBeaconsFact,
+      (snapshot) => snapshot.hasTag('synchronized') && snapshot.context.beaconPath !== 'relayed',
+    ),
   ],
   answers: (world): AnswersOf<typeof epochMachine> => ({
     'epoch.get': (snapshot) => epochReply(world, snapshot),

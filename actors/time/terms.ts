@@ -76,7 +76,10 @@ interface TermState {
 const termState = memo('election.terms', ({ store, clock, config }: Omit<TermWorld, 'memory'>): TermState => {
   const storedTerm = store.get(termKey) as Partial<StoredTerm> | undefined;
   const { term = 0, atMs = config.genesisMs, credit = initialRoundCredit } = storedTerm ?? {};
-  const currentCredit = roundCredit(credit, clock.now() - atMs, config.parameters.answerTimeoutMs);
+  // A clock that was reset says nothing about the downtime, in which any number of elections may have happened.
+  const wasClockReset = clock.now() < Math.max(atMs, config.genesisMs) - creditAccrualMaxMs;
+  const downtimeMs = wasClockReset ? creditAccrualMaxMs : clock.now() - atMs;
+  const currentCredit = roundCredit(credit, downtimeMs, config.parameters.answerTimeoutMs);
   return { term, storedTerm: term, credit: currentCredit, atMs: clock.elapsed(), isLimitLifted: false };
 });
 
@@ -94,6 +97,9 @@ const availableCredit = (world: TermWorld, state: TermState): number => {
 
 /** Returns the highest term that this node has used or seen, or 0 if there is none. */
 export const knownTerm = (world: TermWorld): number => termState.of(world).term;
+
+/** Checks whether the highest known term would survive a restart. */
+export const isTermStored = (world: TermWorld): boolean => termState.of(world).storedTerm === knownTerm(world);
 
 /**
  * Rejects a term that the member may not claim, that elections cannot have reached yet, or that is older than

@@ -18,7 +18,6 @@ import { issuerClockSkewMs, type SnapshotExpectations, verifySnapshot } from '..
 import { adjustThreshold } from '../../protocol/tokens/groupKey.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { pollUntil } from '../../timing/waiting.ts';
-import { formatClockOffset } from '../status/view.ts';
 
 type Requester = Pick<Bus, 'ask'>;
 
@@ -69,42 +68,22 @@ export const fetchNewestMembership = async (
 export interface ClusterTime {
   readonly fromMs: number;
   readonly toMs: number;
-  /** How far the cluster time is ahead of the replying machine's clock. */
-  readonly offsetMs: number;
 }
 
 /** Returns undefined if no validator currently knows the time. */
 export const fetchClusterTime = async (bus: Requester): Promise<ClusterTime | undefined> => {
   const epoch = await askVerb(bus, 'any', 'epoch.get', {}).catch(ignoreIsochronError);
   if (epoch === undefined) return undefined;
-  const { epochDurationMs, epochStartMs: fromMs, offsetMs } = epoch;
-  return { fromMs, toMs: fromMs + epochDurationMs, offsetMs };
+  const { epochDurationMs, epochStartMs: fromMs } = epoch;
+  return { fromMs, toMs: fromMs + epochDurationMs };
 };
-
-/** The admin workstation's clock differs from the cluster time, so nodes might reject what is signed now. */
-export class ClockOffError extends IsochronError {
-  constructor(nowMs: number, skewMs: number, messageSuffix: string) {
-    const localTime = new Date(nowMs).toISOString().slice(0, 16);
-    const message = `this machine's clock reads ${localTime} UTC, ${formatClockOffset(skewMs)} ${messageSuffix}`;
-    super('CLOCK_OFF', 409, message, { details: { offMs: skewMs } });
-  }
-}
 
 /**
- * Returns the timestamp for signing a membership change: this machine's time, clamped to the current epoch. The local
- * clock must be close to either the cluster time or the replying validator's system clock, which can differ.
- * @throws ClockOffError
+ * Returns the timestamp for signing a membership change: this machine's time, clamped to the current epoch. Nodes check
+ * it against the cluster time, which is behind after an outage that no validator's clock measured.
  */
-export const signingTime = (nowMs: number, time: ClusterTime | undefined): number => {
-  if (time === undefined) return nowMs;
-  const { fromMs, toMs, offsetMs } = time;
-  const clampToEpoch = (ms: number): number => Math.min(Math.max(ms, fromMs), toMs);
-  const skewMs = nowMs - clampToEpoch(nowMs);
-  const machineSkewMs = nowMs + offsetMs - clampToEpoch(nowMs + offsetMs);
-  if (Math.min(Math.abs(skewMs), Math.abs(machineSkewMs)) > issuerClockSkewMs)
-    throw new ClockOffError(nowMs, skewMs, 'the cluster; nothing was signed. Set the clock, then try again');
-  return clampToEpoch(nowMs);
-};
+export const signingTime = (nowMs: number, time: ClusterTime | undefined): number =>
+  time === undefined ? nowMs : Math.min(Math.max(nowMs, time.fromMs), time.toMs);
 
 /** The result of pushing a snapshot to one node. */
 export interface PushResult {

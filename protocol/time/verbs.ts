@@ -19,6 +19,15 @@ export const epochReplySchema = z.object({
     .describe(
       'Time of the last accepted beacon in cluster time, as Unix ms. Null if the node has not accepted one since it started. Absent in replies from older versions.',
     ),
+  clocks: z
+    .object({
+      systemMs: z.number().describe("The node's system clock, as Unix ms."),
+      earliestMs: z
+        .number()
+        .describe('The cluster time as Unix ms, or before the first synchronisation, the earliest that it can be.'),
+    })
+    .optional()
+    .describe('The evidence from which a new leader chooses the cluster time. Absent in replies from older versions.'),
 });
 export type EpochReply = z.infer<typeof epochReplySchema>;
 
@@ -40,6 +49,10 @@ export const featureConfigReplySchema = z.object({
 });
 export type FeatureConfigReply = z.infer<typeof featureConfigReplySchema>;
 
+/** How much of a leader's job a validator can do, from least to most. */
+export const fitnessLevels = ['none', 'time', 'full'] as const;
+export type Fitness = (typeof fitnessLevels)[number];
+
 export const electionReplySchema = z.object({
   clusterHead: nodeName.nullable(),
   term: epochSchema,
@@ -50,6 +63,12 @@ export const electionReplySchema = z.object({
     .number()
     .nullable()
     .describe('Time since the last message from the leader, or null if there is no leader.'),
+  fitness: z
+    .enum(fitnessLevels)
+    .optional()
+    .describe(
+      "How much of a leader's job the validator can do: `time` if it can send beacons but cannot serve keys. Absent in replies from older versions.",
+    ),
 });
 export type ElectionReply = z.infer<typeof electionReplySchema>;
 

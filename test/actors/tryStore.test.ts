@@ -57,13 +57,11 @@ const fullEverywhere = async (validators: number) => {
   return cluster;
 };
 
-test.each([1, 2])('%i validators with full disks keep running without a leader', async (validators) => {
+test.each([1, 2])('%i validators with full disks keep running, and one keeps the time', async (validators) => {
   const cluster = await fullEverywhere(validators);
   expect(cluster.failures).toEqual([]);
-  for (const { name, role } of cluster.material.nodes) {
-    expect(cluster.isRunning(name)).toBe(true);
-    if (role === 'validator') expect(cluster.facts(name).get(leaderFact)).toBeNull();
-  }
+  expect(cluster.nodes.filter((name) => !cluster.isSynchronized(name))).toEqual([]);
+  expect(cluster.nodes.filter((name) => cluster.facts(name).get(leaderFact)?.self)).toHaveLength(1);
 });
 
 test('a validator with a full disk does not block a lower-priority one from leading', { tags: 'slow' }, async () => {

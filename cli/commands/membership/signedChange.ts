@@ -10,14 +10,9 @@ import {
   signNextMembership,
 } from '../../../cluster/files/nextMembership.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
-import {
-  ClockOffError,
-  listOutdatedNodes,
-  type PushResult,
-  signingTime,
-} from '../../../cluster/membership/heldMembership.ts';
+import { listOutdatedNodes, type PushResult, signingTime } from '../../../cluster/membership/heldMembership.ts';
 import { type Membership, replaceMembership } from '../../../cluster/membership/members.ts';
-import { problemSentences } from '../../../cluster/status/view.ts';
+import { formatClockOffset, problemSentences } from '../../../cluster/status/view.ts';
 import { ValidatorSet } from '../../../protocol/ledger/certificate.ts';
 import { ledgerValidatorsOf, needsRecovery } from '../../../protocol/ledger/recovery.ts';
 import { diffMemberships, type MembershipDiff } from '../../../protocol/membership/successor.ts';
@@ -58,18 +53,21 @@ const incompatibilityTextByField: Readonly<Record<ExtensionField, string>> = {
   routes: 'would not find the new nats-server route secret',
 };
 
-/**
- * Returns the signing time in Unix ms, after checking that the local clock is plausible.
- * @throws ClockOffError
- */
+const clockOffText = (localMs: number, referenceMs: number, reference: string): string =>
+  `this machine's clock reads ${new Date(localMs).toISOString().slice(0, 16)} UTC, ${formatClockOffset(localMs - referenceMs)} ${reference}`;
+
+/** Returns the signing time in Unix ms, and tells the user if the local clock disagrees with the cluster. */
 export const checkedSigningTime = (
   { clock, output }: Context,
   { present: currentMembership, time: clusterTime }: Membership,
 ): number => {
-  const nowMs = signingTime(clock.now(), clusterTime);
+  const localMs = clock.now();
+  const nowMs = signingTime(localMs, clusterTime);
+  if (Math.abs(localMs - nowMs) > issuerClockSkewMs)
+    output.message(clockOffText(localMs, nowMs, 'the cluster time; the change is dated in cluster time'));
   const lastIssuedAtMs = Number(currentMembership.snapshot.issuedAtNs / 1_000_000n);
   if (clusterTime === undefined && lastIssuedAtMs > nowMs + issuerClockSkewMs)
-    output.message(new ClockOffError(nowMs, nowMs - lastIssuedAtMs, 'the last membership change').message);
+    output.message(clockOffText(localMs, lastIssuedAtMs, 'the last membership change'));
   return nowMs;
 };
 

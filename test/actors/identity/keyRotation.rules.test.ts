@@ -192,7 +192,8 @@ test('each epoch has its own keys, which a restart does not change', async () =>
   const node = new TestNode();
   const rotate = async (validator: TestNode): Promise<string[]> => {
     const { effects } = load(validator);
-    for (const keyEpoch of [10, 11]) await effects.deriveKeys({ epoch: keyEpoch, home: null }, signal);
+    for (const keyEpoch of [10, 11])
+      await effects.deriveKeys({ epoch: keyEpoch, home: null, maySubstitute: false }, signal);
     return [10, 11].map((keyEpoch) =>
       toHex(keyring.of(validator.world).findDerivedKeys(keyEpoch, deviceMac)!.featureKey),
     );

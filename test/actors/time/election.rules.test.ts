@@ -80,14 +80,14 @@ test('a restarted validator begins with the last term that it followed or claime
   const { effects } = node.load(election);
   effects.storeTerm({ term: termOf(4, 3) });
   expect(node.restart().load(election).snapshot.context.term).toBe(termOf(4, 3));
-  await effects.storeClaim({ term: termOf(5, 2) }, signal);
+  await effects.storeClaim({ term: termOf(5, 2), fitness: 'full' }, signal);
   expect(node.restart().load(election).snapshot.context.term).toBe(termOf(5, 2));
 });
 
 test('a term that cannot be stored is not claimed', async () => {
   const node = new TestNode();
   node.store.resize(0);
-  await expect(node.load(election).effects.storeClaim(leading, signal)).rejects.toMatchObject({
+  await expect(node.load(election).effects.storeClaim({ ...leading, fitness: 'full' }, signal)).rejects.toMatchObject({
     code: 'TERM_NOT_STORED',
   });
   expect(knownTerm(node.world)).toBe(0);

@@ -50,7 +50,7 @@ test('a beacon is stale once the election knows a later term', () => {
 
 test('a restarted node remembers its last beacon, and does not trust a new one without a nonce', () => {
   const node = new TestNode();
-  load(node).effects.storeRecord({ record });
+  load(node).effects.storeRecord({ record, timeMs: node.world.clock.now() });
   for (const restarted of [node, node.restart()]) {
     const actor = restarted.load(epoch);
     expect(actor.snapshot.context.record).toEqual(record);
@@ -130,7 +130,7 @@ test.each([
       beacon: beaconOf({ timestampMs: startMs + offsetMs }),
       isProved,
       atMs: 0,
-      baseMs: 0,
+      baseMs: startMs + offsetMs - node.world.clock.elapsed(),
       spreadMs: 0,
     };
     expect(load(node).eventForFact(udpBeaconFact, received)?.type).toBe(event);
@@ -149,7 +149,7 @@ test('every time request has a new nonce', () => {
   const { effects } = load();
   const events: unknown[] = [];
   for (let i = 0; i < 2; i++)
-    effects.requestTime({ leader: 'validator-3', epoch: 10 }, new AbortController().signal, (event) =>
+    effects.requestTime({ validator: 'validator-3', epoch: 10 }, new AbortController().signal, (event) =>
       events.push(event),
     );
   expect(events[0]).not.toEqual(events[1]);

@@ -12,6 +12,7 @@ const timing = {
   beaconTimeoutMs: 3_000,
   answerTimeoutMs: 300,
   calibrationIntervalMs: 2_000,
+  beaconIntervalMs: 1_000,
 };
 const input = { timing, record: { epoch: 0, term: 0, seq: 0 }, baseMs: 1_000_000, previous: null };
 
@@ -25,6 +26,7 @@ const answered = (...samples: readonly (readonly [baseMs: number, rttMs: number,
   return samples.map(([baseMs, rttMs, atMs]) => {
     machine.send({
       type: 'timeReply.received',
+      from: head,
       leader: head,
       beacon,
       isConfigValid: true,

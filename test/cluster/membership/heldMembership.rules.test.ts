@@ -16,7 +16,6 @@ import {
   verify,
 } from '../../support/cluster/membership.ts';
 import { TestNode } from '../../support/cluster/testNode.ts';
-import { verdictOf } from '../../support/verdict.ts';
 
 const versionOf = (seq: number) => ({ seq, issuedAtNs: ns(nowMs + seq) });
 const envelope = envelopeOf(versionOf(2));
@@ -50,10 +49,9 @@ test.each([
   },
 );
 
-test('a change is dated within the current epoch, and is not signed if the clock is off by more than a minute', async () => {
-  const time = { fromMs: 100_000, toMs: 130_000, offsetMs: 0 };
-  expect([40_000, 110_000, 190_000].map((ms) => signingTime(ms, time))).toEqual([100_000, 110_000, 130_000]);
-  for (const ms of [39_999, 190_001]) expect(await verdictOf(() => signingTime(ms, time))).toBe('CLOCK_OFF');
+test('a change is dated within the current epoch, however far the cluster time is from the local clock', () => {
+  const time = { fromMs: 100_000, toMs: 130_000 };
+  expect([0, 110_000, Date.UTC(2027, 0)].map((ms) => signingTime(ms, time))).toEqual([100_000, 110_000, 130_000]);
 });
 
 test.each([

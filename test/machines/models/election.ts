@@ -10,6 +10,7 @@ import {
   type PollResult,
 } from '../../../machines/election.ts';
 import { nextTerm, rankOf, roundOf, termOf } from '../../../protocol/messages.ts';
+import { fitnessLevels } from '../../../protocol/time/verbs.ts';
 import { isIn, model, type Step } from './model.ts';
 
 const self = 'validator-1';
@@ -127,22 +128,28 @@ export const election = model<typeof electionMachine>({
     { type: 'term.seen', term: context.term },
     { type: 'term.seen', term: termOf(roundOf(context.term) + 1, 2) },
     { type: 'epoch.ahead' },
+    { type: 'clock.behind' },
+    { type: 'successor.found' },
+    ...fitnessLevels.map((fitness) => ({ type: 'fitness.changed', fitness }) as const),
     { type: 'operator.stepDown' },
   ],
   outcomes: (context) => ({
     pollValidators: { done: polls(context), failed: [new Error('no answer')] },
     storeClaim: { done: [undefined], failed: [new Error('the disk is full')] },
   }),
-  equivalenceClass: ({ leader, hadLeader, synchronized, higherPriorityPeers, term, flaps }) =>
-    [
-      leader?.name,
-      leader?.term === term,
-      hadLeader,
-      synchronized,
-      higherPriorityPeers.length,
-      Math.min(roundOf(term), 1),
-      Math.min(flaps, 1),
-    ].join(),
+  equivalenceClass: ({ leader, hadLeader, synchronized, higherPriorityPeers, term, flaps, fitness, hasAbstained }) =>
+    // A faulty validator behaves the same whatever its flaps, clock and peers are.
+    fitness !== 'full'
+      ? [fitness, hasAbstained, leader?.name === self].join()
+      : [
+          leader?.name,
+          leader?.term === term,
+          hadLeader,
+          synchronized,
+          higherPriorityPeers.length,
+          Math.min(roundOf(term), 1),
+          Math.min(flaps, 1),
+        ].join(),
   tags: {
     starting: ['seeking'],
     following: ['settled'],
@@ -281,6 +288,7 @@ export const election = model<typeof electionMachine>({
         const isDue =
           event.type === 'candidacy.received' &&
           !event.hasHigherPriority &&
+          (before.context.fitness === 'full' || isIn(before, 'leading')) &&
           !passiveStates.some((state) => isIn(before, state));
         return acts.filter(({ effect }) => effect === 'replyToCandidate').length === (isDue ? 1 : 0);
       },
@@ -305,6 +313,20 @@ export const election = model<typeof electionMachine>({
         (event.term > before.context.term
           ? isIn(after, 'claiming') && after.context.term === event.term
           : isIn(after, 'leading')),
+    },
+    {
+      description: 'a leader steps down for a successor, and claims a new term to step its clock',
+      holds: ({ before, event, after }) =>
+        !isIn(before, 'leading') ||
+        ((event.type !== 'successor.found' || (isIn(after, 'abstaining') && after.context.leader === null)) &&
+          (event.type !== 'clock.behind' || isIn(after, 'claiming'))),
+    },
+    {
+      description: 'a faulty validator never takes over from a live leader because of its priority',
+      holds: ({ before, event, after }) =>
+        !event.type.startsWith('xstate.after.holdDown.') ||
+        before.context.fitness === 'full' ||
+        isIn(after, 'following'),
     },
     {
       description: 'two concurrent leaders are counted as split brain, but a handover is not',
@@ -362,6 +384,10 @@ export const election = model<typeof electionMachine>({
       holds: ({ before, event, after }) => {
         if (!isIn(before, 'checking') || !event.type.endsWith('.actor.poll')) return true;
         const isAlive = event.type.startsWith('xstate.done.') && (event.output as PollResult).isLeaderAlive;
+        const { fitness, hasAbstained } = before.context;
+        const mustAbstain = fitness === 'none' || (fitness === 'time' && !hasAbstained);
+        if (event.type.startsWith('xstate.done.') && !isAlive && mustAbstain)
+          return isIn(after, 'abstaining') && after.context.leader === null && after.context.hasAbstained;
         if (
           event.type.startsWith('xstate.done.') &&
           (event.output as PollResult).isIsolated &&

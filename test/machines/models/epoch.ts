@@ -23,6 +23,7 @@ const timing = {
   beaconTimeoutMs: 3_000,
   answerTimeoutMs: 300,
   calibrationIntervalMs: 2_000,
+  beaconIntervalMs: 1_000,
 };
 const baseMs = 1_030_000;
 /** Number of measurements that the machine retains. */
@@ -35,7 +36,7 @@ const [oldConfig, newConfig] = [configOf(1), configOf(2)];
 
 /** The statechart reads only these fields. The effects have already verified the rest. */
 const beaconOf = (epoch: number, term: number, beaconSeq: number, featureConfig = oldConfig): Beacon =>
-  ({ type: 'beacon', epoch, term, beaconSeq, featureConfig }) as unknown as Beacon;
+  ({ type: 'beacon', epoch, term, beaconSeq, featureConfig, timestampMs: baseMs + 7 }) as unknown as Beacon;
 
 /** A repeat of the last accepted beacon, a later one in the same term, and the first one of a later term. */
 const beaconsAfter = ({ record: { epoch, term, seq } }: EpochContext): Beacon[] => [
@@ -48,7 +49,11 @@ const verifiedBeacons = (context: EpochContext): EpochEvent[] =>
   beaconsAfter(context).flatMap((beacon): EpochEvent[] => [
     { type: 'beacon.sent', leader: self, beacon, isConfigValid: true },
     { type: 'beacon.accepted', leader: leaders[0], beacon, isConfigValid: true },
-    { type: 'timeReply.received', leader: leaders[1], beacon, isConfigValid: true, sample: sampleAfter(context) },
+    // The second reply comes from a validator that relays the leader's beacon.
+    ...[leaders[1], leaders[0]].map((from): EpochEvent => {
+      const sample = sampleAfter(context);
+      return { type: 'timeReply.received', from, leader: leaders[1], beacon, isConfigValid: true, sample };
+    }),
     { type: 'udpBeacon.verified', leader: leaders[0], beacon, isConfigValid: true, sample: sampleAfter(context) },
   ]);
 
@@ -87,9 +92,15 @@ const waitsMs: Readonly<Record<string, (context: EpochContext) => number>> = {
   beaconTimeout: () => timing.beaconTimeoutMs,
   answerTimeout: () => timing.answerTimeoutMs,
   refetchInterval: () => timing.calibrationIntervalMs,
-  calibrationInterval: ({ samples, holdoverStartEpoch }) =>
-    samples.length < 4 && holdoverStartEpoch === null ? timing.answerTimeoutMs : timing.calibrationIntervalMs,
+  calibrationInterval: ({ beaconPath, everSynchronized, samples, holdoverStartEpoch }) => {
+    if (!everSynchronized || holdoverStartEpoch !== null) return timing.calibrationIntervalMs;
+    if (beaconPath === 'relayed') return timing.beaconIntervalMs;
+    return samples.length < 4 ? timing.answerTimeoutMs : timing.calibrationIntervalMs;
+  },
 };
+
+const awaitsReply = (state: Parameters<typeof isIn>[0]): boolean =>
+  isIn(state, 'calibration.measuring') || isIn(state, 'calibration.askingAll');
 
 /** Checks whether the leader uses a configuration that this node does not have. */
 const lacksConfig = ({ beacon, config }: EpochContext): boolean =>
@@ -119,9 +130,8 @@ export const epoch = model<typeof epochMachine>({
   events: (context) => [
     ...verifiedBeacons(context),
     ...leaders.map((leader): EpochEvent => ({ type: 'beacon.unconfirmed', leader })),
-    { type: 'leadership.won', atMs: 0 },
-    // A clock that is behind the node's current epoch.
-    { type: 'leadership.won', atMs: -20_000 },
+    { type: 'leadership.won', atMs: 0, baseMs: baseMs - 20_000 },
+    { type: 'leadership.won', atMs: 0, baseMs: baseMs + 20_000 },
     { type: 'timeRequest.sent', pendingRequest: { nonce: new Uint8Array(16), sentAtMs: 0 } },
     request,
     { type: 'epoch.began', epoch: context.record.epoch, atMs: context.correctedAtMs + 5_000 },
@@ -132,9 +142,12 @@ export const epoch = model<typeof epochMachine>({
     { type: 'config.fetched', config: newConfig },
   ],
   outcomes: () => ({}),
-  equivalenceClass: ({ leader, timeSource, pendingRequest, samples, everSynchronized, record }) => {
+  equivalenceClass: ({ leader, timeSource, beaconPath, pendingRequest, samples, everSynchronized, record }) => {
     const clock = [pendingRequest !== null, Math.min(samples.length, 4), everSynchronized, record.term > 0];
-    return [leader, timeSource, ...clock].join();
+    // The beacon path is listed only where the leader does not imply it.
+    return (
+      beaconPath === 'relayed' ? [beaconPath, timeSource, pendingRequest !== null] : [leader, timeSource, ...clock]
+    ).join();
   },
   unreachable: {
     'clock.unsynchronized: always [wasSynchronized] → clock.progressing':
@@ -154,7 +167,8 @@ export const epoch = model<typeof epochMachine>({
       holds: (step) => {
         const { record } = step.after.context;
         const changed = !same(record, step.before.context.record);
-        return same(callsTo(step, 'storeRecord'), changed ? [{ record }] : []);
+        const timeMs = proves(step) ? beaconIn(step)?.timestampMs : epochStart(record.epoch, timing);
+        return same(callsTo(step, 'storeRecord'), changed ? [{ record, timeMs }] : []);
       },
     },
     {
@@ -163,7 +177,8 @@ export const epoch = model<typeof epochMachine>({
         const { before, event, after } = step;
         if (!proves(step)) return after.context.beacon === before.context.beacon;
         const { beacon, leader, timeSource } = after.context;
-        return beacon === beaconIn(step) && leader === event.leader && timeSource === null;
+        const relay = event.type === 'timeReply.received' && event.from !== leader ? event.from : null;
+        return beacon === beaconIn(step) && leader === event.leader && timeSource === relay;
       },
     },
     {
@@ -292,26 +307,40 @@ export const epoch = model<typeof epochMachine>({
         if (isCounted && isIn(before, 'counter.ticking'))
           return after.context.baseMs === base + drift * ((event.atMs as number) - correctedAtMs);
         if (moved === 0) return true;
-        if (event.type === 'timeReply.received') return isIn(before, 'calibration.measuring');
+        if (event.type === 'timeReply.received') return awaitsReply(before);
         if (event.type === 'udpBeacon.verified') return proves(step);
-        return event.type === 'leadership.won' && moved > 0;
+        return event.type === 'leadership.won' && (moved > 0 || !before.context.everSynchronized);
       },
     },
     {
-      description: 'the clock of a new leader is not behind its current epoch',
-      holds: ({ event, after: { context } }) =>
+      description: 'a new leader takes the chosen time, unless its synchronised clock is later',
+      holds: ({ before: { context: was }, event, after }) =>
         event.type !== 'leadership.won' ||
-        context.baseMs + (event.atMs as number) >= epochStart(context.record.epoch, timing),
+        after.context.baseMs === Math.max(event.baseMs as number, was.everSynchronized ? was.baseMs : 0),
+    },
+    {
+      description: 'a node without beacons from the leader asks all validators when a time request times out',
+      holds: ({ before, event, after }) =>
+        !(event.type.startsWith('xstate.after.answerTimeout.') && isIn(before, 'calibration.measuring')) ||
+        isIn(after, 'calibration.askingAll') === (!isSynchronized(before) || before.context.beaconPath === 'relayed'),
+    },
+    {
+      description: 'only a leader rests in `leading`, and it never waits to calibrate',
+      holds: ({ after }) => {
+        const isLeader = isSynchronized(after) && after.context.beaconPath === 'own';
+        return !isIn(after, isLeader ? 'calibration.idle' : 'calibration.leading');
+      },
     },
     {
       description: 'a time request goes to the most recent leader, and its reply is measured once',
       holds: (step) => {
         const { before, event, after } = step;
-        const questions = callsTo(step, 'requestTime') as { leader: string | null; epoch: number }[];
+        const questions = callsTo(step, 'requestTime');
         const { timeSource, leader, record } = after.context;
-        const isRight = questions.every((one) => same(one, { leader: timeSource ?? leader, epoch: record.epoch }));
+        const target = isIn(after, 'calibration.askingAll') ? {} : { validator: timeSource ?? leader };
+        const isRight = questions.every((one) => same(one, { ...target, epoch: record.epoch }));
         const enters = isIn(after, 'calibration.measuring') && !isIn(before, 'calibration.measuring');
-        const isMeasured = event.type === 'timeReply.received' && isIn(before, 'calibration.measuring');
+        const isMeasured = event.type === 'timeReply.received' && awaitsReply(before);
         return isRight && (!enters || questions.length === 1) && (!isMeasured || after.context.samples.length > 0);
       },
     },
@@ -327,8 +356,10 @@ export const epoch = model<typeof epochMachine>({
         const isAsking = isIn(before, 'calibration.measuring');
         const isDue =
           (event.type === 'beacon.unconfirmed' && (!isAsking || event.leader !== (timeSource ?? leader))) ||
-          (['operator.calibrate', 'resync.requested'].includes(event.type) && !isAsking) ||
-          (event.type.startsWith('xstate.after.calibrationInterval.') && (timeSource ?? leader) !== null);
+          (event.type === 'operator.calibrate' && isIn(before, 'calibration.idle')) ||
+          (event.type === 'resync.requested' && !awaitsReply(before)) ||
+          event.type.startsWith('xstate.after.calibrationInterval.') ||
+          (isAsking && isIn(step.after, 'calibration.askingAll'));
         return callsTo(step, 'requestTime').length === (isDue ? 1 : 0);
       },
     },
@@ -344,22 +375,22 @@ export const epoch = model<typeof epochMachine>({
       description: 'only the pending time request is recorded',
       holds: ({ before, event, after }) =>
         event.type !== 'timeRequest.sent' ||
-        after.context.pendingRequest ===
-          (isIn(before, 'calibration.measuring') ? event.pendingRequest : before.context.pendingRequest),
+        after.context.pendingRequest === (awaitsReply(before) ? event.pendingRequest : before.context.pendingRequest),
     },
     {
       description: 'a time request ends with its reply or its timeout',
       holds: ({ before, event, after }) => {
         const isOver = event.type === 'timeReply.received' || event.type.startsWith('xstate.after.answerTimeout.');
-        return !isOver || !isIn(before, 'calibration.measuring') || isIn(after, 'calibration.idle');
+        if (!isOver || !awaitsReply(before)) return true;
+        const asksAll = isIn(before, 'calibration.measuring') && event.type !== 'timeReply.received';
+        return after.context.pendingRequest === null && (!awaitsReply(after) || asksAll);
       },
     },
     {
-      description: 'the calibration interval restarts if there is no leader to ask',
-      holds: ({ event, after, waits }) =>
+      description: 'a node that knows no leader asks all validators',
+      holds: ({ before: { context }, event, after }) =>
         !event.type.startsWith('xstate.after.calibrationInterval.') ||
-        isIn(after, 'calibration.measuring') ||
-        waits.some(({ delay }) => delay === 'calibrationInterval'),
+        isIn(after, 'calibration.askingAll') === ((context.timeSource ?? context.leader) === null),
     },
     {
       description: 'measurements are discarded when the leader changes, and retained otherwise',
@@ -368,8 +399,7 @@ export const epoch = model<typeof epochMachine>({
         if (!proves(step)) return true;
         const isOther = after.context.record.term > before.context.record.term;
         const isMeasured =
-          event.type === 'udpBeacon.verified' ||
-          (event.type === 'timeReply.received' && isIn(before, 'calibration.measuring'));
+          event.type === 'udpBeacon.verified' || (event.type === 'timeReply.received' && awaitsReply(before));
         const kept = (isOther ? 0 : before.context.samples.length) + (isMeasured ? 1 : 0);
         return after.context.samples.length === Math.min(kept, samplesMax);
       },

@@ -12,8 +12,8 @@ const otherConfig = Object.assign(new Error('not yet'), { code: 'CONFIG_DIFFERS'
 const entropy = summariseEntropy({ windows: 9, plainBits: 2, freshBits: 2, nearBits: 0 }, 4, 90);
 const havingKeys = ['ready', 'agreeing', 'agreed', 'agreementFailed', 'inUse'] as const;
 
-const told = (epoch: number, home: string | null, isSynchronized: boolean) =>
-  ({ type: 'clock.updated', epoch, home, isSynchronized }) as const;
+const told = (epoch: number, home: string | null, knowsTime: boolean) =>
+  ({ type: 'clock.updated', epoch, home, knowsTime }) as const;
 
 const callsTo = ({ acts }: KeyStep, effect: string): readonly unknown[] =>
   acts.filter((act) => act.effect === effect).map(({ params }) => params);
@@ -25,7 +25,7 @@ const hasAgreementFailed = ({ event }: KeyStep): boolean => /^xstate\.error\.act
 const needsNewKeys = ({ before, event }: KeyStep): boolean =>
   event.type === 'clock.updated' &&
   (isIn(before, 'waiting')
-    ? event.isSynchronized
+    ? event.knowsTime
     : event.epoch !== before.context.epoch || event.home !== before.context.home);
 
 export const keyRotation = model<typeof keyRotationMachine>({
@@ -68,7 +68,8 @@ export const keyRotation = model<typeof keyRotationMachine>({
         const wanted = { epoch: event.epoch, home: event.home };
         const { epoch, home, devices: known } = after.context;
         const effect = after.context.isDeviceWithRadio ? 'agreeKeys' : 'deriveKeys';
-        return same(callsTo(step, effect), [wanted]) && same({ epoch, home }, wanted) && known === 0;
+        const input = effect === 'deriveKeys' ? { ...wanted, maySubstitute: false } : wanted;
+        return same(callsTo(step, effect), [input]) && same({ epoch, home }, wanted) && known === 0;
       },
     },
     {
@@ -159,7 +160,8 @@ export const keyRotation = model<typeof keyRotationMachine>({
         const { before, event, after, waits } = step;
         const hasFailed = event.type.startsWith('xstate.error.actor') && isIn(before, 'active.deriving');
         const isRested = event.type.startsWith('xstate.after') && isIn(before, 'active.derivationFailed');
-        const isTried = !isRested || callsTo(step, 'deriveKeys').length === 1;
+        const { epoch, home } = after.context;
+        const isTried = !isRested || same(callsTo(step, 'deriveKeys'), [{ epoch, home, maySubstitute: true }]);
         const rests = isIn(after, 'active.derivationFailed') && !isIn(before, 'active.derivationFailed');
         const isDeclined = isIn(after, 'active.agreementFailed') && !isIn(before, 'active.agreementFailed');
         const waited = waits.filter(({ delay }) => delay === 'retryDelay').map(({ delay, ms }) => [delay, ms]);
