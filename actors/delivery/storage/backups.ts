@@ -9,6 +9,7 @@ import { DeliveryError } from '../../../protocol/delivery/limits.ts';
 import type { VerbReply, VerbRequest } from '../../../protocol/verbs.ts';
 import type { Backups } from '../../../storage/sqlite/backups.ts';
 import type { Tables } from '../../../storage/store.ts';
+import { clusterNow } from '../../facts.ts';
 import type { NodeActorWorld } from '../../world.ts';
 import { recordEvent } from '../auditLog.ts';
 import { preserveResealedShares } from '../deposits.ts';
@@ -24,6 +25,9 @@ const beforeRestoreSuffix = '-before-restore';
 /** Name suffix of the backup that is taken before the replicated log overwrites a validator's unreplicated changes. */
 export const unreplicatedSuffix = '-lost-elsewhere';
 
+/** After a boot in 1970, the system clock would make a new backup the oldest one, which is deleted first. */
+const backupTime = (world: NodeActorWorld): number => Math.max(world.clock.now(), clusterNow(world));
+
 /** Builds a backup name. Names sort chronologically. */
 const backupNameAt = (ms: number, suffix = ''): string =>
   `${deliveryTablesName}-${new Date(ms).toISOString().replace(/[-:]|\.\d+/g, '')}${suffix}.sqlite`;
@@ -36,14 +40,15 @@ const backupSuffix = (name: string): string | undefined => name.match(/Z(.*)\.sq
 
 /** Writes a backup when the newest one is a day old, and deletes all but the last seven. */
 export const backUpIfDue = async (server: ServerContext): Promise<void> => {
-  const { now, records, world } = server;
+  const { records, world } = server;
+  const nowMs = backupTime(world);
   // Skip the backup while there are no deliveries. Otherwise the first delivery would wait a day to be backed up.
   if (records.list({}, 1).length === 0) return;
   // Ignore backups dated in the future, so that daily backups continue after the clock was temporarily ahead.
   const dailyBackups = listBackupNames(world).filter(
-    (name) => backupSuffix(name) === '' && name <= backupNameAt(now()),
+    (name) => backupSuffix(name) === '' && name <= backupNameAt(nowMs),
   );
-  if (world.backups === undefined || (dailyBackups.at(-1) ?? '') > backupNameAt(now() - dayMs)) return;
+  if (world.backups === undefined || (dailyBackups.at(-1) ?? '') > backupNameAt(nowMs - dayMs)) return;
   await saveBackup(world, server.tables);
 };
 
@@ -53,10 +58,10 @@ export const saveBackup = async (
   tables: Pick<Tables, 'copy'>,
   suffix = '',
 ): Promise<string | undefined> => {
-  const { backups, clock, log } = world;
+  const { backups, log } = world;
   if (backups === undefined) return undefined;
   // Backup names contain the time in seconds. If a name already exists, try the next second.
-  let backupTimeMs = clock.now();
+  let backupTimeMs = backupTime(world);
   while (backups.names().includes(backupNameAt(backupTimeMs, suffix))) backupTimeMs += 1_000;
   const name = backupNameAt(backupTimeMs, suffix);
   await backups.write(name, tables.copy());
