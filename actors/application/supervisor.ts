@@ -1,6 +1,6 @@
 /**
  * The supervisor of an application's actors on a node. It is a bulkhead: it restarts its children with backoff for as
- * long as they fail, so that they never use up the restart budget of the node's root supervisor.
+ * long as they fail, and is itself restarted in the same way, without using the restart budget of the node's root.
  */
 import { toHex } from '../../protocol/bytes.ts';
 import type { Member } from '../../protocol/membership/types.ts';
@@ -8,13 +8,14 @@ import { DefinitionError } from '../../runtime/core/errors.ts';
 import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import {
   type ChildDefinition,
+  isBulkheadKey,
   retriesFirstStartKey,
   subtreeNamesOf,
   supervisor,
 } from '../../runtime/supervisor/tree.ts';
 import type { NodeChildren } from './api.ts';
 
-const applicationSupervisorName = 'app';
+export const applicationSupervisorName = 'app';
 
 /**
  * The names of a node's built-in children, which an application must not use. Every name is reserved on every node,
@@ -56,6 +57,5 @@ export const defineApplication = (
       'children',
       `must not use the built-in name '${reservedName}'`,
     );
-  // If a child escalates its failure, this supervisor stops and stays down until an operator starts it again.
-  return supervisor({ ...definition, [retriesFirstStartKey]: true }, { failures: [{ remedy: 'stop' }] });
+  return supervisor({ ...definition, [retriesFirstStartKey]: true, [isBulkheadKey]: true });
 };

@@ -142,6 +142,7 @@ const handleExited = (
     case 'restart':
       return handleUnrequestedExit(state, exitedChild, context);
     case 'give up':
+      if (beforeExit.rules.isBulkhead === true) return handleUnrequestedExit(state, exitedChild, context);
       // As in OTP, if a static child fails its first start, the supervisor stops the other children in reverse order
       // and exits.
       return selectRemedy(beforeExit, reason) === 'stop'
@@ -232,7 +233,7 @@ const beginStop = (state: SupervisorState, exitReason: ExitReason): void => {
 const restart = (state: SupervisorState, exitedChild: ExitedChild, resume: boolean, context: InputContext): Actions => {
   const { beforeExit, afterExit, reason } = exitedChild;
   const { id } = beforeExit.rules;
-  if (countRestart(state, context) > state.rules.intensity)
+  if (beforeExit.rules.isBulkhead !== true && countRestart(state, context) > state.rules.intensity)
     return escalate(state, exitedChild, { type: 'shutdown', gaveUp: { id, reason } });
   const failures = consecutiveFailures(beforeExit, context);
   const delayMs = backoffDelayMs(beforeExit.rules.backoff, failures, context.fraction);

@@ -116,6 +116,8 @@ export interface ChildRules {
    * Undefined disables this.
    */
   readonly promoteAfter: number | undefined;
+  /** Whether the child's restarts leave its supervisor's restart budget untouched. */
+  readonly isBulkhead?: boolean;
 }
 
 export interface SupervisorRules {

@@ -159,6 +159,8 @@ export const supervisor = (definition: SupervisorDefinition, options: ChildOptio
 export const keepsStoppedKey = Symbol('keepsStopped');
 /** Sets `SupervisorRules.retriesFirstStart`, which is not a public option either. */
 export const retriesFirstStartKey = Symbol('retriesFirstStart');
+/** Sets `ChildRules.isBulkhead` for a supervisor. */
+export const isBulkheadKey = Symbol('isBulkhead');
 
 /** A validated supervisor with all defaults applied, as returned by `defineSupervisor`. */
 export interface SupervisorDefinition {
@@ -169,6 +171,7 @@ export interface SupervisorDefinition {
   readonly autoShutdown: AutoShutdown;
   readonly [keepsStoppedKey]?: true;
   readonly [retriesFirstStartKey]?: true;
+  readonly [isBulkheadKey]?: true;
   /** The children, in start order. */
   readonly children: readonly ChildDefinition[];
   /**
@@ -221,6 +224,7 @@ export const childRulesOf = (child: ChildDefinition): ChildRules => {
     failures: options.failures ?? [],
     isolation: options.isolation ?? 'inline',
     promoteAfter: options.promoteAfter,
+    ...(child.kind === 'supervisor' && child.definition[isBulkheadKey] && { isBulkhead: true }),
   };
 };
 

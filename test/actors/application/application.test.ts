@@ -138,10 +138,16 @@ test('hanging handlers do not block the built-in RPC methods', { tags: 'slow' },
   expect(await ask(cluster, 'validator-1', 'epoch.get', {})).toMatchObject({ synchronized: true });
 });
 
-test('an escalation stops only the application', async () => {
+test('an escalation restarts only the application, however often it happens', async () => {
   const children = [actor(failsToStart, { failures: [{ remedy: 'escalate' }] })];
   const cluster = await startSimulatedCluster({ actors: () => children, validators: 1, devices: 0 }, 3_000);
-  expect(cluster.system('validator-1').downFor('validator-1/app')).toMatchObject({ type: 'error' });
+  const restartedChildren = cluster
+    .system('validator-1')
+    .tree()
+    .children.filter(({ restarts }) => restarts > 0);
+  expect(restartedChildren.map(({ id }) => id)).toEqual(['validator-1/app']);
+  expect(restartedChildren[0]?.restarts).toBeGreaterThan(6);
+  expect(cluster.failures).toEqual([]);
   expect(cluster.isSynchronized('validator-1')).toBe(true);
 });
 
