@@ -24,6 +24,7 @@ import { createRandom } from '../runtime/world/random.ts';
 import { watchEpoch } from './epochWatch.ts';
 import { LoginError, NoSealKeyError, ReplyError } from './errors.ts';
 import { type ClientCredentials, readLogin } from './login.ts';
+import { withServerFailover } from './serverFailover.ts';
 import { askService } from './service.ts';
 import { openTokenVerifier, type TokenVerifier } from './tokenVerifier.ts';
 
@@ -56,18 +57,20 @@ export const connectClient = async (options: ClientOptions): Promise<Client> => 
   // In JavaScript `login` may be undefined, for example from an unset environment variable.
   if (!login) throw new LoginError('login', 'expected either keys or a directory created by isochron init');
   const credentials = typeof login === 'string' ? readLogin(login) : login;
+  const servers = nats ?? (await fetchCurrentServers(login, credentials));
+  const clock = createClock();
   const bus = await connectNats({
     cluster: credentials.cluster,
     node: credentials.name,
     role: credentials.role,
-    servers: nats ?? (await fetchCurrentServers(login, credentials)),
+    servers,
     seed: credentials.natsSeed,
-    clock: createClock(),
+    clock,
     random: createRandom(),
     validators: credentials.validators?.filter((name) => name !== credentials.name) ?? [],
     ...(credentials.tls === undefined ? {} : { tls: credentials.tls }),
   });
-  return new Client(bus, credentials, node);
+  return new Client(withServerFailover(bus, servers, clock), credentials, node);
 };
 
 /** Timeout for querying the local node. A busy node replies within this time, and a stopped one fails immediately. */

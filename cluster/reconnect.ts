@@ -1,21 +1,25 @@
 /**
  * Keeps a running node connected to its cluster. While no server is reachable, it looks for servers that have moved. It
- * also detects a one-way connection, on which the node can send requests but other members cannot reach it.
+ * also detects a one-way connection, on which the node can send requests but other members cannot reach it, and leaves
+ * a server that gives it no service.
  */
-import { membersFact } from '../actors/facts.ts';
+import { membersFact, receivesBeaconsFact } from '../actors/facts.ts';
 import { currentSnapshot } from '../actors/membership/currentSnapshot.ts';
+import type { NodeWorld } from '../actors/world.ts';
 import type { Bus } from '../bus/bus.ts';
 import { withoutCredentials } from '../bus/nats/servers.ts';
 import { askVerb } from '../bus/requester.ts';
 import { IsochronError } from '../protocol/errors.ts';
+import { toServerUrls } from '../protocol/membership/multiaddr.ts';
 import type { System } from '../runtime/system/system.ts';
-import type { Log, Random, World } from '../runtime/world/world.ts';
+import type { Log, Random } from '../runtime/world/world.ts';
 import { backoffMs } from '../timing/backoff.ts';
 import type { Clock } from '../timing/clock.ts';
 import { every, sleepUnlessAborted } from '../timing/waiting.ts';
 import type { NodeConfigJson } from './files/configSchema.ts';
 import { probeServerInfo } from './host/servers/serverInfo.ts';
 import { resolveServers } from './membership/joining.ts';
+import { watchService } from './serviceWatch.ts';
 
 interface ConnectionContext {
   readonly bus: Pick<Bus, 'ask' | 'status'>;
@@ -212,7 +216,7 @@ export const reconnectToQuorumServer = async (
 interface NodeConnection {
   /** The node's configuration, whose `nats` section lists the initial servers. */
   readonly config: NodeConfigJson;
-  readonly world: World;
+  readonly world: NodeWorld;
   readonly system: System;
   /** The servers that the bus currently tries. */
   readonly servers: readonly string[];
@@ -244,6 +248,17 @@ export const maintainConnection = (connection: NodeConnection, signal: AbortSign
     (await probeServerInfo(url, clock, serverInfoTimeoutMs)) !== undefined;
   const isServerUp = hasServer ? probeServer : undefined;
   void monitorReachability({ ...context, isServerUp, random, peerNames, servers: () => servers }, signal);
+  // A validator that has moved or was added since this node started is listed only in the membership.
+  const memberServers = (): readonly string[] =>
+    (system.facts.get(membersFact)?.validators ?? []).flatMap(({ addresses }) => addresses.flatMap(toServerUrls));
+  const serviceWatch = {
+    ...context,
+    beaconTimeoutMs: world.config.parameters.beaconTimeoutMs,
+    receivesBeacons: () => system.facts.get(receivesBeaconsFact) === true,
+    servers: () => [...new Set([...servers, ...(allowsDiscovery ? memberServers() : [])])],
+    isServerUp: probeServer,
+  };
+  void watchService(serviceWatch, signal);
   onQuorumRegained(
     (quorumServer) => void reconnectToQuorumServer({ ...context, peerNames, servers: () => servers }, quorumServer),
   );

@@ -41,8 +41,9 @@ import { UsageError } from './errors.ts';
 import { tlsOption } from './files/clusterFiles.ts';
 import { type NodeFiles, nodePaths } from './files/nodeFiles.ts';
 import { readBytes } from './files/read.ts';
-import { jetStreamServers, readServerFile } from './files/servers/serverFile.ts';
+import { jetStreamServers, readServerFile, replicaCountFor } from './files/servers/serverFile.ts';
 import { readLogLevel } from './logs/logLevel.ts';
+import { StorageHealth } from './storageHealth.ts';
 
 /** Messages rejected for the same reason within this window count as one burst, which produces only two log lines. */
 const logThrottleWindowMs = 5_000;
@@ -53,6 +54,7 @@ interface OpenedNode {
   readonly world: NodeWorld;
   /** Sends a request to this node's own actors without going through the server (`BusCore.askOwn`). */
   readonly askOwn: BusCore['askOwn'];
+  readonly storageHealth: StorageHealth;
   readonly reconnect: NatsBus['reconnect'];
   /** Calls the listener with the server's `host:port` whenever JetStream can commit again after losing its quorum. */
   readonly onQuorumRegained: (listener: (server: string) => void) => void;
@@ -114,6 +116,9 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
     quorumChangesTo(log)(hasQuorum, server);
     if (hasQuorum) for (const listener of quorumListeners) listener(server);
   });
+  const storageHealth = new StorageHealth(clock, () =>
+    log.warn('server_left', { server: jetStream?.leaveServer(), reason: 'other nodes keep taking over its actors' }),
+  );
   logBusStatus(bus, log);
   bus.answer('log.read', ({ payload }) => recentLines.from((payload as VerbRequest<'log.read'>).from));
   const world: NodeWorld = {
@@ -123,6 +128,7 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
     air: udpTransport,
     store,
     jetStream,
+    storageHealth,
     log,
     metrics,
     tracing,
@@ -145,6 +151,7 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
   return {
     world,
     askOwn: (...request) => natsBus.askOwn(...request),
+    storageHealth,
     reconnect: (servers) => natsBus.reconnect(servers),
     onQuorumRegained: (listener) => quorumListeners.push(listener),
     close,
@@ -185,9 +192,8 @@ const createJetStream = (
   const servers = jetStreamServers(config, dir, splitServerUrls(nats));
   const login = { servers, node: config.name, seed: memberSeed, ...tlsOption(dir, config.nats.tls) };
   // The replica count comes from the configuration, because the delivery service needs it before any server is
-  // reachable. Two replicas would tolerate no failure, so the count is one or three.
-  const replicas = servers.length < 3 ? 1 : 3;
-  return new SharedJetStream({ ...login, replicas, onQuorumChange }, clock);
+  // reachable.
+  return new SharedJetStream({ ...login, replicas: replicaCountFor(servers), onQuorumChange }, clock);
 };
 
 interface UdpContext {

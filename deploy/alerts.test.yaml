@@ -221,7 +221,14 @@ tests:
       - { series: 'isochron_health{cluster="lab", instance="up", component="time"}', values: "0x8 3x40" }
       - { series: 'isochron_health{cluster="lab", instance="up", component="tokens"}', values: "0x8 3x40" }
       - { series: 'isochron_health{cluster="site", instance="d1", component="radios"}', values: "0x8 3x40" }
+      - { series: 'isochron_health{cluster="site", instance="d1", component="application"}', values: "0x8 3x40" }
     alert_rule_test:
+      - eval_time: 4m
+        alertname: IsochronApplicationFailed
+        exp_alerts:
+          - exp_labels: { severity: critical, cluster: site, instance: d1, component: application }
+            exp_annotations:
+              summary: "d1 reports an application that does not work; isochron status shows the cause"
       - eval_time: 4m
         alertname: IsochronRadioFailed
         exp_alerts:

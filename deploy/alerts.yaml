@@ -61,6 +61,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot deliver shares; isochron status shows the cause and the fix"
 
+      - alert: IsochronApplicationFailed
+        expr: isochron_health{component="application"} == 3
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} reports an application that does not work; isochron status shows the cause"
+
       - alert: IsochronRadioFailed
         expr: isochron_health{component="radios"} == 3
         for: 1m

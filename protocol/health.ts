@@ -4,7 +4,7 @@ import { z } from 'zod';
 /** The components that every cluster has. */
 export const coreComponentNames = ['nodes', 'time', 'routes', 'tokens', 'ledger', 'deliveries', 'clocks'] as const;
 /** All components. Those beyond the core components appear in a report only if a node has them. */
-export const componentNames = [...coreComponentNames, 'radios'] as const;
+export const componentNames = [...coreComponentNames, 'radios', 'application'] as const;
 export type ComponentName = (typeof componentNames)[number];
 
 /** Ordered from best to worst. The index is the value of the `health` metric. */
@@ -30,6 +30,7 @@ export const healthCheckSchema = z.object({
   status: statusSchema.optional().describe('Default: `failed` if not ready, `warning` with a reason, otherwise `ok`.'),
   detail: z.string().optional().describe('Details of the result when the check passes.'),
   fix: fixSchema.optional(),
+  warning: z.string().optional().describe('A risk that the operator should know of, although the check passes.'),
 });
 export type HealthCheck = z.infer<typeof healthCheckSchema>;
 
@@ -47,6 +48,7 @@ const componentSchema = z.object({
     .string()
     .describe('Details of the result, or the reason the status is unknown. Empty if there are findings.'),
   findings: z.array(findingSchema),
+  warnings: z.array(z.string()).optional().describe('Risks that do not affect the status. Absent if there are none.'),
 });
 export type ComponentHealth = z.infer<typeof componentSchema>;
 

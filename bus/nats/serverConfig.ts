@@ -106,7 +106,7 @@ export interface ServerConfig {
   readonly storeMemoryMb?: number;
   readonly storeFileMb?: number;
   readonly routes?: ServerRoutes;
-  /** Replaces the default JetStream and system accounts. */
+  /** Replaces the accounts of a cluster, for a folder server. It does not sync each write, since replicas refill it. */
   readonly accounts?: readonly ServerAccount[];
   /** The public nkey of the system account's only user, which may query the servers and remove JetStream peers. */
   readonly systemKey?: string;
@@ -238,10 +238,27 @@ const routeLines = (
 
 // ── JetStream and accounts ──────────────────────────────────────────────────
 
+/**
+ * Makes the server sync every write before it acknowledges it. By default it syncs every two minutes. nats-server 2.9
+ * rejects this setting as unknown unless it is used as a variable, so the second line uses it, and a later line
+ * overrides that value. One file therefore works with every version, including on a machine that we cannot inspect.
+ */
+const syncLines = [
+  'sync_interval: always',
+  'max_memory_store: $sync_interval # overridden below; lets nats-server 2.9 ignore the previous line',
+];
+
+/** A running server rejects a reload that changes these settings, which earlier releases did not write. */
+export const startupOnlySettings = {
+  handshakeTimeout: /^ *handshake_timeout: .*\n/m,
+  sync: /^ *sync_interval: .*\n.*\$sync_interval.*\n/m,
+} as const;
+
 const jetStreamLines = (directory: string, config: ServerConfig): readonly string[] => [
   ...configBlock('jetstream', [
     ...(config.isJetStreamDisabled ? ['enabled: false'] : []),
     `store_dir: ${quote(directory)}`,
+    ...(config.accounts === undefined ? syncLines : []),
     `max_memory_store: ${config.storeMemoryMb ?? storeMemoryDefaultMb}MB`,
     `max_file_store: ${config.storeFileMb ?? storeFileDefaultMb}MB`,
   ]),

@@ -25,6 +25,10 @@ export const fsyncVersionMin = [2, 10, 23] as const;
 /** The oldest nats-server that can read several subjects from one replica as a snapshot, isolated from writes. */
 export const snapshotReadsVersionMin = [2, 12, 0] as const;
 
+/** Checks whether a server honours `sync_interval: always`. A server without a cluster has no Raft log. */
+export const supportsFsync = (version: string, isClustered: boolean): boolean =>
+  isAtLeast(version, isClustered ? fsyncVersionMin : [2, 10]);
+
 export const isAtLeast = (version: string, minimum: readonly number[]): boolean => {
   const parts = version.split('.').map((part) => Number.parseInt(part, 10));
   const firstDifference = minimum.findIndex((part, i) => part !== parts[i]);

@@ -15,7 +15,8 @@ export const componentChecks = (
   { components }: HealthReport,
   formatCommand: (words: readonly string[]) => string,
 ): readonly CheckResult[] =>
-  components.flatMap(({ name, status, detail, findings }) => {
+  components.flatMap(({ name, status, detail, findings, warnings = [] }) => {
+    if (status === 'ok' && warnings.length > 0) return warnings.map((warning) => warn(name, warning));
     if (status === 'ok') return ok(name, detail);
     if (status === 'unknown') return warn(name, `unknown: ${detail}`);
     return findings.map((finding) =>

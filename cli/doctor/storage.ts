@@ -8,6 +8,7 @@ import { loginFailureText, resolveServerLogin } from '../../cluster/serverLogin.
 import {
   describeStorageProblems,
   fsyncText,
+  hasOutdatedSyncSetting,
   inspectClusterStorage,
   inspectNodeStorage,
   inspectServerStorage,
@@ -26,13 +27,16 @@ const replicaChecks = (report: StorageReport): readonly CheckResult[] => {
     : problems.map((problem) => warn('storage', problem));
 };
 
-const clusterFsyncCheck = (report: StorageReport): CheckResult =>
-  ok(
+/** If a server is too old to sync, the `application` component warns about the actors that are stored on it. */
+const clusterFsyncCheck = (report: StorageReport): CheckResult => {
+  if (hasOutdatedSyncSetting(report)) return warn('fsync', `${fsyncText(report)}; correct this with: isochron upgrade`);
+  return ok(
     'fsync',
     report.fsync === false
-      ? 'not required: validators and synced folders keep their own copies of the data'
+      ? `not supported by nats-server ${report.version}, which matters only if an application stores actors on it`
       : fsyncText(report),
   );
+};
 
 const clusterServerChecks = (inspection: Promise<StorageReport | undefined>, fallbackResults: readonly CheckResult[]) =>
   inspection.then(

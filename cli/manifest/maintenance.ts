@@ -6,6 +6,8 @@ import { deputyOption, maxBytesOption } from './shared.ts';
 import type { CommandSpec } from './spec.ts';
 import { choice, integerInRange, text } from './values.ts';
 
+const serverOrDirectory = "the NATS server URL, or a cluster's or validator's directory";
+
 export const maintenanceCommands = [
   {
     name: 'upgrade',
@@ -49,7 +51,7 @@ export const maintenanceCommands = [
     options: [
       {
         name: 'against',
-        summary: 'a database file, NATS server URL or actor backup',
+        summary: "a database file, NATS server URL or actor backup, or a cluster's or node's directory",
         value: text('place', 'file'),
       },
     ],
@@ -72,13 +74,14 @@ export const maintenanceCommands = [
       },
       {
         name: 'from',
-        summary: 'back up the keyed actors in this database file or at this NATS server URL',
+        summary: 'back up the keyed actors in this database file, NATS server URL, cluster directory or node directory',
         value: text('place', 'file'),
       },
     ],
     examples: {
       'isochron backup /media/stick/site.backup --dir site': 'back up a cluster after a membership change',
       'isochron backup orders.backup --from shop.db': 'back up the state and history of all keyed actors',
+      'isochron backup meters.backup --from site': "back up the keyed actors of a cluster's application",
     },
   },
   {
@@ -92,7 +95,7 @@ export const maintenanceCommands = [
       {
         name: 'to',
         summary:
-          'target directory (default: the original name, in the current directory); for keyed actors, a database file or NATS URL',
+          'target directory (default: the original name, in the current directory); for keyed actors, a database file, NATS URL, cluster directory or node directory',
         value: text('place', 'file'),
       },
     ],
@@ -111,7 +114,7 @@ export const maintenanceCommands = [
     description:
       'Versions 0.3 and 0.4 used 32 streams for each keyed definition and job pool. This command copies their data to six streams for each namespace, verifies it, and deletes the old streams. With --shards, it also changes the shard count. Stop the applications first. If the command is interrupted, run it again. Earlier versions cannot open a migrated namespace.',
     json: '{migrated: [{actor, records, historySegments, deadLetters}], resharded: [{actor, shards}]}',
-    args: [{ name: 'server', summary: 'the NATS server URL', required: true, value: text('url') }],
+    args: [{ name: 'server', summary: serverOrDirectory, required: true, value: text('url', 'file') }],
     options: [
       { name: 'namespace', summary: 'migrate only this namespace', value: text('name') },
       { name: 'actor', summary: 'migrate only the definition or job pool with this name', value: text('name') },
@@ -135,12 +138,13 @@ export const maintenanceCommands = [
       'Keyed actors, singletons and durable jobs refuse events after their stream was deleted or rolled back. This command lists the affected streams and, after confirmation, lets the actors continue from the data that remains. Applications can keep running. To recover the data instead, use restore.',
     json: '{accepted: [{actor, stream, expected, found}]}',
     args: [
-      { name: 'server', summary: 'the NATS server URL', required: true, value: text('url') },
+      { name: 'server', summary: `${serverOrDirectory} (default: the current cluster)`, value: text('url', 'file') },
       { name: 'actor', summary: 'only this definition, as NAME or NAMESPACE=NAME', value: text('name') },
     ],
     examples: {
       'isochron accept-loss nats://127.0.0.1:4222': 'list the lost streams and ask for confirmation',
       'isochron accept-loss nats://127.0.0.1:4222 order --yes': 'continue without the lost orders',
+      'isochron accept-loss site': "list the lost streams of a cluster's application",
     },
   },
   {

@@ -19,7 +19,7 @@ export interface Monitor {
 }
 
 export interface MonitoredNode {
-  readonly world: Pick<NodeWorld, 'bus' | 'clock' | 'config' | 'identity'>;
+  readonly world: Pick<NodeWorld, 'bus' | 'clock' | 'config' | 'identity' | 'jetStream'>;
   readonly system: Pick<System, 'facts' | 'memory' | 'tree'>;
   /** Sends a request to this node's own actors, without going through NATS. */
   readonly askOwn: BusCore['askOwn'];

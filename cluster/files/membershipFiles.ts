@@ -8,7 +8,7 @@
  */
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { natsConfig } from '../../bus/nats/serverConfig.ts';
+import { natsConfig, startupOnlySettings } from '../../bus/nats/serverConfig.ts';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
 import { createKeyAgreement } from '../../protocol/crypto.ts';
 import { DecryptionError } from '../../protocol/cryptoTypes.ts';
@@ -151,8 +151,15 @@ export const prepareMembershipFiles = (
   ];
 };
 
-/** Prepares `nats.conf` for a single-server cluster that runs without `up`. Other servers update themselves. */
-export const prepareSingleServerFiles = (files: ClusterFiles, snapshot: Snapshot): readonly PendingFile[] => {
+/**
+ * Prepares `nats.conf` for a single-server cluster that runs without `up`. Other servers update themselves.
+ * @param apply how the server will get the file. For a reload, settings that need a restart are not added.
+ */
+export const prepareSingleServerFiles = (
+  files: ClusterFiles,
+  snapshot: Snapshot,
+  apply: 'reload' | 'restart' = 'reload',
+): readonly PendingFile[] => {
   const { key, natsConf } = clusterPaths(files.dir);
   const userKeys = snapshot.logins === undefined ? [key('operator'), key('viewer')] : [];
   const hasRequiredFiles = [natsConf, key('host'), ...userKeys].every((file) => existsSync(file));
@@ -161,9 +168,15 @@ export const prepareSingleServerFiles = (files: ClusterFiles, snapshot: Snapshot
   const { operator, viewer } = readLoginPublicKeys(files.dir);
   const publicKeys = { operator, viewer, host: host.publicKey, store: hostStoreKey(host.seed).publicKey };
   const text = natsConfig(singleServerConfig(files, serverUsers(snapshot, publicKeys), host.seed));
-  // Release 0.1 wrote no handshake timeout. Adding that setting would make a running server reject the reload.
-  const timeoutPattern = /^ *handshake_timeout: .*\n/m;
-  return [secretFile(natsConf, timeoutPattern.test(readText(natsConf)) ? text : text.replace(timeoutPattern, ''))];
+  const currentText = readText(natsConf);
+  const omittedSettings =
+    apply === 'reload' ? Object.values(startupOnlySettings).filter((pattern) => !pattern.test(currentText)) : [];
+  return [
+    secretFile(
+      natsConf,
+      omittedSettings.reduce((rest, pattern) => rest.replace(pattern, ''), text),
+    ),
+  ];
 };
 
 /** Returns the current public keys of the operator and viewer, omitting any whose file is missing. */

@@ -82,6 +82,31 @@ const clusterSecretFiles = ['system.nk', 'admin.nk'];
  * @throws FileError with the file, the field and what was expected
  */
 export const readNodeFiles = async (dir: string, configOverride?: NodeConfigJson): Promise<NodeFiles> => {
+  const files = await readBuiltInFiles(dir, configOverride);
+  return { ...files, application: await loadNodeApplication(files) };
+};
+
+/**
+ * Reads the files of a node that is starting. A broken application does not prevent that, because a node that stays
+ * down keeps no time and cannot tell anyone what is wrong.
+ * @throws FileError
+ */
+export const readFilesToStart = async (dir: string): Promise<NodeFiles & { readonly applicationError?: FileError }> => {
+  const files = await readBuiltInFiles(dir, undefined);
+  try {
+    return { ...files, application: await loadNodeApplication(files) };
+  } catch (error) {
+    if (!(error instanceof FileError)) throw error;
+    return { ...files, application: undefined, applicationError: error };
+  }
+};
+
+type BuiltInFiles = Omit<NodeFiles, 'application'>;
+
+const loadNodeApplication = ({ config, dir, member }: BuiltInFiles): Promise<ChildDefinition | undefined> =>
+  loadApplication(nodePaths(dir).config, config.actors, member);
+
+const readBuiltInFiles = async (dir: string, configOverride: NodeConfigJson | undefined): Promise<BuiltInFiles> => {
   const resolvedDir = resolveRealDir(dir);
   // Completes any interrupted atomic write first. A write to the enclosing cluster may include this node's files.
   if (basename(dirname(resolvedDir)) === 'nodes') applyPendingChange(dirname(dirname(resolvedDir)));
@@ -105,7 +130,6 @@ export const readNodeFiles = async (dir: string, configOverride?: NodeConfigJson
     memberSeed: readOwnKey(paths.memberKey, readNkey, member.peerId, 'peer_id').seed,
     kexSecret: readOwnKey(paths.kexKey, readKexKey, toHex(member.kexKey), 'kex_key').secret,
     deriveKeys: await loadKeyEngine(paths.config, config.keyEngine),
-    application: await loadApplication(paths.config, config.actors, member),
     groupShare: config.role === 'validator' ? await readGroupShare(paths, snapshot, config.name) : undefined,
   };
 };

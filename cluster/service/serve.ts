@@ -6,7 +6,7 @@
  * Requests go to the same handlers as on the bus, so the replies are identical. Trade-off: the path is limited to 107
  * bytes, and TCP-only clients need a port to be configured.
  */
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import type { Server as HttpServer } from 'node:http';
 import { createServer, type Server } from 'node:net';
 import type { ServedNode } from '../../actors/service/methods.ts';
@@ -18,6 +18,7 @@ import type { Random } from '../../runtime/world/world.ts';
 import { sleepUnlessAborted } from '../../timing/waiting.ts';
 import { messageOf } from '../errors.ts';
 import { type NodeFiles, nodePaths } from '../files/nodeFiles.ts';
+import { secretFile, writeFileAtomic } from '../files/write.ts';
 import type { BearerToken } from './http.ts';
 import { isPortTaken, listenOnFd, listenOnSocket, portRetryMs, serviceHostDefault } from './listen.ts';
 
@@ -25,7 +26,6 @@ import { isPortTaken, listenOnFd, listenOnSocket, portRetryMs, serviceHostDefaul
 const requestMsMax = 15_000;
 const tokenBytes = 32;
 const tokenPattern = /^[0-9a-f]{64}$/;
-const ownerOnlyFileMode = 0o600;
 
 export interface NodeServiceOptions {
   readonly files: Pick<NodeFiles, 'dir' | 'config'>;
@@ -124,8 +124,8 @@ const createListener = ({ world, system, askOwn }: NodeServiceOptions, token: Be
 const loadOrCreateToken = (file: string, random: Random): BearerToken => {
   const storedToken = existsSync(file) ? readFileSync(file, 'utf8').trim() : '';
   if (tokenPattern.test(storedToken)) return { file, text: storedToken };
-  rmSync(file, { force: true });
   const text = toHex(random.bytes(tokenBytes));
-  writeFileSync(file, `${text}\n`, { mode: ownerOnlyFileMode, flag: 'wx' });
+  // Applications keep copies of the token, so it must survive a power cut.
+  writeFileAtomic(secretFile(file, `${text}\n`));
   return { file, text };
 };

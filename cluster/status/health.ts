@@ -49,6 +49,7 @@ const componentByCheckName = new Map<string, ComponentName>([
   ['signing', 'tokens'],
   ['revocations', 'tokens'],
   ['radio', 'radios'],
+  ['application', 'application'],
   ['ledger', 'ledger'],
   ['deliveries', 'deliveries'],
 ]);
@@ -313,6 +314,17 @@ const radiosHealth = (view: ClusterView): ComponentResult => {
   return toComponentResult(groupFindings(reports), statusWithoutFindings(reports, []));
 };
 
+const applicationHealth = (view: ClusterView): ComponentResult => {
+  const reports = collectReports(view, 'application');
+  const warnings = groupFindings(
+    reports.flatMap(({ warning, ...report }) => (warning ? { ...report, reason: warning } : [])),
+  );
+  return {
+    ...toComponentResult(groupFindings(reports), statusWithoutFindings(reports, [])),
+    ...(warnings.length > 0 && { warnings: warnings.map(({ cause }) => cause) }),
+  };
+};
+
 const healthEvaluators: Readonly<
   Record<ComponentName, (view: ClusterView, includeErrorCodes: boolean) => ComponentResult>
 > = {
@@ -324,6 +336,7 @@ const healthEvaluators: Readonly<
   deliveries: deliveriesHealth,
   clocks: clocksHealth,
   radios: radiosHealth,
+  application: applicationHealth,
 };
 
 /** @param includeErrorCodes whether causes include bus error codes */

@@ -7,7 +7,7 @@ import { nodePaths } from '../files/nodeFiles.ts';
 import type { Caller } from '../findCluster.ts';
 
 /** Checks for any one of the key files, so that `doctor` can recognise a node directory with missing keys. */
-const isNodeDir = (dir: string): boolean => {
+export const isNodeDir = (dir: string): boolean => {
   const { memberKey, natsKey, kexKey } = nodePaths(dir);
   return [memberKey, natsKey, kexKey].some((file) => existsSync(file));
 };

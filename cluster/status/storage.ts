@@ -4,7 +4,7 @@
 import { existsSync } from 'node:fs';
 import { z } from 'zod';
 import { BusDeniedError } from '../../bus/errors.ts';
-import { fsyncVersionMin, isAtLeast } from '../../bus/nats/versions.ts';
+import { supportsFsync } from '../../bus/nats/versions.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { connectJetStream, defaultReplicasFor } from '../../storage/jetstream/connection.ts';
 import { isUnavailable, messageWithRemedy } from '../../storage/jetstream/refusals.ts';
@@ -15,8 +15,9 @@ import { UsageError } from '../errors.ts';
 import { clusterPaths, readClusterFiles, readNkey, tlsOption } from '../files/clusterFiles.ts';
 import type { NodeConfigJson } from '../files/configSchema.ts';
 import { nodePaths } from '../files/nodeFiles.ts';
-import { deriveSystemAccountKey, hostStoreKey, jetStreamServers, readServerFile } from '../files/servers/serverFile.ts';
+import { deriveSystemAccountKey, hostStoreKey, readServerFile, replicaCountFor } from '../files/servers/serverFile.ts';
 import type { CommandLogin } from '../serverLogin.ts';
+import { validatorStoreLogin } from '../storeLogin.ts';
 import { formatNameList } from './view.ts';
 
 export interface StorageReport extends StreamsHealth {
@@ -56,8 +57,8 @@ const fetchStorageReport = async (
     );
     // Old nats-server versions cannot fsync every write. The version is not checked with a JetStream domain, because
     // the data is then stored on other servers than the connected one.
-    const supportsFsync = login.domain !== undefined || isAtLeast(version, isClustered ? fsyncVersionMin : [2, 10]);
-    const fsyncSettings = supportsFsync ? await readFsyncSettings() : [false];
+    const maySync = login.domain !== undefined || supportsFsync(version, isClustered);
+    const fsyncSettings = maySync ? await readFsyncSettings() : [false];
     return { ...health, version, isClustered, fsync: fsyncSettings.length === 0 ? null : fsyncSettings.every(Boolean) };
   } finally {
     await connection.close();
@@ -127,19 +128,15 @@ export const inspectClusterStorage = async (dir: string, server: string): Promis
  */
 export const inspectNodeStorage = async (dir: string, config: NodeConfigJson): Promise<StorageReport | undefined> => {
   if (config.role !== 'validator') return undefined;
-  const { memberKey, natsKey } = nodePaths(dir);
-  const { url, servers: allServers = [url], tls } = config.nats;
-  const servers = jetStreamServers(config, dir, allServers);
-  const login = { servers: servers.join(), seed: readNkey(memberKey).seed, ...tlsOption(dir, tls) };
-  const serverOwnerCredentials = { ...login, servers: readServerFile(dir)?.url ?? url, seed: readNkey(natsKey).seed };
+  const login = validatorStoreLogin(dir, config);
+  const ownServer = readServerFile(dir)?.url ?? config.nats.url;
+  const serverOwnerCredentials = { ...login, servers: ownServer, seed: readNkey(nodePaths(dir).natsKey).seed };
   return fetchStorageReport(
     login,
-    () => replicaCountFor(servers),
+    () => login.replicas,
     () => fetchFsyncSettings(serverOwnerCredentials),
   );
 };
-
-const replicaCountFor = (servers: readonly string[]): number => (servers.length < 3 ? 1 : 3);
 
 /**
  * Reads each server's fsync setting through the system account. Only the process that runs a server has those
@@ -165,6 +162,10 @@ const fetchFsyncSettings = async (
     await connection.close();
   }
 };
+
+/** Checks whether the servers could sync every write, but were started with the configuration of an earlier release. */
+export const hasOutdatedSyncSetting = ({ fsync, isClustered, version }: StorageReport): boolean =>
+  fsync === false && supportsFsync(version, isClustered);
 
 /** Returns the report of an inspection that has failed. */
 export const unknownStorageReport = (reason: string): StorageReport => ({

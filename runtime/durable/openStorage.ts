@@ -21,13 +21,14 @@ export const withBroker = async <T>(world: World, open: (broker: Broker) => Prom
 
 /** Counts every failure, but logs only the first one of an outage and the recovery. */
 export class StorageMonitor implements StorageObserver {
-  readonly #world: Pick<World, 'log' | 'metrics'>;
+  readonly #world: Pick<World, 'log' | 'metrics' | 'storageHealth'>;
   readonly #childId: string;
   readonly #actorName: string;
   readonly #failingOperations = new Set<string>();
   readonly #lostStreams = new Set<unknown>();
 
-  constructor(world: Pick<World, 'log' | 'metrics'>, unit: string, actor: string) {
+  constructor(world: Pick<World, 'log' | 'metrics' | 'storageHealth'>, unit: string, actor: string) {
+    world.storageHealth?.recovered(unit);
     this.#world = world;
     this.#childId = unit;
     this.#actorName = actor;
@@ -44,12 +45,15 @@ export class StorageMonitor implements StorageObserver {
     } else if (!this.#failingOperations.has(operation))
       log.warn('storage_failed', { unit: this.#childId, operation, error: errorText(error) });
     this.#failingOperations.add(operation);
+    this.#world.storageHealth?.failed(this.#childId, { reason: errorText(error), isLoss: this.#lostStreams.size > 0 });
   }
 
   succeeded(operation: string): void {
     if (operation === 'verify') this.#lostStreams.clear();
-    if (this.#failingOperations.delete(operation))
-      this.#world.log.info('storage_recovered', { unit: this.#childId, operation });
+    if (!this.#failingOperations.delete(operation)) return;
+    this.#world.log.info('storage_recovered', { unit: this.#childId, operation });
+    // An operation that is still failing reports itself again at its next attempt.
+    if (this.#lostStreams.size === 0) this.#world.storageHealth?.recovered(this.#childId);
   }
 
   tooFewShards(shards: number, processes: number): void {
@@ -63,6 +67,7 @@ export class StorageMonitor implements StorageObserver {
   ownershipChanged(change: Parameters<StorageObserver['ownershipChanged']>[0], partition: string): void {
     const { log, metrics } = this.#world;
     metrics.count('ownership_changes_total', { actor: this.#actorName, change });
+    if (change === 'lost') this.#world.storageHealth?.fenced();
     const fields = { unit: this.#childId, partition, change };
     if (change === 'lost' || change === 'paused') log.warn('ownership_changed', fields);
     else log.info('ownership_changed', fields);

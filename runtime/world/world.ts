@@ -155,6 +155,8 @@ export interface World {
   readonly jetStream?: JetStreamAccess | undefined;
   /** @internal A broker for durable actors that replaces `jetStream`, as in simulations. */
   readonly broker?: Broker | undefined;
+  /** @internal Is told about the storage of keyed actors and singletons, on a cluster node. */
+  readonly storageHealth?: StorageHealthObserver | undefined;
   /** Identifies the service when several services share a server. Undefined on cluster nodes. */
   readonly service?: Service | undefined;
   readonly identity: Identity;
@@ -166,4 +168,19 @@ export interface World {
    * An XState inspector for all actors, as provided by `isochron/inspect`. It makes each dispatch about 50 % slower.
    */
   readonly inspect?: ((event: object) => void) | undefined;
+}
+
+/** @internal The latest failure of a durable child's storage. */
+export interface StorageFault {
+  readonly reason: string;
+  /** Whether acknowledged data is missing. */
+  readonly isLoss: boolean;
+}
+
+/** @internal */
+export interface StorageHealthObserver {
+  failed(childId: string, fault: StorageFault): void;
+  recovered(childId: string): void;
+  /** Another process has taken over a partition that this process had not released. */
+  fenced(): void;
 }

@@ -21,6 +21,20 @@ export const logActions: Readonly<Record<string, EventDescriptions>> = {
       'epoch_too_far_ahead',
       'This validator is `epochs` epochs ahead of the leader, which is [too far](time.md#clock-drift) to move the cluster forward.',
     ],
+    [
+      'cluster_time_stepped',
+      'The leader [moved the cluster time forward](time.md#after-a-power-cut) to `to`, because the clocks of the `witnesses` showed that it was behind.',
+    ],
+    [
+      'unfit_to_lead fit_to_lead',
+      "This validator [cannot do a leader's job](time.md#faulty-leaders) for the given `reason`, or can do it again.",
+    ],
+    ['server_left', 'The node left `server` for the given `reason`, and [tries another](time.md#broken-links).'],
+    [
+      'application_not_loaded',
+      'The [`actors` module](node-actors.md#add-a-module) is broken, so the node runs without it and is not ready.',
+    ],
+    ['leader_stepped_down', 'This leader had a fault and stepped down, because `successor` can do the job.'],
     ['split_brain', 'Two leaders discovered each other, and the one with the older term stepped down.'],
     [
       'clock_behind',
@@ -161,7 +175,7 @@ const refusals: Readonly<Record<string, string>> = {
     '`replayed`, `stale_term`, `implausible_term`, `not_fresh`, `too_late`, `implausible_epoch`, `wrong_epoch_start`',
   'Invalid content': '`wrong_delta_t`, `wrong_nonce`, `replayed_nonce`',
   'Unexpected message':
-    '`unasked`: a reply without a matching request. `too_many_nonces`: too many requests in one epoch. `weaker`: an election reply from a lower-priority validator. `not_synchronized`: this node does not know the time yet.',
+    '`unasked`: a reply without a matching request. `too_many_nonces`: too many requests in one epoch. `weaker`: an election reply from a lower-priority validator. `not_synchronized`: this node does not know the time yet. `time_used`: a leader whose time this validator has already used.',
   'Internal error':
     '`receiver_failed`: a bug in the receiver. The `error` field has the details at the debug log level.',
 };

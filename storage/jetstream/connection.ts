@@ -13,7 +13,7 @@
 import type { NatsConnection } from 'nats';
 import { BusDeniedError, BusOptionError, BusUnavailableError } from '../../bus/errors.ts';
 import { createConnector, type ServerLogin } from '../../bus/nats/credentials.ts';
-import { installReader } from '../../bus/nats/natsPrivate.ts';
+import { installReader, switchServer } from '../../bus/nats/natsPrivate.ts';
 import { retryAcrossReloads } from '../../bus/nats/reloads.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
@@ -42,6 +42,8 @@ export interface JetStreamSettings extends Pick<StreamOptions, 'domain' | 'maxBy
 export interface JetStreamAccess extends JetStreamSettings {
   /** The server's size limit for one message, in bytes. It is known only after `open` has resolved. */
   readonly maxPayload?: number | undefined;
+  /** @internal The server that the connection uses. It is known only after `open` has resolved. */
+  readonly server?: { readonly version: string; readonly isClustered: boolean } | undefined;
   /** If a clock is given, folder sync disconnects from a server without a quorum. */
   readonly clock?: Clock | undefined;
   /** Waits until a server is reachable. It always resolves with the same connection. */
@@ -170,6 +172,18 @@ export class SharedJetStream implements JetStreamAccess {
 
   get maxPayload(): number | undefined {
     return this.#connection?.info?.max_payload;
+  }
+
+  get server(): JetStreamAccess['server'] {
+    const info = this.#connection?.info;
+    return info && { version: info.version, isClustered: Boolean(info.cluster) };
+  }
+
+  /** Moves the connection to the next server, and returns the `host:port` of the one that it has left. */
+  leaveServer(): string | undefined {
+    const server = this.#connection?.getServer();
+    if (this.#connection !== undefined) switchServer(this.#connection);
+    return server;
   }
 
   get credentials(): JetStreamOptions {

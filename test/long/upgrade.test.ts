@@ -3,6 +3,7 @@
  * then changed. The old versions are built from this repository's history.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
 import { type Client, connectClient } from '../../client/client.ts';
@@ -119,6 +120,8 @@ const startClient = async () => {
 test.each([
   ['30369ad', 'one server for all'],
   ['f1aa430', 'a server for each validator'],
+  ['5da0d597e', 'one server for all'],
+  ['5da0d597e', 'a server for each validator'],
 ])(
   'version %s with %s survives a rolling upgrade, a rollback and a second upgrade',
   { timeout: 1_800_000 },
@@ -128,9 +131,9 @@ test.each([
     const isSingle = layout === 'one server for all';
     const size = ['--validators', '3', '--devices', '1', ...(isSingle ? ['--nats', url] : [])];
     execFileSync(process.execPath, [old, 'init', dir, ...size], { cwd: cli.root, stdio: 'pipe' });
-    const server = isSingle
-      ? spawn(requireNatsServer(), ['-c', join(dir, 'nats.conf')], { cwd: cli.root, stdio: 'ignore' })
-      : undefined;
+    const startServer = () =>
+      spawn(requireNatsServer(), ['-c', join(dir, 'nats.conf')], { cwd: cli.root, stdio: 'ignore' });
+    let server = isSingle ? startServer() : undefined;
     const { start, stop, stopAll } = nodes();
     try {
       for (const name of names) start(old, name);
@@ -148,6 +151,15 @@ test.each([
       expect(failures).toEqual([]);
       expect(calls).toBeGreaterThan(names.length);
 
+      if (server !== undefined) {
+        // The server starts to sync its writes only when it restarts.
+        const { code, stdout } = await cli.run('upgrade', '--dir', dir, '--yes');
+        expect([code, stdout]).toEqual([1, expect.stringContaining('restart the nats-server')]);
+        server.kill('SIGTERM');
+        await once(server, 'close');
+        server = startServer();
+        await synchronized(names);
+      }
       expect(await isochron('upgrade')).toContain('is up to date');
       await isochron('membership', 'add', 'device-2', '--role', 'device');
       start(mainFile, 'device-2');

@@ -1,6 +1,7 @@
 /** `isochron accept-loss` lets durable actors continue after their streams were deleted or rolled back. */
-import { standaloneClusterName } from '../../../bus/findProcesses.ts';
-import { UsageError } from '../../../cluster/errors.ts';
+import { findCluster } from '../../../cluster/findCluster.ts';
+import { findNodeDir } from '../../../cluster/status/localNode.ts';
+import { clusterOf } from '../../../runtime/durable/admin/stores.ts';
 import { type DataLoss, findDataLosses } from '../../../storage/distributed/losses.ts';
 import { JetStreamBroker } from '../../../storage/jetstream/broker.ts';
 import { connectJetStream } from '../../../storage/jetstream/connection.ts';
@@ -9,24 +10,28 @@ import { confirmRisk } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { formatCount } from '../../render/text.ts';
-import { resolveStoreLocation, throwWithLoginAdvice } from '../../storedActors.ts';
+import { resolveServerLocation, throwWithLoginAdvice } from '../../storedActors.ts';
 
 const formatDataLoss = ({ actor, error }: DataLoss): string => `  ${actor}: ${error.summary}`;
 
 export const run = async (context: Context, args: Arguments<'accept-loss'>): Promise<ExitCode | undefined> => {
   const { clock, output } = context;
   const { actor } = args;
-  const { place: serverUrl, login } = resolveStoreLocation(context, args.server);
-  if (login === undefined) throw new UsageError('<server> must be a NATS URL, such as nats://127.0.0.1:4222');
+  const location = args.server ?? findNodeDir(context) ?? findCluster(context).dir;
+  const { place: serverUrl, login } = await resolveServerLocation(
+    context,
+    location,
+    'A database has no streams to lose',
+  );
   const connection = await connectJetStream({ ...login, servers: serverUrl, node: 'accept-loss' }).catch(
     throwWithLoginAdvice,
   );
   try {
-    const broker = new JetStreamBroker(connection, { replicas: 1, domain: login.domain }, clock);
+    const broker = new JetStreamBroker(connection, { replicas: login.replicas ?? 1, domain: login.domain }, clock);
     const options = {
       broker,
       clock,
-      cluster: standaloneClusterName,
+      cluster: clusterOf(login),
       actors: actor === undefined ? undefined : [actor],
     };
     let dataLosses = await findDataLosses(options);

@@ -11,23 +11,28 @@ import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { formatCount, plain } from '../../render/text.ts';
-import { resolveStoreLocation, throwWithLoginAdvice } from '../../storedActors.ts';
+import {
+  noStoredActorsError,
+  resolveStoreLocation,
+  type StoreLocation,
+  throwWithLoginAdvice,
+} from '../../storedActors.ts';
 
 export const run = async (context: Context, args: Arguments<'check'>): Promise<ExitCode> => {
   const { cwd, globals, output } = context;
   const files = args.files.map((file) => resolve(cwd, file));
-  const location = args.against ?? globals.nats;
+  const location = args.against ?? globals.nats ?? globals.dir;
   if (location === undefined)
     throw new UsageError(
-      'specify the stored actors with --against: a database file such as shop.db, or a NATS server URL',
+      'specify the stored actors with --against: a database file such as shop.db, a NATS server URL, or the directory of a cluster or a node',
     );
   const allDefinitions = (await Promise.all(files.map(importDefinitions))).flat();
   const definitions = allDefinitions.filter(isDurable);
   // Jobs have no stored state that could be incompatible, so they are not reported as unchecked.
   const jobNames = new Set(allDefinitions.filter(isJob).map(({ name }) => name));
-  const { place: storeLocation, login } = resolveStoreLocation(context, location);
-  const { checked: checkResults, unknown: unknownNames } = await checkStore(definitions, storeLocation, login).catch(
-    throwWithLoginAdvice,
+  const { checkResults, unknownNames } = await checkLocation(
+    definitions,
+    await resolveStoreLocation(context, location),
   );
   const uncheckedNames = unknownNames.filter((name) => !jobNames.has(name));
   const hasIncompatibleActors = checkResults.some(({ stuck: incompatibleGroups }) => incompatibleGroups.length > 0);
@@ -39,6 +44,30 @@ export const run = async (context: Context, args: Arguments<'check'>): Promise<E
   );
   return hasIncompatibleActors ? exitCodes.failure : exitCodes.ok;
 };
+
+/** Checks every store of a location, and adds up the results for each definition. */
+const checkLocation = async (definitions: readonly AnyDefinition[], location: StoreLocation) => {
+  const { place, login, dir, nodeStores = [] } = location;
+  const reports = [await checkStore(definitions, place, login).catch(throwWithLoginAdvice)];
+  for (const store of nodeStores) reports.push(await checkStore(definitions, store));
+  const resultsByActor = new Map<string, CheckResult>();
+  for (const result of reports.flatMap(({ checked }) => checked)) {
+    const earlier = resultsByActor.get(result.actor);
+    resultsByActor.set(result.actor, earlier === undefined ? result : addResults(earlier, result));
+  }
+  const checkResults = [...resultsByActor.values()];
+  const unknownNames = [...new Set(reports.flatMap(({ unknown }) => unknown))];
+  if (dir !== undefined && unknownNames.length === 0 && checkResults.every(({ total }) => total === 0))
+    throw noStoredActorsError(location);
+  return { checkResults, unknownNames };
+};
+
+const addResults = (a: CheckResult, b: CheckResult): CheckResult => ({
+  ...a,
+  total: a.total + b.total,
+  stuck: [...a.stuck, ...b.stuck],
+  warnings: [...(a.warnings ?? []), ...(b.warnings ?? [])],
+});
 
 const formatGroup = ({ count: total, why: reason, keys }: IncompatibleActors): string =>
   `${total}: ${plain(reason)} (${keys.map(plain).join(', ')}${total > keys.length ? ', …' : ''})`;

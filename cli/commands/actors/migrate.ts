@@ -1,16 +1,17 @@
 /** `isochron migrate` moves the keyed actors on a NATS server to the commit-log layout, and changes their shard counts. */
-import { UsageError } from '../../../cluster/errors.ts';
 import { migrateLayout } from '../../../runtime/durable/admin/migrateLayout.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { formatCount, plain } from '../../render/text.ts';
-import { resolveStoreLocation, throwWithLoginAdvice } from '../../storedActors.ts';
+import { resolveServerLocation, throwWithLoginAdvice } from '../../storedActors.ts';
 
 export const run = async (context: Context, args: Arguments<'migrate'>): Promise<undefined> => {
   const { clock, output, random } = context;
-  const { place: server, login } = resolveStoreLocation(context, args.server);
-  if (login === undefined)
-    throw new UsageError('specify a NATS server URL, such as nats://127.0.0.1:4222. Database files need no migration');
+  const { place: server, login } = await resolveServerLocation(
+    context,
+    args.server,
+    'Database files need no migration',
+  );
   const migrated: { actor: string; records: number; historySegments: number; deadLetters: number }[] = [];
   const resharded: { actor: string; shards: number }[] = [];
   await migrateLayout({

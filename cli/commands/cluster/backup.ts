@@ -5,13 +5,19 @@ import { writeBackup } from '../../../cluster/files/backup.ts';
 import { resolveRealDir } from '../../../cluster/files/clusterFiles.ts';
 import { refuseOverwriteError } from '../../../cluster/files/read.ts';
 import { openMembership, saveNewestMembership } from '../../../cluster/membership/members.ts';
+import { findClustersWithActors, hasOwnActors } from '../../../cluster/storeLogin.ts';
 import { isBackup, writeActorBackup } from '../../../runtime/durable/admin/backup.ts';
-import { openItemSource } from '../../../runtime/durable/admin/stores.ts';
+import { clusterOf, openItemSource } from '../../../runtime/durable/admin/stores.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { askNewPassphrase } from '../../passphrase.ts';
 import { formatCount } from '../../render/text.ts';
-import { resolveStoreLocation, throwWithLoginAdvice } from '../../storedActors.ts';
+import {
+  noStoredActorsError,
+  resolveStoreLocation,
+  type StoreLocation,
+  throwWithLoginAdvice,
+} from '../../storedActors.ts';
 
 export const backup = async (context: Context, args: Arguments<'backup'>): Promise<undefined> => {
   const { from } = args;
@@ -39,21 +45,39 @@ export const backup = async (context: Context, args: Arguments<'backup'>): Promi
   return undefined;
 };
 
-const inconsistentBackupWarning =
+const inconsistentBackupWarning = (cluster: string): string =>
   'Warning: the actors did not pause, so their states are from different moments, and a restore may lose or repeat ' +
   'events between them. Upgrade any process of version 0.5 or earlier, and allow this user to publish to ' +
-  'iso.v1.local.keyed.*.hold.';
+  `iso.v1.${cluster}.keyed.*.hold.`;
+
+/**
+ * Chooses the store of a directory that has the actors. One backup holds one store, because it is restored into one.
+ * @throws NOT_FOUND if none has any
+ */
+const chooseStore = async ({ clock }: Context, location: StoreLocation): Promise<StoreLocation> => {
+  const { dir, login, nodeStores = [], place } = location;
+  if (dir === undefined) return location;
+  const hasActors =
+    login === undefined
+      ? hasOwnActors(dir)
+      : (await findClustersWithActors({ ...login, servers: place }, [clusterOf(login)], clock)).length > 0;
+  if (hasActors) return location;
+  const [store, ...otherStores] = nodeStores;
+  if (store === undefined || otherStores.length > 0) throw noStoredActorsError(location);
+  return { place: store };
+};
 
 /** Backs up the keyed actors in a database or on a NATS server. */
 const backupActors = async (context: Context, name: string, from: string): Promise<undefined> => {
   const { clock, cwd, output } = context;
   const file = resolve(cwd, name);
   if (existsSync(file) && !(await isBackup(file))) throw refuseOverwriteError(file, 'this backup');
-  const { place: storeLocation, login } = resolveStoreLocation(context, from);
+  const location = await chooseStore(context, await resolveStoreLocation(context, from));
+  const { place: storeLocation, login, nodeStores = [] } = location;
   let isConsistent = true;
   const onPauseFailed = (): void => {
     isConsistent = false;
-    output.message(inconsistentBackupWarning);
+    output.message(inconsistentBackupWarning(clusterOf(login)));
   };
   // `cut` pauses the actors briefly, so that the backup is a consistent snapshot of all of them.
   const storage = await openItemSource(storeLocation, login, { cut: { onMissed: onPauseFailed } }).catch(
@@ -63,8 +87,15 @@ const backupActors = async (context: Context, name: string, from: string): Promi
     const actors = await writeActorBackup(file, storage.items(), clock.now(), ({ actor, name: token, damage }) =>
       output.message(`Warning: the backup of ${actor} '${token}' is incomplete: ${damage}.`),
     );
+    for (const store of nodeStores)
+      output.message(`Warning: ${store} holds further actors of its node. Back them up with --from ${store}`);
     output.result(
-      { file, actors, ...(isConsistent ? {} : { consistent: isConsistent }) },
+      {
+        file,
+        actors,
+        ...(isConsistent ? {} : { consistent: isConsistent }),
+        ...(nodeStores.length > 0 && { notIncluded: nodeStores }),
+      },
       () => `Wrote ${formatCount(actors, 'actor')} to ${file}. It is not encrypted.`,
     );
   } finally {

@@ -7,12 +7,13 @@ import { resolve } from 'node:path';
 import { clockFact } from '../../../actors/facts.ts';
 import { createNode } from '../../../actors/node.ts';
 import { splitServerUrls, withoutCredentials } from '../../../bus/nats/servers.ts';
-import { runMonitors } from '../../../cluster/checks/monitor.ts';
+import { ApplicationMonitor, brokenModuleMonitor } from '../../../cluster/checks/application.ts';
+import { type MonitoredNode, runMonitors } from '../../../cluster/checks/monitor.ts';
 import { RadioMonitor } from '../../../cluster/checks/radio.ts';
 import { FileError, messageOf, UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths, isClusterDir } from '../../../cluster/files/clusterFiles.ts';
 import { type NodeConfigJson, nodeConfigSchema } from '../../../cluster/files/configSchema.ts';
-import { type NodeFiles, nodePaths, readNodeFiles } from '../../../cluster/files/nodeFiles.ts';
+import { type NodeFiles, nodePaths, readFilesToStart } from '../../../cluster/files/nodeFiles.ts';
 import { readValidatedJson } from '../../../cluster/files/read.ts';
 import { serverFilePath } from '../../../cluster/files/servers/serverFile.ts';
 import { serveCounters } from '../../../cluster/host/nodeCounters.ts';
@@ -62,7 +63,7 @@ export const run = async (context: Context, args: Arguments<'node'>): Promise<Ex
   if (!signal.aborted)
     await recoverDevice({ ...context, dir, onWait: (reason) => context.output.message(reason) }, servers);
   if (signal.aborted) return exitCodes.ok;
-  const files = await readNodeFiles(dir);
+  const files = await readFilesToStart(dir);
   const nodeRuntime = await openNodeRuntime(files, context, args, parent.isPresent);
   const { askOwn, urls, world } = nodeRuntime;
   const { log } = world;
@@ -122,11 +123,12 @@ const openNodeRuntime = async (files: NodeFiles, context: Context, args: Argumen
 
 /** Creates the node's actors and the tasks that react to membership changes. */
 const createActors = async (
-  files: NodeFiles,
-  { askOwn, config, health, mayFind: allowsDiscovery, onQuorumRegained, reconnect, server, urls, world }: NodeRuntime,
+  files: Awaited<ReturnType<typeof readFilesToStart>>,
+  nodeRuntime: NodeRuntime,
   { clock, onExit, signal }: Context,
   exitWith: (code: ExitCode) => void,
 ): Promise<System> => {
+  const { askOwn, config, health, onQuorumRegained, reconnect, server, urls, world } = nodeRuntime;
   const { role } = config;
   const samplerModule = world.config.hardware && (await import('../../../actors/radio/sampler.ts'));
   const ledger = role === 'validator' && (await import('../../../actors/ledger/ledger.ts')).ledgerChildren(world);
@@ -153,12 +155,7 @@ const createActors = async (
       exitWith(signal.aborted ? exitCodes.ok : exitCodes.failure);
     },
   });
-  if (role === 'validator') {
-    const { monitorValidator } = await import('../../../cluster/checks/validator.ts');
-    monitors.push(monitorValidator({ askOwn, system, world }, files, server));
-  }
-  if (samplerModule !== undefined)
-    monitors.push(runMonitors([new RadioMonitor({ askOwn, system, world })], world.clock));
+  monitors.push(...(await startMonitors({ ...nodeRuntime, system }, files, server)));
   for (const { close } of monitors) onExit(close);
   serveCounters(world);
   registerHealthResponder(world, system, checks);
@@ -171,7 +168,7 @@ const createActors = async (
     {
       config,
       hasServer: server !== undefined,
-      mayFind: allowsDiscovery,
+      mayFind: nodeRuntime.mayFind,
       onQuorumRegained,
       reconnect,
       servers: urls,
@@ -181,6 +178,25 @@ const createActors = async (
     signal,
   );
   return system;
+};
+
+/** Starts the background health checks that apply to this node. Only validators load theirs. */
+const startMonitors = async (
+  node: MonitoredNode & Pick<NodeRuntime, 'storageHealth' | 'world'>,
+  files: Awaited<ReturnType<typeof readFilesToStart>>,
+  server: OwnServer | undefined,
+) => {
+  const { application, applicationError, config } = files;
+  const { clock, config: nodeConfig, log } = node.world;
+  if (applicationError !== undefined) log.error('application_not_loaded', { reason: applicationError.message });
+  const monitors = [
+    ...(nodeConfig.hardware === undefined ? [] : [new RadioMonitor(node)]),
+    ...(application === undefined ? [] : [new ApplicationMonitor(node, node.storageHealth)]),
+    ...(applicationError === undefined ? [] : [brokenModuleMonitor(applicationError.message)]),
+  ];
+  if (config.role !== 'validator') return [runMonitors(monitors, clock)];
+  const { monitorValidator } = await import('../../../cluster/checks/validator.ts');
+  return [monitorValidator(node, files, server), runMonitors(monitors, clock)];
 };
 
 /** Starts syncing the configured folder, if any. A failure is logged and does not stop the node. */

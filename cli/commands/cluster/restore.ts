@@ -8,11 +8,16 @@ import { type Backup, openBackup, restoreBackup } from '../../../cluster/files/b
 import {
   type ClusterFiles,
   clusterPaths,
+  readClusterFiles,
   readClusterMembership,
+  readMembership,
   readNkey,
 } from '../../../cluster/files/clusterFiles.ts';
+import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
 import { type Membership, openMembership, saveNewestMembership } from '../../../cluster/membership/members.ts';
+import { isNodeDir } from '../../../cluster/status/localNode.ts';
+import { readNodeConfig } from '../../../cluster/storeLogin.ts';
 import type { Snapshot } from '../../../protocol/membership/types.ts';
 import { isBackup, readBackup } from '../../../runtime/durable/admin/backup.ts';
 import { restoreItems } from '../../../runtime/durable/admin/restoreRecords.ts';
@@ -21,7 +26,7 @@ import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { askPassphrase } from '../../passphrase.ts';
 import { formatCount } from '../../render/text.ts';
-import { resolveStoreLocation, throwWithLoginAdvice } from '../../storedActors.ts';
+import { resolveStoreLocation, type StoreLocation, throwWithLoginAdvice } from '../../storedActors.ts';
 
 export const restore = async (context: Context, args: Arguments<'restore'>): Promise<undefined> => {
   const { cwd, output } = context;
@@ -63,9 +68,9 @@ const restoreActors = async (context: Context, file: string, args: Arguments<'re
   const { to } = args;
   if (to === undefined)
     throw new UsageError(
-      'specify where to restore the actors: a database file (isochron restore FILE shop.db) or a NATS server URL',
+      'specify where to restore the actors: a database file (isochron restore FILE shop.db), a NATS server URL, or the directory of a cluster or a node',
     );
-  const { place: storeLocation, login } = resolveStoreLocation(context, to);
+  const { place: storeLocation, login } = await chooseStore(await resolveStoreLocation(context, to), file);
   const server = login && { ...login, maxBytes: args.maxBytes };
   const replacesExisting = args.replace;
   const actors = await restoreItems(() => readBackup(file), {
@@ -80,6 +85,30 @@ const restoreActors = async (context: Context, file: string, args: Arguments<'re
     { place: displayedLocation, actors },
     () => `Restored ${formatCount(actors, 'actor')} to ${displayedLocation}.`,
   );
+};
+
+/**
+ * Chooses the store of a directory in which its application will look for the actors. A backup of a node's own store
+ * names that node, and is of no use in the store that the validators share.
+ * @throws UsageError if such a backup belongs to a node with another directory
+ */
+const chooseStore = async (location: StoreLocation, file: string): Promise<StoreLocation> => {
+  const { dir, login } = location;
+  if (dir === undefined || login === undefined) return location;
+  for await (const { kind, name } of readBackup(file)) {
+    if (kind !== 'singleton' || name === '') continue;
+    if (isNodeDir(dir) && readNodeConfig(dir).name === name) return { place: nodePaths(dir).store };
+    if (readMemberNames(dir).includes(name))
+      throw new UsageError(
+        `this backup is from the own store of ${name}; specify that node's directory on its machine`,
+      );
+  }
+  return location;
+};
+
+const readMemberNames = (dir: string): readonly string[] => {
+  const config = isNodeDir(dir) ? readNodeConfig(dir) : readClusterFiles(dir).config;
+  return readMembership(clusterPaths(dir).membership, config).snapshot.members.map(({ name }) => name);
 };
 
 const encryptedKeysNotice = (context: Context, { dir }: ClusterFiles): readonly string[] => [

@@ -225,6 +225,9 @@ const showReport = (
           labelledLine('  fix', plain(output.rewriteCommands(fixText(fix, formatCommand)))),
         ]),
       ),
+      ...components.flatMap(({ warnings = [] }) =>
+        warnings.map((warning) => labelledLine('warning', paint('yellow', plain(warning)))),
+      ),
       ...storageLines(report.storage, paint),
       ...(problems.some(isTruncated) ? [labelledLine('all nodes', formatCommand(['ps']))] : []),
     ];

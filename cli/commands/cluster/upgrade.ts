@@ -1,6 +1,8 @@
 /** `isochron upgrade` finds out what a cluster is missing for this version, and upgrades it without downtime. */
 import { existsSync } from 'node:fs';
+import { startupOnlySettings } from '../../../bus/nats/serverConfig.ts';
 import { isLoopback, splitServerUrls } from '../../../bus/nats/servers.ts';
+import { askVerb } from '../../../bus/requester.ts';
 import { commandText } from '../../../cluster/commandText.ts';
 import { callerName, type OperatorConnection } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
@@ -28,6 +30,8 @@ import { commandFor, findCluster } from '../../../cluster/findCluster.ts';
 import { pushToNode } from '../../../cluster/membership/heldMembership.ts';
 import { type Membership, openMembership } from '../../../cluster/membership/members.ts';
 import { findDeniedMethods, renewPermissions } from '../../../cluster/status/singleServer.ts';
+import { hasOutdatedSyncSetting, inspectClusterStorage } from '../../../cluster/status/storage.ts';
+import { ignoreIsochronError } from '../../../protocol/errors.ts';
 import { toServerUrls } from '../../../protocol/membership/multiaddr.ts';
 import type { Member } from '../../../protocol/membership/types.ts';
 import type { Arguments } from '../../arguments.ts';
@@ -41,9 +45,11 @@ interface OutdatedReport {
   readonly forbidden: readonly string[];
   /** Nodes that run an earlier version than this CLI. The list includes `host` if the `up` process is outdated. */
   readonly earlier: readonly string[];
+  /** Whether a nats-server is configured to acknowledge writes before they are on disk. */
+  readonly unsynced: boolean;
 }
 
-const emptyOutdatedReport: OutdatedReport = { forbidden: [], earlier: [] };
+const emptyOutdatedReport: OutdatedReport = { forbidden: [], earlier: [], unsynced: false };
 
 export const run = async (context: Context, args: Arguments<'upgrade'>): Promise<ExitCode> => {
   const { output } = context;
@@ -60,7 +66,7 @@ export const run = async (context: Context, args: Arguments<'upgrade'>): Promise
     output.message(
       `${missingServerCount} validators share one nats-server, which is a single point of failure. Give each its own with: ${commandFor(context, membership.files.dir, ['upgrade', '--own-servers'])}`,
     );
-  const isUpToDate = initialReport.forbidden.length + initialReport.earlier.length === 0;
+  const isUpToDate = initialReport.forbidden.length + initialReport.earlier.length === 0 && !initialReport.unsynced;
   if (isUpToDate || args.check) {
     output.result({ cluster, ...initialReport, next: [] }, () =>
       isUpToDate ? upToDateText(cluster) : outdatedText(initialReport),
@@ -86,6 +92,7 @@ const upToDateText = (cluster: string): string => `Cluster ${cluster} is up to d
 const outdatedText = ({
   earlier: outdatedNodes,
   forbidden: [firstRequest, ...otherRequests],
+  unsynced: isUnsynced,
 }: OutdatedReport): string =>
   [
     ...(firstRequest === undefined
@@ -93,25 +100,51 @@ const outdatedText = ({
       : [
           `The nats-server still uses permissions from an earlier version: it forbids ${firstRequest} and ${otherRequests.length} more requests.`,
         ]),
+    ...(isUnsynced ? ['A nats-server acknowledges writes before they are on disk, so a power cut can lose them.'] : []),
     ...(outdatedNodes.length === 0 ? [] : [`Running an earlier version: ${outdatedNodes.join(', ')}.`]),
   ].join('\n');
 
 /** Finds what is out of date. Node versions remain unknown while the server forbids the version request. */
 const findOutdated = async (
-  { present: currentMembership }: Membership,
-  { bus, nodes }: OperatorConnection,
+  { files, present: currentMembership }: Membership,
+  connection: OperatorConnection,
 ): Promise<OutdatedReport> => {
+  const { bus, nodes, record } = connection;
   const names = [...nodes.flatMap(({ name, role }) => (role === 'client' ? [] : [name])), 'host'];
   const [forbiddenRequests, pushResults] = await Promise.all([
     findDeniedMethods(bus),
     Promise.all(names.map((name) => pushToNode(bus, name, { envelope: currentMembership.envelope, by: callerName() }))),
   ]);
+  const outdatedNodes = new Set([
+    ...pushResults.flatMap(({ ignores: unsupportedFields = [], node }) => (unsupportedFields.length > 0 ? [node] : [])),
+    ...(await findNodesWithoutClocks(connection)),
+  ]);
+  const isUnsynced = await hasUnsyncedServer(files, connection);
+  // The nodes and servers of `isochron up` are upgraded by restarting it.
+  if (record !== undefined && (isUnsynced || outdatedNodes.size > 0)) outdatedNodes.add('host');
   return {
     forbidden: forbiddenRequests,
-    earlier: pushResults.flatMap(({ ignores: unsupportedFields = [], node }) =>
-      unsupportedFields.length > 0 ? [node] : [],
-    ),
+    earlier: names.filter((name) => outdatedNodes.has(name)),
+    unsynced: isUnsynced,
   };
+};
+
+/** Returns the nodes of release 0.6 or earlier, which do not report their clocks. Their own servers do not sync. */
+const findNodesWithoutClocks = async ({ bus, nodes }: OperatorConnection): Promise<readonly string[]> => {
+  const names = nodes.flatMap(({ name, role }) => (role === 'client' ? [] : [name]));
+  const replies = await Promise.all(
+    names.map((name) => askVerb(bus, name, 'epoch.get', {}).catch(ignoreIsochronError)),
+  );
+  return names.filter((_, index) => replies[index] !== undefined && replies[index].clocks === undefined);
+};
+
+/** Checks the servers that validators do not run themselves. */
+const hasUnsyncedServer = async ({ config, dir }: ClusterFiles, { login }: OperatorConnection): Promise<boolean> => {
+  const { natsConf } = clusterPaths(dir);
+  const hasOwnFile = config.nats.servers === undefined && existsSync(natsConf);
+  if (hasOwnFile && !startupOnlySettings.sync.test(readText(natsConf))) return true;
+  const storage = await inspectClusterStorage(dir, login.server);
+  return storage !== undefined && hasOutdatedSyncSetting(storage);
 };
 
 /** Performs the steps that are possible from this machine, and returns instructions for the rest. */
@@ -127,10 +160,11 @@ const upgrade = async (
     forbiddenRequests.length > 0 &&
     (await renewPermissions({ bus: connection.bus, clock }, files, currentMembership.snapshot));
   if (arePermissionsRenewed) output.message('The nats-server permissions were updated.');
-  const { earlier: outdatedNodes, forbidden: stillForbidden } = await findOutdated(membership, connection);
+  const { earlier: outdatedNodes, forbidden: stillForbidden, unsynced } = await findOutdated(membership, connection);
   if (outdatedNodes.includes('host')) return restartInstructions(context, files.dir, { isRunning: true });
+  if (unsynced) writeFilesAtomic(files.dir, prepareSingleServerFiles(files, currentMembership.snapshot, 'restart'));
   return [
-    ...(stillForbidden.length === 0 ? [] : serverInstructions(files)),
+    ...(stillForbidden.length > 0 || unsynced ? serverInstructions(files, { needsRestart: unsynced }) : []),
     ...(outdatedNodes.length === 0 ? [] : nodeInstructions(outdatedNodes)),
   ];
 };
@@ -147,11 +181,16 @@ const restartInstructions = (
 ];
 
 /** Returns instructions for a single, separately run server. A validator's own server is upgraded with its node. */
-const serverInstructions = ({ config, dir }: ClusterFiles): readonly string[] =>
+const serverInstructions = (
+  { config, dir }: ClusterFiles,
+  { needsRestart }: { needsRestart: boolean },
+): readonly string[] =>
   config.nats.servers === undefined
     ? [
         `copy ${clusterPaths(dir).natsConf} to the same path on the nats-server's machine`,
-        'on that machine: sudo nats-server --signal reload    # or restart it if its log shows that it rejected the file',
+        needsRestart
+          ? 'on that machine, restart the nats-server; it rejects the new file in a reload'
+          : 'on that machine: sudo nats-server --signal reload    # or restart it if its log shows that it rejected the file',
         'then run this command again',
       ]
     : [];
@@ -170,7 +209,7 @@ const upgradeStoppedCluster = async (
   { files, present: currentMembership }: Membership,
   isCheckOnly: boolean,
 ): Promise<ExitCode> => {
-  const outdatedFiles = prepareSingleServerFiles(files, currentMembership.snapshot).filter(
+  const outdatedFiles = prepareSingleServerFiles(files, currentMembership.snapshot, 'restart').filter(
     ({ file, content }) => readText(file) !== content,
   );
   const { output } = context;
@@ -189,7 +228,7 @@ const upgradeStoppedCluster = async (
       `Cluster ${cluster} is not running, or is unreachable from here.`,
       outdatedFiles.length === 0
         ? 'Its files are up to date.'
-        : `${clusterPaths(files.dir).natsConf} was updated with the permissions for this version.`,
+        : `${clusterPaths(files.dir).natsConf} was updated with the permissions and settings for this version. If its server is running, restart it.`,
     ].join(' '),
   );
   return exitCodes.ok;

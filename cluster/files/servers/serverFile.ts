@@ -186,6 +186,9 @@ export const jetStreamServers = ({ name, nats }: NodeConfigJson, dir: string, re
     : [...preferredUrls, ...initialUrls.filter((url) => !preferredUrls.includes(url))];
 };
 
+/** Returns the replica count for a cluster with these servers. Two replicas would tolerate no failure. */
+export const replicaCountFor = (servers: readonly string[]): number => (servers.length < 3 ? 1 : 3);
+
 type Routes = NonNullable<ServerConfig['routes']>;
 
 /** Returns the route addresses (`host:port`) of validators added later. The route ports are derived from their URLs. */

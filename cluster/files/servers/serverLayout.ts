@@ -174,6 +174,7 @@ export const revertToSingleServer = (files: ClusterFiles, snapshot: Snapshot): r
   const serverConfigFiles = prepareSingleServerFiles(
     { ...files, config: { ...config, nats: newNatsConfig } },
     snapshot,
+    'restart',
   );
   if (serverConfigFiles.length === 0)
     throw new FileError(natsConf, '', "expected this file and the cluster's keys in the same directory");

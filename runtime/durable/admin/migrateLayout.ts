@@ -1,5 +1,4 @@
 /** Moves keyed actors and durable jobs on a NATS server to the commit log, and changes their shard counts. */
-import { standaloneClusterName } from '../../../bus/findProcesses.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { findUnmigrated, type MigratedCounts, migrate } from '../../../storage/commitLog/migration.ts';
 import { readyState, registeredStates, reshardingTarget } from '../../../storage/commitLog/registry.ts';
@@ -9,7 +8,7 @@ import { findRunningActors } from '../../../storage/distributed/storedItems.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import type { Random } from '../../world/world.ts';
 import { ActorsRunningError } from './restoreRecords.ts';
-import { openServer, type ServerOptions } from './stores.ts';
+import { clusterOf, openServer, type ServerOptions } from './stores.ts';
 
 export interface MigrateOptions {
   readonly server: string;
@@ -29,10 +28,11 @@ export interface MigrateOptions {
 /** @throws ActorsRunningError before anything is changed, or the errors of `migrate` */
 export const migrateLayout = async (options: MigrateOptions): Promise<void> => {
   const { server, login, namespace, actor, shards, clock, random, onMigrated, onResharded } = options;
+  const cluster = clusterOf(login);
   const { broker, close } = await openServer(server, login, 'migrate', clock);
   try {
-    const unmigratedNames = await findUnmigrated(broker, standaloneClusterName);
-    const layoutStates = await registeredStates(broker, standaloneClusterName);
+    const unmigratedNames = await findUnmigrated(broker, cluster);
+    const layoutStates = await registeredStates(broker, cluster);
     /** Returns the shard count to change to, if any. Without `shards`, only an interrupted resharding is completed. */
     const newShardCount = (name: string): number | undefined => {
       if (shards === undefined) return reshardingTarget(layoutStates.get(name));
@@ -46,7 +46,7 @@ export const migrateLayout = async (options: MigrateOptions): Promise<void> => {
       throw new IsochronError('NOT_FOUND', 404, `the server has no keyed actors or durable jobs named '${actor}'`);
     const addresses = selectedNames
       .filter((name) => unmigratedNames.includes(name) || newShardCount(name) !== undefined)
-      .map((name) => ({ cluster: standaloneClusterName, name }));
+      .map((name) => ({ cluster, name }));
     const [runningActor] = addresses.length === 0 ? [] : await findRunningActors(broker, addresses, clock);
     if (runningActor !== undefined) throw new ActorsRunningError(server, runningActor);
     for (const address of addresses) {

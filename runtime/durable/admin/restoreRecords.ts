@@ -1,5 +1,4 @@
 /** Writes the items of a backup to a database or a NATS server. */
-import { standaloneClusterName } from '../../../bus/findProcesses.ts';
 import { randomId } from '../../../protocol/bytes.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type {
@@ -31,7 +30,7 @@ import { keyOf, tryDecodeRecord } from '../record.ts';
 import { toSingletonRecord } from '../singleton/compat.ts';
 import { isActorState } from './backup.ts';
 import { prepareSingletonRestore, type SingletonRestoreData } from './restoredInbox.ts';
-import { isServerUrl, openServer, type ServerOptions } from './stores.ts';
+import { clusterOf, isServerUrl, openServer, type ServerOptions } from './stores.ts';
 
 export interface RestoreSettings {
   /** The server URL, or the path of a database. */
@@ -256,8 +255,8 @@ const openServerTarget = async (settings: RestoreSettings): Promise<RestoreTarge
   const { broker, close } = settings.broker
     ? { broker: settings.broker, close: ignore }
     : await openServer(place, settings.login, 'restore', clock);
-  const bucket = actorsBucket(standaloneClusterName);
-  const addressOf = (name: string) => ({ cluster: standaloneClusterName, name });
+  const bucket = actorsBucket(clusterOf(settings.login));
+  const addressOf = (name: string) => ({ cluster: clusterOf(settings.login), name });
   const history = { maxAgeMs: historyMs, updates: false };
   return {
     checkStopped: async (actors) => {
@@ -265,7 +264,7 @@ const openServerTarget = async (settings: RestoreSettings): Promise<RestoreTarge
       if (runningActor !== undefined) throw new ActorsRunningError(place, runningActor);
     },
     acceptLosses: async (actors) =>
-      (await findDataLosses({ broker, cluster: standaloneClusterName, clock, actors, accepts: true })).length > 0,
+      (await findDataLosses({ broker, cluster: clusterOf(settings.login), clock, actors, accepts: true })).length > 0,
     openStorage: (actor) =>
       createSharedActorStorage({
         broker,
@@ -294,7 +293,7 @@ const writeSharedSingleton = async (
   const { clock, random } = settings;
   const store = await SingletonStore.open({
     broker,
-    address: { cluster: standaloneClusterName, name: actor },
+    address: { cluster: clusterOf(settings.login), name: actor },
     processName: 'restore',
     capacity: inboxCapacity,
     clock,

@@ -30,7 +30,13 @@ export interface ItemSource {
 export const isServerUrl = (location: string): boolean => /^(?:nats|tls|wss?):\/\//i.test(location);
 
 /** The credentials, TLS settings and JetStream options for a server URL. */
-export type ServerOptions = Omit<JetStreamOptions, 'servers' | 'node'> & StreamOptions;
+export type ServerOptions = Omit<JetStreamOptions, 'servers' | 'node'> &
+  StreamOptions & {
+    /** @internal The cluster whose application stored the actors. By default, the application has no cluster. */
+    readonly cluster?: string;
+  };
+
+export const clusterOf = (login: ServerOptions | undefined): string => login?.cluster ?? standaloneClusterName;
 
 /** Connects to a NATS server for writing. New streams get the replica count that an application would give them. */
 export const openServer = async (
@@ -56,7 +62,7 @@ export const openItemSource = async (
     async function* items(): AsyncGenerator<StoredItem> {
       const { spool, close } = openFileSpool();
       try {
-        yield* withInlinePages(readSharedItems(broker, standaloneClusterName, clock, { cut, spool }));
+        yield* withInlinePages(readSharedItems(broker, clusterOf(login), clock, { cut, spool }));
       } finally {
         close();
       }

@@ -94,7 +94,7 @@ test('upgrade rewrites the nats.conf of a stopped cluster once', async () => {
   const first = await cli.call('upgrade', '--dir', dir);
   expect(first).toMatchObject({
     code: 0,
-    stdout: expect.stringContaining('was updated with the permissions for this version'),
+    stdout: expect.stringContaining('was updated with the permissions and settings for this version'),
   });
   const again = await cli.call('upgrade', '--dir', dir);
   expect(again.stdout).toContain('Its files are up to date');
