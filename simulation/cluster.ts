@@ -48,6 +48,9 @@ import { ByzantineNode } from './traitor.ts';
 /** The virtual Unix time at which every run starts. It is arbitrary, but a round value makes traces easier to read. */
 const genesisMs = Date.UTC(2026, 0, 1);
 
+/** The time that the clock of a machine without a clock battery shows when its node starts. */
+const bootDurationMs = 30_000;
+
 export interface SimulationOptions {
   /** Whether validators maintain the cluster ledger. Default: false. */
   readonly ledger?: boolean;
@@ -78,6 +81,8 @@ export interface SimulationOptions {
   readonly deriveKeys?: NodeWorld['deriveKeys'];
   /** The `children` function of an `actors` module, whose actors then run on the nodes. Default: none. */
   readonly actors?: NodeChildren | undefined;
+  /** @internal Connects a starting validator to a broker, in which keyed actors and singletons are then stored. */
+  readonly broker?: ((node: string, clock: NodeClock) => NodeWorld['broker']) | undefined;
   /** Replaces actor definitions, to test that the invariants detect injected bugs. */
   readonly replace?: NodeOptions['replace'];
   /** Creates the logger of a node. Default: nothing is logged. */
@@ -121,6 +126,7 @@ export class SimulatedCluster {
    * The nodes whose keys were replaced, each with its new key material and the signed membership that it starts with.
    */
   readonly #replacedKeys = new Map<string, { readonly node: NodeMaterial; readonly membership: unknown }>();
+  readonly #nodesWithoutClockBattery = new Set<string>();
   readonly #interceptor = new Interceptor();
   #clockErrorMs = 0;
   #startCount = 0;
@@ -225,6 +231,7 @@ export class SimulatedCluster {
   }
 
   #start(node: NodeMaterial, name: string): void {
+    if (this.#nodesWithoutClockBattery.has(name)) this.setClock(name, bootDurationMs - this.clock.now());
     const clock = this.clock.clockOf(this.#clockErrors.get(name) ?? {});
     const bytesMax = this.#diskBytes(name);
     const image = this.#diskImages.get(name) ?? new Map();
@@ -244,6 +251,7 @@ export class SimulatedCluster {
       bus,
       air: this.#options.air === true ? this.#udpNetwork.connect(name) : undefined,
       store,
+      broker: node.role === 'validator' ? this.#options.broker?.(name, clock) : undefined,
       openTables: this.#options.openTables?.(name),
       identity: {
         ...identity,
@@ -316,6 +324,11 @@ export class SimulatedCluster {
   setClock(name: string, offsetMs: number): void {
     this.#clockErrorMs = Math.max(this.#clockErrorMs, Math.abs(offsetMs));
     this.#clockErrors.set(name, { offsetMs, driftPpm: this.#clockErrors.get(name)?.driftPpm ?? 0 });
+  }
+
+  /** Makes a node boot in 1970 at every later start. */
+  removeClockBattery(name: string): void {
+    this.#nodesWithoutClockBattery.add(name);
   }
 
   /** Steps the wall clock of a node. The step persists across restarts. */

@@ -123,13 +123,21 @@ const clockErrorMaxMs = 10_000;
 /**
  * Removes fault combinations from which a cluster cannot recover. No disk is lost if clocks are wrong, because the node
  * could not determine the epoch. At most one disk is destroyed, and never that of a sole validator, so that a ledger
- * replica survives.
+ * replica survives. A node returns with its old keys and an empty disk only if no keys are lost, because ledger
+ * recovery relies on the stored votes of the validators that kept their keys.
  */
 const withoutUnrecoverableFaults = (scenario: Scenario): Scenario => {
   const { clocks, faults } = scenario;
-  const hasWrongClocks = clocks.skewMs > clockErrorMaxMs || faults.some(({ type }) => type === 'stepClock');
+  const hasWrongClocks =
+    clocks.skewMs > clockErrorMaxMs ||
+    faults.some((fault) => fault.type === 'stepClock' || (fault.type === 'powerCut' && fault.clocks === 'lose'));
   const firstKeyLoss = faults.find(({ type }) => type === 'keyLoss');
+  const firstDiskLoss = faults.find(({ type }) => type === 'diskLoss');
   const limitDiskLoss = (fault: Fault): Fault => {
+    if (fault.type === 'diskLoss') {
+      const isRecoverable = fault === firstDiskLoss && firstKeyLoss === undefined && scenario.validators > 1;
+      return isRecoverable && !hasWrongClocks ? fault : { ...fault, type: 'crash', disk: 'keep' };
+    }
     if (fault.type !== 'crash' && fault.type !== 'keyLoss') return fault;
     const mayDestroyLastReplica = fault.type === 'keyLoss' && (fault !== firstKeyLoss || scenario.validators === 1);
     return hasWrongClocks || mayDestroyLastReplica ? { ...fault, disk: 'keep' } : fault;
@@ -145,6 +153,7 @@ const weightedFaultTypes: readonly FaultType[] = [
   ...(['network', 'slowLink', 'stall', 'suspend', 'stepClock', 'disconnect', 'serverDown', 'fullDisk'] as const),
   'traitor',
   'keyLoss',
+  ...(['powerCut', 'powerCut', 'powerCut', 'brokenLink', 'brokenLink', 'diskLoss', 'fullDisk'] as const),
   ...Array.from({ length: 12 }, () => 'interrupt' as const),
 ];
 
@@ -156,6 +165,14 @@ const randomFault = (random: RandomPicker, type: FaultType, nodes: readonly stri
       return { type, atMs, node, forMs, disk: random.pick(['keep', 'keep', 'lose', 'tear']) };
     case 'keyLoss':
       return { type, atMs, node, forMs, disk: random.pick(['keep', 'lose', 'lose']) };
+    case 'powerCut': {
+      const affectedNodes = random.pick([[node], nodes, nodes.filter((name) => name.startsWith('validator'))]);
+      return { type, atMs, forMs, nodes: [...affectedNodes], clocks: random.pick(['keep', 'lose']) };
+    }
+    case 'brokenLink': {
+      const otherNodes = nodes.filter((name) => name !== node);
+      return { type, atMs, forMs, between: [node, otherNodes.length === 0 ? node : random.pick(otherNodes)] };
+    }
     case 'killActor':
       return { type, atMs, node, actor: random.pick(unitsOfNodes) };
     case 'partition':

@@ -20,7 +20,7 @@ export interface RunResult {
   readonly virtualMs: number;
 }
 
-export interface RunOptions extends WatchOptions, Pick<SimulationOptions, 'actors' | 'replace' | 'log'> {}
+export interface RunOptions extends WatchOptions, Pick<SimulationOptions, 'actors' | 'broker' | 'replace' | 'log'> {}
 
 /**
  * Runs a scenario for its duration, or longer if the cluster needs more time to recover from the last fault.
@@ -35,6 +35,7 @@ export const runScenario = async (input: Scenario, options: RunOptions = {}): Pr
     driftPpm: scenario.clocks.driftPpm,
     threshold: scenario.threshold ?? 1,
     actors: options.actors,
+    broker: options.broker,
     ledger: scenario.liveness === true,
     ...(options.replace === undefined ? {} : { replace: options.replace }),
     ...(options.log === undefined ? {} : { log: options.log }),
@@ -145,6 +146,10 @@ export class Faults {
     switch (fault.type) {
       case 'partition':
         return network.partition(...fault.groups);
+      case 'brokenLink':
+        return network.partition([fault.between[0]], [fault.between[1]]);
+      case 'powerCut':
+        return this.#cutPower(fault);
       case 'oneWay':
         return network.cut(fault.from, fault.to);
       case 'network': {
@@ -171,6 +176,11 @@ export class Faults {
         return this.#crash(node, fault.disk);
       case 'keyLoss':
         return this.#loseKeys(node, fault.disk);
+      case 'diskLoss': {
+        const restart = this.#crash(node, 'keep');
+        cluster.replaceDisk(node);
+        return restart;
+      }
       case 'killActor':
         // The request is not awaited, because it completes only when virtual time advances.
         void cluster.killActor(node, fault.actor);
@@ -191,6 +201,15 @@ export class Faults {
       case 'traitor':
         return cluster.betray(node, fault.deed);
     }
+  }
+
+  /** A node's store syncs every write, so only the servers that an application uses can have unsynced writes. */
+  #cutPower({ nodes, clocks }: Extract<Fault, { readonly type: 'powerCut' }>): EndFault {
+    const restarts = nodes.map((node) => this.#crash(node, 'keep'));
+    if (clocks === 'lose') for (const node of nodes) this.#cluster.removeClockBattery(node);
+    return () => {
+      for (const restart of restarts) restart();
+    };
   }
 
   #loseKeys(node: string, disk: 'keep' | 'lose'): EndFault {

@@ -59,6 +59,19 @@ export const faultSchema = z.discriminatedUnion('type', [
     forMs: durationSchema,
     disk: z.enum(['keep', 'lose']).default('lose'),
   }),
+  /**
+   * The nodes lose power together, and with it every write that was not synced. With `clocks: 'lose'`, they have no
+   * clock battery, and boot in 1970 from now on.
+   */
+  defineFaultSchema('powerCut', {
+    nodes: nodeListSchema,
+    forMs: durationSchema,
+    clocks: z.enum(['keep', 'lose']).default('keep'),
+  }),
+  /** The node goes down, and returns with its keys and an empty disk. */
+  defineFaultSchema('diskLoss', { node: nodeNameSchema, forMs: durationSchema }),
+  /** The two nodes cannot reach each other, but both can reach all other nodes. */
+  defineFaultSchema('brokenLink', { between: z.tuple([nodeNameSchema, nodeNameSchema]), forMs: durationSchema }),
   /** Kills one actor, which its supervisor then restarts. */
   defineFaultSchema('killActor', { node: nodeNameSchema, actor: z.enum(unitsOfNodes) }),
   defineFaultSchema('partition', { groups: z.array(nodeListSchema).min(2), forMs: durationSchema }),
@@ -157,6 +170,10 @@ export const named = (fault: Fault): readonly string[] => {
   switch (fault.type) {
     case 'partition':
       return fault.groups.flat();
+    case 'powerCut':
+      return fault.nodes;
+    case 'brokenLink':
+      return fault.between;
     case 'oneWay':
       return [...fault.from, ...fault.to];
     case 'slowLink':

@@ -139,6 +139,9 @@ export class NodeStates {
 const faultLabels: Readonly<Record<Exclude<Fault['type'], 'traitor'>, string>> = {
   crash: 'down',
   keyLoss: 'keys lost',
+  powerCut: 'no power',
+  diskLoss: 'disk lost',
+  brokenLink: 'broken link',
   killActor: 'actor killed',
   partition: 'cut off',
   oneWay: 'one-way link',

@@ -1,5 +1,6 @@
 /** Lists the invariants that must hold in every run. The liveness invariants are listed separately in `liveness.ts`. */
 import { boundedMailboxes, nobodyGivesUp, oneIncarnation, restartBudget } from './actors.ts';
+import { devicesAreServed, timeIsNeverReused } from './field.ts';
 import type { Invariant } from './invariant.ts';
 import { keysAgree } from './keys.ts';
 import { everyoneIsBack, oneHeadASide, oneHeadATerm } from './leaders.ts';
@@ -14,6 +15,7 @@ import {
 import { keysEnd, revokedStaysRevoked, tokensEnd } from './tokens.ts';
 
 export * from './actors.ts';
+export * from './field.ts';
 export * from './invariant.ts';
 export { keysAgree } from './keys.ts';
 export * from './leaders.ts';
@@ -39,4 +41,6 @@ export const invariants: readonly Invariant[] = [
   tokensEnd,
   revokedStaysRevoked,
   oneHeadASide,
+  timeIsNeverReused,
+  devicesAreServed,
 ];

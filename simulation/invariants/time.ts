@@ -5,7 +5,7 @@ import { toHex } from '../../protocol/bytes.ts';
 import type { Beacon } from '../../protocol/messages.ts';
 import { keyRetentionEpochs } from '../../protocol/parameters.ts';
 import { decodeMessage } from '../../protocol/wire.ts';
-import type { Fault } from '../scenario.ts';
+import { type Fault, named } from '../scenario.ts';
 import type { Invariant, OutsideView } from './invariant.ts';
 
 // ── Beacons ──────────────────────────────────────────────────────────────────
@@ -128,6 +128,8 @@ class StateLossTracker {
       else this.#fullDisks.delete(node);
       this.#nodesWithUnsavedState.add(node);
     }
+    if (fault.type === 'diskLoss') return true;
+    if (fault.type === 'powerCut') return this.#nodesWithUnsavedState.has(node);
     return (
       (fault.type === 'crash' || fault.type === 'keyLoss') &&
       (fault.disk !== 'keep' || this.#nodesWithUnsavedState.has(node))
@@ -147,8 +149,9 @@ const neverDecreases = (field: 'epoch' | 'term', guarantee: string): Invariant<O
     const stateLoss = new StateLossTracker();
     return {
       entry: (entry) => {
-        if (entry.type === 'fault' && stateLoss.onFault(entry.node, entry.value, entry.phase))
-          highestValues.delete(entry.node);
+        if (entry.type === 'fault')
+          for (const node of named(entry.value))
+            if (stateLoss.onFault(node, entry.value, entry.phase)) highestValues.delete(node);
         if (entry.type !== 'clock') return;
         const highestValue = highestValues.get(entry.node) ?? 0;
         const value = entry.value[field];

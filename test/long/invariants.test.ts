@@ -7,6 +7,7 @@ import { drawScenario } from '../../simulation/fuzz.ts';
 import { SimulationPool } from '../../simulation/pool.ts';
 import { runScenario } from '../../simulation/run.ts';
 import { type Fault, nodesOf, parseScenario, type Scenario } from '../../simulation/scenario.ts';
+import { runWithApplication } from '../support/cluster/simulatedApplication.ts';
 
 const first = Number(process.env.ISOCHRON_SEED ?? 1_000_000);
 
@@ -71,4 +72,14 @@ test('ten hours of two-second event loop stalls cause no failover', async () => 
       violations: [],
     });
   }
+});
+
+const fieldRunCount = Math.ceil(runCount / 10);
+
+test(`${fieldRunCount} runs with field faults and an application violate no invariant (seeds from ${first})`, async () => {
+  const faults = ['powerCut', 'powerCut', 'brokenLink', 'fullDisk', 'diskLoss'] as const;
+  for (const scenario of seeds(fieldRunCount, (seed) =>
+    drawScenario(seed, { faults, preset: 'lab', durationMs: 60_000 }),
+  ))
+    expect((await runWithApplication(scenario)).violations, `seed ${scenario.seed}`).toEqual([]);
 });
