@@ -67,6 +67,11 @@ const probes: Readonly<Record<string, Probe>> = {
   'dev-full': needsFile('/dev/full', 'this system has no /dev/full'),
   'pid-namespaces': needsCommand('unshare', [...asPid1, 'true'], 'unshare cannot create a PID namespace'),
   'network-namespaces': () => noHosts,
+  'loop-devices': needsCommand(
+    'sh',
+    ['-c', 'losetup --find && mkfs.ext4 -V && perl -v'],
+    'disks that lose their page cache need a loop device, mkfs.ext4 and perl',
+  ),
 };
 
 const tagFor = (name: string, reason: string | undefined): TestTagDefinition =>
