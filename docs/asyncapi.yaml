@@ -4747,6 +4747,9 @@ components:
                       type: string
                 required:
                   - advice
+              warning:
+                description: A risk that the operator should know of, although the check passes.
+                type: string
             required:
               - name
               - ready
@@ -5080,6 +5083,19 @@ components:
           type:
             - number
             - "null"
+        clocks:
+          description: The evidence from which a new leader chooses the cluster time. Absent in replies from older versions.
+          type: object
+          properties:
+            systemMs:
+              type: number
+              description: The node's system clock, as Unix ms.
+            earliestMs:
+              type: number
+              description: The cluster time as Unix ms, or before the first synchronisation, the earliest that it can be.
+          required:
+            - systemMs
+            - earliestMs
       required:
         - epoch
         - epochStartMs
@@ -5193,6 +5209,14 @@ components:
           type:
             - number
             - "null"
+        fitness:
+          description: "How much of a leader's job the validator can do: `time` if it can send beacons but cannot serve keys.
+            Absent in replies from older versions."
+          type: string
+          enum:
+            - none
+            - time
+            - full
       required:
         - clusterHead
         - term

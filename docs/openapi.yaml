@@ -72,6 +72,19 @@ paths:
                     type:
                       - number
                       - "null"
+                  clocks:
+                    description: The evidence from which a new leader chooses the cluster time. Absent in replies from older versions.
+                    type: object
+                    properties:
+                      systemMs:
+                        type: number
+                        description: The node's system clock, as Unix ms.
+                      earliestMs:
+                        type: number
+                        description: The cluster time as Unix ms, or before the first synchronisation, the earliest that it can be.
+                    required:
+                      - systemMs
+                      - earliestMs
                 required:
                   - epoch
                   - epochStartMs
@@ -315,6 +328,11 @@ paths:
                               - status
                               - cause
                               - fix
+                        warnings:
+                          description: Risks that do not affect the status. Absent if there are none.
+                          type: array
+                          items:
+                            type: string
                       required:
                         - name
                         - status
@@ -340,6 +358,7 @@ paths:
                             - deliveries
                             - clocks
                             - radios
+                            - application
                         status:
                           type: string
                           enum:
@@ -379,6 +398,11 @@ paths:
                               - status
                               - cause
                               - fix
+                        warnings:
+                          description: Risks that do not affect the status. Absent if there are none.
+                          type: array
+                          items:
+                            type: string
                       required:
                         - name
                         - status
