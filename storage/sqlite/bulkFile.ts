@@ -1,5 +1,6 @@
 /** Crash-safe file operations outside SQLite: writing bulk data and syncing a folder. */
 import { closeSync, fdatasyncSync, fsyncSync, openSync, readSync, writevSync } from 'node:fs';
+import { dirname } from 'node:path';
 import { StoreError } from '../errors.ts';
 import type { BulkStorage } from '../store.ts';
 
@@ -7,6 +8,7 @@ import type { BulkStorage } from '../store.ts';
 export class BulkFile implements BulkStorage {
   readonly #path: string;
   #descriptor: number | undefined;
+  #isFolderSynced = false;
 
   /** The file is created on first use. */
   constructor(path: string) {
@@ -25,6 +27,9 @@ export class BulkFile implements BulkStorage {
       if (writtenBytes < bytes)
         throw new StoreError('STORE_FULL', this.#path, 'the disk is full; the partly written data is not in use');
       fdatasyncSync(file);
+      // A process that was killed may have created the file, so its existence does not prove that its name is on disk.
+      if (!this.#isFolderSynced) syncFolder(dirname(this.#path));
+      this.#isFolderSynced = true;
     });
   }
 
