@@ -206,6 +206,13 @@ export class Watermarks {
     await this.#save();
   }
 
+  /** Saves watermarks that mark these streams as having held data, unless they have a watermark already. */
+  async markAsUsed(streams: readonly string[]): Promise<void> {
+    await this.refresh();
+    for (const stream of streams) this.adopt(stream, [this.generationOf(stream), 1]);
+    await this.#save();
+  }
+
   /** Saves any unsaved watermarks, and stops the periodic saves. */
   async close(): Promise<void> {
     const pendingSave = this.#timeout.isPending ? this.#saveInBackground() : this.#lastSave;

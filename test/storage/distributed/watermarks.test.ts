@@ -8,7 +8,7 @@ import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
 import { BrokerError } from '../../../storage/broker.ts';
 import { describeLogStream, guardSubject, shardNames } from '../../../storage/commitLog/names.ts';
 import { shardOf, shardStream } from '../../../storage/distributed/layout.ts';
-import { findDataLosses } from '../../../storage/distributed/losses.ts';
+import { findDataLosses, listMissingStreams, recordLostStreams } from '../../../storage/distributed/losses.ts';
 import { readSharedItems } from '../../../storage/distributed/storedItems.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
 import { layouts, selectLayout } from '../../support/durable/layouts.ts';
@@ -168,6 +168,33 @@ test('accepting the loss of one definition leaves the others in its deleted stre
   expect(await settle(system.actor(counter, 'a').send(add))).toBe(true);
   expect(await settle(system.actor(other, 'a').send(add))).toBe(false);
 });
+
+test.each([...layouts, 'singleton'] as const)(
+  'a recorded loss is reported until it is accepted, although the watermarks were lost too: %s',
+  { tags: 'slow' },
+  async (kind) => {
+    const { accept, clock, connect, server, settle, start } = deploy();
+    if (kind !== 'singleton') await settle(selectLayout(kind, connect(), address));
+    const children = [kind === 'singleton' ? singleton(counter) : keyed(counter)];
+    const send = async (): Promise<boolean> => {
+      const process = await start(children);
+      const actor = kind === 'singleton' ? process.system.actor(counter) : process.system.actor(counter, 'a');
+      const isHandled = await settle(Promise.resolve(actor.send(add)));
+      await process.stop();
+      return isHandled;
+    };
+    expect(await send()).toBe(true);
+    const streams = [...server.streams.keys()];
+    server.streams.clear();
+    const options = { broker: connect(), clock, cluster: 'local' };
+    await settle(recordLostStreams(options, streams));
+    expect(await settle(listMissingStreams(options))).not.toEqual([]);
+    expect(await send().catch(() => false)).toBe(false);
+    expect(await accept()).toBeGreaterThan(0);
+    expect(await settle(listMissingStreams(options))).toEqual([]);
+    expect(await send()).toBe(true);
+  },
+);
 
 describe('a singleton', () => {
   const startCounting = async (count: number) => {
