@@ -154,6 +154,14 @@ export const logActions: Readonly<Record<string, EventDescriptions>> = {
       'jetstream_change_slow',
       'Adding or removing a JetStream server has taken more than two minutes and is still in progress. Keep the servers in `leaving` running, and check the others with `isochron servers`.',
     ],
+    [
+      'jetstream_stand_in_started',
+      'This validator runs an empty server in place of the lost `server`, so that JetStream can [take in its replacement](replace-node.md#lost-streams-with-two-validators).',
+    ],
+    [
+      'jetstream_stream_lost',
+      'The only replica of `stream` was on the old disk of a replaced validator, so the stream was deleted. Run `isochron status`.',
+    ],
     ['jetstream_servers_unknown', "JetStream's server list could not be read. The request will be retried."],
     [
       'air_open air_away',

@@ -65,6 +65,7 @@ const planValidatorServer = ({ hostSeed }: LoadedCluster, node: NodeFiles, id: s
 export interface StartedServer extends ServerPlan {
   readonly firstIncarnation: ManagedServer;
   readonly restart: () => Promise<ManagedServer>;
+  readonly refresh: ManagedServer['refresh'];
   /**
    * Allows only the members and operators of this membership to connect. The restriction also applies after a restart.
    */
@@ -103,9 +104,13 @@ export const startServers = async (
       // With TLS, clients must use the name in the server's certificate instead of its listen address.
       return {
         ...plan,
+        get config() {
+          return config;
+        },
         url: plan.url.startsWith('tls://') ? plan.url : firstIncarnation.url,
         firstIncarnation,
         restart,
+        refresh: () => runningServer?.refresh(),
         applyMembership,
       };
     }),
@@ -195,7 +200,8 @@ export const manageServers = (
     await routesMonitor.close();
     await jetStream?.stop();
   };
-  return { updateMembership, startServer, stop, checks: routesMonitor.checks };
+  const checks = () => [...routesMonitor.checks(), ...(jetStream?.checks() ?? [])];
+  return { updateMembership, startServer, stop, checks };
 };
 
 /**

@@ -11,6 +11,7 @@ import { highestAssignedRank } from '../../../protocol/membership/successor.ts';
 import type { Snapshot } from '../../../protocol/membership/types.ts';
 import { type Peers, peerIdOf } from '../../../storage/jetstream/peers.ts';
 import { initialValidatorNames } from '../../files/servers/serverFile.ts';
+import { hasRaftLog, isAdmitted, isJetStreamPeer } from './jetStreamStore.ts';
 
 /** The maximum number of replicas of a stream. */
 export const replicasMax = 3;
@@ -18,13 +19,6 @@ export const replicasMax = 3;
 const sparesPerValidator = replicasMax - 1;
 
 export type Members = Pick<Snapshot, 'members' | 'rankMax'>;
-
-/**
- * Whether the server that uses this store directory considers itself a JetStream peer. nats-server deletes the `_meta_`
- * directory when it learns of its removal. A server that was unreachable at that time may never learn of it.
- */
-export const isJetStreamPeer = (store: string): boolean =>
-  existsSync(join(store, 'jetstream', '$SYS', '_js_', '_meta_'));
 
 /** Each name of a server has its own store. The original name has no rejoin rank. */
 const storeForRank = (storeDirectory: string, rejoinRank: number | undefined): string =>
@@ -34,9 +28,14 @@ const storeForRank = (storeDirectory: string, rejoinRank: number | undefined): s
 const listRejoinRanks = (initialCount: number, rankMax: number): readonly number[] =>
   Array.from({ length: rankMax - initialCount }, (_, index) => initialCount + 1 + index);
 
-/** Like `isJetStreamPeer`, for the store that belongs to the server's current name. */
-const isPeerUnderCurrentName = ({ routes, storeDirectory = '' }: ServerConfig): boolean =>
-  isJetStreamPeer(storeForRank(storeDirectory, routes?.life));
+/** Returns the store that belongs to the server's current name. */
+export const currentStore = ({ routes, storeDirectory = '' }: ServerConfig): string =>
+  storeForRank(storeDirectory, routes?.life);
+
+const isPeerUnderCurrentName = (config: ServerConfig): boolean => isJetStreamPeer(currentStore(config));
+
+/** Whether the cluster was created with two servers, so that the loss of one costs JetStream its quorum. */
+export const isPair = (config: ServerConfig): boolean => initialServerCount(config) === 2;
 
 /**
  * Whether a running server has been removed as a peer. That happens only to spare servers and to the servers of removed
@@ -50,7 +49,8 @@ export const hasLeftJetStream = (config: ServerConfig): boolean => {
 /**
  * Adapts a server's configuration to the membership. A server retains its latest name for as long as it is a peer,
  * because it may hold the only replica of a stream. A removed name cannot be reused reliably, so if the validator is
- * added again after that, its server gets a new name, which includes the validator's new rank.
+ * added again after that, its server gets a new name, which includes the validator's new rank. In a pair, it
+ * then runs without JetStream until it is admitted (`jetStreamQuorum.ts`).
  */
 export const withCurrentServerName = (config: ServerConfig, snapshot: Members): ServerConfig => {
   if (!hasJetStream(config)) return withoutStore(config);
@@ -62,8 +62,11 @@ export const withCurrentServerName = (config: ServerConfig, snapshot: Members): 
     existsSync(storeForRank(storeDirectory, rejoinRank)),
   );
   const hasRejoined = rank !== undefined && rank > initialCount;
-  const needsNewName = hasRejoined && !isJetStreamPeer(storeForRank(storeDirectory, latestRank));
-  return { ...config, routes: { ...routes, life: needsNewName ? rank : latestRank } };
+  const latestStore = storeForRank(storeDirectory, latestRank);
+  const isPeer = isPair(config) && latestRank !== undefined ? hasRaftLog(latestStore) : isJetStreamPeer(latestStore);
+  const needsNewName = hasRejoined && !isPeer;
+  const isJetStreamDisabled = needsNewName && isPair(config) && !isAdmitted(storeForRank(storeDirectory, rank));
+  return { ...config, isJetStreamDisabled, routes: { ...routes, life: needsNewName ? rank : latestRank } };
 };
 
 /** Creates the store for a server's new name, so that `withCurrentServerName` selects that name from now on. */
@@ -78,7 +81,8 @@ export const createRejoinStore = (storeDirectory: string, rank: number): void =>
 export const limitNewJetStreamPeers = <T extends { readonly config: ServerConfig }>(
   plans: readonly T[],
 ): readonly T[] => {
-  const isNew = ({ config }: T): boolean => config.routes?.life !== undefined && !isPeerUnderCurrentName(config);
+  const isNew = ({ config }: T): boolean =>
+    config.routes?.life !== undefined && !config.isJetStreamDisabled && !isPeerUnderCurrentName(config);
   const firstNewPlan = plans.find(isNew);
   return plans.map((plan) => {
     if (plan === firstNewPlan || !isNew(plan)) return plan;
@@ -181,6 +185,8 @@ export const planPeerChanges = (
     /** The original validator with the lowest rank, which runs the spare servers. */
     firstValidator,
     validators,
+    /** The server name that each remaining original validator would get on an empty disk. */
+    replacementServers: members.map(({ name, rank }) => ({ validator: name, server: `${name}-${rank}` })),
     spares: new Set(spares.map(({ server }) => server)),
     /** The spare server to start next. */
     nextSpare: spares.length < missingCount ? spareCandidates.find(isUnusedSpare) : undefined,

@@ -7,31 +7,40 @@
  * even after its validator had left, until a node that still knew its name removed it. Trade-off: if an original
  * validator is replaced by one with a different name, JetStream needs a spare server, which uses memory and disk space.
  */
-import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { dirname, join } from 'node:path';
 import { createConnector, type ServerLogin } from '../../../bus/nats/credentials.ts';
 import { type ServerConfig, serverName } from '../../../bus/nats/serverConfig.ts';
+import { isAtLeast } from '../../../bus/nats/versions.ts';
+import type { HealthCheck } from '../../../protocol/health.ts';
+import { highestAssignedRank } from '../../../protocol/membership/successor.ts';
 import type { Log } from '../../../runtime/world/world.ts';
-import { findPeers, moveReplicas, type Peers, removePeer } from '../../../storage/jetstream/peers.ts';
+import type { LostStreams } from '../../../storage/jetstream/lostStreams.ts';
+import { findPeers, moveReplicas, type Peers, peerIdOf, removePeer } from '../../../storage/jetstream/peers.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { Timeout } from '../../../timing/timeout.ts';
+import {
+  lostDataCheck,
+  missingValidatorCheck,
+  pairWithoutQuorumCheck,
+  replacementCheck,
+} from '../../checks/jetStream.ts';
 import { messageOf } from '../../errors.ts';
-import { hostAndPort } from '../../files/servers/addresses.ts';
 import { deriveSystemAccountKey, initialValidatorNames } from '../../files/servers/serverFile.ts';
+import { ExtraServers, type OwnedServer } from './extraServers.ts';
 import {
   createRejoinStore,
   hasJetStream,
+  hasLeftJetStream,
   initialServerCount,
-  isJetStreamPeer,
+  isPair,
   type KnownServer,
   listPossibleServers,
   type Members,
   planPeerChanges,
   replicasMax,
-  spareStoreDir,
 } from './jetStreamPlan.ts';
-import { type ManagedServer, startNatsServer } from './natsServer.ts';
-import { findEphemeralPort } from './ports.ts';
+import { restoreQuorum } from './jetStreamQuorum.ts';
+import { isJetStreamPeer } from './jetStreamStore.ts';
 
 /**
  * Reconciliation intervals in ms: after a change, while waiting for a server, and when idle. Idle checks are needed
@@ -45,44 +54,8 @@ const leaderlessTimeoutMs = 10_000;
 /** A warning is logged each time that a change of peers has been pending for this many ms. */
 const slowChangeMs = 120_000;
 
-/**
- * Returns the configuration of a spare server. The spare opens all routes itself, because other machines may be unable
- * to reach its ports.
- */
-const spareConfig = (
-  { config: { websocketPort: _, routes, ...sharedConfig }, url }: OwnedServer,
-  server: string,
-  port: number,
-  storeDirectory: string,
-): ServerConfig | undefined => {
-  if (routes === undefined) return undefined;
-  const { host } = hostAndPort(url);
-  const hostRoute = `${host}:${routes.port}`;
-  return {
-    ...sharedConfig,
-    users: [],
-    port: -1,
-    storeDirectory,
-    routes: {
-      server,
-      secret: routes.secret,
-      port,
-      advertise: `${host}:${port}`,
-      others: [hostRoute, ...routes.others],
-      later: routes.later ?? [],
-    },
-  };
-};
-
 type Plan = ReturnType<typeof planPeerChanges>;
 type Connection = Parameters<typeof findPeers>[0];
-
-export interface OwnedServer {
-  /** The directory that contains `nats.conf`. */
-  readonly directory: string;
-  readonly url: string;
-  readonly config: ServerConfig;
-}
 
 export interface JetStreamServersOptions {
   /** Returns the servers that this process currently runs. */
@@ -97,7 +70,7 @@ export interface JetStreamServersOptions {
   readonly log: Log;
   /** Called, possibly more than once, when JetStream no longer needs this validator's server. */
   readonly onRemoved?: (validator: string) => void;
-  /** Called when this validator's server must restart under the name that `withCurrentServerName` now returns. */
+  /** Called when this validator's server must restart with the settings that `withCurrentServerName` now returns. */
   readonly onRenamed: (validator: string) => void;
 }
 
@@ -105,11 +78,14 @@ export class JetStreamServers {
   readonly #options: JetStreamServersOptions;
   readonly #cluster: string;
   readonly #initialServerCount: number;
-  /** The running spare and replacement servers, by name. */
-  readonly #extraServers = new Map<string, ManagedServer & { readonly buildConfig: () => ServerConfig | undefined }>();
+  readonly #extraServers: ExtraServers;
   readonly #connections = new Map<string, Connection>();
+  #lostStreams: LostStreams | undefined;
+  #check: HealthCheck | undefined;
   #snapshot: Members;
   #peers: Peers | undefined;
+  /** The peers when there last was a leader. */
+  #lastPeerIds: ReadonlySet<string> | undefined;
   readonly #nextStep: Timeout;
   #pendingStep: Promise<void> | undefined;
   #leaderlessSinceMs: number | undefined;
@@ -124,6 +100,7 @@ export class JetStreamServers {
 
   private constructor(options: JetStreamServersOptions, config: ServerConfig) {
     this.#options = options;
+    this.#extraServers = new ExtraServers({ ...options, ownServers: () => this.#ownServers });
     this.#nextStep = new Timeout(options.clock);
     this.#snapshot = options.snapshot;
     this.#cluster = config.cluster;
@@ -147,21 +124,24 @@ export class JetStreamServers {
     return this.#options.ownServers().filter(({ config }) => hasJetStream(config));
   }
 
+  /** Reports an unfinished replacement, or a problem that needs an operator. */
+  checks(): readonly HealthCheck[] {
+    return this.#check === undefined ? [] : [this.#check];
+  }
+
   updateMembership(snapshot: Members): void {
     this.#snapshot = snapshot;
-    for (const { buildConfig, reload } of this.#extraServers.values()) {
-      const config = buildConfig();
-      if (config !== undefined) reload(config);
-    }
+    this.#extraServers.reload();
     if (this.#pendingStep === undefined) this.#scheduleStep(0);
   }
 
   async stop(): Promise<void> {
     this.#isClosed = true;
+    this.#extraServers.close();
     this.#nextStep.cancel();
     await this.#disconnect();
     await this.#pendingStep;
-    await Promise.all([...this.#extraServers.values()].map((server) => server.stop()));
+    await this.#extraServers.stop();
   }
 
   #scheduleStep(afterMs: number): void {
@@ -182,6 +162,8 @@ export class JetStreamServers {
     if (!this.#isClosed && reason !== this.#lastFailureReason)
       this.#options.log.warn('jetstream_servers_unknown', { reason });
     this.#lastFailureReason = reason;
+    // The validator's own server may be down, and the stand-in must not be left alone with an empty replacement.
+    await this.#extraServers.removeStandIn();
     // The next step reconnects, because these connections may lead to a server that is no longer a JetStream peer.
     await this.#disconnect();
     return waitingIntervalMs;
@@ -190,40 +172,114 @@ export class JetStreamServers {
   async #disconnect(): Promise<void> {
     await Promise.all([...this.#connections.values()].map((connection) => connection.close()));
     this.#connections.clear();
+    this.#lostStreams = undefined;
   }
 
   /** Takes one step towards the desired set of servers. Returns the delay until the next step, in ms. */
   async #reconcile(snapshot: Members): Promise<number> {
-    await this.#startKnownSpares();
+    await this.#extraServers.startKnownSpares();
     const previousPeers = this.#peers;
-    const peers = await findPeers(await this.#connectionFor(deriveSystemAccountKey(this.#options.hostSeed).seed));
+    const systemConnection = await this.#connectionFor(deriveSystemAccountKey(this.#options.hostSeed).seed);
+    const peers = await findPeers(systemConnection);
     this.#peers = peers;
     const knownServers = listPossibleServers(snapshot, this.#cluster, this.#initialServerCount);
     const plan = planPeerChanges(snapshot, knownServers, peers, this.#initialServerCount);
     const hostServer = this.#ownServers.find(({ config }) => config.routes?.server === plan.firstValidator);
+    if (peers.ids !== undefined) this.#leaderlessSinceMs = undefined;
+    const isLeaderless = peers.ids === undefined && this.#isLeaderless();
+    if (isLeaderless && hostServer !== undefined && plan.areValidatorsResponding)
+      await this.#startRemovedServers(hostServer, plan.unresponsiveServers);
+    const quorumContext = { plan, knownServers, peers, isLeaderless, extraServers: this.#extraServers };
+    for (const server of this.#ownServers) await restoreQuorum(server, quorumContext, this.#options.onRenamed);
     if (peers.ids === undefined) {
-      const needsReplacements = this.#isLeaderless() && plan.areValidatorsResponding;
-      if (hostServer !== undefined && needsReplacements)
-        await this.#startReplacementServers(hostServer, plan.unresponsiveServers);
+      if (isLeaderless)
+        this.#check = this.#initialServerCount === 2 ? pairWithoutQuorumCheck(plan, peers, this.#cluster) : undefined;
       return busyIntervalMs;
     }
-    this.#leaderlessSinceMs = undefined;
     this.#trackChange(plan, peers.ids);
+    this.#refreshForNewPeers(peers.ids, systemConnection.info?.version ?? '');
     if (this.#renameRejectedServer(plan, peers, previousPeers)) return waitingIntervalMs;
     if (hostServer !== undefined && plan.nextSpare !== undefined) {
-      await this.#startExtraServer(hostServer, plan.nextSpare.server, plan.nextSpare.store);
+      await this.#extraServers.start(hostServer, plan.nextSpare.server, plan.nextSpare.store);
       return busyIntervalMs;
     }
+    if (this.#extraServers.standIn !== undefined) return this.#retireStandIn(peers, previousPeers);
     if (!plan.hasEnoughPeers) return waitingIntervalMs;
+    if (!(await this.#discardLostStreams(plan, peers, hostServer !== undefined))) return waitingIntervalMs;
     if (!this.#areReplicasMoved || [...peers.ids].some((id) => plan.leavingServers.has(id)))
       return this.#removeLeavingPeer(plan.leavingServers, peers, previousPeers);
     this.#finishChange(plan);
-    await this.#stopExtraServers(plan.spares);
+    await this.#extraServers.remove((name) => !plan.spares.has(name));
     for (const { config } of this.#ownServers) {
       const { server = '' } = config.routes ?? {};
       if (snapshot === this.#snapshot && !plan.validators.has(server)) this.#options.onRemoved?.(server);
     }
-    return idleIntervalMs;
+    this.#check = hostServer && (await this.#checkLostData(hostServer));
+    return this.#check === undefined ? idleIntervalMs : waitingIntervalMs;
+  }
+
+  /**
+   * After a reload, nats-server 2.9 does not pass its subscription for JetStream replies to routes that are opened
+   * later, so requests to a new peer time out. Another reload repairs that.
+   */
+  #refreshForNewPeers(peerIds: ReadonlySet<string>, version: string): void {
+    const knownIds = this.#lastPeerIds ?? (this.#extraServers.standIn === undefined ? peerIds : new Set());
+    this.#lastPeerIds = peerIds;
+    if (isAtLeast(version, [2, 10]) || [...peerIds].every((id) => knownIds.has(id))) return;
+    for (const { config, refresh } of this.#ownServers) if (isPair(config) && !hasLeftJetStream(config)) refresh();
+  }
+
+  /** Stops the stand-in once two real servers have been peers for two steps, so that the new one has the log. */
+  async #retireStandIn(peers: Peers, previousPeers: Peers | undefined): Promise<number> {
+    const { standIn = '' } = this.#extraServers;
+    const realPeers = [...peers.answering].filter(
+      (name) =>
+        name !== serverName(this.#cluster, standIn) &&
+        !peers.disabled.has(name) &&
+        [peers, previousPeers].every((list) => list?.ids?.has(peerIdOf(name))),
+    );
+    if (realPeers.length >= 2) await this.#extraServers.removeStandIn();
+    return busyIntervalMs;
+  }
+
+  /**
+   * Deletes the streams whose only replica was on the former disk of a replaced validator. A validator that was only
+   * removed may still have its disk, so its streams are left for an operator to decide.
+   * @param isResponsible whether this process deletes them. A second process could delete their successors.
+   * @returns whether unresponsive peers can be removed without losing a stream
+   */
+  async #discardLostStreams(plan: Plan, peers: Peers, isResponsible: boolean): Promise<boolean> {
+    const workingIds = new Set([...peers.answering].filter((name) => !peers.disabled.has(name)).map(peerIdOf));
+    const absentServers = [...(peers.ids ?? [])]
+      .filter((id) => !workingIds.has(id))
+      .map((id) => plan.leavingServers.get(id));
+    if (absentServers.every((server) => server === undefined)) return true;
+    const lostStreams = await this.#openLostStreams();
+    const names = await lostStreams.findOffline(peers);
+    if (names.length === 0) return true;
+    // The streams may be on a server that is staying, and is only down.
+    if (!isResponsible || absentServers.includes(undefined)) return false;
+    const removedServer = absentServers.find((server) => server && !plan.validators.has(server.validator));
+    this.#check = removedServer
+      ? missingValidatorCheck(removedServer.validator, `cannot serve ${names.length} streams`)
+      : replacementCheck;
+    if (removedServer !== undefined) return false;
+    await lostStreams.discard(names, (stream) => this.#options.log.error('jetstream_stream_lost', { stream }));
+    return false;
+  }
+
+  async #checkLostData({ directory }: OwnedServer): Promise<HealthCheck | undefined> {
+    if (highestAssignedRank(this.#snapshot) <= this.#initialServerCount) return undefined;
+    const streams = await (await this.#openLostStreams()).findUnresolved();
+    return streams.length === 0 ? undefined : lostDataCheck(streams.length, directory);
+  }
+
+  /** Loads the code on first use, because most clusters never lose a server. */
+  async #openLostStreams(): Promise<LostStreams> {
+    const { storeSeed, clock } = this.#options;
+    const { LostStreams } = await import('../../../storage/jetstream/lostStreams.ts');
+    this.#lostStreams ??= new LostStreams(await this.#connectionFor(storeSeed), this.#cluster, clock);
+    return this.#lostStreams;
   }
 
   /** Logs removals only when all departing peers are gone, because a validator may also have run spare servers. */
@@ -308,57 +364,14 @@ export class JetStreamServers {
   }
 
   /**
-   * Starts the spare servers that are already JetStream peers. New ones start one at a time and only while there is a
-   * quorum, because empty servers could elect each other and overwrite the state of the others.
-   */
-  async #startKnownSpares(): Promise<void> {
-    for (const server of this.#ownServers) {
-      const directory = join(server.directory, 'spare');
-      for (const name of existsSync(directory) ? readdirSync(directory) : [])
-        if (isJetStreamPeer(resolve(server.directory, spareStoreDir(name))))
-          await this.#startExtraServer(server, name, spareStoreDir(name));
-    }
-  }
-
-  /**
    * Restores the JetStream quorum after too many validators were removed. It runs the removed validators' servers on
    * this machine, with their old data if available, until they can be removed as Raft peers. The caller first waits for
    * all remaining validators, so that a server with the newest data wins the election.
    */
-  async #startReplacementServers(hostServer: OwnedServer, removedServers: readonly KnownServer[]): Promise<void> {
+  async #startRemovedServers(hostServer: OwnedServer, removedServers: readonly KnownServer[]): Promise<void> {
     for (const { server, store, validator } of removedServers) {
       const oldStore = join(dirname(hostServer.directory), validator, store);
-      if (isJetStreamPeer(oldStore)) await this.#startExtraServer(hostServer, server, oldStore);
-    }
-  }
-
-  /**
-   * Starts a spare or replacement server next to a validator's own server.
-   * @param store the store directory, relative to that validator's directory
-   */
-  async #startExtraServer({ directory: hostDirectory }: OwnedServer, name: string, store: string): Promise<void> {
-    if (this.#extraServers.has(name) || this.#isClosed) return;
-    const directory = join(hostDirectory, 'spare', name);
-    mkdirSync(directory, { recursive: true });
-    const routePort = await findEphemeralPort();
-    const buildConfig = (): ServerConfig | undefined => {
-      const hostServer = this.#ownServers.find((server) => server.directory === hostDirectory);
-      return hostServer && spareConfig(hostServer, name, routePort, resolve(hostDirectory, store));
-    };
-    const config = buildConfig();
-    if (config === undefined) return;
-    const server = await startNatsServer({ directory, clock: this.#options.clock, config });
-    this.#extraServers.set(name, { ...server, buildConfig });
-    void server.exited.then(() => this.#extraServers.delete(name));
-    this.#options.log.info('jetstream_server_added', { server: serverName(this.#cluster, name) });
-  }
-
-  /** Stops and deletes the extra servers that are no longer JetStream peers. */
-  async #stopExtraServers(spares: ReadonlySet<string>): Promise<void> {
-    for (const [name, server] of this.#extraServers) {
-      if (spares.has(name)) continue;
-      await server.stop();
-      rmSync(dirname(server.configFile), { recursive: true, force: true });
+      if (isJetStreamPeer(oldStore)) await this.#extraServers.start(hostServer, server, oldStore);
     }
   }
 

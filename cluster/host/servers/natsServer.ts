@@ -53,6 +53,8 @@ export interface ManagedServer {
   readonly exited: Promise<ExitReason>;
   /** Applies a new configuration. Only the connections of removed users are closed. */
   reload(config: ServerConfig): void;
+  /** Reloads the current configuration. */
+  refresh(): void;
   /** Sends SIGTERM, followed by SIGKILL after 5 s. Resolves when the server has exited. */
   stop(): Promise<void>;
 }
@@ -90,15 +92,24 @@ export const startNatsServer = async (options: ManagedServerOptions): Promise<Ma
       hasExited = true;
       reloader.stop();
     });
-    const nameSuffix = typeof config === 'string' ? undefined : config.routes?.life;
-    // A running server cannot be renamed. If the name changes, the server is stopped and its supervisor restarts it.
+    const fixedSettings = describeFixedSettings(typeof config === 'string' ? {} : config);
     const reload = (newConfig: ServerConfig): void => {
       // Skip the reload after an exit: a new server may be using the configuration file, and the PID may be reused.
       if (hasExited) return;
-      if (newConfig.routes?.life === nameSuffix) reloader.scheduleReload(newConfig);
+      if (describeFixedSettings(newConfig) === fixedSettings) reloader.scheduleReload(newConfig);
       else void serverProcess.stop();
     };
-    return { ...listeningServer, configFile, exited: serverProcess.exited, reload, stop: () => serverProcess.stop() };
+    const refresh = (): void => {
+      if (!hasExited) sendSignal(listeningServer.pid, 'SIGHUP');
+    };
+    return {
+      ...listeningServer,
+      configFile,
+      exited: serverProcess.exited,
+      reload,
+      refresh,
+      stop: () => serverProcess.stop(),
+    };
   } catch (error) {
     await serverProcess.stop();
     // Restore the previous configuration, because the start may have failed while another server is using this file.
@@ -106,6 +117,10 @@ export const startNatsServer = async (options: ManagedServerOptions): Promise<Ma
     throw error;
   }
 };
+
+/** Describes the settings that a reload cannot change. If they change, the server stops and its supervisor restarts it. */
+const describeFixedSettings = ({ routes, isJetStreamDisabled = false }: Partial<ServerConfig>): string =>
+  `${routes?.life} ${isJetStreamDisabled}`;
 
 /**
  * Version 0.1 stored JetStream data in the nodes' account. This moves those streams to the current JetStream account.

@@ -9,6 +9,7 @@ import { currentSnapshot } from '../../../actors/membership/currentSnapshot.ts';
 import type { NodeWorld } from '../../../actors/world.ts';
 import { BusOptionError, NatsServerMissingError, PortInUseError } from '../../../bus/errors.ts';
 import { type ServerConfig, serverName } from '../../../bus/nats/serverConfig.ts';
+import type { HealthCheck } from '../../../protocol/health.ts';
 import type { Snapshot } from '../../../protocol/membership/types.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
 import { type ChildDefinition, program, supervisor } from '../../../runtime/supervisor/tree.ts';
@@ -88,6 +89,10 @@ export class OwnServer {
   /** Why this server is unavailable. Undefined while it is running, even outside this node. */
   get missing(): string | undefined {
     return this.#unavailability?.isExternal === false ? this.#unavailability.reason : undefined;
+  }
+
+  checks(): readonly HealthCheck[] {
+    return this.#jetStream?.checks() ?? [];
   }
 
   get url(): string {
@@ -175,10 +180,16 @@ export class OwnServer {
       memberSeed,
       natsSeed,
     } = this.#files;
+    // A server that failed to start needs no refresh.
+    const refresh = (): void =>
+      void this.#server.then(
+        (server) => server.refresh(),
+        () => undefined,
+      );
     const startManaging = (): void => {
       if (this.#isClosed) return;
       this.#jetStream = JetStreamServers.start({
-        ownServers: () => [{ directory, url: this.#serverJson.url, config: this.#buildConfig() }],
+        ownServers: () => [{ directory, url: this.#serverJson.url, config: this.#buildConfig(), refresh }],
         snapshot: this.#snapshot,
         clock: this.#clock,
         log,

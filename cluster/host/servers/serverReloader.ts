@@ -131,7 +131,7 @@ export class ServerReloader {
     const text = renderNatsConf({
       ...(this.#areRoutesDropped ? withoutPeerRoutes(config) : config),
       // A reload would otherwise restart JetStream on a removed peer, which would then look like a current one.
-      isJetStreamDisabled: hasLeftJetStream(config),
+      isJetStreamDisabled: config.isJetStreamDisabled || hasLeftJetStream(config),
     });
     const isApplied = text === this.#configText || this.#applyConfig(text);
     if (isApplied) this.#configText = text;

@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { deriveSystemAccountKey } from '../../../../cluster/files/servers/serverFile.ts';
-import { isJetStreamPeer } from '../../../../cluster/host/servers/jetStreamPlan.ts';
+import { isJetStreamPeer } from '../../../../cluster/host/servers/jetStreamStore.ts';
 import { startNatsServer } from '../../../../cluster/host/servers/natsServer.ts';
 import { findFreePorts } from '../../../../cluster/host/servers/ports.ts';
 import { createClock } from '../../../../runtime/clock/clock.ts';
