@@ -25,8 +25,9 @@ import {
   validateBlock,
   verifyReceivedMembership,
 } from './content.ts';
-import { UselessReplyError } from './errors.ts';
+import { type LedgerLostError, UselessReplyError } from './errors.ts';
 import { KeyValueMachine } from './keyValue.ts';
+import type { LossGuard } from './lossGuard.ts';
 import { activeRecovery } from './recovery.ts';
 import { type Elector, Proposer } from './rounds.ts';
 import { applyAnnouncedBlock } from './sync/apply.ts';
@@ -52,25 +53,18 @@ export class ClusterLedger {
   readonly voter: Voter;
   readonly #world: NodeActorWorld;
   readonly #proposer: Proposer;
+  readonly #lossGuard: LossGuard;
   /** Each validator's copy of the cluster's first membership, keyed by validator name. */
   readonly #genesisMembershipByPeer = new Map<string, SignedSnapshot>();
   /** The validators whose copies of the first membership were compared to choose the initial validator set. */
   readonly #genesisSourcePeers = new Set<string>();
 
-  constructor(world: NodeActorWorld, notify: NotifyActor) {
+  constructor(nodeWorld: NodeActorWorld, notify: NotifyActor, lossGuard: LossGuard) {
+    const world = { ...nodeWorld, store: lossGuard.store };
     this.#world = world;
+    this.#lossGuard = lossGuard;
     const { identity, store } = world;
     this.state = new KeyValueMachine(store);
-    const link: PeerLink = {
-      discover: () => this.otherValidators(),
-      ask: async (peer, request, options) => {
-        // Do not sync from a peer before checking its copy of the first membership. If this node had the wrong initial
-        // validator set, it would reject the peer's valid proofs and ban the peer.
-        if (this.context.blocks.height === 0 && !this.#genesisSourcePeers.has(peer))
-          throw new UselessReplyError("it has not sent the cluster's first membership");
-        return askVerb(world.bus, peer, 'ledger.fetch', request, { ...options, format: 'cbor' });
-      },
-    };
     const consensus = {
       pause: () => {
         this.voter.isVoting = false;
@@ -82,13 +76,14 @@ export class ClusterLedger {
       },
     };
     const options = {
-      link,
+      link: this.#createLink(),
       consensus,
       chain: identity.cluster,
       systemKey: world.config.systemKey,
       state: this.state,
       compression: rawDeflate,
       prepare: (signal: AbortSignal) => this.#findValidators(signal),
+      onApplied: (height: number) => lossGuard.noteCommitted(height),
       validators: ledgerValidatorsOf(this.origin.snapshot),
       config: world.config.parameters.ledger,
     };
@@ -126,6 +121,33 @@ export class ClusterLedger {
     });
   }
 
+  #createLink(): PeerLink {
+    return {
+      discover: () => this.otherValidators(),
+      ask: async (peer, request, options) => {
+        // Do not sync from a peer before checking its copy of the first membership. If this node had the wrong initial
+        // validator set, it would reject the peer's valid proofs and ban the peer.
+        if (this.context.blocks.height === 0 && !this.#genesisSourcePeers.has(peer))
+          throw new UselessReplyError("it has not sent the cluster's first membership");
+        return askVerb(this.#world.bus, peer, 'ledger.fetch', request, { ...options, format: 'cbor' });
+      },
+    };
+  }
+
+  /**
+   * Lets the ledger continue without the blocks that it has lost. It does nothing if none are lost.
+   * @throws StoreError
+   */
+  acceptLoss(): void {
+    if (this.#findLoss() !== undefined) this.#lossGuard.accept(this.context.blocks.height);
+  }
+
+  #findLoss(): LedgerLostError | undefined {
+    // A locked block is not lost, because the next round commits it again.
+    const height = this.context.blocks.height + (this.voter.lock === undefined ? 0 : 1);
+    return this.#lossGuard.findLoss(height, ledgerValidatorsOf(currentMembership(this.#world).snapshot).length === 1);
+  }
+
   otherValidators(): readonly string[] {
     const { facts, identity } = this.#world;
     return (facts.get(membersFact)?.validators ?? []).flatMap(({ name }) => (name === identity.name ? [] : [name]));
@@ -140,7 +162,8 @@ export class ClusterLedger {
   async decide(term: number, onViewsExhausted: (laterTerm: number) => void): Promise<boolean> {
     if (!this.voter.isVoting) return true;
     if (!this.#isBlockDue()) return false;
-    const view = Math.max(this.voter.nextView, term * viewsPerTerm);
+    // The view of the last block matters if this validator has lost its votes.
+    const view = Math.max(this.voter.nextView, this.context.blocks.link.view + 1, term * viewsPerTerm);
     if (termOfView(view) !== term) {
       onViewsExhausted(termOfView(view));
       return true;
@@ -186,9 +209,16 @@ export class ClusterLedger {
     sets.learn(chain, { proven, set: nextValidatorSet(set, validators) });
   }
 
-  /** Determines the validator set of the next block. Syncing only reveals the sets that have already signed a block. */
+  /**
+   * Determines the validator set of the next block. Syncing only reveals the sets that have already signed a block.
+   * @throws LedgerLostError, which keeps this validator from voting
+   */
   async #findValidators(signal: AbortSignal): Promise<void> {
+    const loss = this.#findLoss();
+    if (loss !== undefined) throw loss;
     const { height, proven } = this.context.blocks;
+    // This covers blocks that were committed by an earlier release, or just before a crash.
+    this.context.onApplied?.(height);
     if (height === 0) await this.#fetchFirstMembership(signal);
     else if (proven?.header.height === height) this.#recordNextValidatorSet(proven, readValidatorsEntry(this.state));
     this.#liftInheritedBans();

@@ -103,3 +103,11 @@ export class MissingBlockError extends IsochronError {
     super('BLOCK_LOST', 503, `block ${height} is missing from local storage`, { details: { height } });
   }
 }
+
+/** A validator that has the only copy of the ledger has lost committed blocks. */
+export class LedgerLostError extends IsochronError {
+  constructor(reason: string) {
+    const remedy = "Restore the node's store, or run isochron ledger start --accept-loss";
+    super('LEDGER_LOST', 409, `the only copy of the ledger is incomplete: ${reason}. ${remedy}`);
+  }
+}

@@ -3,23 +3,20 @@ import { ledgerMachine } from '../../machines/ledger.ts';
 import { fromUtf8, toHex } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { blockHash } from '../../protocol/ledger/block.ts';
-import { ledgerValidatorsOf } from '../../protocol/ledger/recovery.ts';
 import { decodeDelta } from '../../protocol/ledger/state.ts';
 import type { BlockSummary, LedgerStatus } from '../../protocol/ledger/verbs.ts';
 import { type AnswersOf, anyDefinition, hears } from '../../runtime/core/definition/define.ts';
 import { audit } from '../../runtime/observability/audit.ts';
 import { actor, type ChildDefinition, supervisor } from '../../runtime/supervisor/tree.ts';
-import { StoreError } from '../../storage/errors.ts';
 import { clockFact, leaderFact, membersFact, presenceFact } from '../facts.ts';
 import { defineRestartGroup } from '../restartGroup.ts';
 import { canClaimNextTerm } from '../time/terms.ts';
 import { defineNodeActor, type NodeActorWorld, type NodeWorld } from '../world.ts';
-import { ClusterLedger, type NotifyActor } from './clusterLedger.ts';
-import { currentMembership } from './content.ts';
+import type { ClusterLedger, NotifyActor } from './clusterLedger.ts';
+import type { HeightRecord } from './lossGuard.ts';
 import { ledgerPause, storePause, tryStorePause } from './pause.ts';
-import { rebuildLedger } from './rebuild.ts';
+import { openLedger } from './rebuild.ts';
 import { acceptRecovery, describeNextSet } from './recovery.ts';
-import { dropLedger, findLedgerCorruption } from './sync/context.ts';
 import { type SyncHandlers, syncActors } from './sync/sync.ts';
 
 /**
@@ -62,8 +59,9 @@ const syncHandlers =
         nextSet: describeNextSet(world, context),
       }),
       'ledger.start': (_snapshot, request) => {
-        const { to = null, strategy = null } = request.payload;
+        const { to = null, strategy = null, acceptLoss = false } = request.payload;
         audit(world.log, request, {});
+        if (acceptLoss) getLedger(world).acceptLoss();
         world.self.send({ type: 'sync.start', to, strategy });
         storePause(world, null);
         return {};
@@ -170,31 +168,6 @@ const defineLedger = (getLedger: GetLedger) =>
   });
 
 /**
- * Opens the ledger. A corrupt ledger must never prevent a node from starting, so it is dropped, except for the votes,
- * and fetched again from the other validators. A sole validator first tries to rebuild it.
- * @throws StoreError if the disk fails
- */
-const openLedger = (world: NodeActorWorld, notify: NotifyActor): ClusterLedger => {
-  let reason: string | undefined;
-  try {
-    const ledger = new ClusterLedger(world, notify);
-    reason = findLedgerCorruption(ledger.context);
-    if (reason === undefined) return ledger;
-    const hasOnlyCopy =
-      ledger.context.sets.isSole || ledgerValidatorsOf(currentMembership(world).snapshot).length === 1;
-    if (hasOnlyCopy && rebuildLedger(ledger)) {
-      world.log.warn('ledger_rebuilt', { reason });
-      return new ClusterLedger(world, notify);
-    }
-  } catch (error) {
-    if (!(error instanceof IsochronError) || error instanceof StoreError) throw error;
-    reason = error.message;
-  }
-  dropLedger(world, reason);
-  return new ClusterLedger(world, notify);
-};
-
-/**
  * Restart backoff of the ledger. It is long enough that a failing ledger never exhausts the node's restart limit, so
  * timekeeping and key rotation keep running.
  */
@@ -203,8 +176,12 @@ const ledgerRestartBackoff = { minMs: 15_000, maxMs: 60_000, resetAfterMs: 60_00
 /**
  * Builds the ledger's supervision tree.
  * @param node the node's World
+ * @param heightRecord lets a sole validator detect the loss of its whole store
  */
-export const ledgerChildren = (node: Pick<NodeWorld, 'clock' | 'log' | 'config'>): readonly ChildDefinition[] => {
+export const ledgerChildren = (
+  node: Pick<NodeWorld, 'clock' | 'log' | 'config'>,
+  heightRecord?: HeightRecord,
+): readonly ChildDefinition[] => {
   const { clock, log, config } = node;
   let ledger: ClusterLedger | undefined;
   // Events are sent through the World of the actor that last used the ledger, because an exited actor can no longer
@@ -214,7 +191,7 @@ export const ledgerChildren = (node: Pick<NodeWorld, 'clock' | 'log' | 'config'>
   const getLedger: GetLedger = (world) => {
     latestWorld = world;
     // Use the node's clock and log, because an actor's own are disposed of when it restarts.
-    ledger ??= openLedger({ ...world, clock, log: log.child({ actor: 'chain' }) }, notify);
+    ledger ??= openLedger({ ...world, clock, log: log.child({ actor: 'chain' }) }, notify, heightRecord);
     return ledger;
   };
   const pollIntervalMs = pollEveryEpochs * config.parameters.epochDurationMs;

@@ -1,6 +1,6 @@
 /** The voting rules of HotStuff-2. `rounds.ts` describes the protocol and explains why it is safe. */
 import { equalBytes } from '../../protocol/crypto.ts';
-import { type Block, type BlockHeader, blockHash, decodeBlock } from '../../protocol/ledger/block.ts';
+import { type Block, type BlockHeader, blockHash, decodeBlock, headerAt } from '../../protocol/ledger/block.ts';
 import {
   type Ballot,
   type Certificate,
@@ -129,6 +129,12 @@ export class Voter {
     if (lock === null || decodeCertificate(lock.certificate).height !== this.#options.blocks.height + 1)
       return undefined;
     return lock;
+  }
+
+  /** The header of the last block that this validator voted to commit. */
+  get lastLockedHeader(): BlockHeader | undefined {
+    const { lock } = this.#votingState;
+    return lock === null ? undefined : headerAt(lock.block);
   }
 
   #prepare(from: string, { view, block: bytes, justify }: Extract<RoundRequest, { step: 'prepare' }>): RoundReply {

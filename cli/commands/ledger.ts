@@ -182,6 +182,7 @@ const createSyncControlHandler =
     const syncOptions = {
       ...(targetHeight === undefined ? {} : { to: targetHeight }),
       ...(strategy === undefined ? {} : { strategy }),
+      ...(args.acceptLoss && { acceptLoss: true }),
     };
     let exitCode: ExitCode = exitCodes.ok;
     for (const node of selectedValidators(connection, args)) {

@@ -51,6 +51,7 @@ const ledgerSubcommands = [
     options: [
       { name: 'to', summary: 'sync up to this height first', value: integerInRange(1, Number.MAX_SAFE_INTEGER) },
       { name: 'strategy', summary: 'the sync strategy', value: choice(...strategies) },
+      { name: 'accept-loss', summary: 'let a sole validator continue without the blocks that it has lost' },
     ],
     examples: { 'isochron ledger start validator-2 --strategy fast': 'catch up from a state snapshot' },
   },

@@ -3,7 +3,8 @@
  * leader, whether proposals are being committed. The last check detects a stall regardless of its cause.
  */
 import { z } from 'zod';
-import { leaderFact, membersFact, presenceFact } from '../../actors/facts.ts';
+import { clusterNow, leaderFact, membersFact, presenceFact } from '../../actors/facts.ts';
+import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';
 import { askVerb } from '../../bus/requester.ts';
 import type { Fix, HealthCheck } from '../../protocol/health.ts';
 import type { LedgerStatus } from '../../protocol/ledger/verbs.ts';
@@ -22,6 +23,7 @@ const reconnectGraceMs = 4_000;
 /** An upper bound for one voting round, including its timeouts. */
 const roundMs = 10_000;
 const probeTimeoutMs = 5_000;
+const nsPerMs = 1_000_000n;
 
 const { ok, problem, unknown } = checkResultBuilders('ledger');
 const proposerContextSchema = z.object({ reason: z.string().nullable() });
@@ -83,6 +85,12 @@ export class LedgerMonitor implements Monitor {
     return this.#node.system.facts.get(leaderFact)?.self === true;
   }
 
+  get #isMembershipExpired(): boolean {
+    const { system, world } = this.#node;
+    const validToNs = currentSnapshot(system)?.snapshot.adminProof.validToNs;
+    return validToNs !== undefined && Number(validToNs / nsPerMs) < clusterNow({ ...world, facts: system.facts });
+  }
+
   #quorumStatus() {
     const { system, world } = this.#node;
     const validatorNames = (system.facts.get(membersFact)?.validators ?? []).map(({ name }) => name);
@@ -123,6 +131,11 @@ export class LedgerMonitor implements Monitor {
       return { cause: `${stoppedChild.id} is ${stoppedChild.status}`, fix: startChildFix(stoppedChild.id) };
     const state = findChild(this.#node, 'sync')?.state;
     const command = ['ledger', 'start', name];
+    if (this.#status?.reason === 'LEDGER_LOST') {
+      const advice = "restore the node's data.sqlite and data.sqlite-bulk, or continue without the lost blocks";
+      const fix = { advice, command: [...command, '--accept-loss'] };
+      return { cause: 'it has lost blocks of which it had the only copy', fix };
+    }
     if (state === 'stopped') return { cause: 'an operator stopped it', fix: { advice: 'resume voting', command } };
     if (state !== 'halted') return undefined;
     const advice = 'find out who signed both blocks (docs/ledger.md), then resume';
@@ -147,6 +160,9 @@ export class LedgerMonitor implements Monitor {
     if (!this.#isLeader || !this.#notCommittingFault.isPresent) return ok(`height ${status.height}`);
     if (!this.#notCommittingFault.isConfirmed) return unknown(`retrying block ${status.height + 1}`);
     const reason = `the ledger is stalled at height ${status.height}: the leader's proposals fail (${this.#proposalError})`;
+    // A validator that missed the last change of the membership rejects it once its authorisation has expired.
+    if (this.#isMembershipExpired)
+      return problem('failed', reason, { advice: 'renew the expired membership', command: ['membership', 'renew'] });
     return problem('failed', reason, statusFix('bring validators that are not voting back online; see'));
   }
 

@@ -193,7 +193,15 @@ export const ledgerMethods = {
   },
   'ledger.start': {
     summary: 'Starts syncing now, even after a stop or a halt.',
-    request: z.object({ to: heightSchema.optional(), strategy: z.enum(strategies).optional(), by: callerSchema }),
+    request: z.object({
+      to: heightSchema.optional(),
+      strategy: z.enum(strategies).optional(),
+      acceptLoss: z
+        .boolean()
+        .optional()
+        .describe('Whether a sole validator continues without the blocks that it has lost.'),
+      by: callerSchema,
+    }),
     reply: emptySchema,
     askedBy: operatorRoles,
     answeredBy: ['validator'],

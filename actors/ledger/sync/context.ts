@@ -184,6 +184,10 @@ export const findLedgerCorruption = (context: Pick<SyncContext, 'blocks' | 'stat
 /** The store key that records whether a validator's ledger is stopped or halted. */
 export const pauseKey = 'ledger.paused';
 
+/** Whether `dropLedger` deletes an entry. */
+export const isDroppedWithLedger = (key: string): boolean =>
+  key.startsWith('ledger.') && key !== votesKey && key !== pauseKey;
+
 /**
  * Deletes a corrupt ledger. The voting state remains, because a validator that lost it could vote twice. A stopped or
  * halted ledger stays that way.
@@ -191,8 +195,7 @@ export const pauseKey = 'ledger.paused';
 export const dropLedger = ({ store, log }: Pick<SyncContext, 'store' | 'log'>, reason: string): void => {
   log.error('ledger_damaged', { reason });
   const chainKeys = new Set(listChainKeys(store));
-  for (const key of store.keys('ledger.'))
-    if (key !== votesKey && key !== pauseKey && !chainKeys.has(key)) store.delete(key);
+  for (const key of store.keys('ledger.')) if (isDroppedWithLedger(key) && !chainKeys.has(key)) store.delete(key);
   // These entries are deleted last, so that the damage is found again if a crash interrupts the deletion.
   for (const key of chainKeys) store.delete(key);
 };

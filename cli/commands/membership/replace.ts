@@ -18,7 +18,7 @@ import type { PendingFile } from '../../../cluster/files/write.ts';
 import { type Membership, openMembership } from '../../../cluster/membership/members.ts';
 import { toPublicMember } from '../../../protocol/material.ts';
 import { getMemberByName, withUpdatedMember } from '../../../protocol/membership/successor.ts';
-import type { Member } from '../../../protocol/membership/types.ts';
+import { type Member, validatorNamesOf } from '../../../protocol/membership/types.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import type { ExitCode } from '../../exitCodes.ts';
@@ -61,6 +61,8 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
     ...previousKeyFiles,
   ];
   const dir = clusterPaths(files.dir).node(name);
+  if (role === 'validator' && validatorNamesOf(snapshot).length === 1)
+    context.output.warn(`${name} has the only copy of the ledger; without its data.sqlite, it starts a new ledger`);
   return confirmAndApplyMembership(context, membership, {
     ...signedMembership,
     drafts: [...pendingFiles, ...(relocation?.drafts(pendingFiles) ?? [])],

@@ -1,5 +1,6 @@
 /** The ledger on real disks and in a real cluster. */
 // @module-tag slow
+import { copyFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { askVerb } from '../../../bus/requester.ts';
@@ -65,6 +66,46 @@ it('after a validator gets new keys, status names `ledger recover`, which contin
     await until('the advice', async () => (await call('status')).stdout.includes('ledger recover') || undefined);
     expect(await recover()).toMatchObject({ recovered: true });
     expect(await until('the first block', firstHash)).toBe(hash);
+  } finally {
+    await cli.call('down', dir);
+  }
+});
+
+it('a sole validator whose store was rolled back or lost stops, and status names the command that continues', async () => {
+  const cli = createCli();
+  const dir = join(cli.root, 'lab');
+  const store = join(dir, 'nodes/validator-1/data.sqlite');
+  const quick = ['--epoch-duration', '2s', '--set', 'configRotationEpochs=1'];
+  await cli.call('init', dir, '--validators', '1', '--devices', '0', ...quick);
+  const call = (...words: readonly string[]) => cli.call(...words, '--dir', dir);
+  const status = async (): Promise<LedgerStatus> =>
+    JSON.parse((await call('ledger', 'status', '--json')).stdout).nodes[0];
+  const grow = async (): Promise<void> => {
+    const { height } = await until('the ledger', async () => ((await status()).votes ? status() : undefined));
+    await until('two more blocks', async () => (await status()).height >= height + 2 || undefined);
+  };
+  const restart = async (whileDown: () => void): Promise<void> => {
+    await cli.call('down', dir);
+    whileDown();
+    await cli.run('up', dir, '-d');
+  };
+  const acceptLoss = async (): Promise<void> => {
+    const advice = 'ledger start validator-1 --accept-loss';
+    await expect.poll(async () => (await call('status')).stdout).toContain(advice);
+    expect(await status()).toMatchObject({ votes: false, reason: 'LEDGER_LOST' });
+    expect(await call(...advice.split(' '))).toMatchObject({ code: 0 });
+    await grow();
+  };
+  await cli.run('up', dir, '-d', '--wait');
+  try {
+    await restart(() => copyFileSync(store, `${dir}.sqlite`));
+    await grow();
+    await restart(() => copyFileSync(`${dir}.sqlite`, store));
+    await acceptLoss();
+    await restart(() => rmSync(store));
+    await until('the new store', status);
+    await restart(() => {});
+    await acceptLoss();
   } finally {
     await cli.call('down', dir);
   }
