@@ -2,6 +2,7 @@
  * `isochron node` validates a node's files and runs it in the foreground. It stops on a signal, when its parent process
  * exits, or when its root supervisor exhausts its restart budget.
  */
+
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { clockFact } from '../../../actors/facts.ts';
@@ -13,6 +14,7 @@ import { RadioMonitor } from '../../../cluster/checks/radio.ts';
 import { FileError, messageOf, UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths, isClusterDir } from '../../../cluster/files/clusterFiles.ts';
 import { type NodeConfigJson, nodeConfigSchema } from '../../../cluster/files/configSchema.ts';
+import { ledgerHeightFile } from '../../../cluster/files/ledgerHeight.ts';
 import { type NodeFiles, nodePaths, readFilesToStart } from '../../../cluster/files/nodeFiles.ts';
 import { readValidatedJson } from '../../../cluster/files/read.ts';
 import { serverFilePath } from '../../../cluster/files/servers/serverFile.ts';
@@ -131,13 +133,16 @@ const createActors = async (
   const { askOwn, config, health, onQuorumRegained, reconnect, server, urls, world } = nodeRuntime;
   const { role } = config;
   const samplerModule = world.config.hardware && (await import('../../../actors/radio/sampler.ts'));
-  const ledger = role === 'validator' && (await import('../../../actors/ledger/ledger.ts')).ledgerChildren(world);
+  const ledger =
+    role === 'validator' &&
+    (await import('../../../actors/ledger/ledger.ts')).ledgerChildren(world, ledgerHeightFile(files.dir));
   const eventLoopLag = measureLagOnDemand(clock);
   onExit(eventLoopLag.close);
   const monitors: ReturnType<typeof runMonitors>[] = [];
   const checks = (): readonly HealthCheck[] => [
     ...runNodeChecks(world, system, { dir: files.dir, server }),
     ...monitors.flatMap((monitor) => monitor.checks()),
+    ...(server?.checks() ?? []),
   ];
   const system: System = createNode({
     world,
