@@ -7,13 +7,14 @@ import { z } from 'zod';
 import { fromUtf8, toHex, utf8 } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import type { Block } from '../../protocol/ledger/block.ts';
+import { type Block, payloadBytesMax } from '../../protocol/ledger/block.ts';
 import { type LedgerValidator, ValidatorSet } from '../../protocol/ledger/certificate.ts';
 import { ledgerValidatorsOf, validatorsWithKeys } from '../../protocol/ledger/recovery.ts';
 import { decodeDelta, encodeDelta, type StateDelta } from '../../protocol/ledger/state.ts';
 import { envelopeSchema } from '../../protocol/membership/envelope.ts';
 import { Members } from '../../protocol/membership/types.ts';
 import { verifySnapshot } from '../../protocol/membership/verify.ts';
+import { oldestRetainedEpoch } from '../../protocol/tokens/mats.ts';
 import { clusterNow, configFact, currentEpoch, leaderFact } from '../facts.ts';
 import { currentSnapshot, loadSnapshot, type SignedSnapshot } from '../membership/currentSnapshot.ts';
 import { revocations } from '../tokens/revocations.ts';
@@ -21,8 +22,8 @@ import type { NodeActorWorld } from '../world.ts';
 import type { KeyValueMachine } from './keyValue.ts';
 import type { BlockDraft } from './rounds.ts';
 
-/** Maximum number of revocations in one block. The rest follow in the next epoch. */
-const revocationsMax = 5_000;
+/** An upper bound for the encoded size of an entry that adds or deletes a revocation. */
+const revocationEntryBytes = 56;
 /** Maximum difference between the leader's clock and this node's. */
 const clockSkewMaxMs = 60_000;
 const revokedPrefix = 'revoked.';
@@ -49,7 +50,7 @@ export const verifyReceivedMembership = ({ config, identity }: NodeActorWorld, e
 
 const encode = (value: object | number): Uint8Array => utf8(JSON.stringify(value));
 
-/** Returns the entries whose values differ from the ledger state. Entries that change every epoch are not compared. */
+/** Returns the entries whose values differ from the ledger state, except for the epoch and the revocations. */
 const computeChangedEntries = (
   world: NodeActorWorld,
   state: KeyValueMachine,
@@ -78,17 +79,29 @@ const computeChangedEntries = (
     const envelopeBytes = encode(envelopeSchema.parse(envelope));
     if (envelopeBytes.length <= envelopeBytesMax) changes.set('membership.envelope', envelopeBytes);
   }
-  const epoch = currentEpoch(world) ?? 0;
-  for (const [matId, tokenEpoch] of revocations.of(world).inMemory.entries(epoch).slice(0, revocationsMax)) {
-    if (state.get(revokedPrefix + matId) === undefined) changes.set(revokedPrefix + matId, encode(tokenEpoch));
-  }
   return changes;
 };
 
-/** Returns the keys of revocations that no validator needs any more. */
-const expiredRevocationKeys = (world: NodeActorWorld, state: KeyValueMachine): readonly string[] => {
+/** Returns the entries for the revocations that the ledger lacks. */
+const newRevocationEntries = (world: NodeActorWorld, state: KeyValueMachine, epoch: number) =>
+  revocations
+    .of(world)
+    .inMemory.entries(epoch)
+    .filter(([matId]) => state.get(revokedPrefix + matId) === undefined)
+    .map(([matId, tokenEpoch]) => [revokedPrefix + matId, encode(tokenEpoch)] as const);
+
+/**
+ * Returns the entries that delete revocations which no validator needs any more. A validator rejects the deletion of
+ * one that it still retains, so it is not enough that this leader lacks it.
+ */
+const expiredRevocationEntries = (world: NodeActorWorld, state: KeyValueMachine, epoch: number) => {
   const { inMemory: revocationList } = revocations.of(world);
-  return state.keys(revokedPrefix).filter((key) => !revocationList.has(key.slice(revokedPrefix.length)));
+  const oldestEpoch = oldestRetainedEpoch(epoch, world.config.parameters.epochTolerance);
+  const hasExpired = (key: string): boolean => Number(fromUtf8(state.get(key) ?? new Uint8Array())) < oldestEpoch;
+  return state
+    .keys(revokedPrefix)
+    .filter((key) => !revocationList.has(key.slice(revokedPrefix.length)) && hasExpired(key))
+    .map((key) => [key, null] as const);
 };
 
 /** Builds the contents of the next block, or returns undefined if nothing has changed or the epoch is unknown. */
@@ -101,9 +114,13 @@ export const draftBlock = (
   if (epoch === undefined) return undefined;
   const membership = currentMembership(world);
   const changes = computeChangedEntries(world, state, membership);
-  if (changes.size === 0) return undefined;
+  const newRevocations = newRevocationEntries(world, state, epoch);
+  if (changes.size === 0 && newRevocations.length === 0) return undefined;
   changes.set('epoch', encode(epoch));
-  for (const key of expiredRevocationKeys(world, state)) changes.set(key, null);
+  // An oversized block could never be committed, so the revocations that do not fit are left for later blocks.
+  const capacity = Math.floor((payloadBytesMax - encodeDelta(changes).length) / revocationEntryBytes);
+  const revocationEntries = [...newRevocations, ...expiredRevocationEntries(world, state, epoch)];
+  for (const [key, value] of revocationEntries.slice(0, Math.max(0, capacity))) changes.set(key, value);
   const payload = encodeDelta(changes);
   return {
     payload,

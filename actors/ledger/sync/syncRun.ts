@@ -38,6 +38,8 @@ export class SyncRun {
   /** The sync goal, or undefined until a peer has proved a block. */
   #goal: SyncGoal | undefined;
   #repairAtMs = Number.NEGATIVE_INFINITY;
+  /** The local height after which every peer has turned out to have a gap. */
+  #gapHeight: number | undefined;
 
   constructor(context: SyncContext) {
     this.context = context;
@@ -52,6 +54,8 @@ export class SyncRun {
    */
   async pollPeers(requestedHeight: number | null, signal: AbortSignal): Promise<ChainTipPollResult> {
     const { chain, blocks, config, peers, monitor, log, prepare, state, feed } = this.context;
+    // This is read first, because a peer's next reply clears its error.
+    this.#gapHeight = state?.restore !== undefined && this.#havePeersLostBlocks ? blocks.height : undefined;
     await prepare?.(signal);
     await feed?.catchUp();
     await this.customFormat?.applyBufferedBlocks();
@@ -109,11 +113,24 @@ export class SyncRun {
     throw noPeerError(this.context, { from: feed.height + 1, to: blocks.height });
   }
 
-  /** Whether no peer has the block after the local chain tip. */
+  /** Whether no peer can serve the blocks after the local chain tip. */
   get isNextBlockPruned(): boolean {
     const { blocks, peers } = this.context;
     const next = blocks.height + 1;
-    return !peers.all.some((peer) => peers.hasBlocks(peer, { from: next, to: next }));
+    return (
+      this.#gapHeight === blocks.height || !peers.all.some((peer) => peers.hasBlocks(peer, { from: next, to: next }))
+    );
+  }
+
+  /** Whether the last attempt failed because every peer has a gap in its blocks, which only a snapshot can skip. */
+  get #havePeersLostBlocks(): boolean {
+    const { blocks, peers } = this.context;
+    const { last: failure } = this.failures;
+    if (!(failure instanceof NoPeerError) || Number(failure.details.to) <= blocks.height) return false;
+    const errors = peers.all.map((peer) => peers.errorOf(peer));
+    return (
+      errors.length > 0 && errors.every((error) => error instanceof PeerUnavailableError && error.refused === 'pruned')
+    );
   }
 
   // ── Strategy stages ──
