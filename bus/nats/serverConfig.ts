@@ -102,6 +102,8 @@ export interface ServerConfig {
   readonly storeDirectory?: string;
   /** Turns JetStream off but retains its account, so that its users can still connect through this server. */
   readonly isJetStreamDisabled?: boolean;
+  /** Keeps JetStream from placing new streams on this server. */
+  readonly isPlacementExcluded?: boolean;
   /** JetStream's memory and disk limits. */
   readonly storeMemoryMb?: number;
   readonly storeFileMb?: number;
@@ -145,6 +147,7 @@ export const natsConfig = (config: ServerConfig): string => {
     ...optionalLines(storeDirectory, (directory) => jetStreamLines(directory + generationSuffix, config)),
     // A server without JetStream still needs the system account, which is used to check its routes.
     ...(storeDirectory === undefined && routes !== undefined ? accountsBlock(systemAccounts(config)) : []),
+    ...(config.isPlacementExcluded ? ['server_tags: ["!jetstream"]'] : []),
     ...pingLines,
     ...optionalLines(routes, (settings) => [...reconnectLogLines, ...routeLines(cluster, host, settings, tls)]),
     ...optionalLines(config.websocketPort, (websocketPort) => websocketLines(websocketPort, host, config)),
