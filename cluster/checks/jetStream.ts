@@ -8,10 +8,11 @@ import { checkResultBuilders } from './monitor.ts';
 
 const { problem } = checkResultBuilders('jetstream');
 
-export const replacementCheck = problem('warning', 'JetStream is taking in the server of a replaced validator', {
-  advice: 'wait a minute; if this persists, check that both validators run this release, and see',
-  command: ['servers'],
-});
+export const replacementCheck = (validator: string): HealthCheck =>
+  problem('warning', `JetStream is taking in the new server of ${validator}`, {
+    advice: 'wait two minutes; if this persists, upgrade both validators, and set this one up again on an empty disk',
+    command: ['replace', validator],
+  });
 
 export const missingValidatorCheck = (validator: string, symptom: string): HealthCheck =>
   problem('failed', `JetStream ${symptom} without the removed ${validator}`, {
@@ -28,8 +29,10 @@ export const pairWithoutQuorumCheck = (
   if (!areValidatorsResponding) return undefined;
   const removedValidator = initialValidatorNames(2).find((name) => !validators.has(name));
   if (removedValidator !== undefined) return missingValidatorCheck(removedValidator, 'has no quorum');
-  const isReplacing = replacementServers.some(({ server }) => answering.has(serverName(cluster, server)));
-  return isReplacing ? replacementCheck : undefined;
+  // The validator with the highest rank was replaced last.
+  const latest = replacementServers.at(-1);
+  const isReplacing = latest !== undefined && answering.has(serverName(cluster, latest.server));
+  return isReplacing ? replacementCheck(latest.validator) : undefined;
 };
 
 export const lostDataCheck = (streamCount: number, nodeDirectory: string): HealthCheck =>

@@ -49,8 +49,9 @@ const spareConfig = (
 };
 
 /** A stand-in only votes. With the JetStream account, it would serve the lost server's streams as empty ones. */
-const withoutStoreAccount = (config: ServerConfig): ServerConfig => ({
+const asStandIn = (config: ServerConfig): ServerConfig => ({
   ...config,
+  isPlacementExcluded: true,
   accounts: [{ name: '$SYS', users: [{ name: 'system', natsKey: config.systemKey ?? '' }] }],
 });
 
@@ -131,7 +132,7 @@ export class ExtraServers {
     const buildConfig = (): ServerConfig | undefined => {
       const host = ownServers().find((server) => server.directory === hostDirectory);
       const config = host && spareConfig(host, name, routePort, resolve(hostDirectory, store));
-      return config && isStandIn ? withoutStoreAccount(config) : config;
+      return config && isStandIn ? asStandIn(config) : config;
     };
     const config = buildConfig();
     if (config === undefined) return;

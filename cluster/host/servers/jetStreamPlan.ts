@@ -144,7 +144,8 @@ export const planPeerChanges = (
   initialCount: number,
 ) => {
   const members = snapshot.members.filter(({ name }) => initialValidatorNames(initialCount).includes(name));
-  const firstValidator = [...members].sort((a, b) => (a.rank ?? 0) - (b.rank ?? 0))[0]?.name;
+  const rankedMembers = members.toSorted((a, b) => (a.rank ?? 0) - (b.rank ?? 0));
+  const firstValidator = rankedMembers[0]?.name;
   const validators = new Set(members.map(({ name }) => name));
   const currentServers = knownServers.filter(({ validator }) => validators.has(validator));
   const servers = currentServers.filter(({ isSpare }) => !isSpare);
@@ -185,8 +186,8 @@ export const planPeerChanges = (
     /** The original validator with the lowest rank, which runs the spare servers. */
     firstValidator,
     validators,
-    /** The server name that each remaining original validator would get on an empty disk. */
-    replacementServers: members.map(({ name, rank }) => ({ validator: name, server: `${name}-${rank}` })),
+    /** The server name that each remaining original validator would get on an empty disk, in the order of rank. */
+    replacementServers: rankedMembers.map(({ name, rank }) => ({ validator: name, server: `${name}-${rank}` })),
     spares: new Set(spares.map(({ server }) => server)),
     /** The spare server to start next. */
     nextSpare: spares.length < missingCount ? spareCandidates.find(isUnusedSpare) : undefined,

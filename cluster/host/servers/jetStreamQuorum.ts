@@ -13,10 +13,20 @@
  */
 import { join } from 'node:path';
 import { serverName } from '../../../bus/nats/serverConfig.ts';
-import type { Peers } from '../../../storage/jetstream/peers.ts';
+import { type Peers, peerIdOf } from '../../../storage/jetstream/peers.ts';
 import type { ExtraServers, OwnedServer } from './extraServers.ts';
 import { currentStore, isPair, type KnownServer, type planPeerChanges } from './jetStreamPlan.ts';
 import { admit, hasRaftLog, listsPeer, withdrawAdmission } from './jetStreamStore.ts';
+
+/**
+ * Disregards a leader that has lost its quorum but not noticed yet. A server that joined it would keep it in office,
+ * although it can commit nothing.
+ */
+export const withoutStaleLeader = (peers: Peers): Peers => {
+  const { answering, disabled, ids } = peers;
+  const voters = [...answering].filter((name) => !disabled.has(name) && ids?.has(peerIdOf(name)));
+  return ids === undefined || 2 * voters.length > ids.size ? peers : { ...peers, ids: undefined, leaderId: undefined };
+};
 
 export interface QuorumSituation {
   readonly peers: Pick<Peers, 'answering' | 'disabled' | 'ids'>;
@@ -54,7 +64,10 @@ export const nextQuorumStep = (situation: QuorumSituation): QuorumStep | undefin
   return !isWaiting && own.server !== own.validator ? 'withdraw' : undefined;
 };
 
-/** Chooses the name of the stand-in. A server without a log has no peers yet, and accepts any name. */
+/**
+ * Chooses the name of the stand-in. nats-server 2.9 still lists removed peers, so the other validator's latest name is
+ * preferred. A server without a log has no peers yet, and accepts any name.
+ */
 const chooseLostServer = (
   store: string,
   own: KnownServer,
@@ -63,9 +76,9 @@ const chooseLostServer = (
 ): KnownServer | undefined => {
   const otherServers = knownServers.filter(({ id }) => id !== own.id);
   const listedServers = hasRaftLog(store) ? otherServers.filter(({ id }) => listsPeer(store, id)) : [];
-  return (listedServers.length > 0 ? listedServers : otherServers.filter(({ isSpare }) => !isSpare)).find(
-    ({ name }) => !answering.has(name),
-  );
+  const candidates = listedServers.length > 0 ? listedServers.toReversed() : otherServers;
+  const absentServers = candidates.filter(({ name }) => !answering.has(name));
+  return absentServers.find(({ validator, isSpare }) => validator !== own.validator && !isSpare) ?? absentServers[0];
 };
 
 interface QuorumContext extends Pick<QuorumSituation, 'peers' | 'isLeaderless'> {

@@ -39,7 +39,7 @@ import {
   planPeerChanges,
   replicasMax,
 } from './jetStreamPlan.ts';
-import { restoreQuorum } from './jetStreamQuorum.ts';
+import { restoreQuorum, withoutStaleLeader } from './jetStreamQuorum.ts';
 import { isJetStreamPeer } from './jetStreamStore.ts';
 
 /**
@@ -78,6 +78,7 @@ export class JetStreamServers {
   readonly #options: JetStreamServersOptions;
   readonly #cluster: string;
   readonly #initialServerCount: number;
+  readonly #isPair: boolean;
   readonly #extraServers: ExtraServers;
   readonly #connections = new Map<string, Connection>();
   #lostStreams: LostStreams | undefined;
@@ -105,6 +106,7 @@ export class JetStreamServers {
     this.#snapshot = options.snapshot;
     this.#cluster = config.cluster;
     this.#initialServerCount = initialServerCount(config);
+    this.#isPair = isPair(config);
     // The previous process may have stopped between a removal and its log entry, which operators wait for.
     for (const validator of initialValidatorNames(this.#initialServerCount))
       if (this.#snapshot.members.every(({ name }) => name !== validator))
@@ -180,7 +182,8 @@ export class JetStreamServers {
     await this.#extraServers.startKnownSpares();
     const previousPeers = this.#peers;
     const systemConnection = await this.#connectionFor(deriveSystemAccountKey(this.#options.hostSeed).seed);
-    const peers = await findPeers(systemConnection);
+    const reportedPeers = await findPeers(systemConnection);
+    const peers = this.#isPair ? withoutStaleLeader(reportedPeers) : reportedPeers;
     this.#peers = peers;
     const knownServers = listPossibleServers(snapshot, this.#cluster, this.#initialServerCount);
     const plan = planPeerChanges(snapshot, knownServers, peers, this.#initialServerCount);
@@ -192,8 +195,7 @@ export class JetStreamServers {
     const quorumContext = { plan, knownServers, peers, isLeaderless, extraServers: this.#extraServers };
     for (const server of this.#ownServers) await restoreQuorum(server, quorumContext, this.#options.onRenamed);
     if (peers.ids === undefined) {
-      if (isLeaderless)
-        this.#check = this.#initialServerCount === 2 ? pairWithoutQuorumCheck(plan, peers, this.#cluster) : undefined;
+      if (isLeaderless) this.#check = this.#isPair ? pairWithoutQuorumCheck(plan, peers, this.#cluster) : undefined;
       return busyIntervalMs;
     }
     this.#trackChange(plan, peers.ids);
@@ -225,8 +227,8 @@ export class JetStreamServers {
   #refreshForNewPeers(peerIds: ReadonlySet<string>, version: string): void {
     const knownIds = this.#lastPeerIds ?? (this.#extraServers.standIn === undefined ? peerIds : new Set());
     this.#lastPeerIds = peerIds;
-    if (isAtLeast(version, [2, 10]) || [...peerIds].every((id) => knownIds.has(id))) return;
-    for (const { config, refresh } of this.#ownServers) if (isPair(config) && !hasLeftJetStream(config)) refresh();
+    if (!this.#isPair || isAtLeast(version, [2, 10]) || [...peerIds].every((id) => knownIds.has(id))) return;
+    for (const { config, refresh } of this.#ownServers) if (!hasLeftJetStream(config)) refresh();
   }
 
   /** Stops the stand-in once two real servers have been peers for two steps, so that the new one has the log. */
@@ -262,7 +264,7 @@ export class JetStreamServers {
     const removedServer = absentServers.find((server) => server && !plan.validators.has(server.validator));
     this.#check = removedServer
       ? missingValidatorCheck(removedServer.validator, `cannot serve ${names.length} streams`)
-      : replacementCheck;
+      : replacementCheck(absentServers[0]?.validator ?? '');
     if (removedServer !== undefined) return false;
     await lostStreams.discard(names, (stream) => this.#options.log.error('jetstream_stream_lost', { stream }));
     return false;

@@ -1,7 +1,12 @@
 /** Tests that a pair regains its JetStream quorum without ever running two empty servers next to one with data. */
 import { expect, it } from 'vitest';
 import type { KnownServer } from '../../../../cluster/host/servers/jetStreamPlan.ts';
-import { nextQuorumStep, type QuorumSituation } from '../../../../cluster/host/servers/jetStreamQuorum.ts';
+import {
+  nextQuorumStep,
+  type QuorumSituation,
+  withoutStaleLeader,
+} from '../../../../cluster/host/servers/jetStreamQuorum.ts';
+import { peerIdOf } from '../../../../storage/jetstream/peers.ts';
 
 interface Case extends Partial<QuorumSituation> {
   /** The state of the other validator's server, which has the name `other`. */
@@ -59,4 +64,11 @@ it.each<[string, Case, string | undefined]>([
   ['the second of two replacements waits', { ...waiting, isFirst: false }, undefined],
 ])('%s', (_, situation, step) => {
   expect(stepOf(situation)).toBe(step);
+});
+
+it('a leader counts only while a majority of its peers runs JetStream', () => {
+  const ids = new Set(['own', 'old'].map(peerIdOf));
+  const idsWith = (...answering: readonly string[]) =>
+    withoutStaleLeader({ answering: new Set(answering), disabled: new Set(), ids, streams: new Map() }).ids;
+  expect([idsWith('own', 'new'), idsWith('own', 'old')]).toEqual([undefined, ids]);
 });
