@@ -102,8 +102,8 @@ export interface ServerConfig {
   readonly storeDirectory?: string;
   /** Turns JetStream off but retains its account, so that its users can still connect through this server. */
   readonly isJetStreamDisabled?: boolean;
-  /** Keeps JetStream from placing new streams on this server. */
-  readonly isPlacementExcluded?: boolean;
+  /** Whether the server only votes in JetStream's elections, and has no influence on streams. */
+  readonly isVoterOnly?: boolean;
   /** JetStream's memory and disk limits. */
   readonly storeMemoryMb?: number;
   readonly storeFileMb?: number;
@@ -147,9 +147,9 @@ export const natsConfig = (config: ServerConfig): string => {
     ...optionalLines(storeDirectory, (directory) => jetStreamLines(directory + generationSuffix, config)),
     // A server without JetStream still needs the system account, which is used to check its routes.
     ...(storeDirectory === undefined && routes !== undefined ? accountsBlock(systemAccounts(config)) : []),
-    ...(config.isPlacementExcluded ? ['server_tags: ["!jetstream"]'] : []),
+    ...(config.isVoterOnly ? ['server_tags: ["!jetstream"]'] : []),
     ...pingLines,
-    ...optionalLines(routes, (settings) => [...reconnectLogLines, ...routeLines(cluster, host, settings, tls)]),
+    ...optionalLines(routes, (settings) => [...reconnectLogLines, ...routeLines(config, host, settings)]),
     ...optionalLines(config.websocketPort, (websocketPort) => websocketLines(websocketPort, host, config)),
     ...configBlock('authorization', [
       `timeout: ${authTimeoutSeconds}`,
@@ -214,11 +214,16 @@ const reconnectLogLines = ['reconnect_error_reports: 600'];
  */
 const routeUser = 'server';
 
+/**
+ * Keeps a server from reporting that it cannot create a stream. The leader would delete that stream on all servers if
+ * it seems to be new, as it does after a repeated create request to nats-server 2.9, or to a clock that is behind.
+ */
+const voterOnlyLines = ['permissions { export { deny: ["$SYS.JSC.STREAM.ASSIGNMENT.RESULT"] } }'];
+
 const routeLines = (
-  cluster: string,
+  { cluster, tls, isVoterOnly }: ServerConfig,
   host: string,
   { advertise, port, secret, others: peerRoutes, later: addedPeerRoutes = [] }: ServerRoutes,
-  tls: ServerTls | undefined,
 ): readonly string[] =>
   configBlock('cluster', [
     `name: ${quote(`isochron-${cluster}`)}`,
@@ -227,6 +232,7 @@ const routeLines = (
     ...optionalLines(advertise, (address) => [`advertise: ${quote(address)}`]),
     // Do not advertise server addresses to clients. They have their own list, with addresses that they can reach.
     'no_advertise: true',
+    ...(isVoterOnly ? voterOnlyLines : []),
     ...configBlock('authorization', [
       `user: ${routeUser}`,
       `password: ${quote(secret)}`,

@@ -51,7 +51,7 @@ const spareConfig = (
 /** A stand-in only votes. With the JetStream account, it would serve the lost server's streams as empty ones. */
 const asStandIn = (config: ServerConfig): ServerConfig => ({
   ...config,
-  isPlacementExcluded: true,
+  isVoterOnly: true,
   accounts: [{ name: '$SYS', users: [{ name: 'system', natsKey: config.systemKey ?? '' }] }],
 });
 
