@@ -131,7 +131,7 @@ export class ValidatorPair {
   }
 
   /** Runs a command of `streamTool.mjs` on a validator's host. */
-  async streams<T>(name: Validator, command: 'create' | 'read' | 'accept'): Promise<T> {
+  async streams<T>(name: Validator, command: 'create' | 'recreate' | 'read' | 'accept'): Promise<T> {
     const { host, dir } = this.machine(name);
     return JSON.parse(await this.#run(host, join(import.meta.dirname, 'streamTool.mjs'), dir, command));
   }
@@ -196,6 +196,8 @@ export const checkReplacement = async (pair: ValidatorPair, replacement: Replace
   pair.machine(survivor).log.length = 0;
   await until('the survivor to lead', async () => (await pair.health()).head === survivor || undefined);
   await pair.replace(lost, replacement);
+  await until('the stand-in', () => pair.logged(survivor, 'jetstream_stand_in_started')[0]);
+  await pair.streams(survivor, 'recreate');
 
   await until('the removal of the lost server', () => pair.logged(survivor, 'jetstream_server_removed')[0]);
   const reportedStreams = pair.logged(survivor, 'jetstream_stream_lost').map(({ stream }) => stream);
