@@ -32,6 +32,29 @@ export const exitReasonSchema = z.object({
     ),
 });
 
+const supervisionSchema = z.object({
+  strategy: z.enum(['one_for_one', 'one_for_all', 'rest_for_one', 'dynamic']),
+  budget: z
+    .object({
+      intensity: z.int().describe('Maximum number of restarts within the period.'),
+      periodMs: z.number(),
+      remaining: z.int().describe('Number of restarts left before the supervisor escalates.'),
+    })
+    .optional()
+    .describe('The restart budget. Absent if the supervisor has no restart limit.'),
+});
+export type Supervision = z.infer<typeof supervisionSchema>;
+
+const processUsageSchema = z.object({
+  memoryBytes: z.number().describe('Resident set size.'),
+  cpuMs: z.number().describe('CPU time since the process started.'),
+  cpuPercent: z
+    .number()
+    .optional()
+    .describe('CPU use since an earlier request, where 100 is one core. Absent if there was no recent request.'),
+});
+export type ProcessUsage = z.infer<typeof processUsageSchema>;
+
 const treeNodeFieldsSchema = z.object({
   id: z.string(),
   actor: z.string(),
@@ -63,6 +86,8 @@ const treeNodeFieldsSchema = z.object({
   startsInMs: z.number().optional().describe('Time until the child is restarted.'),
   hasKeys: z.boolean().optional().describe('Whether the child is a group of keyed actors, which `actor.keys` lists.'),
   isSingleton: z.boolean().optional().describe('Whether the child is a singleton.'),
+  supervision: supervisionSchema.optional().describe('For a running supervisor: its strategy and restart budget.'),
+  usage: processUsageSchema.optional().describe('For a process: its memory and CPU use, if they were requested.'),
 });
 
 /** State of one child in a supervision tree. */
@@ -288,7 +313,9 @@ const readOnlyMethodOptions = { askedBy: observerRoles, answeredBy: supervisingR
 export const supervisorMethods = {
   'supervisor.tree': {
     summary: 'Returns the supervision tree.',
-    request: emptySchema,
+    request: z.object({
+      usage: z.boolean().optional().describe('Whether to measure the memory and CPU use of each process.'),
+    }),
     reply: treeNodeSchema,
     ...readOnlyMethodOptions,
   },

@@ -1,7 +1,7 @@
 /** Predicts a supervisor's reaction to a child's exit by running the rules on a copy of its state. */
 import { applyInput } from './decide.ts';
 import type { ChildState, ExitReason } from './model.ts';
-import { cloneState, countExpiredRestarts, isRunning, type SupervisorState } from './state.ts';
+import { cloneState, isRunning, remainingRestartsOf, type SupervisorState } from './state.ts';
 
 /** How one supervisor would react to a child's exit. Children are identified by name. */
 export interface ExitPrediction {
@@ -36,6 +36,6 @@ export const explainExit = (
     restarts: toNames(affectedChildren.filter(({ wanted }) => wanted)),
     stops: toNames(affectedChildren.filter(isRunning)).reverse(),
     exit: state.phase === 'stopping' ? undefined : copy.exit,
-    remaining: Math.max(0, state.rules.intensity - state.restartTimes.length + countExpiredRestarts(state, nowMs)),
+    remaining: remainingRestartsOf(state, nowMs),
   };
 };

@@ -76,6 +76,10 @@ export const countExpiredRestarts = ({ rules, restartTimes }: SupervisorState, n
   return firstRecentIndex < 0 ? restartTimes.length : firstRecentIndex;
 };
 
+/** Returns the number of restarts that the supervisor can still perform before it escalates. */
+export const remainingRestartsOf = (state: SupervisorState, nowMs: number): number =>
+  Math.max(0, state.rules.intensity - state.restartTimes.length + countExpiredRestarts(state, nowMs));
+
 /** Returns the other children that restart together with a child. */
 export const restartGroupOf = (
   { children, rules }: SupervisorState,

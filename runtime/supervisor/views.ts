@@ -1,5 +1,5 @@
 /** Read-only views of a supervisor: its phase, its children, and the blast radius of a child's failure. */
-import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
+import type { Supervision, TreeNode } from '../../protocol/supervisor/verbs.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import { createMachine } from '../core/machine/xstate.ts';
 import type { TakenTransition } from '../core/machine/xstatePrivate.ts';
@@ -12,7 +12,7 @@ import {
   type SupervisorAction,
   type SupervisorPhase,
 } from './model.ts';
-import type { SupervisorState } from './state.ts';
+import { remainingRestartsOf, type SupervisorState } from './state.ts';
 import { type ChildDefinition, type ChildHandle, childNameOf, subtreeNamesOf } from './tree.ts';
 
 // ── Phase ───────────────────────────────────────────────────────────────────
@@ -97,7 +97,7 @@ export const transitionsBetween = (before: SupervisorPhase, after: SupervisorPha
 // ── Children ────────────────────────────────────────────────────────────────
 
 /** A running child that has children of its own. */
-type ParentHandle = ChildHandle & { children(): TreeNode[] };
+type ParentHandle = ChildHandle & { children(): TreeNode[]; readonly state: SupervisorState };
 const hasChildren = (handle: ChildHandle | undefined): handle is ParentHandle =>
   handle !== undefined && 'children' in handle;
 
@@ -126,8 +126,16 @@ export const toTreeNode = (state: ChildState, child: Child, nowMs: number): Tree
     ...(handle === undefined && describePendingRestart(child, lastExit)),
     ...(definition.kind === 'program' && definition.definition.hasKeys && { hasKeys: true }),
     ...(definition.kind === 'program' && definition.definition.isSingleton && { isSingleton: true }),
+    ...(hasChildren(handle) && { supervision: supervisionOf(handle.state, nowMs) }),
     children: hasChildren(handle) ? handle.children() : stoppedChildren(definition, child.directory.idOf),
   };
+};
+
+/** Describes a supervisor's strategy and restart budget. `nowMs` is monotonic time. */
+export const supervisionOf = (state: SupervisorState, nowMs: number): Supervision => {
+  const { strategy, intensity, periodMs } = state.rules;
+  const remaining = remainingRestartsOf(state, nowMs);
+  return { strategy, ...(!isUnlimited(remaining) && { budget: { intensity, periodMs, remaining } }) };
 };
 
 /** Describes a child that is not running: its last state, and when it restarts. */

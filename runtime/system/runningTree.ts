@@ -20,7 +20,7 @@ import { Directory } from '../supervisor/directory.ts';
 import type { ExitReason } from '../supervisor/model.ts';
 import { RunningSupervisor } from '../supervisor/supervisor.ts';
 import type { ChildHooks, SupervisorDefinition } from '../supervisor/tree.ts';
-import { type BlastRadius, blastRadius } from '../supervisor/views.ts';
+import { type BlastRadius, blastRadius, supervisionOf } from '../supervisor/views.ts';
 import { MemoStore } from '../world/memory.ts';
 import type { Observer, RuntimeWorld } from '../world/runtimeWorld.ts';
 import type { World } from '../world/world.ts';
@@ -254,6 +254,7 @@ export class RunningTree {
       isolation: 'process',
       pid: process.pid,
       ...(dataLoss && { checks: [{ name: 'store', ready: false, reason: dataLoss.message }] }),
+      supervision: supervisionOf(this.root.state, this.clock.elapsed()),
       children: this.root.children(),
     };
   }

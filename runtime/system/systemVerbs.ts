@@ -9,7 +9,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import type { BusRequest, RequestHandler } from '../../bus/bus.ts';
 import type { RpcMethodSpec } from '../../protocol/declaration.ts';
-import type { HistoryStep } from '../../protocol/supervisor/verbs.ts';
+import type { HistoryStep, TreeNode } from '../../protocol/supervisor/verbs.ts';
 import { type GivenReply, type Verb, type VerbRequest, verbs } from '../../protocol/verbs.ts';
 import { NoStateError, NotOperableError, UnitStateError } from '../core/errors.ts';
 import { Instance } from '../core/instance/instance.ts';
@@ -27,6 +27,7 @@ import { audit } from '../observability/audit.ts';
 import type { Check } from '../observability/health.ts';
 import { withoutSecrets } from '../observability/log/redact.ts';
 import { toBoundedPlainData, toPlainData, toPlainDefinition } from '../observability/plain.ts';
+import { UsageMeter } from '../observability/processUsage.ts';
 import type { ChildCommand } from '../supervisor/child.ts';
 import type { Destination } from '../supervisor/destination.ts';
 import { RunningSupervisor } from '../supervisor/supervisor.ts';
@@ -57,12 +58,14 @@ export const serveSystemMethods = (
   { checks, loopLagMs }: ProcessInfo = {},
 ): readonly (() => void)[] => {
   const { bus, clock, log } = world;
+  const usageMeter = new UsageMeter(clock);
+  const describeTree = (): TreeNode => {
+    const lagMs = loopLagMs?.();
+    const processFields = { nowMs: clock.now(), ...(checks && { checks: [...checks()] }) };
+    return { ...tree.tree(), ...processFields, ...(lagMs !== undefined && { loopLagMs: lagMs }) };
+  };
   const handlers: Handlers = {
-    'supervisor.tree': () => {
-      const lagMs = loopLagMs?.();
-      const processFields = { nowMs: clock.now(), ...(checks && { checks: checks() }) };
-      return { ...tree.tree(), ...processFields, ...(lagMs !== undefined && { loopLagMs: lagMs }) };
-    },
+    'supervisor.tree': ({ payload }) => (payload.usage === true ? usageMeter.addUsage(describeTree()) : describeTree()),
     'supervisor.restart': ({ payload }) => handleCommand(tree, 'command.restart', payload.id),
     'supervisor.stop': ({ payload }) => handleCommand(tree, 'command.stop', payload.id),
     'supervisor.start': ({ payload }) => handleCommand(tree, 'command.start', payload.id),
