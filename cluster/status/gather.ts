@@ -63,6 +63,8 @@ export type PartitionView = Pick<ClusterView, 'remotePartitions' | 'unreachableS
 export interface GatherSelection {
   readonly trees?: boolean;
   readonly elections?: boolean;
+  /** Whether the trees include the memory and CPU use of each process. */
+  readonly usage?: boolean;
   /** Whether to look for unresponsive nodes through other servers. */
   readonly partitions?: boolean;
 }
@@ -82,7 +84,7 @@ export class Gatherer {
 
   /** @throws BusUnavailableError when the server cannot be reached */
   async gather(selection: GatherSelection = {}): Promise<ClusterView> {
-    const [host] = await Promise.all([this.#fetchHostTree(), this.members()]);
+    const [host] = await Promise.all([this.#fetchHostTree(selection), this.members()]);
     const processes = host.value?.children ?? [];
     if (this.#members.length === 0) {
       this.#members = await this.#fetchMembers(
@@ -133,14 +135,18 @@ export class Gatherer {
     });
   }
 
-  #request<V extends 'supervisor.tree' | 'epoch.get' | 'election.get' | 'membership.get'>(to: string, verb: V) {
-    const emptyRequest = {} as VerbRequest<V>;
-    return askVerb(this.#options.bus, to, verb, emptyRequest, { timeoutMs: this.#timeoutMs });
+  #request<V extends 'supervisor.tree' | 'epoch.get' | 'election.get' | 'membership.get'>(
+    to: string,
+    verb: V,
+    request = {} as VerbRequest<V>,
+  ) {
+    return askVerb(this.#options.bus, to, verb, request, { timeoutMs: this.#timeoutMs });
   }
 
-  async #fetchHostTree(): Promise<RequestResult<TreeNode>> {
+  async #fetchHostTree({ usage }: GatherSelection): Promise<RequestResult<TreeNode>> {
     const { host } = this.#options;
-    return host === undefined ? settleRequest(this.#request('host', 'supervisor.tree')) : { value: host() };
+    if (host !== undefined) return { value: host() };
+    return settleRequest(this.#request('host', 'supervisor.tree', usage ? { usage } : {}));
   }
 
   /** Lists the members that run a node. Until the membership is known, lists the nodes run by `host`. */
@@ -162,7 +168,7 @@ export class Gatherer {
     const needsElection = selection.elections === true && (role === undefined || role === 'validator');
     const [epoch, tree, election] = await Promise.all([
       settleRequest(this.#fetchEpoch(name)),
-      selection.trees === true ? settleRequest(this.#fetchTree(name)) : undefined,
+      selection.trees === true ? settleRequest(this.#fetchTree(name, selection)) : undefined,
       needsElection ? settleRequest(this.#request(name, 'election.get')) : undefined,
     ]);
     return {
@@ -179,10 +185,13 @@ export class Gatherer {
    * Fetches a node's tree and estimates its clock offset, assuming that it read its clock halfway through the round
    * trip.
    */
-  async #fetchTree(name: string): Promise<{ readonly tree: TreeNode; readonly aheadMs: number | undefined }> {
+  async #fetchTree(
+    name: string,
+    { usage }: GatherSelection,
+  ): Promise<{ readonly tree: TreeNode; readonly aheadMs: number | undefined }> {
     const { clock } = this.#options;
     const sentMs = clock.now();
-    const tree = await this.#request(name, 'supervisor.tree');
+    const tree = await this.#request(name, 'supervisor.tree', usage ? { usage } : {});
     return { tree, aheadMs: tree.nowMs && tree.nowMs - (sentMs + clock.now()) / 2 };
   }
 
