@@ -80,8 +80,8 @@ export const monitoringCommands = [
     name: 'ps',
     summary: 'list nodes (add -a to include their actors)',
     description:
-      'Shows one row per node: status, restarts, election state (epoch state for a device), uptime, pid and queued messages. A node that is running but not responding has the status silent.',
-    json: '{cluster, units: [{id, role, activity, status, restarts, uptimeMs, pid, mailbox, lastExit, …}]}',
+      'Shows one row per node: status, restarts, election state (epoch state for a device), uptime, pid, queued messages, memory and CPU time. With --watch, the CPU column shows the current use, where 100% is one core. A node that is running but not responding has the status silent.',
+    json: '{cluster, units: [{id, role, activity, status, restarts, uptimeMs, pid, mailbox, lastExit, usage, …}]}',
     args: [subtreeArgument],
     listAliasArgs: [],
     options: [

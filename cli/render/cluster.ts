@@ -20,11 +20,11 @@ import {
 } from '../../cluster/status/view.ts';
 import type { HealthReport } from '../../protocol/health.ts';
 import type { MemberRole } from '../../protocol/roles.ts';
-import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
+import type { ProcessUsage, TreeNode } from '../../protocol/supervisor/verbs.ts';
 import type { Colour, Paint } from '../output.ts';
 import { formatDuration, formatSignedMs } from '../times.ts';
 import { type TableColumn, tableLines } from './table.ts';
-import { orDash, plain, progressBar } from './text.ts';
+import { bytesText, orDash, plain, progressBar } from './text.ts';
 
 export interface ChildRow {
   readonly id: string;
@@ -43,6 +43,8 @@ export interface ChildRow {
   readonly mailbox: number;
   /** How the previous incarnation exited, or null if this is the first one. */
   readonly lastExit: string | null;
+  /** The memory and CPU use of a process, if they were requested. */
+  readonly usage?: ProcessUsage | undefined;
 }
 
 /** Describes a child's last exit. Only a process receives a signal, so the signal is omitted for any other child. */
@@ -71,6 +73,7 @@ export const childRow = (child: TreeNode): ChildRow => {
     pid,
     mailbox,
     lastExit: exitText,
+    usage: child.usage,
   };
 };
 
@@ -104,6 +107,7 @@ export const nodeRow = (node: NodeView): ChildRow => {
     state: activity,
     restarts: restartsOf(node),
     pid: process?.pid ?? tree?.pid ?? null,
+    usage: tree?.usage ?? process?.usage,
     mailbox: tree === undefined ? 0 : flattenTree(tree).reduce((sum, { mailbox }) => sum + mailbox, 0),
   };
 };
@@ -186,7 +190,21 @@ export const childColumns: readonly TableColumn<ChildRow>[] = [
   { title: 'UPTIME', text: uptimeText, align: 'right' },
   { title: 'PID', text: ({ pid }) => (pid === null ? '-' : String(pid)), align: 'right', dropPriority: 1 },
   { title: 'MAILBOX', text: ({ mailbox }) => String(mailbox), align: 'right', dropPriority: 2 },
+  {
+    title: 'MEMORY',
+    text: ({ usage }) => (usage ? bytesText(usage.memoryBytes) : '-'),
+    align: 'right',
+    dropPriority: 3,
+  },
+  { title: 'CPU', text: ({ usage }) => (usage ? formatDuration(usage.cpuMs) : '-'), align: 'right', dropPriority: 4 },
 ];
+
+/** The columns of a table that refreshes. It can show the current CPU use instead of the total CPU time. */
+export const liveChildColumns: readonly TableColumn<ChildRow>[] = childColumns.map((column) =>
+  column.title === 'CPU'
+    ? { ...column, text: ({ usage }) => (usage?.cpuPercent === undefined ? '-' : `${usage.cpuPercent.toFixed(1)}%`) }
+    : column,
+);
 
 /** Explains why running nodes are not responding, because the table shows only their status. */
 export const explainUnresponsiveNodes = ({ nodes }: ClusterView): readonly string[] =>

@@ -45,7 +45,8 @@ describe('ps', () => {
     const { code, stdout, stderr } = await cli.call('ps');
     expect([code, stderr]).toEqual([0, '']);
     const [titles, ...rows] = stdout.trimEnd().split('\n');
-    expect(titles).toMatch(/^ID +STATUS +STATE +RESTARTS +UPTIME +PID +MAILBOX$/);
+    expect(titles).toMatch(/^ID +STATUS +STATE +RESTARTS +UPTIME +PID +MAILBOX +MEMORY +CPU$/);
+    for (const row of rows) expect(row).toMatch(/ \d+ MB +[\d.]+m?s$/);
     expect(rows.map((row) => row.split(/ +/).slice(0, 2))).toEqual(nodes.map((name) => [name, 'running']));
   });
 

@@ -16,6 +16,7 @@ import {
   type DisplayedTree,
   explainUnresponsiveNodes,
   lastExitText,
+  liveChildColumns,
   mergedTrees,
   nodeRows,
   statusColour,
@@ -33,7 +34,7 @@ export const ps = async (context: Context, args: Arguments<'ps'>): Promise<ExitC
   const { keyed } = args;
   if (keyed !== undefined) return listKeys(context, keyed, args);
   const { gatherer } = await connectObserver(context);
-  const fetchView = () => gatherer.gather({ trees: true });
+  const fetchView = () => gatherer.gather({ trees: true, usage: true });
   const { id } = args;
   const selectRows = (view: ClusterView) => {
     if (id === undefined) return args.all ? allRows(view) : nodeRows(view);
@@ -46,7 +47,7 @@ export const ps = async (context: Context, args: Arguments<'ps'>): Promise<ExitC
     return allRows(view).filter((row) => ids.has(row.id));
   };
   const toLines = (view: ClusterView) => [
-    ...tableLines(childColumns, selectRows(view), output),
+    ...tableLines(args.watch ? liveChildColumns : childColumns, selectRows(view), output),
     ...(args.watch ? explainUnresponsiveNodes(view) : []),
   ];
   const toJson = (view: ClusterView) => ({ cluster: view.cluster, units: selectRows(view) });

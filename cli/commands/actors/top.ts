@@ -5,7 +5,7 @@ import type { ClusterView } from '../../../cluster/status/view.ts';
 import { every, sleepUnlessAborted } from '../../../timing/waiting.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
-import { allRows, childColumns, clusterTable, healthLine, nodeRows } from '../../render/cluster.ts';
+import { allRows, clusterTable, healthLine, liveChildColumns, nodeRows } from '../../render/cluster.ts';
 import { type FullScreen, runFullScreen } from '../../render/fullScreen.ts';
 import { tableLines } from '../../render/table.ts';
 import { plain } from '../../render/text.ts';
@@ -20,7 +20,7 @@ const reservedLines = 3;
 export const top = async (context: Context): Promise<ExitCode | undefined> => {
   const observer = await connectObserver(context);
   if (context.output.interactive) return runFullScreen(context, createTopScreen(context, observer));
-  const view = await observer.gatherer.gather({ trees: true });
+  const view = await observer.gatherer.gather({ trees: true, usage: true });
   const { cluster } = view;
   context.output.result({ cluster, nodes: nodeRows(view), units: allRows(view) }, (paint) =>
     [
@@ -35,7 +35,7 @@ export const top = async (context: Context): Promise<ExitCode | undefined> => {
 };
 
 const rowLines = ({ output }: Context, rows: ReturnType<typeof allRows>, width?: number): readonly string[] =>
-  tableLines(childColumns, rows, { paint: output.paint, width });
+  tableLines(liveChildColumns, rows, { paint: output.paint, width });
 
 const createTopScreen =
   (context: Context, { gatherer }: ClusterObserver) =>
@@ -97,7 +97,7 @@ const createTopScreen =
       every(clock, drawIntervalMs, draw, quitController.signal);
       while (!quitController.signal.aborted) {
         try {
-          view = await gatherer.gather({ trees: true });
+          view = await gatherer.gather({ trees: true, usage: true });
           errorMessage = undefined;
         } catch (error) {
           errorMessage = messageOf(error);
