@@ -66,6 +66,8 @@ export const permissionsFor = (
       ...(isNode ? [`${unicastPrefix}>`, `${requestPrefix}>`, `${discoveryPrefix}>`] : []),
       ...(role === 'validator' ? [`${anyRequestPrefix}> ${validatorQueueGroup}`] : []),
       ...(isWatcher ? [`${prefix}live.>`] : []),
+      // The web UI draws elections. These messages are not secret: the receivers' inspection streams show them too.
+      ...(isWatcher && !isNode ? [`${prefix}tell.*.*.election.*`] : []),
       `${inbox}>`,
     ],
     // Deny a node its own messages (see the file header). The host is exempt, because it may publish everything anyway,

@@ -129,6 +129,8 @@ const subscribeCases = (me: string, role: Role): readonly Case[] => {
     [`${prefix}tell.${me}.>`, node],
     [`${prefix}tell.validator-2.>`, false],
     [`${prefix}tell.>`, false],
+    [`${prefix}tell.*.*.election.*`, !node],
+    [`${prefix}tell.*.*.gossip.*`, false],
     [`${prefix}ask.${me}.>`, node],
     [`${prefix}ask.${me}.*.epoch.get`, node],
     [`${prefix}ask.validator-2.>`, false],

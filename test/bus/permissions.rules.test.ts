@@ -126,6 +126,10 @@ const observer = {
   denied: [],
   responds: false,
 };
+const person = {
+  ...observer,
+  subscribe: [...observer.subscribe, ...inCluster('tell.*.*.election.*')],
+};
 const withoutMethods: Record<Role, Permissions> = {
   validator: { ...member, subscribe: [...member.subscribe, ...inCluster(`ask.any.> ${validatorQueueGroup}`)] },
   device: member,
@@ -136,8 +140,8 @@ const withoutMethods: Record<Role, Permissions> = {
     denied: [],
     responds: true,
   },
-  operator: observer,
-  viewer: observer,
+  operator: person,
+  viewer: person,
 };
 const keyOf = (byte: number): string => encodeNkeyPublic(new Uint8Array(32).fill(byte));
 const compact = (config: string): string => config.replace(/\s+/g, ' ');
