@@ -2,6 +2,7 @@
 import Elk from 'elkjs';
 import { chartSvg } from '../../visualizer/chart/chartSvg.ts';
 import { type Layout, layOut } from '../../visualizer/chart/layOut.ts';
+import { legendSvg } from '../../visualizer/chart/legend.ts';
 import { toSavedLayout } from '../../visualizer/chart/savedLayouts.ts';
 import { charts } from './machines.ts';
 
@@ -16,11 +17,10 @@ export const machineLayouts = async (): Promise<readonly Layout[]> => {
 /** Returns the SVG documents by file name. */
 export const machineDrawings = (layouts: readonly Layout[]): ReadonlyMap<string, string> =>
   new Map(
-    layouts.flatMap((layout) =>
-      (['light', 'dark'] as const).map(
-        (theme) => [`${layout.name}-${theme}.svg`, chartSvg(layout, { theme })] as const,
-      ),
-    ),
+    (['light', 'dark'] as const).flatMap((theme) => [
+      [`legend-${theme}.svg`, legendSvg(theme)] as const,
+      ...layouts.map((layout) => [`${layout.name}-${theme}.svg`, chartSvg(layout, { theme })] as const),
+    ]),
   );
 
 /** Returns the text of visualizer/chart/savedLayouts.json. Each statechart has one line, which keeps diffs short. */

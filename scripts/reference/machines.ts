@@ -8,11 +8,25 @@ export const charts: readonly Statechart[] = Object.entries(allMachines).map(([n
   readStatechart(config, name),
 );
 
-/** Returns a table row for a state's description and tags, which the drawing omits. */
-const stateRows = ({ path, description = '', tags }: State): readonly string[] => {
+/** Returns a table row for a state's description, tags and actions, which the drawing omits. */
+const stateRows = ({ path, description = '', tags, entry, exit }: State): readonly string[] => {
   const tagList = tags.map((tag) => ` \`${tag}\``).join('');
-  return description === '' && tagList === '' ? [] : [`| ${path} | ${description}${tagList} |`];
+  const details = `${description}${tagList}${actionList('Entry', entry)}${actionList('Exit', exit)}`.trim();
+  return details === '' ? [] : [`| ${path} | ${details} |`];
 };
+
+/** Inline actions have no name, so they are omitted. */
+const actionList = (title: string, actions: readonly string[]): string => {
+  const names = actions.filter((action) => action !== 'inline');
+  return names.length === 0 ? '' : ` ${title} actions: ${names.join(', ')}.`;
+};
+
+const picture = (name: string, alt: string): readonly string[] => [
+  '<picture>',
+  `  <source media="(prefers-color-scheme: dark)" srcset="machines/${name}-dark.svg">`,
+  `  <img src="machines/${name}-light.svg" alt="${alt}">`,
+  '</picture>',
+];
 
 const chartSection = (chart: Statechart): string => {
   const { name, root } = chart;
@@ -22,10 +36,7 @@ const chartSection = (chart: Statechart): string => {
     '',
     root.description,
     '',
-    '<picture>',
-    `  <source media="(prefers-color-scheme: dark)" srcset="machines/${name}-dark.svg">`,
-    `  <img src="machines/${name}-light.svg" alt="Statechart of ${name}">`,
-    '</picture>',
+    ...picture(name, `Statechart of ${name}`),
     '',
     '| State | Description |',
     '|---|---|',
@@ -51,8 +62,9 @@ export const machinesPage = (): string => {
     'Generated from the machine definitions by `npm run docs`. To draw one yourself, run `isochron export election`.',
     'To highlight the current state of a running actor, run `isochron export validator-1/election`.',
     '',
-    'The main path runs from top to bottom, and paler lines lead back. Text inside a state lists its internal transitions, and `↻` marks a transition that re-enters the state.',
-    'Transitions that several states share are written as `event → state`. `any state` means every state in the enclosing frame.',
+    ...picture('legend', 'Legend of the statecharts'),
+    '',
+    'The drawings omit actions. To see all transitions of a state with their actions, open the SVG file and hover over the state.',
     'The event tables omit timers and the results of invoked tasks.',
     '',
     'For machines with rarely occurring events, model-based tests cover every state and transition,',

@@ -99,7 +99,7 @@ it('sends an event, and the actor moves to the previewed state', async () => {
   await page.getByRole('button', { name: 'Send', exact: true }).click();
   await page.locator('[data-state="leading"]:not([data-active])').waitFor();
   await page.locator('.events').getByText('operator.stepDown').waitFor();
-  await page.getByRole('button', { name: 'Sequence' }).click();
+  await page.getByRole('button', { name: 'Messages' }).click();
   await page
     .locator('.main')
     .getByText(/^validator-.\/election$/)
@@ -112,6 +112,65 @@ it('sends an event, and the actor moves to the previewed state', async () => {
   await page.getByRole('button', { name: 'Log', exact: true }).click();
   await page.getByLabel('Show all actors on validator').check();
   await page.getByText('epoch_began').first().waitFor();
+  await page.close();
+});
+
+const expectAccessibleInBothThemes = async (page: Page, view: string): Promise<void> => {
+  await page.emulateMedia({ colorScheme: 'light' });
+  await expectAccessible(page, view);
+  await page.emulateMedia({ colorScheme: 'dark' });
+  await expectAccessible(page, view, 'color-contrast');
+};
+
+it("draws a node's supervision tree, predicts a crash as explain does, and shows it when it happens", async () => {
+  const page = await open(`${operator}&view=actors&actor=device-1/epoch`);
+  await page.getByRole('link', { name: 'Supervision tree' }).click();
+  const card = (name: string) => page.locator(`[data-branch="device-1${name}"]`);
+  const idsWith = (badge: string) =>
+    page
+      .locator('[data-branch]', { has: page.getByText(badge, { exact: true }) })
+      .evaluateAll((cards) => cards.map((element) => element.getAttribute('data-branch')));
+  await card('')
+    .getByText(/\d+\sMB · [\d.]+%/)
+    .waitFor();
+  expect(await card('/time').innerText()).toMatch(/rest_for_one\s+5\/5/);
+  const { restarts } = JSON.parse((await cli.call('explain', 'device-1/epoch', '--json')).stdout);
+  await expect.poll(() => idsWith('would restart')).toEqual(restarts);
+  await expectAccessibleInBothThemes(page, 'prediction');
+  await page.getByRole('button', { name: 'Control device-1/epoch' }).click();
+  await page.getByRole('button', { name: 'Kill' }).click();
+  await expect
+    .poll(async () => [await idsWith('crashed'), await idsWith('restarted'), await card('/time').innerText()])
+    .toEqual([['device-1/epoch'], ['device-1/resync'], expect.stringContaining('4/5')]);
+  await expectAccessibleInBothThemes(page, 'crash');
+  // A supervisor's page shows its subtree instead of a statechart.
+  await card('/time').dblclick();
+  await page.getByRole('heading', { name: 'time', level: 1 }).waitFor();
+  expect(await page.locator('[data-branch]').count()).toBe(3);
+  await page.close();
+});
+
+it('shows a failover as a sequence diagram with one lane per node', async () => {
+  const page = await open(operator);
+  await expect.poll(() => headOf(page)).toBe('validator-2');
+  await showLeading(page);
+  await page.getByRole('button', { name: 'Sequence' }).click();
+  await page.getByText(/\d+ heartbeats.* in /).waitFor();
+  expect(await page.getByLabel('Lanes').locator('strong').allInnerTexts()).toEqual([
+    'validator-1',
+    'validator-2',
+    'device-1',
+  ]);
+  expect(await cli.call('stop', 'validator-2', '--yes')).toMatchObject({ code: 0 });
+  const rows = async () => (await page.locator('[data-row]').allTextContents()).join(' ').replace(/\s+/g, ' ');
+  await expect
+    .poll(rows)
+    .toMatch(
+      /no heartbeat from validator-2.*electing.*election term \d+ from validator-1 to validator-2.*leading.*announcement.*first beacon/,
+    );
+  await expectAccessibleInBothThemes(page, 'sequence');
+  expect(await cli.call('start', 'validator-2')).toMatchObject({ code: 0 });
+  await expect.poll(rows).toMatch(/first beacon.*announcement leader in term \d+ from validator-2/);
   await page.close();
 });
 
@@ -188,12 +247,9 @@ it('adds a node with an admin bundle, and revokes it', async () => {
 it('has no accessibility violations in the light or dark theme', async () => {
   const page = await open(viewer);
   for (const view of ['cluster', 'actors', 'members', 'actors&actor=validator-1/election']) {
-    await page.emulateMedia({ colorScheme: 'light' });
     await page.goto(`${viewer}&view=${view}`);
     await page.locator('tbody th, [data-active]').first().waitFor();
-    await expectAccessible(page, view);
-    await page.emulateMedia({ colorScheme: 'dark' });
-    await expectAccessible(page, view, 'color-contrast');
+    await expectAccessibleInBothThemes(page, view);
   }
   await page.close();
 });

@@ -77,14 +77,12 @@ it.concurrent('shows the steps that a program took before it was opened, and fol
   await page.getByLabel('Filter actors').fill('shop.mjs paid');
   await page.getByRole('link', { name: 'checkout' }).click();
   await page.getByText(/total\s*-3/).waitFor();
-  // The caption starts collapsed in a window of the default size, and opening it does not resize the panes.
-  const caption = page.locator('details', { hasText: 'About this statechart' });
-  const contextPane = page.getByRole('region', { name: 'Context' });
-  const paneBounds = await contextPane.boundingBox();
-  expect(await caption.innerText()).toBe('About this statechart');
-  await caption.locator('summary').click();
-  expect(await caption.getByRole('paragraph').innerText()).toBe('Adds shipping to the total.');
-  expect(await contextPane.boundingBox()).toEqual(paneBounds);
+  // The description starts folded, and opening it does not resize the diagram.
+  const diagram = page.getByRole('region', { name: /^Diagram/ });
+  const diagramBounds = await diagram.boundingBox();
+  await page.getByRole('button', { name: 'About this statechart', expanded: false }).click();
+  expect(await page.locator('p.description').innerText()).toBe('Adds shipping to the total.');
+  expect(await diagram.boundingBox()).toEqual(diagramBounds);
   expect(await page.getByLabel('Statechart outline').textContent()).toContain('after 1 d');
   await page.getByRole('button', { name: 'total', exact: true }).click();
   const changes = page.locator('[data-step]', { hasText: 'total:' });

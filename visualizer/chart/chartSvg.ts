@@ -1,8 +1,10 @@
 /** Renders a layout as SVG. The web UI, the CLI and the docs all use this renderer. */
-import type { Point } from './geometry.ts';
+import type { Point, Size } from './geometry.ts';
 import type { Layout, PlacedBox, PlacedLink } from './layOut.ts';
 import { indent, isHistory } from './plan.ts';
+import type { State } from './statechart.ts';
 import { drawnWidth, isMeasured, type Line, lineHeight, type TextStyle, textStyles } from './text.ts';
+import { stateDetails } from './wording.ts';
 
 interface DrawingOptions {
   readonly theme: Theme;
@@ -13,18 +15,21 @@ interface DrawingOptions {
 /** The margin around the diagram, in pixels. Without it, the outer half of the root's border would be clipped. */
 const margin = 2;
 /** The distances from the top of a box to the baselines of its text, in pixels. */
-const baselines = { title: 20, firstRow: 40, historySymbol: 17.5, anyStateMarker: 14 };
+const baselines = { title: 18.5, firstRow: 35, historySymbol: 17.5, anyStateMarker: 14 };
 
 export const chartSvg = (layout: Layout, { theme, active = [] }: DrawingOptions): string => {
-  const width = Math.ceil(layout.width) + 2 * margin;
-  const height = Math.ceil(layout.height) + 2 * margin;
   const activePaths = new Set(active);
-  const content = [
-    `<style>${themeCss(theme)}</style>`,
+  return svgDocument(layout, theme, `statechart ${layout.name}`, [
     ...layout.boxes.map((box) => boxSvg(box, activePaths)),
     ...layout.links.filter(({ isBackEdge }) => isBackEdge).map(linkSvg),
     ...layout.links.filter(({ isBackEdge }) => !isBackEdge).map(linkSvg),
-  ];
+  ]);
+};
+
+/** Wraps shapes in an SVG element that has the styles of a statechart. */
+export const svgDocument = (size: Size, theme: Theme, label: string, shapes: readonly string[]): string => {
+  const width = Math.ceil(size.width) + 2 * margin;
+  const height = Math.ceil(size.height) + 2 * margin;
   const attributes = {
     xmlns: 'http://www.w3.org/2000/svg',
     class: `statechart ${theme}`,
@@ -32,8 +37,9 @@ export const chartSvg = (layout: Layout, { theme, active = [] }: DrawingOptions)
     height,
     viewBox: `${-margin} ${-margin} ${width} ${height}`,
     role: 'img',
-    'aria-label': `statechart ${layout.name}`,
+    'aria-label': label,
   };
+  const content = [`<style>${themeCss(theme)}</style>`, ...shapes];
   return `${svgElement('svg', attributes, `\n${content.join('\n')}\n`)}\n`;
 };
 
@@ -43,7 +49,7 @@ export const chartSvg = (layout: Layout, { theme, active = [] }: DrawingOptions)
 const backgroundClass = (depth: number): string => `g${Math.min(depth, themes.light.backgrounds.length - 1)}`;
 
 /** Renders a line of text at its measured width, so that a fallback font cannot cause overlaps. */
-const textSvg = (line: Line, x: number, y: number, attributes: { readonly class?: string } = {}): string => {
+export const textSvg = (line: Line, x: number, y: number, attributes: { readonly class?: string } = {}): string => {
   const length = isMeasured(line) ? { textLength: Math.round(drawnWidth(line)), lengthAdjust: 'spacingAndGlyphs' } : {};
   const runs = line.map(({ text, tone }) =>
     tone === 'plain' ? escapeXml(text) : svgElement('tspan', { class: tone }, escapeXml(text)),
@@ -57,7 +63,7 @@ const boxSvg = (placedBox: PlacedBox, active: ReadonlySet<string>): string => {
   const { box, x, y, width, text } = placedBox;
   const { state, title, rows } = box;
   if (state === undefined) return svgElement('g', { class: 'any' }, anyStateMarkerSvg(placedBox));
-  const tooltip = [state.description, state.tags.join(', ')].filter((text) => text).join('\n');
+  const tooltip = tooltipOf(state);
   const content = [
     tooltip === '' ? '' : `<title>${escapeXml(tooltip)}</title>`,
     frameSvg(placedBox),
@@ -71,6 +77,10 @@ const boxSvg = (placedBox: PlacedBox, active: ReadonlySet<string>): string => {
   ];
   return svgElement('g', { 'data-state': state.path, 'data-active': active.has(state.path) }, content.join(''));
 };
+
+/** Lists the details that the drawing omits, so that an exported diagram still contains them. */
+const tooltipOf = (state: State): string =>
+  [state.description, state.tags.join(', '), ...stateDetails(state)].filter(Boolean).join('\n');
 
 const frameSvg = ({ box, x, y, width, height, depth, border }: PlacedBox): string => {
   if (isHistory(box.state)) {
@@ -103,7 +113,7 @@ const anyStateMarkerSvg = ({ box, x, y, width, height }: PlacedBox): string =>
   svgElement('rect', { x, y, width, height, rx: height / 2 }) +
   textSvg(box.title, x + width / 2, y + baselines.anyStateMarker, { class: 'mid' });
 
-const initialMarkerSvg = ({ x, y }: Point): string =>
+export const initialMarkerSvg = ({ x, y }: Point): string =>
   svgElement('circle', { class: 'start', cx: x + 16, cy: y - 14, r: 3.5 }) +
   svgElement('path', { class: 'way', d: `M${formatNumber(x + 16)} ${formatNumber(y - 12)}v8` }) +
   arrowheadSvg({ x: x + 16, y: y - 1 }, { x: 0, y: 1 });
@@ -134,7 +144,7 @@ const linkSvg = (link: PlacedLink): string => {
 };
 
 /** Draws an arrowhead with its tip at the first point. The second argument is its direction, as a unit vector. */
-const arrowheadSvg = ({ x, y }: Point, { x: dx, y: dy }: Point): string => {
+export const arrowheadSvg = ({ x, y }: Point, { x: dx, y: dy }: Point): string => {
   const coordinates = (axialOffset: number, lateralOffset: number): string =>
     `${formatNumber(x + axialOffset * dx - lateralOffset * dy)} ${formatNumber(y + axialOffset * dy + lateralOffset * dx)}`;
   return svgElement('path', {
@@ -210,7 +220,7 @@ interface Colours {
   readonly text: Readonly<Record<TextStyle, string>>;
 }
 
-type Theme = 'light' | 'dark';
+export type Theme = 'light' | 'dark';
 
 type TextPalette = Readonly<Record<'name' | 'event' | 'delay' | 'error' | 'plain', string>>;
 

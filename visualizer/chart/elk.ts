@@ -1,6 +1,6 @@
 /** Runs the layered layout of ELK (Eclipse Layout Kernel), then straightens small kinks in the edges. */
 import { type Arrangement, type Point, type Rect, type Route, rectsOverlap, translateArrangement } from './geometry.ts';
-import type { Box, ChartLink } from './plan.ts';
+import type { Box, ChartLink, Direction } from './plan.ts';
 
 /** The part of the elkjs API that the layout uses. */
 export interface Elk {
@@ -30,6 +30,14 @@ export interface ElkGraph extends ElkShape {
   edges?: ElkEdge[];
 }
 
+/** The settings of one layout attempt. */
+export interface Variant {
+  readonly direction: Direction;
+  /** If this is set, a long path wraps like text, aiming for this ratio of width to height. */
+  readonly wrapRatio?: number;
+  readonly seed: number;
+}
+
 /** Boxes that are already laid out, by id. ELK receives them as leaf nodes. */
 type ArrangedBoxes = ReadonlyMap<string, Arrangement>;
 
@@ -38,16 +46,16 @@ export const arrangeBox = async (
   box: Box,
   links: readonly ChartLink[],
   elk: Elk,
-  seed: number,
+  variant: Variant,
   arrangedBoxes: ArrangedBoxes,
 ): Promise<Arrangement> => {
-  const node = toElkNode(box, seed, arrangedBoxes);
+  const node = toElkNode(box, variant, arrangedBoxes);
   const ids = new Set(collectNodeIds(node));
   const innerLinks = links.filter(({ start, end }) => ids.has(start) && ids.has(end));
   const result = await elk.layout({
     id: 'drawing',
     layoutOptions: {
-      ...layeredOptions(seed),
+      ...layeredOptions(variant),
       'elk.hierarchyHandling': 'INCLUDE_CHILDREN',
       'elk.json.edgeCoords': 'ROOT',
       'elk.json.shapeCoords': 'ROOT',
@@ -59,7 +67,7 @@ export const arrangeBox = async (
   return readArrangement(result, box, innerLinks);
 };
 
-const toElkNode = (box: Box, seed: number, arrangedBoxes: ArrangedBoxes): ElkGraph => {
+const toElkNode = (box: Box, variant: Variant, arrangedBoxes: ArrangedBoxes): ElkGraph => {
   const { id, width, height, children } =
     arrangedBoxes.get(box.id) === undefined ? box : { ...box, ...arrangedBoxes.get(box.id), children: [] };
   if (children.length === 0) return { id, width, height };
@@ -67,8 +75,8 @@ const toElkNode = (box: Box, seed: number, arrangedBoxes: ArrangedBoxes): ElkGra
     id,
     width,
     height,
-    layoutOptions: parentOptions(box, seed),
-    children: children.map((child) => toElkNode(child, seed, arrangedBoxes)),
+    layoutOptions: parentOptions(box, variant),
+    children: children.map((child) => toElkNode(child, variant, arrangedBoxes)),
   };
 };
 
@@ -78,7 +86,7 @@ const collectNodeIds = (node: ElkGraph): readonly string[] => [
 ];
 
 /**
- * Converts a link to an ELK edge. Back edges are reversed, so that ELK sees no cycles and the main path runs downwards.
+ * Converts a link to an ELK edge. Back edges are reversed, so that ELK sees no cycles and the main path runs one way.
  */
 const toElkEdge = ({ id, start, end, isBackEdge, label: { lines, width, height } }: ChartLink): ElkEdge => ({
   id,
@@ -94,44 +102,52 @@ const toElkEdge = ({ id, start, end, isBackEdge, label: { lines, width, height }
             text: id,
             width,
             height,
-            layoutOptions: { 'elk.edgeLabels.placement': 'CENTER', 'elk.edgeLabels.inline': 'true' },
+            layoutOptions: {
+              'elk.edgeLabels.placement': 'CENTER',
+              'elk.edgeLabels.inline': 'true',
+              // The label stays near the source, so that the ways out of a state can be read without scrolling.
+              'elk.layered.edgeLabels.centerLabelPlacementStrategy': isBackEdge ? 'HEAD_LAYER' : 'TAIL_LAYER',
+            },
           },
         ],
 });
 
-const boxPadding = 16;
+const boxPadding = 12;
 /** The gap below a parent's header, in pixels. It is larger if there is an initial-state marker. */
-const headerGap = 8;
+const headerGap = 4;
 const headerGapWithMarker = 15;
 
 /**
  * These options were tuned on this repository's statecharts. ELK does not inherit options, so every parent gets them.
  */
-const layeredOptions = (seed: number): ElkOptions => ({
+const layeredOptions = ({ direction, wrapRatio, seed }: Variant): ElkOptions => ({
   'elk.algorithm': 'layered',
-  'elk.direction': 'DOWN',
+  'elk.direction': direction,
   'elk.edgeRouting': 'ORTHOGONAL',
   'elk.randomSeed': String(seed),
   'elk.layered.nodePlacement.strategy': 'NETWORK_SIMPLEX',
-  'elk.layered.edgeLabels.centerLabelPlacementStrategy': 'MEDIAN_LAYER',
-  'elk.spacing.nodeNode': '24',
+  'elk.spacing.nodeNode': '18',
   'elk.spacing.edgeNode': '11',
-  'elk.spacing.edgeEdge': '10',
-  'elk.spacing.edgeLabel': '4',
+  'elk.spacing.edgeEdge': '8',
+  'elk.spacing.edgeLabel': '2',
   'elk.spacing.labelNode': '4',
-  'elk.layered.spacing.nodeNodeBetweenLayers': '20',
+  'elk.layered.spacing.nodeNodeBetweenLayers': '13',
   'elk.layered.spacing.edgeNodeBetweenLayers': '11',
-  'elk.layered.spacing.edgeEdgeBetweenLayers': '10',
+  'elk.layered.spacing.edgeEdgeBetweenLayers': '7',
+  ...(wrapRatio !== undefined && {
+    'elk.layered.wrapping.strategy': 'MULTI_EDGE',
+    'elk.aspectRatio': String(wrapRatio),
+  }),
 });
 
-const parentOptions = ({ state, header, width, height }: Box, seed: number): ElkOptions => {
+const parentOptions = ({ state, header, width, height }: Box, variant: Variant): ElkOptions => {
   const top = header + (state?.initial === undefined ? headerGap : headerGapWithMarker);
   return {
-    ...layeredOptions(seed),
+    ...layeredOptions(variant),
     'elk.padding': `[top=${top},left=${boxPadding},bottom=${boxPadding},right=${boxPadding}]`,
     'elk.nodeSize.constraints': 'MINIMUM_SIZE',
     // With direction DOWN, ELK swaps width and height, so they are passed in reverse order.
-    'elk.nodeSize.minimum': `(${height}, ${width})`,
+    'elk.nodeSize.minimum': variant.direction === 'DOWN' ? `(${height}, ${width})` : `(${width}, ${height})`,
   };
 };
 

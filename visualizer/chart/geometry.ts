@@ -1,15 +1,18 @@
 /** Geometry of boxes and edges, in pixels, and a cost function that rates how readable a layout is. */
-import { type Box, boxPaddingX } from './plan.ts';
+import { type Box, boxPaddingX, type ChartLink } from './plan.ts';
+import { legibleScale } from './text.ts';
 
 export interface Point {
   readonly x: number;
   readonly y: number;
 }
 
-export interface Rect extends Point {
+export interface Size {
   readonly width: number;
   readonly height: number;
 }
+
+export interface Rect extends Point, Size {}
 
 export interface Route {
   /** The corner points, from start to end. Every segment is horizontal or vertical. */
@@ -38,6 +41,17 @@ export const mirrorArrangement = (arrangement: Arrangement): Arrangement =>
     (rect) => ({ ...rect, x: arrangement.width - rect.x - rect.width }),
   );
 
+/** Swaps the two axes, so that code for a downward layout also serves a rightward one. */
+export const transposeArrangement = (arrangement: Arrangement): Arrangement => ({
+  ...transformArrangement(
+    arrangement,
+    ({ x, y }) => ({ x: y, y: x }),
+    ({ x, y, width, height }) => ({ x: y, y: x, width: height, height: width }),
+  ),
+  width: arrangement.height,
+  height: arrangement.width,
+});
+
 /** Applies `movePoint` to all points and `moveRect` to all rectangles. */
 const transformArrangement = (
   arrangement: Arrangement,
@@ -56,7 +70,7 @@ const transformArrangement = (
 
 /** Merges several arrangements. The entries of `boxes` are added, and override boxes with the same id. */
 export const mergeArrangements = (
-  { width, height }: Pick<Rect, 'width' | 'height'>,
+  { width, height }: Size,
   arrangements: readonly Arrangement[],
   boxes: readonly (readonly [id: string, box: Rect])[],
 ): Arrangement => ({
@@ -85,6 +99,28 @@ const segmentsOf = ({ points }: Route): readonly Rect[] =>
     };
   });
 
+const touchesBorder = ({ x, y }: Point, box: Rect | undefined): boolean => {
+  if (box === undefined) return false;
+  const inset = Math.min(x - box.x, box.x + box.width - x, y - box.y, box.y + box.height - y);
+  return Math.abs(inset) < 1;
+};
+
+/** Whether every edge is an orthogonal line between its two boxes. ELK loses parts of some edges when it wraps a path. */
+export const connectsAllLinks = ({ boxes, routes }: Arrangement, links: readonly ChartLink[]): boolean =>
+  links.every(({ id, start, end }) => {
+    const route = routes.get(id);
+    const [first, last] = [route?.points[0], route?.points.at(-1)];
+    if (route === undefined || first === undefined || last === undefined) return false;
+    const segments = segmentsOf(route);
+    const { label } = route;
+    return (
+      touchesBorder(first, boxes.get(start)) &&
+      touchesBorder(last, boxes.get(end)) &&
+      segments.every(({ width, height }) => Math.min(width, height) < 1) &&
+      (label === undefined || segments.some((segment) => rectsOverlap(segment, label, -clearance)))
+    );
+  });
+
 // ── Headers of parent states ────────────────────────────────────────────────
 
 /** The gap between text and an edge, in pixels. */
@@ -109,23 +145,32 @@ export const textPosition = ({ children, header, width }: Box, bounds: Rect, rou
 
 // ── Readability ─────────────────────────────────────────────────────────────
 
-/** The space available for a statechart in a typical browser window, in pixels. */
-const windowSize = { width: 1_400, height: 950 };
+/**
+ * The space that a diagram is laid out for, in pixels: the web UI's chart pane in a 1440 × 900 window, and in a window
+ * that is upright. There are only two shapes, so that states stay in place while a window is resized.
+ */
+export const panes = {
+  landscape: { width: 1_010, height: 700 },
+  portrait: { width: 560, height: 900 },
+} as const satisfies Readonly<Record<string, Size>>;
+export type PaneShape = keyof typeof panes;
 
-/** Returns the scale at which a diagram fits a typical browser window. */
-export const scaleToFitWindow = ({ width, height }: Pick<Rect, 'width' | 'height'>): number =>
-  Math.min(windowSize.width / width, windowSize.height / height);
+/** Returns the scale at which a diagram fills a pane. */
+export const scaleToFit = ({ width, height }: Size, pane: Size): number =>
+  Math.min(pane.width / width, pane.height / height);
 
 /** Rates a layout; lower is better. The weights were tuned on this repository's statecharts. */
-export const layoutCost = (root: Box, arrangement: Arrangement): number => {
+export const layoutCost = (root: Box, arrangement: Arrangement, pane: Size): number => {
   const routes = [...arrangement.routes.values()];
   const segments = routes.flatMap(segmentsOf);
   const crossings = countPairs(segments, segments, isCrossing);
   const bends = routes.reduce((sum, { points }) => sum + Math.max(0, points.length - 2), 0);
   const length = segments.reduce((sum, { width, height }) => sum + width + height, 0);
   const overlaps = Object.values(countOverlaps(root, arrangement)).reduce((sum, count) => sum + count, 0);
-  const overflowRatio = 1 / Math.min(1, scaleToFitWindow(arrangement)) - 1;
-  return 1_200 * overflowRatio + 80 * crossings + 8 * bends + length / 12 + 500 * overlaps;
+  const overflowRatio = Math.max(1, arrangement.width / pane.width) * Math.max(1, arrangement.height / pane.height) - 1;
+  // Seeing the whole diagram at a legible size is worth several crossings.
+  const scrollingCost = scaleToFit(arrangement, pane) < legibleScale ? 600 : 0;
+  return scrollingCost + 1_200 * overflowRatio + 80 * crossings + 8 * bends + length / 12 + 500 * overlaps;
 };
 
 const isCrossing = (horizontal: Rect, vertical: Rect): boolean =>

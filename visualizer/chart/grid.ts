@@ -8,7 +8,8 @@ import {
   mergeArrangements,
   type Point,
   type Rect,
-  scaleToFitWindow,
+  type Size,
+  scaleToFit,
   translateArrangement,
 } from './geometry.ts';
 import type { Box } from './plan.ts';
@@ -32,7 +33,7 @@ interface Grid {
 }
 
 /** Lays out a parallel state. `innerLayouts` holds the layouts of its regions, in the order of `box.children`. */
-export const arrangeGrid = (box: Box, innerLayouts: readonly Arrangement[]): Arrangement => {
+export const arrangeGrid = (box: Box, innerLayouts: readonly Arrangement[], pane: Size): Arrangement => {
   const regions = box.children.flatMap((child, i): readonly Region[] => {
     const layout = innerLayouts[i];
     const width = Math.max(layout?.width ?? 0, child.width);
@@ -40,7 +41,7 @@ export const arrangeGrid = (box: Box, innerLayouts: readonly Arrangement[]): Arr
   });
   const grid = listGroupings(regions)
     .flatMap((groups) => [buildGrid(groups, 'rows', box), buildGrid(groups, 'columns', box)])
-    .reduce((best, next) => (fitsBetter(next, best) ? next : best));
+    .reduce((best, next) => (fitsBetter(next, best, pane) ? next : best));
   const cells = placeCells(grid, box.height);
   return mergeArrangements(
     grid,
@@ -84,9 +85,9 @@ const listGroupings = (regions: readonly Region[]): readonly (readonly (readonly
   });
 };
 
-/** Whether `a` fits the window better than `b`. If they fit about equally well, the smaller grid wins. */
-const fitsBetter = (a: Grid, b: Grid): boolean => {
-  const scaleGain = scaleToFitWindow(a) - scaleToFitWindow(b);
+/** Whether `a` fits the pane better than `b`. If they fit about equally well, the smaller grid wins. */
+const fitsBetter = (a: Grid, b: Grid, pane: Size): boolean => {
+  const scaleGain = scaleToFit(a, pane) - scaleToFit(b, pane);
   const tolerance = 0.02;
   return scaleGain > tolerance || (scaleGain > -tolerance && a.width * a.height < b.width * b.height);
 };

@@ -1,27 +1,35 @@
 /**
- * Lays out a statechart by running ELK (Eclipse Layout Kernel) with several random seeds and keeping the most readable
- * result. The input is a plan of boxes and edges (`plan.ts`). An arrangement holds their coordinates, and a layout
- * combines both. An edge that would cross text is listed as text inside its source state instead.
+ * Lays out a statechart by running ELK (Eclipse Layout Kernel) in several directions and with several random seeds, and
+ * keeping the result that is most readable in the pane. The input is a plan of boxes and edges (`plan.ts`). An
+ * arrangement holds their coordinates, and a layout combines both. An edge that would cross text is listed as text
+ * inside its source state instead.
  */
-import { arrangeBox, type Elk, straightenEdges } from './elk.ts';
+import { compactVertically } from './compact.ts';
+import { arrangeBox, type Elk, straightenEdges, type Variant } from './elk.ts';
 import {
   type Arrangement,
+  connectsAllLinks,
   edgesCrossingText,
   layoutCost,
   mergeArrangements,
   mirrorArrangement,
+  type PaneShape,
+  panes,
   type Rect,
   type Route,
   rectsOverlap,
+  type Size,
   textPosition,
   translateArrangement,
+  transposeArrangement,
 } from './geometry.ts';
 import { arrangeGrid, arrangeInRows } from './grid.ts';
-import { type Box, buildChartPlan, type ChartLink, type ChartPlan } from './plan.ts';
+import { type Box, buildChartPlan, type ChartLink, type ChartPlan, type Direction } from './plan.ts';
 import type { Statechart } from './statechart.ts';
 
 export interface Layout {
   readonly name: string;
+  readonly direction: Direction;
   readonly width: number;
   readonly height: number;
   /** Parents are listed before their children. */
@@ -50,6 +58,8 @@ export interface PlacedLink extends ChartLink {
 }
 
 interface LayoutOptions {
+  /** The shape of the pane that will show the diagram. Default: `landscape`. */
+  readonly shape?: PaneShape;
   /**
    * Aborting selects the fallback layout. ELK itself cannot be interrupted, so the caller must terminate its worker.
    */
@@ -58,15 +68,17 @@ interface LayoutOptions {
   readonly onFirstLayout?: (layout: Layout) => void;
 }
 
-/** The number of random seeds tried for the initial layout. Repeated layouts use `retrySeedsMax`. */
-const seedsMax = 8;
-const retrySeedsMax = 3;
+/** The number of layout attempts in the first round. Correction rounds use `retryAttemptsMax`. */
+const attemptsMax = 12;
+const retryAttemptsMax = 4;
 /**
  * The budget of states and edges for all layout attempts together, so larger charts get fewer attempts. Unlike a
  * timeout, this budget makes the result independent of machine load.
  */
-const totalElementBudget = 400;
+const totalElementBudget = 600;
 const graphElementsMax = 500;
+/** Wrapping is tried only for graphs this sparse. For denser ones, it is slow and tangles the edges. */
+const chainLinksPerBoxMax = 1.25;
 /** The maximum number of rounds in which edges that cross text are turned into text themselves. */
 const correctionRoundsMax = 4;
 
@@ -74,44 +86,65 @@ const correctionRoundsMax = 4;
 export const layOut = async (
   chart: Statechart,
   elk: Elk,
-  { signal, onFirstLayout }: LayoutOptions = {},
+  { shape = 'landscape', signal, onFirstLayout }: LayoutOptions = {},
 ): Promise<Layout> => {
+  const pane = panes[shape];
   const undrawnEdgeIds = new Set<string>();
   for (let correctionRound = 0; ; correctionRound += 1) {
-    const plan = buildChartPlan(chart, (id) => undrawnEdgeIds.has(id));
-    const arrangement = await (correctionRound === 0
-      ? findBestArrangement(plan, elk, seedsMax, signal, onFirstLayout)
-      : findBestArrangement(plan, elk, retrySeedsMax, signal));
-    if (arrangement === undefined) break;
+    const arrangerFor = (direction: Direction): Arranger =>
+      new Arranger(
+        buildChartPlan(chart, direction, (id) => undrawnEdgeIds.has(id)),
+        elk,
+        pane,
+      );
+    const arrangers = { DOWN: arrangerFor('DOWN'), RIGHT: arrangerFor('RIGHT') };
+    const best = await (correctionRound === 0
+      ? findBestAttempt(arrangers, pane, attemptsMax, signal, onFirstLayout)
+      : findBestAttempt(arrangers, pane, retryAttemptsMax, signal));
+    if (best === undefined) break;
+    const { plan, arrangement } = best;
     const overlappingEdges = edgesCrossingText(plan.root, arrangement);
     if (overlappingEdges.length === 0 || correctionRound === correctionRoundsMax) return buildLayout(plan, arrangement);
     for (const id of overlappingEdges) undrawnEdgeIds.add(id);
   }
-  const fallbackPlan = buildChartPlan(chart, () => true);
+  const fallbackPlan = buildChartPlan(chart, 'DOWN', () => true);
   return buildLayout(fallbackPlan, arrangeInRows(fallbackPlan.root), { isSimple: true });
 };
 
-const findBestArrangement = async (
-  plan: ChartPlan,
-  elk: Elk,
-  seeds: number,
+interface Attempt extends ScoredArrangement {
+  readonly plan: ChartPlan;
+  readonly variant: Variant;
+}
+
+/** Tries each direction once, and spends the remaining attempts on other seeds for the best variant so far. */
+const findBestAttempt = async (
+  arrangers: Readonly<Record<Direction, Arranger>>,
+  pane: Size,
+  attemptLimit: number,
   signal: AbortSignal | undefined,
   onFirstLayout?: LayoutOptions['onFirstLayout'],
-): Promise<Arrangement | undefined> => {
-  const elementCount = flattenBoxes(plan.root).length + plan.links.length;
-  const attempts =
-    elementCount > graphElementsMax ? 0 : Math.min(seeds, Math.max(1, Math.floor(totalElementBudget / elementCount)));
-  const arranger = new Arranger(plan, elk);
+): Promise<Attempt | undefined> => {
+  const { root, links } = arrangers.DOWN.plan;
+  const elementCount = flattenBoxes(root).length + links.length;
+  if (elementCount > graphElementsMax) return undefined;
+  const attempts = Math.min(attemptLimit, Math.max(1, Math.floor(totalElementBudget / elementCount)));
+  const isChain = links.length <= chainLinksPerBoxMax * flattenBoxes(root).length;
+  const firstVariants = [{}, ...(isChain ? [{ wrapRatio: pane.width / pane.height }] : [])].flatMap((wrapping) =>
+    (['DOWN', 'RIGHT'] as const).map((direction): Variant => ({ direction, seed: 1, ...wrapping })),
+  );
   const whenAborted = waitForAbort(signal);
-  let best: ScoredArrangement | undefined;
-  for (let seed = 1; seed <= attempts && !signal?.aborted; seed += 1) {
-    // ELK throws for some combinations of statechart and seed, and another seed usually works.
-    const candidate = await Promise.race([arranger.arrange(seed).catch(() => undefined), whenAborted]);
+  let best: Attempt | undefined;
+  for (let attempt = 0; attempt < attempts && !signal?.aborted; attempt += 1) {
+    const variant = firstVariants[attempt] ?? { direction: 'DOWN', ...best?.variant, seed: attempt };
+    const arranger = arrangers[variant.direction];
+    // ELK throws for some combinations of statechart and variant, and another variant usually works.
+    const candidate = await Promise.race([arranger.arrange(variant).catch(() => undefined), whenAborted]);
     if (signal?.aborted) return undefined;
-    if (candidate !== undefined && best === undefined) onFirstLayout?.(buildLayout(plan, candidate.arrangement));
-    if (candidate !== undefined && (best === undefined || candidate.cost < best.cost)) best = candidate;
+    if (candidate === undefined || !connectsAllLinks(candidate.arrangement, arranger.plan.links)) continue;
+    if (best === undefined) onFirstLayout?.(buildLayout(arranger.plan, candidate.arrangement));
+    if (best === undefined || candidate.cost < best.cost) best = { ...candidate, plan: arranger.plan, variant };
   }
-  return best?.arrangement;
+  return best;
 };
 
 const waitForAbort = (signal: AbortSignal | undefined): Promise<undefined> =>
@@ -128,50 +161,58 @@ interface ScoredArrangement {
 }
 
 class Arranger {
-  readonly #plan: ChartPlan;
+  readonly plan: ChartPlan;
+  readonly #pane: Size;
   readonly #elk: Elk;
   readonly #parallelBoxes: readonly Box[];
   /** The best arrangement of each region so far. */
   readonly #bestByRegion = new Map<string, ScoredArrangement>();
 
-  constructor(plan: ChartPlan, elk: Elk) {
-    this.#plan = plan;
+  constructor(plan: ChartPlan, elk: Elk, pane: Size) {
+    this.#pane = pane;
+    this.plan = plan;
     this.#elk = elk;
     this.#parallelBoxes = findSelfContainedParallels(plan);
   }
 
-  /** Lays out the whole statechart with one seed. */
-  async arrange(seed: number): Promise<ScoredArrangement> {
-    const { root } = this.#plan;
+  /** Lays out the whole statechart in one variant. */
+  async arrange(variant: Variant): Promise<ScoredArrangement> {
+    const { root } = this.plan;
     const arrangedBoxes = new Map<string, Arrangement>();
     for (const parallelBox of this.#parallelBoxes) {
       const regions: Arrangement[] = [];
-      for (const region of parallelBox.children) regions.push(await this.#arrangeRegion(region, seed, arrangedBoxes));
-      arrangedBoxes.set(parallelBox.id, arrangeGrid(parallelBox, regions));
+      for (const region of parallelBox.children)
+        regions.push(await this.#arrangeRegion(region, variant, arrangedBoxes));
+      arrangedBoxes.set(parallelBox.id, arrangeGrid(parallelBox, regions, this.#pane));
     }
-    const arrangement = arrangedBoxes.get(root.id) ?? (await this.#arrangeBox(root, seed, arrangedBoxes));
-    return { arrangement, cost: layoutCost(root, arrangement) };
+    const arrangement = arrangedBoxes.get(root.id) ?? (await this.#arrangeBox(root, variant, arrangedBoxes));
+    return { arrangement, cost: layoutCost(root, arrangement, this.#pane) };
   }
 
   async #arrangeRegion(
     region: Box,
-    seed: number,
+    variant: Variant,
     arrangedBoxes: ReadonlyMap<string, Arrangement>,
   ): Promise<Arrangement> {
-    const arrangement = arrangedBoxes.get(region.id) ?? (await this.#arrangeBox(region, seed, arrangedBoxes));
-    const candidate = { arrangement, cost: layoutCost(region, arrangement) };
+    const arrangement = arrangedBoxes.get(region.id) ?? (await this.#arrangeBox(region, variant, arrangedBoxes));
+    const candidate = { arrangement, cost: layoutCost(region, arrangement, this.#pane) };
     const previousBest = this.#bestByRegion.get(region.id);
-    const best = previousBest === undefined || candidate.cost < previousBest.cost ? candidate : previousBest;
+    const links = this.plan.links.filter(({ id }) => arrangement.routes.has(id));
+    const isBetter =
+      previousBest === undefined || (candidate.cost < previousBest.cost && connectsAllLinks(arrangement, links));
+    const best = isBetter ? candidate : previousBest;
     this.#bestByRegion.set(region.id, best);
     return best.arrangement;
   }
 
-  async #arrangeBox(box: Box, seed: number, arrangedBoxes: ReadonlyMap<string, Arrangement>): Promise<Arrangement> {
-    const outerArrangement = withInitialStateOnLeft(
-      await arrangeBox(box, this.#plan.links, this.#elk, seed, arrangedBoxes),
-      box,
-    );
-    return straightenEdges(withNestedLayouts(outerArrangement, arrangedBoxes), this.#plan.links);
+  async #arrangeBox(box: Box, variant: Variant, arrangedBoxes: ReadonlyMap<string, Arrangement>): Promise<Arrangement> {
+    const { links } = this.plan;
+    const raw = await arrangeBox(box, links, this.#elk, variant, arrangedBoxes);
+    const tidied =
+      variant.direction === 'DOWN'
+        ? compactVertically(straightenEdges(withInitialStateOnLeft(raw, box), links), box, links)
+        : transposeArrangement(straightenEdges(transposeArrangement(raw), links));
+    return withNestedLayouts(tidied, arrangedBoxes);
   }
 }
 
@@ -222,7 +263,8 @@ export const buildLayout = (plan: ChartPlan, arrangement: Arrangement, { isSimpl
     const route = arrangement.routes.get(link.id);
     return route === undefined ? [] : [{ ...link, route, depth: depthAt(route.label, boxes) }];
   });
-  return { name: plan.name, width: arrangement.width, height: arrangement.height, boxes, links, isSimple };
+  const { width, height } = arrangement;
+  return { name: plan.name, direction: plan.direction, width, height, boxes, links, isSimple };
 };
 
 const placeBoxes = (

@@ -1,18 +1,31 @@
-/** Exports a statechart as a Mermaid state diagram. */
+/** Exports a statechart as a Mermaid state diagram. Mermaid has no tooltips, so each state lists all its details. */
 import { type Box, buildChartPlan, isHistory } from './plan.ts';
-import type { Statechart } from './statechart.ts';
-import type { Line } from './text.ts';
+import type { Statechart, Transition } from './statechart.ts';
+import { guardText, stateDetails, triggerText } from './wording.ts';
+
+/** What the renderer needs to know about the whole diagram. */
+interface Diagram {
+  readonly ids: MermaidIds;
+  /** Whether every target of the transition has an arrow. */
+  readonly isDrawn: (transition: Transition) => boolean;
+}
 
 export const renderMermaid = (chart: Statechart): string => {
-  const { root, links } = buildChartPlan(chart);
+  const { root, links } = buildChartPlan(chart, 'DOWN');
   const ids = assignIds(root);
-  const arrows = links.map(({ start, end, label }) => {
-    const text = label.lines.map(({ line }) => lineText(line)).join('<br/>');
-    return `  ${ids.get(start)} --> ${ids.get(end)}${text === '' ? '' : ` : ${text}`}`;
+  const arrows = links.map(({ start, end, transitions }) => {
+    const labels = transitions.map((transition) =>
+      escapeText(`${triggerText(transition)} ${guardText(transition)}`.trim()),
+    );
+    return `  ${ids.get(start)} --> ${ids.get(end)} : ${[...new Set(labels)].join('<br/>')}`;
   });
+  const isDrawn = (transition: Transition): boolean => {
+    const arrowCount = links.filter(({ transitions }) => transitions.includes(transition)).length;
+    return arrowCount > 0 && arrowCount === transition.to.length + transition.missing.length;
+  };
   // Mermaid allows parallel regions only inside a composite state.
-  const states = root.state?.type === 'parallel' ? renderState(root, ids, '  ') : renderChildStates(root, ids, '  ');
-  return ['stateDiagram-v2', ...states, ...arrows].join('\n');
+  const render = root.state?.type === 'parallel' ? renderState : renderChildStates;
+  return ['stateDiagram-v2', ...render(root, { ids, isDrawn }, '  '), ...arrows].join('\n');
 };
 
 type MermaidIds = ReadonlyMap<string, string>;
@@ -38,9 +51,14 @@ const assignIds = (root: Box): MermaidIds => {
 const escapeText = (text: string): string =>
   text.replace(/[\s\u00a0]+/g, ' ').replace(/[#;:"<>{}%`\\]/g, (character) => `#${character.charCodeAt(0)};`);
 
-const lineText = (line: Line): string => escapeText(line.map(({ text }) => text).join(''));
+const rowsOf = ({ state }: Box, { isDrawn }: Diagram): readonly string[] =>
+  state === undefined
+    ? []
+    : stateDetails({ ...state, transitions: state.transitions.filter((transition) => !isDrawn(transition)) });
 
-const renderChildStates = (parent: Box, ids: MermaidIds, indent: string): readonly string[] => {
+const renderChildStates = (parent: Box, diagram: Diagram, indent: string): readonly string[] => {
+  const { ids } = diagram;
+  const rows = rowsOf(parent, diagram);
   const isParallel = parent.state?.type === 'parallel';
   const initialBox = parent.children.find(({ state }) => state !== undefined && state.path === parent.state?.initial);
   const id = ids.get(parent.id);
@@ -48,11 +66,11 @@ const renderChildStates = (parent: Box, ids: MermaidIds, indent: string): readon
   const regionsAfterFirst = isParallel ? parent.children.filter(({ state }) => !isHistory(state)).slice(1) : [];
   return [
     // A composite state cannot hold text, so its text goes into an extra state.
-    ...(parent.rows.length === 0 ? [] : renderStateWithText(`${id}__text`, 'in every state', parent.rows, indent)),
+    ...(rows.length === 0 ? [] : renderStateWithText(`${id}__text`, 'in every state', rows, indent)),
     ...(initialBox === undefined || isParallel ? [] : [`${indent}[*] --> ${ids.get(initialBox.id)}`]),
     ...parent.children.flatMap((box) => [
       ...(regionsAfterFirst.includes(box) ? [`${indent}--`] : []),
-      ...renderState(box, ids, indent),
+      ...renderState(box, diagram, indent),
       ...(box.state?.type === 'final' ? [`${indent}${ids.get(box.id)} --> [*]`] : []),
     ]),
   ];
@@ -65,18 +83,18 @@ const displayNameOf = ({ state, title }: Box): string => {
   return isHistory(state) ? `${state.key} (${titleText})` : state.key;
 };
 
-const renderState = (box: Box, ids: MermaidIds, indent: string): readonly string[] => {
-  const id = ids.get(box.id) ?? '';
+const renderState = (box: Box, diagram: Diagram, indent: string): readonly string[] => {
+  const id = diagram.ids.get(box.id) ?? '';
   const name = displayNameOf(box);
-  if (box.children.length === 0) return renderStateWithText(id, name, box.rows, indent);
+  if (box.children.length === 0) return renderStateWithText(id, name, rowsOf(box, diagram), indent);
   return [
     `${indent}state "${escapeText(name)}" as ${id} {`,
-    ...renderChildStates(box, ids, `${indent}  `),
+    ...renderChildStates(box, diagram, `${indent}  `),
     `${indent}}`,
   ];
 };
 
-const renderStateWithText = (id: string, name: string, rows: Box['rows'], indent: string): readonly string[] => [
+const renderStateWithText = (id: string, name: string, rows: readonly string[], indent: string): readonly string[] => [
   `${indent}state "${escapeText(name)}" as ${id}`,
-  ...rows.map(({ line }) => `${indent}${id} : ${lineText(line)}`),
+  ...rows.map((row) => `${indent}${id} : ${escapeText(row)}`),
 ];

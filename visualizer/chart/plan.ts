@@ -1,21 +1,28 @@
-/** Plans a statechart diagram: boxes with their text, and edges with their labels. `layOut.ts` positions them. */
+/**
+ * Plans a statechart diagram: boxes with their text, and edges with their labels. `layOut.ts` positions them. The plan
+ * shows how the machine moves between states. Actions are left to a state's tooltip and the web UI's Details pane.
+ */
 import { childrenInOrder, type State, type Statechart, StateTree, type Transition } from './statechart.ts';
 import {
-  actionWords,
   clauseWords,
   groupBy,
   groupIntoClauses,
   type Line,
   lineHeight,
   textRun,
+  triggerTextRun,
   type Word,
   widthOf,
   withCommas,
   wrapWords,
 } from './text.ts';
 
+/** The direction of a diagram's main path. */
+export type Direction = 'DOWN' | 'RIGHT';
+
 export interface ChartPlan {
   readonly name: string;
+  readonly direction: Direction;
   readonly root: Box;
   readonly links: readonly ChartLink[];
 }
@@ -57,13 +64,17 @@ export interface Box {
 }
 
 /** @param isListedAsText whether the edge with this id should be listed as text instead of being drawn */
-export const buildChartPlan = (chart: Statechart, isListedAsText: (id: string) => boolean = () => false): ChartPlan => {
+export const buildChartPlan = (
+  chart: Statechart,
+  direction: Direction,
+  isListedAsText: (id: string) => boolean = () => false,
+): ChartPlan => {
   const tree = new StateTree(chart);
   const transitionTargets = classifyTransitions(tree, isListedAsText);
   const links = groupBy(
     [...transitionTargets.values()].flat().filter(({ displayMode }) => displayMode !== 'text'),
     ({ transition, to }) => JSON.stringify([transition.from, to]),
-  ).map((group) => buildLink(group, tree));
+  ).map((group) => buildLink(group, tree, direction));
   const buildBox = (state: State): Box => {
     const children = childrenInOrder(state).flatMap((child) => [
       ...links
@@ -74,11 +85,11 @@ export const buildChartPlan = (chart: Statechart, isListedAsText: (id: string) =
     return stateBox(
       boxId(state.path),
       state,
-      buildTextRows(state, transitionTargets.get(state.path) ?? [], tree),
+      buildTextRows(state, transitionTargets.get(state.path) ?? [], tree, direction),
       children,
     );
   };
-  return { name: chart.name, root: buildBox(chart.root), links };
+  return { name: chart.name, direction, root: buildBox(chart.root), links };
 };
 
 const boxId = (path: string): string => `state ${path}`;
@@ -111,8 +122,11 @@ const classifyTransitions = (
     if (isListedAsText(linkId(state.path, to)) || to === state.path || tree.isInside(state.path, to))
       return { transition, to, displayMode: 'text' };
     if (tree.isInside(to, state.path)) {
-      const isRegion = tree.parentOf(to)?.type === 'parallel';
-      return { transition, to, displayMode: isRegion ? 'text' : 'inner' };
+      // Regions and initial states are visibly reachable without an edge, and a marker above them would cost space.
+      const parent = tree.parentOf(to);
+      const isOnlyBranch = state.transitions.every((other) => other === transition || other.event !== transition.event);
+      const isEntry = parent?.type === 'parallel' || (parent?.initial === to && isOnlyBranch);
+      return { transition, to, displayMode: isEntry ? 'text' : 'inner' };
     }
     return { transition, to, displayMode: isOmittedBackEdge(transition) ? 'text' : 'line' };
   };
@@ -174,6 +188,7 @@ const createSharedTransitionDetector = (transitions: readonly Transition[]): ((t
 const buildLink = (
   transitionTargets: readonly [TransitionTarget, ...TransitionTarget[]],
   tree: StateTree,
+  direction: Direction,
 ): ChartLink => {
   const [{ transition, to = '', displayMode }] = transitionTargets;
   const { from } = transition;
@@ -187,27 +202,44 @@ const buildLink = (
     end: boxId(to),
     isBackEdge: displayMode === 'line' && tree.isBackEdge(from, to),
     transitions,
-    label: buildLabel(transitions, tree.at(from).transitions),
+    label: buildLabel(transitions, tree.at(from).transitions, labelWidths[direction]),
   };
 };
 
-/** Labels wrap at this width, in pixels. */
-const labelWidth = 190;
+/** Labels wrap at this width, in pixels. They are kept short along the main path, where space is scarce. */
+const labelWidths: Readonly<Record<Direction, number>> = { DOWN: 210, RIGHT: 110 };
 /** The gap between two `event [guard]` phrases of a label, in pixels. It shows which event a guard belongs to. */
-const clauseGap = 5;
+const clauseGap = 3;
+/** An edge with more triggers than this names only the first ones. */
+const labelTriggersMax = 4;
 
-const buildLabel = (transitions: readonly Transition[], stateTransitions: readonly Transition[]): Label => {
-  let y = lineHeight - 2;
-  const lines = groupIntoClauses(transitions, stateTransitions).flatMap((clause, i) => {
+const buildLabel = (
+  transitions: readonly Transition[],
+  stateTransitions: readonly Transition[],
+  labelWidth: number,
+): Label => {
+  const { shown, omitted } = limitItems(
+    groupBy(transitions, ({ event }) => event),
+    labelTriggersMax,
+  );
+  const clauses = groupIntoClauses(shown.flat(), stateTransitions).map(clauseWords);
+  let y = lineHeight - 3;
+  const lines = [...clauses, ...(omitted.length === 0 ? [] : [omitted])].flatMap((words, i) => {
     if (i > 0) y += clauseGap;
-    return wrapWords(clauseWords(clause), labelWidth).map((line) => {
+    return wrapWords(words, labelWidth).map((line) => {
       const placedLine = { line, y };
       y += lineHeight;
       return placedLine;
     });
   });
-  return { lines, width: Math.ceil(Math.max(0, ...lines.map(({ line }) => widthOf(line)))) + 10, height: y - 11 };
+  return { lines, width: Math.ceil(Math.max(0, ...lines.map(({ line }) => widthOf(line)))) + 6, height: y - 11 };
 };
+
+/** Shortens a list to `countMax` entries, of which the last is a word such as `+3 more`. */
+const limitItems = <T>(items: readonly T[], countMax: number): { shown: readonly T[]; omitted: Text } =>
+  items.length <= countMax
+    ? { shown: items, omitted: [] }
+    : { shown: items.slice(0, countMax - 1), omitted: [[textRun(`+${items.length - countMax + 1} more`)]] };
 
 // ── Text in states ───────────────────────────────────────────────────────────
 
@@ -215,13 +247,12 @@ interface Row {
   readonly line: Line;
   /** Whether this row continues the previous one after a line wrap. */
   readonly isContinued: boolean;
-  /** Whether this row describes a transition. In a parent, the transition applies to every child. */
-  readonly isTransition: boolean;
 }
 
-/** The widths at which the text of atomic and parent states wraps, in pixels. */
-const atomicWrapWidth = 250;
-const parentWrapWidth = 520;
+/** The widths at which the text of atomic states, parent states and the root wraps, in pixels. */
+const atomicWrapWidths: Readonly<Record<Direction, number>> = { DOWN: 270, RIGHT: 170 };
+const parentWrapWidth = 440;
+const rootWrapWidth = 640;
 /** The indent of wrapped lines, in pixels. */
 export const indent = 10;
 
@@ -231,83 +262,82 @@ const buildTextRows = (
   state: State,
   transitionTargets: readonly TransitionTarget[],
   tree: StateTree,
+  direction: Direction,
 ): readonly Row[] => {
-  const wrapWidth = state.children.length === 0 ? atomicWrapWidth : parentWrapWidth;
-  const wrapIntoRows = (texts: readonly Text[], isTransition: boolean): readonly Row[] =>
-    texts.flatMap((text) =>
-      wrapWords(text, wrapWidth, indent).map((line, i) => ({ line, isContinued: i > 0, isTransition })),
-    );
+  const nestedWrapWidth = state.children.length === 0 ? atomicWrapWidths[direction] : parentWrapWidth;
+  const wrapWidth = state.path === '' ? rootWrapWidth : nestedWrapWidth;
   const textTargets = transitionTargets.filter(({ displayMode }) => displayMode === 'text');
-  return [
-    ...wrapIntoRows(entryExitInvokeTexts(state), false),
-    ...wrapIntoRows([...transitionTexts(textTargets, state, tree), ...ignoredEventTexts(textTargets)], true),
-    ...wrapIntoRows(state.isTruncated ? [[[textRun('…')]]] : [], false),
+  const staysInState = ({ to, transition }: TransitionTarget): boolean =>
+    (to === undefined || to === state.path) && transition.missing.length === 0;
+  const texts = [
+    invokeText(state),
+    ...transitionTexts(
+      textTargets.filter((transitionTarget) => !staysInState(transitionTarget)),
+      state,
+      tree,
+    ),
+    internalEventsText(textTargets.filter(staysInState), state),
+    state.isTruncated ? [[textRun('…')]] : [],
   ];
+  // A parent is wide enough for its children, so its texts share one line if they fit.
+  const sharesLine = state.children.length > 0 && wrapWords(joinTexts(texts), wrapWidth).length === 1;
+  const paragraphs = sharesLine ? [joinTexts(texts)] : texts;
+  return paragraphs.flatMap((text) =>
+    wrapWords(text, wrapWidth, indent).map((line, i) => ({ line, isContinued: i > 0 })),
+  );
 };
 
-const entryExitInvokeTexts = ({ entry, exit, invokes }: State): readonly Text[] => [
-  ...actionTexts('entry', entry),
-  ...actionTexts('exit', exit),
-  ...invokes.map((source) => [[textRun('do '), textRun(source, 'target')]]),
-];
+const joinTexts = (texts: readonly Text[]): Text =>
+  texts
+    .filter((text) => text.length > 0)
+    .flatMap((text, i) => (i === 0 ? text : [[textRun('\u00a0·\u00a0')], ...text]));
 
-/** Lists a state's entry or exit actions. Inline actions have no name, so they are omitted. */
-const actionTexts = (keyword: string, actions: readonly string[]): readonly Text[] => {
-  const namedActions = actions.filter((action) => action !== 'inline');
-  return namedActions.length === 0 ? [] : [[[textRun(keyword)], ...actionWords(namedActions)]];
-};
+const invokeText = ({ invokes }: State): Text =>
+  withCommas(invokes.map((source, i) => [...(i === 0 ? [textRun('do ')] : []), textRun(source, 'target')]));
 
-const isIgnored = ({ transition: { to, missing, actions } }: TransitionTarget): boolean =>
-  to.length + missing.length + actions.length === 0;
-
-/** Actions are listed only for targetless transitions. */
-const displayedActions = ({ transition: { to, missing, actions } }: TransitionTarget): readonly string[] =>
-  to.length + missing.length === 0 ? actions : [];
-
+/** Formats the transitions that leave the state but have no edge, as `event [guard] → target`. */
 const transitionTexts = (
   transitionTargets: readonly TransitionTarget[],
   state: State,
   tree: StateTree,
 ): readonly Text[] =>
-  groupBy(
-    transitionTargets.filter((transitionTarget) => !isIgnored(transitionTarget)),
-    targetAndActionsKey,
-  ).flatMap((group) => {
-    const [first] = group;
-    const { to, transition } = first;
-    const isSelf = to === state.path;
-    const targets = [...(to === undefined || isSelf ? [] : [tree.nameOf(to)]), ...transition.missing];
+  groupBy(transitionTargets, ({ to, transition }) => JSON.stringify([to, transition.missing])).flatMap((group) => {
+    const [{ to, transition }] = group;
+    const targets = [...(to === undefined ? [] : [tree.nameOf(to)]), ...transition.missing];
     const transitions = group.map((transitionTarget) => transitionTarget.transition);
     return groupIntoClauses(transitions, state.transitions).map((phrase) => [
-      ...(isSelf ? [[textRun('↻', 'target')]] : []),
       ...clauseWords(phrase),
       ...targets.map((target) => [textRun(`→ ${target}`, 'target')]),
-      ...actionWords(displayedActions(first)),
     ]);
   });
 
-const targetAndActionsKey = (transitionTarget: TransitionTarget): string =>
-  JSON.stringify([transitionTarget.to, transitionTarget.transition.missing, displayedActions(transitionTarget)]);
+/** A state names at most this many of the events that it handles without being left. The root has space for more. */
+const internalEventsMax = 3;
+const rootInternalEventsMax = 12;
 
-const ignoredEventTexts = (transitionTargets: readonly TransitionTarget[]): readonly Text[] => {
-  const events = transitionTargets.filter(
-    (transitionTarget) => isIgnored(transitionTarget) && transitionTarget.transition.text !== '',
-  );
-  const words = events.map(({ transition: { text, isElse } }) => [textRun(`${text}${isElse ? ' [else]' : ''}`)]);
-  return events.length === 0 ? [] : [[[textRun('ignores')], ...withCommas(words)]];
+/** Lists the events that are handled without leaving the state, as `↻ a, b`. Ignored events are omitted. */
+const internalEventsText = (transitionTargets: readonly TransitionTarget[], state: State): Text => {
+  const handled = transitionTargets
+    .map(({ transition }) => transition)
+    .filter(({ to, actions }) => to.length + actions.length > 0);
+  const triggers = groupBy(handled, ({ event }) => event).map(([first]) => [
+    triggerTextRun(first) ?? textRun('always'),
+  ]);
+  const { shown, omitted } = limitItems(triggers, state.path === '' ? rootInternalEventsMax : internalEventsMax);
+  return [...withCommas(shown.map((word, i) => (i === 0 ? [textRun('↻ '), ...word] : word))), ...omitted];
 };
 
 // ── Boxes ────────────────────────────────────────────────────────────────────
 
 /** The horizontal padding of a box, in pixels. */
-export const boxPaddingX = 12;
-const titleHeight = 30;
-const rowsBottomPadding = 5;
-const atomicWidthMin = 84;
+export const boxPaddingX = 10;
+const titleHeight = 24;
+const rowsBottomPadding = 1;
+const atomicWidthMin = 72;
 const historyMarkerSize = 26;
 const anyStateMarkerHeight = 20;
 
-const stateBox = (id: string, state: State, rows: readonly Row[], children: readonly Box[]): Box => {
+const stateBox = (id: string, state: State, textRows: readonly Row[], children: readonly Box[]): Box => {
   if (isHistory(state)) {
     return {
       ...pseudostateBox(id, [textRun(state.type === 'history' ? 'H' : 'H*', 'state')], historyMarkerSize),
@@ -315,9 +345,11 @@ const stateBox = (id: string, state: State, rows: readonly Row[], children: read
     };
   }
   const isParent = children.length > 0;
-  const title = [textRun(state.key, state.path === '' ? 'machine' : 'state')];
-  if (isParent && rows.some(({ isTransition }) => isTransition))
-    title.push(textRun('\u00a0\u00a0\u00a0in every state:'));
+  const name = textRun(state.key, state.path === '' ? 'machine' : 'state');
+  // A parent's text follows its name if one line is enough.
+  const inlineRow = isParent && textRows.length === 1 ? textRows[0] : undefined;
+  const title = inlineRow === undefined ? [name] : [name, textRun('\u00a0\u00a0\u00a0'), ...inlineRow.line];
+  const rows = inlineRow === undefined ? textRows : [];
   const header = titleHeight + (rows.length === 0 ? 0 : rows.length * lineHeight + rowsBottomPadding);
   const widths = [widthOf(title), ...rows.map(({ line, isContinued }) => widthOf(line) + (isContinued ? indent : 0))];
   const width = Math.ceil(Math.max(...widths)) + 2 * boxPaddingX;

@@ -4,17 +4,22 @@ import type { Transition } from './statechart.ts';
 
 /** The font size, in pixels, and the weight of each text style. The colours are in `chartSvg.ts`. */
 export const textStyles = {
-  machine: { size: 15, weight: 600 },
-  state: { size: 14, weight: 600 },
-  event: { size: 13, weight: 500 },
-  delay: { size: 13, weight: 500 },
-  error: { size: 13, weight: 500 },
+  machine: { size: 14, weight: 600 },
+  state: { size: 13, weight: 600 },
+  event: { size: 12, weight: 500 },
+  delay: { size: 12, weight: 500 },
+  error: { size: 12, weight: 500 },
   /** The style for the guard of an eventless transition. */
-  condition: { size: 13, weight: 500 },
+  condition: { size: 12, weight: 500 },
   target: { size: 12, weight: 500 },
   plain: { size: 12, weight: 400 },
 } as const;
 export type TextStyle = keyof typeof textStyles;
+
+/** The smallest font size that is comfortable to read on screen, in pixels. */
+const legibleFontSize = 11.1;
+/** A diagram never opens at a smaller scale, so that its smallest text is legible. */
+export const legibleScale = legibleFontSize / Math.min(...Object.values(textStyles).map(({ size }) => size));
 
 interface TextRun {
   readonly text: string;
@@ -25,7 +30,7 @@ export type Word = readonly TextRun[];
 export type Line = readonly TextRun[];
 
 /** The distance between two baselines, in pixels. */
-export const lineHeight = 17;
+export const lineHeight = 15;
 
 export const textRun = (text: string, tone: TextStyle = 'plain'): TextRun => ({
   text: text.length > lengthMax ? `${text.slice(0, lengthMax - 1)}…` : text,
@@ -81,14 +86,17 @@ export const groupBy = <T>(items: readonly T[], keyOf: (item: T) => string): rea
 export const clauseWords = ({ transitions, condition }: LabelClause): readonly Word[] => {
   const triggers = transitions.map(triggerTextRun).filter((trigger) => trigger !== undefined);
   if (condition !== undefined) {
-    const guard = textRun(`[${condition}]`, triggers.length === 0 ? 'condition' : 'plain');
-    return [...withCommas(triggers.map((trigger) => [trigger])), [guard]];
+    // A compound guard may wrap before each operator.
+    const guard = `[${condition}]`
+      .split(/ (?=(?:or|and) )/)
+      .map((part) => [textRun(part, triggers.length === 0 ? 'condition' : 'plain')]);
+    return [...withCommas(triggers.map((trigger) => [trigger])), ...guard];
   }
   const isAlways = transitions.some(({ kind }) => kind === 'always');
   return withCommas([...triggers.map((trigger) => [trigger]), ...(isAlways ? [[textRun('always')]] : [])]);
 };
 
-const triggerTextRun = ({ kind, text }: Transition): TextRun | undefined => {
+export const triggerTextRun = ({ kind, text }: Transition): TextRun | undefined => {
   if (kind === 'event') return textRun(text, 'event');
   if (kind === 'after') return textRun(`after ${text}`, 'delay');
   if (kind === 'always' || kind === 'history') return undefined;
@@ -98,10 +106,6 @@ const triggerTextRun = ({ kind, text }: Transition): TextRun | undefined => {
 /** Appends a comma to every word except the last. */
 export const withCommas = (words: readonly Word[]): readonly Word[] =>
   words.map((word, i) => (i < words.length - 1 ? [...word, textRun(',')] : word));
-
-/** Formats actions as `/ a, b`. */
-export const actionWords = (actions: readonly string[]): readonly Word[] =>
-  withCommas(actions.map((action, i) => [textRun(`${i === 0 ? '/ ' : ''}${action}`)]));
 
 // ── Measuring and wrapping ──────────────────────────────────────────────────
 

@@ -1,10 +1,10 @@
 <script lang="ts">
 /** The application shell of the web UI: session, navigation and the current view. */
+import ActorPage from './actor/ActorPage.svelte';
 import ActorView from './actor/ActorView.svelte';
 import FolderPage from './folders/FolderPage.svelte';
 import { Folders } from './folders/folders.svelte.ts';
 import KeyboardHelp from './KeyboardHelp.svelte';
-import KeysView from './keys/KeysView.svelte';
 import LoginForm from './LoginForm.svelte';
 import MembersView from './members/MembersView.svelte';
 import type { AdminSession } from './members/members.svelte.ts';
@@ -15,6 +15,7 @@ import ProgramsView from './programs/ProgramsView.svelte';
 import { Programs } from './programs/programs.svelte.ts';
 import { Router, type ViewName } from './router.svelte.ts';
 import Search from './Search.svelte';
+import ClusterSequence from './sequence/ClusterSequence.svelte';
 import { Session } from './session.svelte.ts';
 import { durationSummary } from './text.ts';
 import { ThemeChoice } from './theme.svelte.ts';
@@ -33,6 +34,7 @@ let administrator = $state.raw<AdminSession>();
 const clusterTabs: readonly { readonly view: ViewName; readonly title: string }[] = [
   { view: 'cluster', title: 'Cluster' },
   { view: 'actors', title: 'Actors' },
+  { view: 'sequence', title: 'Sequence' },
   { view: 'members', title: 'Members' },
   { view: 'programs', title: 'Applications' },
 ];
@@ -206,17 +208,7 @@ const onkeydown = (event: KeyboardEvent): void => {
       {/if}
     {:else if router.actor !== undefined}
       {#key router.actor}
-        {#if clusterRows.some(({ id, hasKeys }) => hasKeys && id === router.actor)}
-          <KeysView {router} bus={session.connected.bus} id={router.actor} />
-        {:else}
-          <ActorView
-            {router}
-            source={session.connected.source}
-            id={router.actor}
-            rows={clusterRows}
-            theme={theme.current}
-          />
-        {/if}
+        <ActorPage {router} connection={session.connected} id={router.actor} rows={clusterRows} theme={theme.current} />
       {/key}
     {:else if view === 'members' && session.serverInfo?.systemKey != null && session.serverInfo.cluster != null}
       <MembersView
@@ -225,6 +217,12 @@ const onkeydown = (event: KeyboardEvent): void => {
         {administrator}
         onadministrator={useAdministrator}
       />
+    {:else if view === 'sequence' && session.connected.messages !== undefined}
+      <div class="view">
+        <section class="panel sequence" aria-label="Sequence diagram of the cluster">
+          <ClusterSequence {router} watch={session.connected.watch} messages={session.connected.messages} />
+        </section>
+      </div>
     {:else if view === 'actors'}
       <TreeView
         {router}
@@ -366,6 +364,11 @@ main {
   overflow: auto;
 }
 
+.sequence {
+  overflow: hidden;
+  height: 100%;
+}
+
 .wait {
   padding: 24px;
 }
@@ -378,7 +381,14 @@ main {
 
   nav {
     order: 1;
+    overflow-x: auto;
+    gap: 0;
     width: 100%;
+  }
+
+  nav a {
+    padding-inline: 6px;
+    font-size: 13px;
   }
 
   .search span {

@@ -11,6 +11,7 @@ const keys = [
   ['← ↑ → ↓', 'Move between states'],
   ['Enter', 'Show the details of a state'],
   ['+ - 0', 'Zoom in, zoom out, fit to window'],
+  ['F', 'Follow the active state'],
   ['Esc', 'Close a dialog or clear the selection'],
   ['↑ ↓', 'Move between steps in the event list'],
   ['?', 'Show this help'],

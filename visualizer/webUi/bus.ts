@@ -23,6 +23,12 @@ export interface UiCredentials {
 
 export type ConnectionState = 'up' | 'interrupted' | 'ended';
 
+/** Selects broadcasts (`say`) or unicast messages (`tell`) between nodes. The topic may contain the wildcard `*`. */
+export interface MessageFilter {
+  readonly mode: 'say' | 'tell';
+  readonly topic: string;
+}
+
 const requestTimeoutDefaultMs = 5_000;
 const reconnectMs = 1_000;
 const pingTimeoutMs = 2_000;
@@ -96,6 +102,22 @@ export class BrowserBus {
       },
     });
     return () => subscription.unsubscribe();
+  }
+
+  /** Receives copies of the messages that nodes send to each other, until the bus is closed. */
+  observe(
+    { mode, topic }: MessageFilter,
+    onMessage: (from: string, to: string | undefined, bytes: Uint8Array) => void,
+    onDenied: () => void,
+  ): void {
+    const prefix = `${this.#subjects.prefix}${mode}.`;
+    this.#connection.subscribe(`${prefix}${mode === 'say' ? '*' : '*.*'}.${topic}`, {
+      callback: (error, message) => {
+        if (error !== null) return onDenied();
+        const [first = '', second = ''] = message.subject.slice(prefix.length).split('.');
+        return mode === 'say' ? onMessage(first, undefined, message.data) : onMessage(second, first, message.data);
+      },
+    });
   }
 
   /** Whether the NATS server responds. If it does, a node that fails to reply must itself be down or hung. */

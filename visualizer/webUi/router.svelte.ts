@@ -4,10 +4,19 @@
  */
 import type { Role, UiCredentials } from './bus.ts';
 
-export type ViewName = 'cluster' | 'actors' | 'members' | 'programs' | FolderView;
+export type ViewName = 'cluster' | 'sequence' | 'actors' | 'members' | 'programs' | FolderView;
 /** The views for synced folders. */
 export type FolderView = 'folders' | 'conflicts' | 'versions';
-const views: readonly ViewName[] = ['cluster', 'actors', 'members', 'programs', 'folders', 'conflicts', 'versions'];
+const views: readonly ViewName[] = [
+  'cluster',
+  'sequence',
+  'actors',
+  'members',
+  'programs',
+  'folders',
+  'conflicts',
+  'versions',
+];
 const roles: readonly Role[] = ['operator', 'viewer'];
 
 export class Router {
@@ -35,6 +44,11 @@ export class Router {
     return this.#params.get('actor') ?? undefined;
   }
 
+  /** The actor id to select when a supervision tree opens. */
+  get selected(): string | undefined {
+    return this.#params.get('selected') ?? undefined;
+  }
+
   /** The index of the open synced folder. */
   get folder(): number {
     return Number(this.#params.get('folder') ?? 0);
@@ -50,13 +64,18 @@ export class Router {
     return this.#hrefWith({ view, actor });
   }
 
+  /** Builds the `href` of a node's or a supervisor's tree. */
+  treeHref(root: string, selected?: string): string {
+    return this.#hrefWith({ view: 'actors', actor: root, selected });
+  }
+
   folderHref(view: FolderView, folder: number, path?: string): string {
     return this.#hrefWith({ view, folder: folder === 0 ? undefined : String(folder), path: path || undefined });
   }
 
   #hrefWith(params: Readonly<Record<string, string | undefined>>): string {
     const parts = new URLSearchParams(this.#params);
-    for (const name of ['view', 'actor', 'folder', 'path']) parts.delete(name);
+    for (const name of ['view', 'actor', 'selected', 'folder', 'path']) parts.delete(name);
     for (const [name, value] of Object.entries(params)) if (value !== undefined) parts.set(name, value);
     // Slashes are left unescaped for readability: `actor=validator-1/election`.
     return `#${parts.toString().replaceAll('%2F', '/')}`;

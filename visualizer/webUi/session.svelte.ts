@@ -5,6 +5,7 @@ import { errorText } from '../../protocol/errors.ts';
 import { BrowserBus, type ConnectionState, type UiCredentials } from './bus.ts';
 import { ClusterSource } from './clusterSource.ts';
 import { ClusterWatch } from './overview/clusterWatch.svelte.ts';
+import { ConversationWatch } from './sequence/conversationWatch.ts';
 
 /** The server's `/about` response, which needs no authentication. */
 interface ServerInfo {
@@ -20,10 +21,12 @@ interface ServerInfo {
   readonly hasFolders: boolean;
 }
 
-interface Connection {
+export interface Connection {
   readonly bus: BrowserBus;
   readonly source: ClusterSource;
   readonly watch: ClusterWatch;
+  /** Applications without a cluster hold no elections, so they have no conversation. */
+  readonly messages: ConversationWatch | undefined;
 }
 
 const retryMs = 2_000;
@@ -52,6 +55,11 @@ export class Session {
     const onChange = (connectionState: ConnectionState): void => {
       if (attempt !== this.#attempt) return;
       if (connectionState !== 'up') this.connected?.watch.connection.markLost();
+      if (connectionState === 'interrupted')
+        this.connected?.messages?.conversation.addNote(
+          Date.now(),
+          'The connection was lost, so messages may be missing',
+        );
       // Log in again after the connection closes. If a new cluster now rejects the key, this shows the login error.
       if (connectionState === 'ended') void this.logIn(login);
     };
@@ -61,7 +69,8 @@ export class Session {
       if (attempt !== this.#attempt) return void bus.close();
       this.#close();
       const watch = new ClusterWatch(bus, { hasMembers: cluster !== null });
-      this.connected = { bus, source: new ClusterSource(bus, watch), watch };
+      const messages = cluster === null ? undefined : new ConversationWatch(bus);
+      this.connected = { bus, source: new ClusterSource(bus, watch), watch, messages };
     } catch (error) {
       if (attempt !== this.#attempt) return;
       this.errorMessage = connectionErrorText(error);

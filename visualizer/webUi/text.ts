@@ -1,5 +1,4 @@
-/** Formats numbers, times, values, events and transitions for display. */
-import { delayText, type Transition } from '../chart/statechart.ts';
+/** Formats numbers, times, values and event payloads for display. */
 
 const secondMs = 1_000;
 const minuteMs = 60_000;
@@ -48,6 +47,9 @@ export const fileSizeText = (size: number): string => {
   const scaled = size / 1_000 ** power;
   return `${power > 0 && scaled < 10 ? scaled.toFixed(1) : Math.round(scaled)}\u00a0${units[power]}`;
 };
+
+/** Formats CPU use, where 100 is one core. */
+export const cpuText = (percent: number): string => `${percent.toFixed(percent < 10 ? 1 : 0)}%`;
 
 const numberFormat = new Intl.NumberFormat();
 export const formatNumber = (amount: number): string => numberFormat.format(amount);
@@ -113,54 +115,10 @@ const writeList = <T>(
 const quoteIfAmbiguous = (text: string): string =>
   /^[\p{L}_][\p{L}\p{N} _./:@-]*$/u.test(text) ? text : JSON.stringify(text);
 
-// ── Events and transitions ───────────────────────────────────────────────────
-
-/** Formats an event type. XState's internal events become `after 3 s` or `askValidators done`. */
-export const eventText = (event: { readonly type: string } | undefined): string => {
-  if (event === undefined) return 'snapshot';
-  const [origin, kind = '', name = '', ...rest] = event.type.split('.');
-  if (origin !== 'xstate') return event.type;
-  if (kind === 'stop') return 'exited';
-  if (kind === 'after') return `after ${delayText(name)}`;
-  if (kind === 'snapshot') return `${[name, ...rest].join('.')} changes`;
-  const outcome = { done: 'done', error: 'failed' }[kind];
-  if (outcome === undefined || rest.length === 0) return event.type;
-  // An anonymous invocation has an id such as `0.machine.state`, of which only the state name is shown.
-  return `${/^\d+$/.test(rest[0] ?? '') ? rest.at(-1) : rest.join('.')} ${outcome}`;
-};
-
 /** Formats an event's payload, without its type. A truncated payload, which has `cut: true`, ends with an ellipsis. */
 export const eventFieldsText = ({ type: _, ...fields }: { readonly type: string }, lengthMax?: number): string => {
   const { cut, ...remainingFields }: Record<string, unknown> = fields;
   const isTruncated = cut === true;
   const text = valueText(isTruncated ? remainingFields : fields, lengthMax).replace(/^\{|\}$/g, '');
   return isTruncated && !text.endsWith('…') ? `${text} …`.trimStart() : text;
-};
-
-/** Formats a transition's trigger, such as `after 1 s` or `done`. */
-export const triggerText = ({ kind, text, event }: Transition): string => {
-  if (kind === 'after') return `after ${text}`;
-  if (kind === 'always') return 'always';
-  if (kind === 'history') return 'default';
-  return [text, kind === 'event' ? '' : kind].filter(Boolean).join(' ') || event;
-};
-
-export const guardText = ({ guard, isElse }: Transition): string => {
-  if (guard !== undefined) return `[${guard}]`;
-  return isElse ? '[else]' : '';
-};
-
-/** Formats a transition in statechart notation: `event [guard] → target / action`. */
-export const transitionText = (transition: Transition): string => {
-  const { to, missing, actions } = transition;
-  const targets = [...to, ...missing];
-  return [
-    triggerText(transition),
-    guardText(transition),
-    targets.length === 0 ? '' : `→ ${targets.join(', ')}`,
-    actions.length === 0 ? '' : `/ ${actions.join(', ')}`,
-    targets.length + actions.length === 0 ? '(ignored)' : '',
-  ]
-    .filter((part) => part !== '')
-    .join(' ');
 };

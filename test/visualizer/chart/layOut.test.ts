@@ -8,24 +8,27 @@ import { toPlainDefinition } from '../../../runtime/observability/plain.ts';
 import { machineDrawings, machineLayouts } from '../../../scripts/reference/machineDrawings.ts';
 import { chartSvg } from '../../../visualizer/chart/chartSvg.ts';
 import type { Elk, ElkGraph } from '../../../visualizer/chart/elk.ts';
-import { countOverlaps } from '../../../visualizer/chart/geometry.ts';
+import { connectsAllLinks, countOverlaps, type PaneShape, panes } from '../../../visualizer/chart/geometry.ts';
 import { type Layout, layOut } from '../../../visualizer/chart/layOut.ts';
 import { indent } from '../../../visualizer/chart/plan.ts';
 import { findSavedLayout } from '../../../visualizer/chart/savedLayouts.ts';
 import { flattenStates, readStatechart } from '../../../visualizer/chart/statechart.ts';
 import { widthOf } from '../../../visualizer/chart/text.ts';
+import { chainMachine } from '../../support/web/generatedMachines.ts';
 
 const none = { labelsOnLabels: 0, labelsOnStates: 0, linesOnLabels: 0, linesOnStates: 0 };
 
-const overlapsIn = ({ width, height, boxes, links }: Layout) => {
-  const [root] = boxes;
+const arrangementOf = ({ width, height, boxes, links }: Layout) => ({
+  width,
+  height,
+  boxes: new Map(boxes.map((placed) => [placed.box.id, placed])),
+  routes: new Map(links.map(({ id, route }) => [id, route])),
+});
+
+const overlapsIn = (layout: Layout) => {
+  const [root] = layout.boxes;
   if (root === undefined) throw new Error('nothing is drawn');
-  return countOverlaps(root.box, {
-    width,
-    height,
-    boxes: new Map(boxes.map((placed) => [placed.box.id, placed])),
-    routes: new Map(links.map(({ id, route }) => [id, route])),
-  });
+  return countOverlaps(root.box, arrangementOf(layout));
 };
 
 /** Finds the rows that are wider than their box. */
@@ -50,6 +53,7 @@ describe.each(Object.keys(allMachines))('%s', (name) => {
     expect(layout.isSimple).toBe(false);
     expect(overlapsIn(layout)).toEqual(none);
     expect(spilled(layout)).toEqual([]);
+    expect(connectsAllLinks(arrangementOf(layout), layout.links)).toBe(true);
     const states = flattenStates(readStatechart(allMachines[name]?.config, name).root);
     const svg = chartSvg(layout, { theme: 'light' });
     expect(states.filter(({ path }) => !svg.includes(`data-state="${path}"`))).toEqual([]);
@@ -61,6 +65,20 @@ test('the diagrams in docs/machines/ are up to date (run npm run docs)', () => {
   const drawings = machineDrawings([...layouts.values()]);
   expect(readdirSync(folder).sort()).toEqual([...drawings.keys()].sort());
   for (const [name, text] of drawings) expect(readFileSync(new URL(name, folder), 'utf8'), name).toBe(text);
+});
+
+test.each<PaneShape>(['landscape', 'portrait'])('a long chain wraps to fit a %s pane', async (shape) => {
+  const layout = await layOut(readStatechart(chainMachine(30), 'chain'), new ElkApi.default(), { shape });
+  expect(layout.links).toHaveLength(29);
+  expect(layout.width).toBeLessThan(panes[shape].width);
+  expect(layout.height).toBeLessThan(panes[shape].height);
+  expect(layout.width > layout.height).toBe(shape === 'landscape');
+});
+
+test("a state's tooltip lists the actions that the drawing omits", () => {
+  const svg = chartSvg(layouts.get('election') as Layout, { theme: 'light' });
+  expect(svg).toMatch(/<title>[^<]*entry \/ sendCandidacy/);
+  expect(svg.replace(/<title>[^<]*/g, '')).not.toContain('sendCandidacy');
 });
 
 test('text from a machine is escaped, in any writing system', async () => {
@@ -125,9 +143,8 @@ test.each([
   const layouted = await layOut(large, { layout }, { signal: AbortSignal.timeout(20) });
   expect(layouted).toMatchObject({ isSimple: true, links: [] });
   expect(layouted.boxes).toHaveLength(901);
-  expect(layouted.boxes.filter(({ box }) => box.rows.length !== 1).map(({ box }) => box.state?.key)).not.toContain(
-    's1',
-  );
+  const title = layouted.boxes.find(({ box }) => box.state?.key === 's1')?.box.title ?? [];
+  expect(title.map(({ text }) => text).join('')).toMatch(/^s1\s+go → s7$/);
   expect({ ...overlapsIn(layouted), spilled: spilled(layouted) }).toEqual({ ...none, spilled: [] });
   expect(layouted.width / layouted.height).toBeGreaterThan(0.5);
 });

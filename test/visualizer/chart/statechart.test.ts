@@ -114,13 +114,53 @@ test('combined guards are spelled out, and short inline guards show their source
     expect(readStatechart(definition, 'door').root.transitions.map(({ guard }) => guard)).toEqual(expected);
 });
 
-test('targets get the shortest unique name, and inline actions are omitted', () => {
+test('targets get the shortest unique name', () => {
   const failed = { on: { back: '#ask' }, entry: () => {} };
   const states = { ask: { id: 'ask', on: { a: 'a' } }, a: failed, b: failed, c: failed, d: { states: { ask: {} } } };
-  const text = buildChartPlan(readStatechart({ id: 'm', initial: 'ask', states }, 'm')).root.children.flatMap(
+  const text = buildChartPlan(readStatechart({ id: 'm', initial: 'ask', states }, 'm'), 'DOWN').root.children.flatMap(
     ({ rows }) => rows.map(({ line }) => line.map((run) => run.text).join('')),
   );
   expect(text).toEqual(['back → m.ask', 'back → m.ask', 'back → m.ask']);
+});
+
+const textOf = (line: readonly { readonly text: string }[]): string => line.map(({ text }) => text).join('');
+
+const busy = readStatechart(
+  {
+    initial: 'a',
+    on: { reset: '.a' },
+    states: {
+      a: {
+        entry: 'greet',
+        on: {
+          ...Object.fromEntries([...'pqrst'].map((event) => [event, { actions: 'count' }])),
+          ...Object.fromEntries([...'uvwxyz'].map((event) => [event, 'b'])),
+          ignored: {},
+        },
+      },
+      b: {},
+    },
+  },
+  'busy',
+);
+
+test('a drawing omits actions, merges parallel transitions and shortens long lists', () => {
+  const { root, links } = buildChartPlan(busy, 'DOWN');
+  expect(textOf(root.title)).toMatch(/^busy\s+reset → a$/);
+  expect(root.children.map(({ rows }) => rows.map(({ line }) => textOf(line)))).toEqual([['↻ p, q +3 more'], []]);
+  expect(links.map(({ label }) => label.lines.map(({ line }) => textOf(line)))).toEqual([['u, v, w', '+3 more']]);
+});
+
+test('Mermaid keeps what a drawing omits', () => {
+  expect(renderMermaid(busy).split('\n')).toEqual(
+    expect.arrayContaining([
+      '  machine__text : reset → a',
+      '  a : entry / greet',
+      '  a : t / count',
+      '  a : ignored (ignored)',
+      '  a --> b : u<br/>v<br/>w<br/>x<br/>y<br/>z',
+    ]),
+  );
 });
 
 test('a target that does not exist is shown as written', () => {
@@ -128,7 +168,7 @@ test('a target that does not exist is shown as written', () => {
     { states: { a: { on: { go: 'nowhere', cut: ['#x.y', 'b'] }, states: '…' }, b: {} } },
     'odd',
   );
-  const text = buildChartPlan(chart).root.children.flatMap(({ rows }) =>
+  const text = buildChartPlan(chart, 'DOWN').root.children.flatMap(({ rows }) =>
     rows.map(({ line }) => line.map((run) => run.text).join('')),
   );
   expect(text).toEqual(['go → nowhere', 'cut → #x.y', '…']);
@@ -161,7 +201,7 @@ test('any object is accepted as a definition, and other values are rejected', { 
   })).value;
   fc.assert(
     fc.property(fc.dictionary(fc.constantFrom(...keys), odd), (definition) => {
-      expect(buildChartPlan(readStatechart(definition, 'odd')).root.children).toBeDefined();
+      expect(buildChartPlan(readStatechart(definition, 'odd'), 'DOWN').root.children).toBeDefined();
     }),
     { numRuns: 300 },
   );
@@ -189,7 +229,7 @@ test('a state value determines the active states and the available transitions',
 });
 
 test('a reported transition is matched to its edge', () => {
-  const { links } = buildChartPlan(readStatechart(shop.config, 'shop'));
+  const { links } = buildChartPlan(readStatechart(shop.config, 'shop'), 'DOWN');
   const taken = [{ from: 'closed', to: ['open'], event: 'key' }];
   expect(links.filter((link) => isTaken(link, taken)).map(({ from, to }) => [from, to])).toEqual([['closed', 'open']]);
 });

@@ -1,18 +1,17 @@
 <script lang="ts">
 /** The view of one actor: live statechart, event list, context, log, and a form for sending events. */
-import { untrack } from 'svelte';
+import { type Snippet, untrack } from 'svelte';
 import { errorText } from '../../../protocol/errors.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import { activePaths, availableTransitions, findTransition } from '../../chart/activity.ts';
 import type { Layout } from '../../chart/layOut.ts';
 import { flattenStates, readStatechart, type Statechart } from '../../chart/statechart.ts';
+import { guardText } from '../../chart/wording.ts';
 import RunsView from '../programs/RunsView.svelte';
 import type { Router } from '../router.svelte.ts';
 import StateName from '../StateName.svelte';
 import type { ActorDataSource, ActorLiveness } from '../source.ts';
-import { guardText } from '../text.ts';
 import type { ActorRow } from '../tree/rows.ts';
-import ChartCaption from './diagram/ChartCaption.svelte';
 import ChartView from './diagram/ChartView.svelte';
 import { requestLayout } from './diagram/layouts.ts';
 import Outline from './diagram/Outline.svelte';
@@ -44,10 +43,14 @@ interface Props {
   /** The actors that can be added to the sequence diagram. */
   readonly rows: readonly ActorRow[];
   readonly theme: 'light' | 'dark';
+  /** The link to the supervision tree that contains the actor, if it is supervised. */
+  readonly treeHref?: string;
+  /** The sequence diagram of the actor's cluster, if it belongs to one. */
+  readonly clusterSequence?: Snippet | undefined;
   /** Whether the view is paused on an earlier step. */
   isPaused?: boolean;
 }
-let { router, source, id, rows, theme, isPaused = $bindable(false) }: Props = $props();
+let { router, source, id, rows, theme, treeHref, clusterSequence, isPaused = $bindable(false) }: Props = $props();
 
 /** The redraw interval of running timers. */
 const tickMs = 100;
@@ -58,7 +61,8 @@ const runs = $derived(source.runsOf?.(id) ?? []);
 const views = $derived({
   chart: 'Chart',
   list: 'List',
-  sequence: 'Sequence',
+  // In a cluster, the sequence diagram has one lane per node, and the actor's own diagram has a tab of its own.
+  ...(clusterSequence === undefined ? { messages: 'Sequence' } : { cluster: 'Sequence', messages: 'Messages' }),
   ...(runs.length > 1 && { runs: 'Runs' }),
 });
 const panes: Readonly<Record<string, string>> = $derived.by(() => ({
@@ -74,6 +78,7 @@ let recorder = $state.raw(new StepRecorder());
 let tracedActor = $state.raw<TracedActor>();
 let errorMessage = $state.raw('');
 let layout = $state.raw<Layout>();
+let isLayoutFinal = $state.raw(false);
 let selection = $state.raw<Selection>();
 let view = $state.raw('chart');
 let pane = $state.raw('context');
@@ -123,12 +128,21 @@ const chart = $derived.by((): Statechart | undefined => {
   }
 });
 const layoutKey = $derived(JSON.stringify([actorInfo?.actor, actorInfo?.definition]));
-// The effect tracks only `layoutKey`, so that reloading an unchanged definition does not restart the layout.
+let paneWidth = $state.raw(0);
+let paneHeight = $state.raw(0);
+const paneShape = $derived(paneWidth < paneHeight ? 'portrait' : 'landscape');
+// The effect tracks `layoutKey` instead of `chart`, so that reloading an unchanged definition does not restart the layout.
 $effect(() => {
   const key = layoutKey;
   const currentChart = untrack(() => chart);
   layout = undefined;
-  return currentChart && requestLayout(key, currentChart, (next) => (layout = next));
+  return (
+    currentChart &&
+    requestLayout(key, currentChart, paneShape, (next, { isFinal }) => {
+      layout = next;
+      isLayoutFinal = isFinal;
+    })
+  );
 });
 /** Repeated events are collapsed to keep state changes visible, so collapsing is off for a machine without states. */
 const hasStates = $derived((chart?.root.children.length ?? 0) > 0);
@@ -264,7 +278,11 @@ const finishQuickEvent = (message: string): void => {
           <span class="tag">{tag}</span>
         {/each}
       {/if}
-      <span class="space"></span>
+      <span class="space">
+        {#if treeHref !== undefined}
+          <a href={treeHref}>Supervision tree</a>
+        {/if}
+      </span>
       {@render tabs('View', views, view, (next) => (view = next))}
       <SaveMenu
         {title}
@@ -299,8 +317,15 @@ const finishQuickEvent = (message: string): void => {
         ondone={finishQuickEvent}
       />
     {/if}
-    <div class="main" class:column={view === 'chart' && layout !== undefined}>
-      {#if view === 'sequence'}
+    <div
+      class="main"
+      aria-busy={view === 'chart' && layout !== undefined && !isLayoutFinal}
+      bind:clientWidth={paneWidth}
+      bind:clientHeight={paneHeight}
+    >
+      {#if view === 'cluster'}
+        {@render clusterSequence?.()}
+      {:else if view === 'messages'}
         <SequenceView
           name={(recorder.isTrace ? tracedActor?.actor : liveActor?.name) ?? id}
           {chart}
@@ -325,11 +350,9 @@ const finishQuickEvent = (message: string): void => {
           </ul>
         </div>
       {:else if layout !== undefined && chart !== undefined}
-        {#if chart.root.description}
-          <ChartCaption description={chart.root.description} />
-        {/if}
         <ChartView
           {layout}
+          description={chart.root.description}
           {theme}
           {active}
           {taken}
@@ -448,6 +471,16 @@ h1 {
   font-weight: 400;
 }
 
+.space {
+  text-align: right;
+  white-space: nowrap;
+}
+
+.space a {
+  margin-right: 4px;
+  text-decoration: none;
+}
+
 .trouble {
   grid-area: trouble;
   margin: 0;
@@ -462,11 +495,6 @@ h1 {
   grid-area: main;
   min-height: 0;
   background: var(--sunken);
-}
-
-.main.column {
-  display: flex;
-  flex-direction: column;
 }
 
 .main > p {
@@ -555,6 +583,11 @@ article > :global(.bar) {
   /* The view tabs start a new line. */
   header .space {
     flex-basis: 100%;
+    text-align: left;
+  }
+
+  header .tabs button {
+    padding-inline: 7px;
   }
 
   .events,

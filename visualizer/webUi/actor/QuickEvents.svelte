@@ -1,8 +1,8 @@
 <script lang="ts">
 /** Buttons that send the events accepted by the current state. */
 import { errorText } from '../../../protocol/errors.ts';
+import { eventText } from '../../chart/wording.ts';
 import type { ActorEvent } from '../source.ts';
-import { eventText } from '../text.ts';
 import { buildQuickEvent } from './panes/eventDraft.ts';
 import type { Step } from './timeline/history.ts';
 

@@ -1,6 +1,7 @@
 <script lang="ts">
 /** Lists the dead letters of keyed actors, which are kept until an operator retries or discards them. */
 import { errorText } from '../../../protocol/errors.ts';
+import { eventText } from '../../chart/wording.ts';
 import type { Router } from '../router.svelte.ts';
 import type { ActorEvent } from '../source.ts';
 import { countText, dateTimeText, eventFieldsText } from '../text.ts';
@@ -51,38 +52,40 @@ const discard = (letter: ListedDeadLetter): Promise<void> =>
       {countText(total, 'dead letter')}
       <span class="dim">kept until retried or discarded</span>
     </h2>
-    <table>
-      <tbody>
-        {#each letters as letter (letter.number)}
-          {@const { atMs, key, reason, error } = letter}
-          {@const event = letter.event as ActorEvent}
-          <tr>
-            <td class="dim"><time>{dateTimeText(atMs)}</time></td>
-            <th scope="row"><a href={router.href('actors', `${source.id}/${key}`)}>{key}</a></th>
-            <td><code>{event.type}</code> <span class="dim">{eventFieldsText(event, 60)}</span></td>
-            <td class="why"><span class="bad">{reason}</span> {error ?? ''}</td>
-            {#if mayControl}
-              <td class="number">
-                <span class="dim" role="status">{outcomes.get(letter.number) ?? ''}</span>
-                <button class="quiet" aria-label="Retry {event.type} for {key}" onclick={() => resend(letter)}>
-                  Retry
-                </button>
-                <button class="quiet" aria-label="Discard {event.type} for {key}" onclick={() => discard(letter)}>
-                  Discard
-                </button>
-              </td>
-            {/if}
-          </tr>
-        {/each}
-      </tbody>
-    </table>
+    <ol>
+      {#each letters as letter (letter.number)}
+        {@const { atMs, key, reason, error } = letter}
+        {@const event = letter.event as ActorEvent}
+        {@const outcome = outcomes.get(letter.number) ?? ''}
+        <li>
+          <div class="subject">
+            <a class="clip" title={key} href={router.href('actors', `${source.id}/${key}`)}>{key}</a>
+            <time class="dim">{dateTimeText(atMs)}</time>
+          </div>
+          {#if mayControl}
+            <div class="actions">
+              <button aria-label="Retry {event.type} for {key}" onclick={() => resend(letter)}>Retry</button>
+              <button class="quiet" aria-label="Discard {event.type} for {key}" onclick={() => discard(letter)}>
+                Discard
+              </button>
+            </div>
+          {/if}
+          <p><span class="bad">{reason}</span> {error ?? ''}</p>
+          <p title={event.type}>
+            <code>{eventText(event)}</code> <span class="dim">{eventFieldsText(event, 120)}</span>
+          </p>
+          <p class="warn" role="status">{outcome}</p>
+        </li>
+      {/each}
+    </ol>
   </section>
 {/if}
 
 <style>
 section {
   flex: 1;
-  overflow: auto;
+  overflow: hidden auto;
+  min-width: 0;
   max-height: 100%;
 }
 
@@ -102,42 +105,43 @@ h2 .dim {
   font-weight: 400;
 }
 
-th,
-td {
-  height: 36px;
-  padding: 0 0 0 16px;
-  white-space: nowrap;
+/* Only the first line has two columns, so that long keys, events and errors cannot displace the buttons. */
+li {
+  display: grid;
+  grid-template-columns: minmax(0, 1fr) auto;
+  gap: 0 12px;
+  align-items: center;
+  padding: 8px 16px;
+  border-top: 1px solid var(--line);
 }
 
-.why {
-  width: 100%;
-  padding-block: 6px;
-  white-space: normal;
+.subject {
+  display: flex;
+  gap: 12px;
+  font-weight: 500;
+}
+
+.subject a {
+  text-decoration: none;
+}
+
+time {
+  flex: none;
+  font-weight: 400;
+}
+
+.actions {
+  display: flex;
+  gap: 4px;
+}
+
+.actions button {
+  padding-block: 2px;
+}
+
+p {
+  grid-column: 1 / -1;
+  margin: 0;
   overflow-wrap: anywhere;
-}
-
-/* On narrow screens, the reason and the buttons wrap below the event. */
-@media (max-width: 700px) {
-  tr {
-    display: flex;
-    flex-wrap: wrap;
-    gap: 2px 12px;
-    align-items: baseline;
-    padding: 8px 16px;
-  }
-
-  th,
-  td {
-    height: auto;
-    padding: 0;
-  }
-
-  .why {
-    flex: 1 0 100%;
-  }
-
-  .number {
-    margin-left: -10px;
-  }
 }
 </style>

@@ -11,8 +11,8 @@ import {
   type TimedEpoch,
 } from '../../../cluster/status/view.ts';
 import type { Router } from '../router.svelte.ts';
-import { timeOfDay, withSign } from '../text.ts';
-import { activityOf, totalRestartsOf } from '../tree/rows.ts';
+import { cpuText, fileSizeText, timeOfDay, withSign } from '../text.ts';
+import { activityOf, totalRestartsOf, usageOf } from '../tree/rows.ts';
 import { type Axis, computeTicks } from './axis.ts';
 import { mainActorIdOf } from './warnings.ts';
 
@@ -69,6 +69,8 @@ const tone = (node: NodeView): string => {
       <th scope="col" class="number">Clock offset</th>
       <th scope="col" class="number">Epoch</th>
       <th scope="col" class="number">Restarts</th>
+      <th scope="col" class="number">Memory</th>
+      <th scope="col" class="number">CPU</th>
       <th scope="col" class="past">
         <span class="unseen">History</span>
         <div class="axis" bind:clientWidth={width} aria-hidden="true">
@@ -83,6 +85,7 @@ const tone = (node: NodeView): string => {
   </thead>
   <tbody>
     {#each view.nodes as node (node.name)}
+      {@const usage = usageOf(node)}
       <tr data-node={node.name}>
         <th scope="row">
           <span class="dot {tone(node)}" aria-hidden="true"></span>
@@ -99,6 +102,10 @@ const tone = (node: NodeView): string => {
           title="Process restarts: {restartsOf(node)}. Actor restarts: {totalRestartsOf(node) - restartsOf(node)}."
         >
           {totalRestartsOf(node)}
+        </td>
+        <td class="number" title="Resident memory">{usage ? fileSizeText(usage.memoryBytes) : '–'}</td>
+        <td class="number cpu" title="100% is one core">
+          {usage?.cpuPercent === undefined ? '–' : cpuText(usage.cpuPercent)}
         </td>
         <td class="past">
           <div class="track">
@@ -129,12 +136,16 @@ const tone = (node: NodeView): string => {
 th,
 td {
   height: 36px;
-  padding: 0 12px;
+  padding: 0 10px;
   white-space: nowrap;
 }
 
 th:first-child {
   padding-left: 16px;
+}
+
+.cpu {
+  min-width: 58px;
 }
 
 .mark {
@@ -149,7 +160,7 @@ th:first-child {
 .axis,
 .track {
   position: relative;
-  min-width: 200px;
+  min-width: 120px;
   height: 36px;
 }
 
@@ -237,8 +248,7 @@ th:first-child {
   }
 
   thead th:not(.past),
-  td:nth-of-type(3),
-  td:nth-of-type(4) {
+  td:nth-of-type(n + 3):not(.past) {
     display: none;
   }
 

@@ -76,7 +76,9 @@ export class ClusterWatch {
     this.#timer = undefined;
     // If the poll fails, the last view stays on screen and is marked as stale.
     const suspendDetector = new SuspendDetector();
-    const latestView = await this.#gatherer.gather({ trees: true, elections: true }).catch(() => undefined);
+    const latestView = await this.#gatherer
+      .gather({ trees: true, elections: true, usage: !document.hidden })
+      .catch(() => undefined);
     const wasSuspended = suspendDetector.stop();
     const failures = [latestView?.hostFailure, ...(latestView?.nodes ?? []).map(({ trouble: failure }) => failure)];
     const hasTimeout = failures.some((failure) => failure?.code === 'ASK_TIMEOUT');

@@ -2,13 +2,13 @@
 /** Lists the runs of an actor's program, and compares the actor's steps between two runs. */
 import { onMount } from 'svelte';
 import { errorText } from '../../../protocol/errors.ts';
+import { enteredStatesText, eventText } from '../../chart/wording.ts';
 import Rows from '../actor/Rows.svelte';
 import type { Step } from '../actor/timeline/history.ts';
 import { StepHistory } from '../actor/timeline/history.ts';
-import { enteredStatesText } from '../actor/timeline/readSteps.ts';
 import type { Router } from '../router.svelte.ts';
 import type { ActorDataSource, ProgramRun } from '../source.ts';
-import { countText, dateTimeText, eventFieldsText, eventText, preciseTimeText } from '../text.ts';
+import { countText, dateTimeText, eventFieldsText, preciseTimeText } from '../text.ts';
 import { type AlignedPair, alignSteps } from './compare.ts';
 import RunTable from './RunTable.svelte';
 

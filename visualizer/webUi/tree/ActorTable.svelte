@@ -5,7 +5,7 @@ import { MediaQuery } from 'svelte/reactivity';
 import { stripParentStates } from '../actor/timeline/readSteps.ts';
 import type { Router, ViewName } from '../router.svelte.ts';
 import StateName from '../StateName.svelte';
-import { countText, durationSummary, formatNumber } from '../text.ts';
+import { countText, cpuText, durationSummary, fileSizeText, formatNumber } from '../text.ts';
 import { type ActorRow, filterAndSortRows, hasProblemStatus, severityOf } from './rows.ts';
 
 interface Props {
@@ -87,6 +87,18 @@ const clusterColumns: readonly Column[] = [
     hint: 'Restarts by the supervisor. For a node, this includes the restarts of its actors.',
     value: (row) => row.restarts,
     text: formatNumber,
+  },
+  {
+    title: 'Memory',
+    hint: "The process's resident memory",
+    value: (row) => row.usage?.memoryBytes ?? 0,
+    text: fileSizeText,
+  },
+  {
+    title: 'CPU',
+    hint: "The process's CPU use, where 100% is one core",
+    value: (row) => row.usage?.cpuPercent ?? 0,
+    text: cpuText,
   },
 ];
 const programColumns: readonly Column[] = [
@@ -315,6 +327,7 @@ tr:last-child > * {
 
   .uptime,
   .messages,
+  .cpu,
   .rate {
     display: none;
   }

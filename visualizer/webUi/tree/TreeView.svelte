@@ -2,7 +2,6 @@
 /** The Actors view: the supervision trees, the stop and restart controls, and the dead letters. */
 import { askVerb } from '../../../bus/requester.ts';
 import { isResponding } from '../../../cluster/status/view.ts';
-import { errorText } from '../../../protocol/errors.ts';
 import type { DeadLetter } from '../../../protocol/supervisor/verbs.ts';
 import type { BrowserBus } from '../bus.ts';
 import { KeyedActorClient } from '../keys/keys.ts';
@@ -12,6 +11,7 @@ import { actorWarnings, type Warning } from '../overview/warnings.ts';
 import type { Router } from '../router.svelte.ts';
 import { countText, timeOfDay } from '../text.ts';
 import ActorTable from './ActorTable.svelte';
+import ControlDialog from './ControlDialog.svelte';
 import type { ActorRow } from './rows.ts';
 
 interface Props {
@@ -52,28 +52,6 @@ $effect(() => {
 // ── Stop, start, restart, kill ──────────────────────────────────────────────
 
 let dialogActor = $state.raw<ActorRow>();
-let crashExplanation = $state('');
-let errorMessage = $state('');
-const isDown = $derived(dialogActor?.status === 'stopped' || dialogActor?.status === 'failed');
-
-const openControlDialog = (row: ActorRow): void => {
-  dialogActor = row;
-  crashExplanation = '';
-  errorMessage = '';
-  askVerb(bus, row.controller ?? '', 'supervisor.explain', { id: row.id }).then(
-    ({ text }) => (crashExplanation = text),
-    (error: unknown) => (errorMessage = errorText(error)),
-  );
-};
-const sendCommand = async (command: 'start' | 'restart' | 'stop' | 'kill'): Promise<void> => {
-  const { id = '', controller = '' } = dialogActor ?? {};
-  try {
-    await askVerb(bus, controller, `supervisor.${command}`, { id, by: 'visualizer' });
-    dialogActor = undefined;
-  } catch (error) {
-    errorMessage = errorText(error);
-  }
-};
 
 // ── Dead letters ────────────────────────────────────────────────────────────
 
@@ -115,7 +93,12 @@ $effect(() => {
     </section>
   {:else}
     <WarningList {router} view="actors" {warnings} {ondismiss} />
-    <ActorTable {router} view="actors" {rows} oncontrol={bus.role === 'operator' ? openControlDialog : undefined} />
+    <ActorTable
+      {router}
+      view="actors"
+      {rows}
+      oncontrol={bus.role === 'operator' ? (row) => (dialogActor = row) : undefined}
+    />
     {@render deadLetters()}
   {/if}
 </div>
@@ -154,29 +137,7 @@ $effect(() => {
 {/snippet}
 
 {#if dialogActor !== undefined}
-  <dialog
-    class="panel"
-    aria-labelledby="control-title"
-    {@attach (dialog: HTMLDialogElement) => dialog.showModal()}
-    onclose={() => (dialogActor = undefined)}
-  >
-    <h2 id="control-title">{dialogActor.id} <span class="tag">{dialogActor.status}</span></h2>
-    <p>{isDown ? '' : 'If it crashes: '}{crashExplanation || '…'}</p>
-    {#if errorMessage !== ''}
-      <p class="bad" role="alert">{errorMessage}</p>
-    {/if}
-    <div class="end">
-      {#if isDown}
-        <button class="primary" onclick={() => sendCommand('start')}>Start</button>
-      {:else}
-        <button onclick={() => sendCommand('restart')}>Restart</button>
-        <button onclick={() => sendCommand('stop')}>Stop</button>
-        <button class="bad" onclick={() => sendCommand('kill')}>Kill</button>
-      {/if}
-      <span class="space"></span>
-      <button onclick={() => (dialogActor = undefined)}>Cancel</button>
-    </div>
-  </dialog>
+  <ControlDialog {bus} actor={dialogActor} onclose={() => (dialogActor = undefined)} />
 {/if}
 
 <style>
@@ -210,8 +171,7 @@ thead tr {
   border-top: 1px solid var(--line);
 }
 
-td:last-child,
-h2 {
+td:last-child {
   overflow-wrap: anywhere;
 }
 </style>

@@ -1,7 +1,7 @@
 /** Flattens the supervision trees of all nodes into table rows. */
 import { type ActorProblem, actorProblemOf } from '../../../cluster/status/actorProblems.ts';
 import { type ClusterView, type NodeView, nodeStatusOf, restartsOf } from '../../../cluster/status/view.ts';
-import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
+import type { ProcessUsage, TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { durationSummary } from '../text.ts';
 
 export interface ActorRow {
@@ -27,6 +27,9 @@ export interface ActorRow {
   readonly problem?: ActorProblem | undefined;
   /** The key used to dismiss a restart notice. It is set once the actor has recovered. */
   readonly noticeKey?: string | undefined;
+  /** The memory and CPU use, for a row that is a process. */
+  readonly usage?: ProcessUsage | undefined;
+  /** Whether the row has a statechart or a supervision tree to open. */
   readonly hasChart: boolean;
   /** For a program that has ended, the actor to open for details. */
   readonly lastActor?: string | undefined;
@@ -64,6 +67,8 @@ export const buildActorRows = (
         state: nodeStateText(node),
         status: nodeStatusOf(node),
         restarts: totalRestartsOf(node),
+        usage: usageOf(node),
+        hasChart: true,
       };
       return [nodeRow, ...(tree?.children ?? []).flatMap((child) => subtreeRows(child, 1, node))];
     }),
@@ -95,6 +100,9 @@ const descendantRestarts = ({ children }: TreeNode): number =>
 /** Counts the restarts of a node's process, plus those of its actors since the process started. */
 export const totalRestartsOf = (node: NodeView): number =>
   restartsOf(node) + (node.tree === undefined ? 0 : descendantRestarts(node.tree));
+
+/** Returns a node's memory and CPU use. The host measures a local node even if it does not respond. */
+export const usageOf = ({ tree, process }: NodeView): ProcessUsage | undefined => tree?.usage ?? process?.usage;
 
 /** The default values of a row. */
 export const emptyRow: Omit<ActorRow, 'id' | 'name' | 'title' | 'status'> = {
@@ -131,6 +139,7 @@ const buildRow = (
     uptimeMs,
     controller,
     hasKeys,
+    usage: child.usage,
     title: id,
     name: id.slice(id.lastIndexOf('/') + 1),
     lastExit: lastExit?.detail ?? lastExit?.type,

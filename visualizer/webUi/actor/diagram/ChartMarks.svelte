@@ -47,7 +47,9 @@ const names = $derived(
 
 const guardLabels = $derived(
   guards.flatMap(({ text, ...taken }) => {
-    const label = links.find((link) => isTaken(link, [taken]))?.route.label;
+    const link = links.find((candidate) => isTaken(candidate, [taken]));
+    // The label of an edge with a single transition already shows the guard.
+    const label = link !== undefined && link.transitions.length > 1 ? link.route.label : undefined;
     return label === undefined ? [] : [{ text, x: label.x + label.width / 2, y: label.y + label.height }];
   }),
 );
@@ -82,9 +84,10 @@ const timerText = ({ dueMs, remainingMs = 0, elapsedMs, isElapsedLowerBound }: R
   <div
     class="timer"
     title="after {timer.name}"
-    style:left={`${position.x + 8}px`}
-    style:top={`${position.y + position.height - 8}px`}
-    style:width={`${position.width - 16}px`}
+    style:left={`${position.x}px`}
+    style:top={`${position.y}px`}
+    style:width={`${position.width}px`}
+    style:height={`${position.height}px`}
   >
     <span class="line">
       {#if timer.remainingFraction !== undefined}
@@ -127,15 +130,12 @@ text {
 
 .timer {
   position: absolute;
-  display: flex;
-  gap: 6px;
-  align-items: center;
-  height: 16px;
   pointer-events: none;
 }
 
 .line {
-  flex: 1;
+  position: absolute;
+  inset: auto 8px 1px;
   overflow: hidden;
   height: 3px;
   border-radius: 2px;
@@ -149,13 +149,17 @@ i {
   transition: transform 0.1s linear;
 }
 
+/* The time overhangs a corner, because edges attach to the middle of a state. */
 .text {
+  position: absolute;
+  top: -10px;
+  left: calc(100% - 18px);
   padding: 0 5px;
   border: 1px solid var(--warn);
   border-radius: 8px;
   background: var(--raised);
   color: var(--warn);
-  font-size: 11px;
+  font-size: 12px;
   line-height: 14px;
   white-space: nowrap;
 }

@@ -4,15 +4,26 @@ import { untrack } from 'svelte';
 import type { ReportedTransition } from '../../../chart/activity.ts';
 import { isTaken } from '../../../chart/activity.ts';
 import { chartSvg } from '../../../chart/chartSvg.ts';
+import type { Size } from '../../../chart/geometry.ts';
 import type { Layout } from '../../../chart/layOut.ts';
 import type { RunningTimer } from '../timeline/timers.ts';
 import ChartMarks from './ChartMarks.svelte';
+import ChartToolbar from './ChartToolbar.svelte';
+import { followCamera, isFullyVisible } from './camera.ts';
 import Minimap from './Minimap.svelte';
-import { type Direction, findNeighbour, highlightedStates, type Selection, touchesSelection } from './selection.ts';
-import { fitCamera, isFullyVisible, Viewport } from './viewport.svelte.ts';
+import {
+  activeAreas,
+  type Direction,
+  findNeighbour,
+  highlightedStates,
+  type Selection,
+  touchesSelection,
+} from './selection.ts';
+import { Viewport } from './viewport.svelte.ts';
 
 interface Props {
   readonly layout: Layout;
+  readonly description: string | undefined;
   readonly theme: 'light' | 'dark';
   readonly active: readonly string[];
   /** The transitions that led to the current state. */
@@ -27,11 +38,22 @@ interface Props {
   readonly selection: Selection | undefined;
   readonly onselect: (selection: Selection | undefined) => void;
 }
-const { layout, theme, active, taken, guards, flashedTransitions, previewedPaths, timers, selection, onselect }: Props =
-  $props();
+const {
+  layout,
+  description,
+  theme,
+  active,
+  taken,
+  guards,
+  flashedTransitions,
+  previewedPaths,
+  timers,
+  selection,
+  onselect,
+}: Props = $props();
 
-/** Below this scale, only state names are shown, and they are enlarged. */
-const legibleScaleMin = 0.55;
+/** If the user zooms out below this scale, only state names are shown, and they are enlarged. */
+const namesOnlyScale = 0.55;
 const flashMs = 300;
 
 const viewport = new Viewport(() => layout);
@@ -44,7 +66,7 @@ const svg = $derived(chartSvg(layout, { theme }));
 const boxes = $derived(layout.boxes.filter(({ box }) => box.state !== undefined));
 const boxesByPath = $derived(new Map(boxes.map((placedBox) => [placedBox.box.state?.path ?? '', placedBox])));
 const highlightedItem = $derived(hoveredItem ?? selection);
-const isZoomedOut = $derived(viewport.camera.scale < legibleScaleMin);
+const isZoomedOut = $derived(viewport.camera.scale < namesOnlyScale);
 
 const stateElements = (): readonly SVGElement[] => [
   ...(diagramElement?.querySelectorAll<SVGElement>('[data-state]') ?? []),
@@ -125,18 +147,30 @@ const flash = (element: Element): void => {
 
 // ── Viewport ────────────────────────────────────────────────────────────────
 
-/**
- * The layout that was last zoomed to fit. Fitting is repeated after a resize or when a better layout arrives, unless
- * the user has panned or zoomed.
- */
-let fittedLayout: Layout | undefined;
+const areasToShow = $derived(activeAreas(layout, active));
+/** The layout and the pane size that the camera was last set for. */
+let framed: { readonly layout: Layout; readonly size: Size } | undefined;
+/** Whether the camera glides to its next position. It does so only when it follows a change of state. */
+let isGliding = $state(false);
 
 $effect(() => {
-  if (viewport.size.width === 0 || (fittedLayout?.name === layout.name && viewport.isMovedByUser)) return;
-  viewport.setCamera(fitCamera(layout, viewport.size));
-  fittedLayout = layout;
-  viewport.isMovedByUser = false;
+  const { size } = viewport;
+  if (framed?.layout.name !== layout.name) viewport.isMovedByUser = false;
+  if (size.width === 0 || size.height === 0) return;
+  if (viewport.isMovedByUser) {
+    isGliding = false;
+    return;
+  }
+  const isSameFrame = framed?.layout === layout && framed.size === size;
+  isGliding = isSameFrame;
+  viewport.setCamera(followCamera(layout, size, areasToShow, isSameFrame ? untrack(() => viewport.camera) : undefined));
+  framed = { layout, size };
 });
+
+const follow = (): void => {
+  framed = undefined;
+  viewport.isMovedByUser = false;
+};
 
 $effect(() => {
   const box = selection?.kind === 'state' ? boxesByPath.get(selection.path) : undefined;
@@ -183,6 +217,7 @@ const zoomKeys: KeyBindings = {
   '=': viewport.zoomIn,
   '-': viewport.zoomOut,
   '0': viewport.fit,
+  f: follow,
   Escape: () => onselect(undefined),
 };
 const stateKeys: KeyBindings = {
@@ -205,58 +240,80 @@ const keyHandler =
 
 <!-- svelte-ignore a11y_no_noninteractive_element_interactions -->
 <section class="frame" aria-label="Statechart" onkeydown={keyHandler(zoomKeys)}>
-  <!-- The states in the SVG act as buttons, and their events are delegated to this element. -->
-  <!-- svelte-ignore a11y_no_noninteractive_element_interactions -->
-  <section
-    class="window"
-    aria-label="Diagram. Use Tab to reach the states, the arrow keys to move between them, + and - to zoom, and 0 to fit."
-    bind:clientWidth={null, (width) => (viewport.size = { ...viewport.size, width: width ?? 0 })}
-    bind:clientHeight={null, (height) => (viewport.size = { ...viewport.size, height: height ?? 0 })}
-    onwheel={viewport.onwheel}
-    onpointerdown={viewport.onpointerdown}
-    onpointermove={viewport.onpointermove}
-    onpointerup={viewport.onpointerup}
-    onpointercancel={viewport.onpointerup}
-    onpointerleave={() => (hoveredItem = undefined)}
-    {onpointerover}
-    {onclick}
-    onkeydown={keyHandler(stateKeys)}
-  >
-    <div
-      class="sheet"
-      class:far={isZoomedOut}
-      bind:this={diagramElement}
-      style:transform={`translate(${viewport.camera.x}px, ${viewport.camera.y}px) scale(${viewport.camera.scale})`}
+  <ChartToolbar {description} {theme} {viewport} onfollow={follow} />
+  <div class="stage">
+    <!-- The states in the SVG act as buttons, and their events are delegated to this element. -->
+    <!-- svelte-ignore a11y_no_noninteractive_element_interactions -->
+    <section
+      class="window"
+      aria-label="Diagram. Use Tab to reach the states, the arrow keys to move between them, + and - to zoom, 0 to fit, and F to follow the active state."
+      bind:clientWidth={null, (width) => (viewport.size = { ...viewport.size, width: width ?? 0 })}
+      bind:clientHeight={null, (height) => (viewport.size = { ...viewport.size, height: height ?? 0 })}
+      onwheel={viewport.onwheel}
+      onpointerdown={viewport.onpointerdown}
+      onpointermove={viewport.onpointermove}
+      onpointerup={viewport.onpointerup}
+      onpointercancel={viewport.onpointerup}
+      onpointerleave={() => (hoveredItem = undefined)}
+      {onpointerover}
+      {onclick}
+      onkeydown={keyHandler(stateKeys)}
     >
-      {@html svg}
-      <ChartMarks {boxes} links={layout.links} {active} {guards} {timers} {isZoomedOut} scale={viewport.camera.scale} />
-    </div>
-  </section>
-  {#if layout.isSimple}
-    <p class="note">This statechart is too large to draw arrows, so transitions are listed inside their states.</p>
-  {:else if isZoomedOut}
-    <p class="note hint">Zoom in to see the transitions.</p>
-  {/if}
-  <div class="zoom">
-    <button aria-label="Zoom in" title="Zoom in (+)" onclick={viewport.zoomIn}>+</button>
-    <button aria-label="Zoom out" title="Zoom out (-)" onclick={viewport.zoomOut}>−</button>
-    <button title="Fit to window (0)" onclick={viewport.fit}>Fit</button>
+      <div
+        class="sheet"
+        class:far={isZoomedOut}
+        class:gliding={isGliding}
+        bind:this={diagramElement}
+        style:transform={`translate(${viewport.camera.x}px, ${viewport.camera.y}px) scale(${viewport.camera.scale})`}
+      >
+        {@html svg}
+        <ChartMarks
+          {boxes}
+          links={layout.links}
+          {active}
+          {guards}
+          {timers}
+          {isZoomedOut}
+          scale={viewport.camera.scale}
+        />
+      </div>
+    </section>
+    {#if layout.isSimple}
+      <p class="note">This statechart is too large to draw arrows, so transitions are listed inside their states.</p>
+    {:else if isZoomedOut}
+      <p class="note hint">Zoom in to see the transitions.</p>
+    {/if}
+    {#if viewport.size.width > 0 && !isFullyVisible(viewport.camera, layout, viewport.size)}
+      <Minimap
+        {layout}
+        {active}
+        camera={viewport.camera}
+        size={viewport.size}
+        keepClear={areasToShow}
+        isMovedByUser={viewport.isMovedByUser}
+        onmove={viewport.move}
+      />
+    {/if}
   </div>
-  {#if viewport.size.width > 0 && !isFullyVisible(viewport.camera, layout, viewport.size)}
-    <Minimap {layout} {active} camera={viewport.camera} size={viewport.size} onmove={viewport.move} />
-  {/if}
 </section>
 
 <style>
 .frame {
-  position: relative;
+  display: flex;
+  flex-direction: column;
   height: 100%;
+  min-height: 0;
+}
+
+.stage {
+  position: relative;
+  flex: 1;
   min-height: 0;
 }
 
 .window {
   position: relative;
-  overflow: hidden;
+  overflow: clip;
   height: 100%;
   background: var(--sunken);
   touch-action: none;
@@ -271,6 +328,12 @@ const keyHandler =
 .sheet {
   position: absolute;
   transform-origin: 0 0;
+}
+
+@media (prefers-reduced-motion: no-preference) {
+  .gliding {
+    transition: transform 0.35s ease-out;
+  }
 }
 
 .sheet :global(svg) {
@@ -330,19 +393,6 @@ const keyHandler =
   background: none;
   font-size: 12px;
   pointer-events: none;
-}
-.zoom {
-  position: absolute;
-  top: 12px;
-  right: 12px;
-  display: flex;
-  gap: 4px;
-}
-
-.zoom button {
-  min-width: 30px;
-  height: 30px;
-  padding: 0 8px;
 }
 
 .sheet :global(text),

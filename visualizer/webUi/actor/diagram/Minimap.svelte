@@ -1,19 +1,25 @@
 <script lang="ts">
 /** A minimap of the statechart, shown while part of the diagram is out of view. */
+import { untrack } from 'svelte';
+import { type Point, type Rect, rectsOverlap, type Size } from '../../../chart/geometry.ts';
 import type { Layout } from '../../../chart/layOut.ts';
-import { type Camera, type Size, visiblePart } from './viewport.svelte.ts';
+import { type Camera, visiblePart } from './camera.ts';
 
 interface Props {
   readonly layout: Layout;
   readonly active: readonly string[];
   readonly camera: Camera;
   readonly size: Size;
+  /** The areas of the diagram that the minimap should not cover. */
+  readonly keepClear: readonly Rect[];
+  readonly isMovedByUser: boolean;
   readonly onmove: (camera: Camera) => void;
 }
-const { layout, active, camera, size, onmove }: Props = $props();
+const { layout, active, camera, size, keepClear, isMovedByUser, onmove }: Props = $props();
 
-const widthMax = 150;
-const heightMax = 130;
+/** The minimap's maximum size, in pixels. It is smaller on a phone, where it would hide too much. */
+const widthMax = $derived(Math.min(layout.width > 2 * layout.height ? 220 : 120, size.width / 4));
+const heightMax = $derived(size.height / 3.5);
 const scale = $derived(Math.min(widthMax / layout.width, heightMax / layout.height));
 const strokeWidth = $derived(2 / scale);
 /** The visible part of the diagram, clamped so that its frame stays inside the minimap. */
@@ -31,6 +37,35 @@ const frame = $derived.by(() => {
   };
 });
 
+/** The distance from the edges of the pane, in pixels. */
+const inset = 12;
+const mapSize = $derived({ width: layout.width * scale, height: layout.height * scale });
+/** Returns the corner of the pane in which the minimap covers the fewest states and labels. */
+const emptiestCorner = (): Point => {
+  const shapes = [
+    ...layout.boxes.filter(({ box }) => box.children.length === 0),
+    ...layout.links.flatMap(({ route }) => route.label ?? []),
+  ];
+  const corners = [size.height - mapSize.height - inset, inset].flatMap((y) =>
+    [size.width - mapSize.width - inset, inset].map((x) => {
+      const covered = visiblePart({ ...camera, x: camera.x - x, y: camera.y - y }, mapSize);
+      const countCovered = (areas: readonly Rect[]) => areas.filter((area) => rectsOverlap(area, covered)).length;
+      return { x, y, cost: countCovered(shapes) + shapes.length * countCovered(keepClear) };
+    }),
+  );
+  return corners.reduce((best, next) => (next.cost < best.cost ? next : best));
+};
+let position = $state.raw<Point>(untrack(emptiestCorner));
+// The minimap stays in place while the user pans, because it may be under the pointer.
+$effect(() => {
+  void [size, mapSize];
+  position = isMovedByUser ? untrack(() => keepInPane(position)) : emptiestCorner();
+});
+const keepInPane = ({ x, y }: Point): Point => ({
+  x: x === inset ? x : size.width - mapSize.width - inset,
+  y: y === inset ? y : size.height - mapSize.height - inset,
+});
+
 /** Centres the diagram on the point under the pointer. */
 const centreOnPointer = (event: PointerEvent): void => {
   if (event.buttons === 0) return;
@@ -44,8 +79,9 @@ const centreOnPointer = (event: PointerEvent): void => {
 <svg
   class="map"
   role="presentation"
-  width={layout.width * scale}
-  height={layout.height * scale}
+  {...mapSize}
+  style:left="{position.x}px"
+  style:top="{position.y}px"
   viewBox={`0 0 ${layout.width} ${layout.height}`}
   onpointerdown={centreOnPointer}
   onpointermove={centreOnPointer}
@@ -69,8 +105,6 @@ const centreOnPointer = (event: PointerEvent): void => {
 <style>
 .map {
   position: absolute;
-  right: 12px;
-  bottom: 12px;
   border: 1px solid var(--strong-line);
   border-radius: 6px;
   background: var(--raised);
@@ -92,12 +126,5 @@ rect {
   fill: var(--active);
   fill-opacity: 0.08;
   stroke: var(--active);
-}
-
-/* On a phone, the minimap would cover a quarter of the diagram. */
-@media (max-width: 500px) {
-  .map {
-    display: none;
-  }
 }
 </style>

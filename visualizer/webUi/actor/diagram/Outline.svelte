@@ -1,7 +1,7 @@
 <script lang="ts">
 /** Shows the statechart as nested lists, for screen readers and as a text alternative. */
 import type { State } from '../../../chart/statechart.ts';
-import { transitionText } from '../../text.ts';
+import { transitionText } from '../../../chart/wording.ts';
 import Description from '../Description.svelte';
 import Outline from './Outline.svelte';
 

@@ -1,6 +1,7 @@
 /** Computes and caches statechart layouts. ELK runs in a web worker, so the UI stays responsive. */
 import ElkApi from 'elkjs/lib/elk-api.js';
 import type { Elk, ElkGraph } from '../../../chart/elk.ts';
+import type { PaneShape } from '../../../chart/geometry.ts';
 import { type Layout, layOut } from '../../../chart/layOut.ts';
 import { findSavedLayout } from '../../../chart/savedLayouts.ts';
 import type { Statechart } from '../../../chart/statechart.ts';
@@ -39,31 +40,43 @@ setTimeout(ensureThread, startDelayMs);
 /**
  * Calls `onLayout` with the first usable layout, and again with the final one. The returned function cancels the
  * remaining attempts, so that they do not delay the next statechart.
- * @param key the serialised definition; equal definitions share a layout
+ * @param definitionKey the serialised definition; equal definitions share a layout
  */
-export const requestLayout = (key: string, chart: Statechart, onLayout: (layout: Layout) => void): (() => void) => {
+export const requestLayout = (
+  definitionKey: string,
+  chart: Statechart,
+  shape: PaneShape,
+  onLayout: (layout: Layout, progress: { readonly isFinal: boolean }) => void,
+): (() => void) => {
+  const key = `${shape} ${definitionKey}`;
   const request = new AbortController();
   const cacheAndShow = (layout: Layout): void => {
     if (request.signal.aborted) return;
     layoutCache.delete(key);
     layoutCache.set(key, layout);
     for (const oldestKey of layoutCache.keys()) if (layoutCache.size > layoutsMax) layoutCache.delete(oldestKey);
-    onLayout(layout);
+    onLayout(layout, { isFinal: true });
   };
-  const cachedLayout = layoutCache.get(key) ?? findSavedLayout(chart);
-  if (cachedLayout === undefined) void computeLayout(chart, request.signal, onLayout).then(cacheAndShow);
+  const showFirst = (layout: Layout): void => onLayout(layout, { isFinal: false });
+  const cachedLayout = layoutCache.get(key) ?? (shape === 'landscape' ? findSavedLayout(chart) : undefined);
+  if (cachedLayout === undefined) void computeLayout(chart, shape, request.signal, showFirst).then(cacheAndShow);
   else cacheAndShow(cachedLayout);
   return () => request.abort();
 };
 
 const computeLayout = async (
   chart: Statechart,
+  shape: PaneShape,
   cancelSignal: AbortSignal,
   onFirstLayout: (layout: Layout) => void,
 ): Promise<Layout> => {
   const layoutWorker = ensureThread();
   const timeout = AbortSignal.timeout(layoutTimeoutMs);
-  const layout = await layOut(chart, layoutWorker, { signal: AbortSignal.any([cancelSignal, timeout]), onFirstLayout });
+  const layout = await layOut(chart, layoutWorker, {
+    shape,
+    signal: AbortSignal.any([cancelSignal, timeout]),
+    onFirstLayout,
+  });
   if (timeout.aborted && thread === layoutWorker) {
     layoutWorker.terminate();
     thread = undefined;

@@ -1,6 +1,7 @@
 /** The selection in a statechart diagram: what it highlights, and where the arrow keys move it. */
 import { isInside } from '../../../chart/activity.ts';
-import type { PlacedBox, PlacedLink } from '../../../chart/layOut.ts';
+import type { Rect } from '../../../chart/geometry.ts';
+import type { Layout, PlacedBox, PlacedLink } from '../../../chart/layOut.ts';
 
 /** A selected state or edge. */
 export type Selection =
@@ -32,6 +33,12 @@ export const highlightedStates = (
   ];
   return new Set(states.filter((path) => highlightedPaths.some((descendant) => isInside(descendant, path))));
 };
+
+/** Returns the areas that explain the current state: the active atomic states, and then the labels of the ways out. */
+export const activeAreas = ({ boxes, links }: Layout, active: readonly string[]): readonly Rect[] => [
+  ...boxes.filter(({ box }) => box.children.length === 0 && box.state !== undefined && active.includes(box.state.path)),
+  ...links.flatMap(({ from, route }) => (from !== '' && active.includes(from) && route.label) || []),
+];
 
 export type Direction = 'ArrowUp' | 'ArrowDown' | 'ArrowLeft' | 'ArrowRight';
 

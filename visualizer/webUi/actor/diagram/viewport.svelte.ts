@@ -1,6 +1,7 @@
 /** The viewport of a statechart diagram, which pans and zooms a camera in response to pointer and wheel events. */
 
-import type { Point, Rect } from '../../../chart/geometry.ts';
+import type { Point, Rect, Size } from '../../../chart/geometry.ts';
+import { type Camera, clampCamera, fitCamera, panToShow, zoomCamera } from './camera.ts';
 
 const zoomStep = 1.25;
 /** The pointer may move this far during a click without starting a drag. */
@@ -20,7 +21,7 @@ export class Viewport {
 
   size = $state.raw<Size>({ width: 0, height: 0 });
   camera = $state.raw<Camera>({ x: 0, y: 0, scale: 1 });
-  /** Whether the user has panned or zoomed, which turns off automatic fitting. */
+  /** Whether the user has panned or zoomed, which stops the view from following the active state. */
   isMovedByUser = $state.raw(false);
 
   constructor(chart: () => Size) {
@@ -98,91 +99,4 @@ export class Viewport {
 const pointerPosition = ({ clientX, clientY, currentTarget }: MouseEvent): Point => {
   const { left, top } = (currentTarget as Element).getBoundingClientRect();
   return { x: clientX - left, y: clientY - top };
-};
-
-// ── Camera ──────────────────────────────────────────────────────────────────
-
-/** A point of the diagram appears at `point * scale + (x, y)` in the viewport. */
-export interface Camera {
-  readonly x: number;
-  readonly y: number;
-  readonly scale: number;
-}
-export interface Size {
-  readonly width: number;
-  readonly height: number;
-}
-
-const scaleMin = 0.05;
-const scaleMax = 4;
-/** The margin around a fitted diagram, in pixels. */
-const margin = 12;
-/** Maximum zoom for fit-to-window, so that a small diagram is never enlarged. */
-const fitScaleMax = 1;
-
-export const fitCamera = (chart: Size, viewportSize: Size): Camera => {
-  const scale = Math.max(
-    scaleMin,
-    Math.min(
-      fitScaleMax,
-      (viewportSize.width - 2 * margin) / chart.width,
-      (viewportSize.height - 2 * margin) / chart.height,
-    ),
-  );
-  return {
-    scale,
-    x: (viewportSize.width - chart.width * scale) / 2,
-    y: (viewportSize.height - chart.height * scale) / 2,
-  };
-};
-
-/** Zooms around the viewport point `origin`. */
-const zoomCamera = ({ x, y, scale }: Camera, factor: number, origin: { x: number; y: number }): Camera => {
-  const next = Math.min(scaleMax, Math.max(scaleMin, scale * factor));
-  const ratio = next / scale;
-  return { scale: next, x: origin.x - (origin.x - x) * ratio, y: origin.y - (origin.y - y) * ratio };
-};
-
-/** Pans as little as possible to show `rect`. If it does not fit, its top left corner is shown. */
-const panToShow = (camera: Camera, rect: Rect, viewportSize: Size): Camera => {
-  const { scale } = camera;
-  const panAxis = (offset: number, start: number, length: number, viewportLength: number): number => {
-    const from = start * scale + offset;
-    const to = (start + length) * scale + offset;
-    if (from >= margin && to <= viewportLength - margin) return offset;
-    return from < margin || to - from > viewportLength - 2 * margin
-      ? margin - start * scale
-      : viewportLength - margin - (start + length) * scale;
-  };
-  return {
-    scale,
-    x: panAxis(camera.x, rect.x, rect.width, viewportSize.width),
-    y: panAxis(camera.y, rect.y, rect.height, viewportSize.height),
-  };
-};
-
-/** Clamps the camera, so that part of the diagram always stays visible. */
-const clampCamera = (camera: Camera, chart: Size, viewportSize: Size): Camera => {
-  const clampAxis = (offset: number, length: number, viewportLength: number): number => {
-    const visiblePxMin = Math.min(80, length * camera.scale);
-    return Math.min(viewportLength - visiblePxMin, Math.max(visiblePxMin - length * camera.scale, offset));
-  };
-  return {
-    scale: camera.scale,
-    x: clampAxis(camera.x, chart.width, viewportSize.width),
-    y: clampAxis(camera.y, chart.height, viewportSize.height),
-  };
-};
-
-/** Returns the visible part of the diagram, in diagram coordinates. */
-export const visiblePart = ({ x, y, scale }: Camera, viewportSize: Size): Rect => ({
-  x: -x / scale,
-  y: -y / scale,
-  width: viewportSize.width / scale,
-  height: viewportSize.height / scale,
-});
-
-export const isFullyVisible = (camera: Camera, chart: Size, viewportSize: Size): boolean => {
-  const { x, y, width, height } = visiblePart(camera, viewportSize);
-  return x <= 1 && y <= 1 && x + width >= chart.width - 1 && y + height >= chart.height - 1;
 };

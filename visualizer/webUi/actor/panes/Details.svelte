@@ -1,7 +1,8 @@
 <script lang="ts">
 /** Shows the definition of the selected state or transition. */
 import { flattenStates, type Statechart, type Transition } from '../../../chart/statechart.ts';
-import { dateTimeText, durationText, guardText, triggerText } from '../../text.ts';
+import { guardText, triggerText } from '../../../chart/wording.ts';
+import { dateTimeText, durationText } from '../../text.ts';
 import Description from '../Description.svelte';
 import type { Selection } from '../diagram/selection.ts';
 import type { RunningTimer } from '../timeline/timers.ts';
@@ -14,12 +15,15 @@ interface Props {
   /** Opens the send form with this event selected. */
   readonly onopenform: (event: string) => void;
 }
-const { chart, selection, timers, onselect, onopenform }: Props = $props();
+const { chart, selection: chosen, timers, onselect, onopenform }: Props = $props();
+
+/** Without a selection, the pane shows what the machine does in every state. */
+const selection = $derived<Selection>(chosen ?? { kind: 'state', path: '' });
 
 const states = $derived(flattenStates(chart.root));
-const state = $derived(selection?.kind === 'state' ? states.find(({ path }) => path === selection.path) : undefined);
+const state = $derived(selection.kind === 'state' ? states.find(({ path }) => path === selection.path) : undefined);
 const transitions = $derived.by((): readonly Transition[] => {
-  if (selection?.kind !== 'edge') return state?.transitions ?? [];
+  if (selection.kind !== 'edge') return state?.transitions ?? [];
   const { from, to } = selection;
   return states.find(({ path }) => path === from)?.transitions.filter((transition) => transition.to.includes(to)) ?? [];
 });
@@ -48,65 +52,64 @@ const sections = $derived([
   <button class="link" onclick={() => onselect({ kind: 'state', path })}>{path || chart.name}</button>
 {/snippet}
 
-{#if selection === undefined}
-  <p class="dim">Select a state or a transition in the statechart.</p>
-{:else}
-  <h3>
-    {#if selection.kind === 'edge'}
-      {@render stateLink(selection.from)}
-      → {@render stateLink(selection.to)}
-    {:else}
-      {selection.path}
-    {/if}
-    {#each state?.tags ?? [] as tag (tag)}
-      <span class="tag">{tag}</span>
-    {/each}
-  </h3>
-  {#if state?.description !== undefined}
-    <p><Description text={state.description} /></p>
-  {/if}
-  {#each stateTimers as timer (timer.key)}
-    <p class="warn">after {timer.name}: {timerText(timer)}</p>
-  {/each}
-  <dl>
-    {#each sections.filter(({ names }) => names.length > 0) as { title, names } (title)}
-      <dt>{title}</dt>
-      <dd>{names.join(', ')}</dd>
-    {/each}
-    {#if sourceStates.length > 0}
-      <dt>Entered from</dt>
-      <dd>
-        {#each sourceStates as { path } (path)}
-          {@render stateLink(path)}
-        {/each}
-      </dd>
-    {/if}
-  </dl>
-  <ul>
-    {#each transitions as transition, i (i)}
-      {@const { to, missing, actions, description, kind } = transition}
-      <li>
-        <span class={kind}>{triggerText(transition)}</span>
-        <span class="dim">{guardText(transition)}</span>
-        {#each to as path (path)}
-          → {@render stateLink(path)}
-        {/each}
-        {#if missing.length > 0}
-          <span class="warn">→ {missing.join(', ')} (no such state)</span>
-        {/if}
-        {#if kind === 'event' && !transition.event.includes('*')}
-          <button class="link try" onclick={() => onopenform(transition.event)}>Send…</button>
-        {/if}
-        {#if actions.length > 0}
-          <div class="dim">/ {actions.join(', ')}</div>
-        {/if}
-        {#if description !== undefined}
-          <div><Description text={description} /></div>
-        {/if}
-      </li>
-    {/each}
-  </ul>
+{#if chosen === undefined}
+  <p class="dim">Select a state or a transition in the statechart to see its actions.</p>
 {/if}
+<h3>
+  {#if selection.kind === 'edge'}
+    {@render stateLink(selection.from)}
+    → {@render stateLink(selection.to)}
+  {:else}
+    {selection.path || `${chart.name}, in every state`}
+  {/if}
+  {#each state?.tags ?? [] as tag (tag)}
+    <span class="tag">{tag}</span>
+  {/each}
+</h3>
+{#if state?.description !== undefined && state.path !== ''}
+  <p><Description text={state.description} /></p>
+{/if}
+{#each stateTimers as timer (timer.key)}
+  <p class="warn">after {timer.name}: {timerText(timer)}</p>
+{/each}
+<dl>
+  {#each sections.filter(({ names }) => names.length > 0) as { title, names } (title)}
+    <dt>{title}</dt>
+    <dd>{names.join(', ')}</dd>
+  {/each}
+  {#if sourceStates.length > 0}
+    <dt>Entered from</dt>
+    <dd>
+      {#each sourceStates as { path } (path)}
+        {@render stateLink(path)}
+      {/each}
+    </dd>
+  {/if}
+</dl>
+<ul>
+  {#each transitions as transition, i (i)}
+    {@const { to, missing, actions, description, kind } = transition}
+    <li>
+      <span class={kind}>{triggerText(transition)}</span>
+      <span class="dim">{guardText(transition)}</span>
+      {#each to as path (path)}
+        → {@render stateLink(path)}
+      {/each}
+      {#if missing.length > 0}
+        <span class="warn">→ {missing.join(', ')} (no such state)</span>
+      {/if}
+      {#if kind === 'event' && !transition.event.includes('*')}
+        <button class="link try" onclick={() => onopenform(transition.event)}>Send…</button>
+      {/if}
+      {#if actions.length > 0}
+        <div class="dim">/ {actions.join(', ')}</div>
+      {/if}
+      {#if description !== undefined}
+        <div><Description text={description} /></div>
+      {/if}
+    </li>
+  {/each}
+</ul>
 
 <style>
 h3 {

@@ -10,9 +10,9 @@ interface Props {
   readonly id: string;
   /** The time of the selected step, or undefined while the view is live. */
   readonly atMs: number | undefined;
-  readonly onselect: (atMs: number) => void;
+  readonly onselect?: (atMs: number) => void;
 }
-const { source, id, atMs, onselect }: Props = $props();
+const { source, id, atMs, onselect = () => {} }: Props = $props();
 
 const refreshMs = 2_000;
 const linesMax = 2_000;

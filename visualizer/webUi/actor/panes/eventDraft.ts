@@ -1,8 +1,8 @@
 /** Builds and validates the event entered in the send form, from a type and a JSON payload. */
 import { errorText } from '../../../../protocol/errors.ts';
 import type { Transition } from '../../../chart/statechart.ts';
+import { guardText } from '../../../chart/wording.ts';
 import type { ActorEvent } from '../../source.ts';
-import { guardText } from '../../text.ts';
 import type { Step } from '../timeline/history.ts';
 
 export type EventDraft = { readonly event: ActorEvent } | { readonly errorMessage: string };

@@ -1,16 +1,24 @@
 <script lang="ts">
+import { type Counted, collapseRepeats, identifyStep, type StepIdentity } from '../../../chart/repeats.ts';
 /** A sequence diagram of the messages between actors and the states that they entered. */
 import { readStatechart, type Statechart } from '../../../chart/statechart.ts';
+import { textRun, widthOf } from '../../../chart/text.ts';
+import { enteredStatesText } from '../../../chart/wording.ts';
 import Search from '../../Search.svelte';
 import type { ActorDataSource } from '../../source.ts';
 import { eventFieldsText, preciseTimeText } from '../../text.ts';
 import type { ActorRow } from '../../tree/rows.ts';
 import Rows from '../Rows.svelte';
 import type { Step } from './history.ts';
-import { enteredStatesText, stripParentStates } from './readSteps.ts';
+import { stripParentStates } from './readSteps.ts';
 import { StepRecorder } from './recorder.svelte.ts';
-import { type Counted, collapseRepeats } from './repeats.ts';
-import { buildSequenceMessages, participantsOf, type SequenceMessage, unknownSender } from './sequenceMessages.ts';
+import {
+  buildSequenceMessages,
+  foldTasks,
+  participantsOf,
+  type SequenceMessage,
+  unknownSender,
+} from './sequenceMessages.ts';
 
 interface Props {
   readonly name: string;
@@ -25,14 +33,14 @@ interface Props {
 }
 const { name, chart, steps, selected, onselect, collapsesRepeats, source, rows }: Props = $props();
 
-/** The columns are narrow, so actors on the same node are labelled without the node name. */
+/** Actors on the same node are labelled without the node name. */
 const labelOf = (participant: string): string => {
   const node = name.slice(0, name.indexOf('/') + 1);
   return participant.startsWith(node) ? participant.slice(node.length) : participant;
 };
 
 /** The space for timestamps and for state labels that overhang the first column, in pixels. */
-const timeWidth = 140;
+const timeWidth = 100;
 const columnWidthMin = 120;
 const columnWidthMax = 380;
 const rowHeight = 34;
@@ -64,18 +72,25 @@ $effect(() => () => {
 const messagesOf = ({ actorInfo, steps }: StepRecorder): readonly SequenceMessage[] => {
   if (actorInfo === undefined) return [];
   const { name, actor, definition } = actorInfo;
-  return buildSequenceMessages(name, definition == null ? undefined : readStatechart(definition, actor), steps);
+  return buildSequenceMessages(
+    name,
+    definition == null ? undefined : readStatechart(definition, actor),
+    steps,
+    `${name}/`,
+  );
 };
 
 // ── The diagram ─────────────────────────────────────────────────────────────
 
 const ownMessages = $derived(buildSequenceMessages(name, chart, steps));
 const messages = $derived(
-  addedActors.length === 0
-    ? ownMessages
-    : [ownMessages, ...addedActors.map(({ recorder }) => messagesOf(recorder))]
-        .flat()
-        .sort((a, b) => a.step.atMs - b.step.atMs),
+  foldTasks(
+    addedActors.length === 0
+      ? ownMessages
+      : [ownMessages, ...addedActors.map(({ recorder }) => messagesOf(recorder))]
+          .flat()
+          .sort((a, b) => a.step.atMs - b.step.atMs),
+  ),
 );
 let isScrolledUp = $state(false);
 /** The messages are frozen while the user is scrolled up. */
@@ -90,8 +105,23 @@ const participants = $derived(
     ? [...allParticipants.slice(0, participantsMax - 1), `${allParticipants.length - participantsMax + 1} others`]
     : allParticipants,
 );
+/** The diagram's 14 px text is this much wider than a statechart's 12 px text. */
+const fontScale = 14 / 12;
+/** The space around a label for its arrowhead, its count, its border or a button, in pixels. */
+const labelPadding = 56;
+const labelWidthOf = (text: string): number => widthOf([textRun(text, 'event')]) * fontScale + labelPadding;
+/** The width that the longest participant or message needs, so that no label is cut off. */
+const labelWidthMax = $derived(
+  Math.max(...[...new Set([...participants.map(labelOf), ...messages.map(({ text }) => text)])].map(labelWidthOf)),
+);
+/** The space after the last column, for the labels to the right of its lifeline. */
+const endWidth = $derived(labelWidthMax / 2);
 const columnWidth = $derived(
-  Math.max(columnWidthMin, Math.min(columnWidthMax, (width - timeWidth) / participants.length)),
+  Math.max(
+    columnWidthMin,
+    labelWidthMax,
+    Math.min(columnWidthMax, (width - timeWidth - endWidth) / participants.length),
+  ),
 );
 const columns = $derived(new Map(allParticipants.map((actor, i) => [actor, Math.min(i, participantsMax - 1)])));
 const lifelineX = (participant: string): number => timeWidth + columnWidth * ((columns.get(participant) ?? 0) + 0.5);
@@ -99,16 +129,26 @@ let diagram = $state.raw<HTMLElement>();
 const ownLifeline = $derived(lifelineX(name));
 // Scrolls to the open actor's lifeline, which would otherwise be out of view on a narrow screen.
 $effect(() => {
-  diagram?.scrollTo({ left: ownLifeline + columnWidthMin * 0.6 - width });
+  diagram?.scrollTo({ left: ownLifeline + 2 * endWidth - width });
 });
-const repeatKeyOf = ({ before, from, isIgnored, kind, step, text, to }: SequenceMessage): string | undefined =>
-  collapsesRepeats && before === step.snapshot.value ? JSON.stringify([kind, from, to, text, isIgnored]) : undefined;
-const collapsedMessages = $derived(collapseRepeats(visibleMessages, repeatKeyOf, ({ step }) => step === selected));
+const identifyMessage = ({
+  before,
+  from,
+  isIgnored,
+  kind,
+  step,
+  text,
+  to,
+}: SequenceMessage): StepIdentity | undefined => {
+  if (!collapsesRepeats) return undefined;
+  return identifyStep(step, { snapshot: { ...step.snapshot, value: before } }, [kind, from, to, text, isIgnored]);
+};
+const collapsedMessages = $derived(collapseRepeats(visibleMessages, identifyMessage, ({ step }) => step === selected));
 const selectedMessage = $derived(selected && collapsedMessages.find(({ step }) => step === selected));
 </script>
 
 <div class="diagram sideways" bind:this={diagram} bind:clientWidth={width}>
-  <div class="inner" style:min-width={`${timeWidth + columnWidth * participants.length}px`}>
+  <div class="inner" style:min-width={`${timeWidth + columnWidth * participants.length + endWidth}px`}>
     <div class="heads">
       <div style:width={`${timeWidth}px`}>
         <button title="Add another actor to the diagram" onclick={() => (isAddingActor = true)}>+ Actor</button>
@@ -181,7 +221,11 @@ const selectedMessage = $derived(selected && collapsedMessages.find(({ step }) =
                 class="text over"
                 style:left={`${Math.min(start, end) + 12}px`}
                 style:width={`${Math.abs(end - start) - 24}px`}
-                >{label} <span class="dim">{fields}</span></span
+                title={fields}
+                >{label}
+                {#if labelWidthOf(`${label} ${fields}`) < Math.abs(end - start)}
+                  <span class="dim">{fields}</span>
+                {/if}</span
               >
               <span class="unseen">from {from} to {to}</span>
             {:else if kind !== 'begin'}
@@ -193,7 +237,6 @@ const selectedMessage = $derived(selected && collapsedMessages.find(({ step }) =
                 class="state clip"
                 class:before={end < start || (start === end && kind !== 'begin')}
                 style:left={`${end}px`}
-                style:max-width={`${columnWidth / 2 + 32}px`}
                 title={state}
                 >{stripParentStates(state)}</span
               >

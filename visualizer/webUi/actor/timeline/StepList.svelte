@@ -1,11 +1,12 @@
 <script lang="ts">
+import { type Counted, collapseRepeats, identifyStep, type StepIdentity } from '../../../chart/repeats.ts';
 /** The filterable list of the events that an actor has handled. */
 import type { Statechart } from '../../../chart/statechart.ts';
-import { eventFieldsText, eventText, preciseTimeText, valueText } from '../../text.ts';
+import { enteredStatesText, eventText } from '../../../chart/wording.ts';
+import { eventFieldsText, preciseTimeText, valueText } from '../../text.ts';
 import Rows from '../Rows.svelte';
 import type { Step } from './history.ts';
-import { createStepFilter, enteredStatesText, fieldAt, stepOutcomeOf, stripParentStates } from './readSteps.ts';
-import { type Counted, collapseRepeats } from './repeats.ts';
+import { createStepFilter, fieldAt, stepOutcomeOf, stripParentStates } from './readSteps.ts';
 
 interface Props {
   readonly chart: Statechart | undefined;
@@ -62,14 +63,13 @@ const filteredRows = $derived.by((): readonly Row[] => {
 $effect(() => {
   matchingRows = filteredRows;
 });
-const repeatKeyOf = ({ previousStep, change, step }: Row): string | undefined => {
-  const { event, refusal, snapshot, source, taken } = step;
-  const isUnchanged =
-    previousStep?.snapshot.value === snapshot.value && previousStep?.snapshot.status === snapshot.status;
-  if (!collapsesRepeats || !isUnchanged || change !== '') return undefined;
-  return JSON.stringify([event?.type, source, taken, refusal, step.dropped > 0]);
+const identifyRow = ({ previousStep, change, step }: Row): StepIdentity | undefined => {
+  if (!collapsesRepeats || change !== '') return undefined;
+  // Recorded steps have no sender and no transitions, so these only tell apart the steps that keep the state.
+  const keepsState = previousStep?.snapshot.value === step.snapshot.value;
+  return identifyStep(step, previousStep, keepsState ? [step.source, step.taken, step.refusal] : undefined);
 };
-const rows = $derived(collapseRepeats(filteredRows, repeatKeyOf, ({ step }) => step === selected));
+const rows = $derived(collapseRepeats(filteredRows, identifyRow, ({ step }) => step === selected));
 /** A line below this step separates the flight recorder's steps from the live ones. */
 const lastRecordedStepNumber = $derived(rows.findLast(({ step }) => step.isRecorded)?.step.number);
 const selectedRow = $derived(selected && rows.find(({ step }) => step === selected));
@@ -88,7 +88,7 @@ const hideEventType = (type: string): void => {
     bind:value={filterText}
   >
   <label><input type="checkbox" bind:checked={isStateChangesOnly}> State changes</label>
-  <label title="Show an event that repeats within a state only once"
+  <label title="Show repeated events and routine cycles only once"
     ><input type="checkbox" bind:checked={collapsesRepeats}>
     Collapse</label
   >
@@ -129,7 +129,7 @@ const hideEventType = (type: string): void => {
           >{event === undefined && step.isRecorded ? 'started' : eventText(event)}</span
         >
         {#if count > 1}
-          <span class="tag" title="This event occurred {count} times in this state">×{count}</span>
+          <span class="tag" title="This step occurred {count} times">×{count}</span>
         {/if}
         {#if outcome.text !== ''}
           <span class="outcome" title={outcome.text}>{outcome.text}</span>

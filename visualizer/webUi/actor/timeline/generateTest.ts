@@ -1,6 +1,6 @@
 /** Exports an actor's steps (events and the resulting snapshots) as a Vitest test. */
 import { activePaths } from '../../../chart/activity.ts';
-import { eventText } from '../../text.ts';
+import { eventText } from '../../../chart/wording.ts';
 import type { Step } from './history.ts';
 import type { TracedActor } from './trace.ts';
 

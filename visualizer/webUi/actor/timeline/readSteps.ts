@@ -5,9 +5,10 @@
 
 import { stateText } from '../../../../protocol/supervisor/withoutSchemas.ts';
 import type { ReportedTransition } from '../../../chart/activity.ts';
-import { activePaths, availableTransitions, findTransition, isInside, matchesEvent } from '../../../chart/activity.ts';
+import { activePaths, availableTransitions, findTransition, matchesEvent } from '../../../chart/activity.ts';
 import type { Statechart } from '../../../chart/statechart.ts';
-import { escapeControlChars, eventFieldsText, eventText, guardText, valueText } from '../../text.ts';
+import { eventText, guardText } from '../../../chart/wording.ts';
+import { escapeControlChars, eventFieldsText, valueText } from '../../text.ts';
 
 import type { Step } from './history.ts';
 
@@ -92,19 +93,6 @@ export const lastStateChangeAt = (steps: readonly Step[], index: number): number
   while (changeIndex > 0 && steps[changeIndex]?.snapshot.value === steps[changeIndex - 1]?.snapshot.value)
     changeIndex -= 1;
   return changeIndex;
-};
-
-/** Lists the innermost states entered between two state values. The result is empty if nothing changed. */
-export const enteredStatesText = (before: unknown, after: unknown): string => {
-  if (before === after || after == null) return '';
-  const previousPaths = activePaths(before);
-  const enteredPaths = before === undefined ? [] : activePaths(after).filter((path) => !previousPaths.includes(path));
-  const leafPaths = enteredPaths.filter(
-    (path) => !enteredPaths.some((descendant) => descendant !== path && isInside(descendant, path)),
-  );
-  // When a parallel state is entered, show its own name instead of the leaf state of each region.
-  const commonPath = enteredPaths.findLast((path) => leafPaths.every((leaf) => isInside(leaf, path)));
-  return (commonPath ?? leafPaths.join(', ')) || stateText(after);
 };
 
 /** Removes the parent states from state paths: `attached.measuring.armed` becomes `armed`. */

@@ -2,7 +2,7 @@
 
 import { activePaths } from '../../../chart/activity.ts';
 import { flattenStates, type State, type Statechart } from '../../../chart/statechart.ts';
-import { eventText } from '../../text.ts';
+import { eventText } from '../../../chart/wording.ts';
 import type { Step } from './history.ts';
 import { stepOutcomeOf } from './readSteps.ts';
 
@@ -26,13 +26,20 @@ export const unknownSender = '(unknown sender)';
 /** Steps are immutable, so the messages of each step are computed only once. */
 const messageCache = new WeakMap<Step, readonly SequenceMessage[]>();
 
-/** @param actorName the actor's name in the diagram */
+/**
+ * @param actorName the actor's name in the diagram
+ * @param taskPrefix the prefix of its invoked actors' names, which keeps them apart from those of another actor
+ */
 export const buildSequenceMessages = (
   actorName: string,
   chart: Statechart | undefined,
   steps: readonly Step[],
+  taskPrefix = '',
 ): readonly SequenceMessage[] => {
-  const invocations = listInvocations(chart);
+  const invocations = listInvocations(chart).map((invocation) => ({
+    ...invocation,
+    name: taskPrefix + invocation.name,
+  }));
   return steps.flatMap((step, i) => {
     const messages =
       messageCache.get(step) ??
@@ -75,6 +82,23 @@ const messagesAt = (
     receivedMessage,
     ...lifecycleMessages.filter(({ kind, to }) => kind === 'start' || receivedMessage.from !== to),
   ];
+};
+
+/**
+ * Draws the start and the result of an invoked task on the lifeline of its actor. Only an invoked actor that sends
+ * events keeps a lifeline of its own, which leaves the width of the diagram to the actual conversation.
+ */
+export const foldTasks = (messages: readonly SequenceMessage[]): readonly SequenceMessage[] => {
+  const senders = new Set(messages.flatMap(({ kind, from }) => (kind === 'event' ? from : [])));
+  const shortName = (task: string): string => task.slice(task.lastIndexOf('/') + 1);
+  return messages.map((message) => {
+    const { kind, from, to, text } = message;
+    if ((kind === 'start' || kind === 'stop') && !senders.has(to))
+      return { ...message, to: from, text: `${text} ${shortName(to)}` };
+    if ((kind === 'done' || kind === 'error') && !senders.has(from))
+      return { ...message, from: to, text: `${shortName(from)} ${text}` };
+    return message;
+  });
 };
 
 /** Orders the participants: senders to the left of the actor, and invoked actors to the right. */

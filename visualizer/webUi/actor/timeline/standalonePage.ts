@@ -2,9 +2,10 @@
 import { activePaths } from '../../../chart/activity.ts';
 import { escapeXml, svgElement } from '../../../chart/chartSvg.ts';
 import type { Statechart } from '../../../chart/statechart.ts';
-import { eventText, preciseTimeText } from '../../text.ts';
+import { enteredStatesText, eventText } from '../../../chart/wording.ts';
+import { preciseTimeText } from '../../text.ts';
 import type { Step } from './history.ts';
-import { enteredStatesText, stepOutcomeOf } from './readSteps.ts';
+import { stepOutcomeOf } from './readSteps.ts';
 
 const pageStyles = `*{box-sizing:border-box}body{display:grid;grid-template:auto minmax(0,1fr) minmax(0,1fr)/minmax(0,1fr) 440px;
 height:100vh;margin:0;background:var(--ground);color:var(--ink);font:14px/20px Inter,system-ui,sans-serif}

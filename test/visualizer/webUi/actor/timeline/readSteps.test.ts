@@ -1,9 +1,8 @@
 import { expect, test } from 'vitest';
 import { readStatechart } from '../../../../../visualizer/chart/statechart.ts';
-
+import { enteredStatesText, eventText } from '../../../../../visualizer/chart/wording.ts';
 import {
   createStepFilter,
-  enteredStatesText,
   errorSummary,
   stepOutcomeOf,
   stripParentStates,
@@ -15,7 +14,6 @@ import {
 } from '../../../../../visualizer/webUi/actor/timeline/sequenceMessages.ts';
 import { reenters, runningTimers } from '../../../../../visualizer/webUi/actor/timeline/timers.ts';
 import type { InspectionEnvelope } from '../../../../../visualizer/webUi/source.ts';
-import { eventText } from '../../../../../visualizer/webUi/text.ts';
 import { chart, failure, snapshotOf, step, stepsOf, taken } from '../../../../support/web/steps.ts';
 
 test('a timer counts from state entry, and restarts on re-entry', () => {

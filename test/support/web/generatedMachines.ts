@@ -1,0 +1,42 @@
+/** Generated machine definitions whose shapes are hard to draw. */
+
+const range = (length: number): readonly number[] => Array.from({ length }, (_, i) => i);
+
+export const chainMachine = (length: number) => ({
+  id: 'chain',
+  initial: 'step0',
+  states: Object.fromEntries(
+    range(length).map((i) => [`step${i}`, i + 1 < length ? { on: { next: `step${i + 1}` } } : {}]),
+  ),
+});
+
+const nestedLevel = (level: number, depth: number): object => ({
+  initial: 'waiting',
+  states: {
+    waiting: { on: { [`enter.level${level}`]: `level${level}` } },
+    [`level${level}`]: {
+      on: { [`leave.level${level}`]: 'waiting' },
+      ...(level < depth && nestedLevel(level + 1, depth)),
+    },
+  },
+});
+
+export const nestedMachine = (depth: number) => ({ id: 'nested', ...nestedLevel(1, depth) });
+
+/** A workflow in which every state leads on, some skip ahead under a guard, and some go back after a delay. */
+export const workflowMachine = (size: number) => ({
+  id: 'workflow',
+  initial: 'stage0',
+  states: Object.fromEntries(
+    range(size).map((i) => [
+      `stage${i}`,
+      {
+        on: {
+          'review.approved': `stage${(i + 1) % size}`,
+          ...(i % 3 === 0 && { 'review.skipped': { guard: 'isTrustedCustomer', target: `stage${(i + 7) % size}` } }),
+        },
+        ...(i % 5 === 4 && { after: { 60000: `stage${i - 3}` } }),
+      },
+    ]),
+  ),
+});

@@ -1,0 +1,83 @@
+/** The web UI for supervised applications with many actors, or with awkward dead letters. */
+// @module-tag slow
+import { join } from 'node:path';
+import type { Browser, Page } from 'playwright-core';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { createMachine } from 'xstate';
+import { defineActor } from '../../runtime/core/definition/define.ts';
+import { keyed } from '../../runtime/durable/keyed/keyed.ts';
+import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
+import { actor } from '../../runtime/supervisor/tree.ts';
+import { createSystem } from '../../runtime/system/createSystem.ts';
+import { createSharedCli } from '../support/cli.ts';
+import { type PlainServer, startJetStream } from '../support/servers/jetStreamServer.ts';
+import { openBrowser } from '../support/web/browser.ts';
+import { expectAccessible, visit } from '../support/web/visitor.ts';
+
+const cli = createSharedCli();
+let browser: Browser;
+let server: PlainServer;
+
+beforeAll(async () => {
+  [browser, server] = await Promise.all([openBrowser(), startJetStream(join(cli.root, 'nats'))]);
+});
+afterAll(() => Promise.all([browser?.close(), server?.down()]));
+
+/** Opens a view of the applications that are running now. */
+const open = async (view: string): Promise<Page> => {
+  const viz = cli.start(['viz', '--nats', server.url, '--operator', '--port', '0', '--json']);
+  return visit(browser, `${(await viz.line('console')).console}&view=${view}`);
+};
+
+const failWith = (message: string) => (): never => {
+  throw new Error(message);
+};
+
+it('keeps a tree of 2,000 actors small, and shows a crash anywhere in it', async () => {
+  const machine = createMachine({
+    initial: 'idle',
+    states: { idle: { on: { jam: { actions: failWith('seized') } } } },
+  });
+  const pump = defineActor({ name: 'pump', machine });
+  const children = Array.from({ length: 2_000 }, (_, i) => actor(pump, { name: `pump-${i}` }));
+  const tree = defineSupervisor({ name: 'plant', strategy: 'one_for_one', children });
+  const system = await createSystem({ name: 'plant', nats: { servers: server.url }, tree });
+  const page = await open('actors');
+  await page.getByRole('link', { name: 'plant', exact: true }).click();
+  await page.getByRole('button', { name: '1,988 more all idle' }).waitFor();
+  system.actor(pump, 'pump-1500').send({ type: 'jam' });
+  await page.locator('[data-branch="plant/pump-1500"]', { hasText: 'crashed' }).waitFor();
+  await page.getByRole('button', { name: /^pump-1500 .*seized/ }).click();
+  await page.getByLabel('If it crashed now').getByText('pump-1500').waitFor();
+  await expectAccessible(page, 'tree');
+  await page.getByRole('button', { name: '1,987 more' }).click();
+  await page.locator('[data-branch="plant/pump-12"]').waitFor();
+  // Cards far outside the pane are rendered only when they are scrolled into view.
+  expect(await page.locator('[data-branch]').count()).toBeLessThan(50);
+  await page.mouse.wheel(0, 5_000);
+  await page.getByRole('button', { name: '1,937 more' }).waitFor();
+  await page.getByLabel('Filter the tree').fill('pump-1999');
+  await page.locator('[data-branch="plant/pump-1999"]').waitFor();
+  await Promise.all([page.close(), system.stop()]);
+});
+
+it('shows the error and the Retry button of a dead letter with a long key and event', async () => {
+  const type = `payment.provider.${'callback.'.repeat(8)}received`;
+  const machine = createMachine({ on: { [type]: { actions: failWith('the card was declined') } } });
+  const order = defineActor({ name: 'order', machine, durable: { version: 1 } });
+  const system = await createSystem({ name: 'shop', nats: { servers: server.url }, children: [keyed(order)] });
+  await system.actor(order, `tenant-${'0123456789'.repeat(10)}`).send({ type, note: 'x'.repeat(500) });
+  const page = await open('actors&actor=shop/order');
+  for (const width of [1_400, 390]) {
+    await page.setViewportSize({ width, height: 900 });
+    for (const target of [page.getByRole('button', { name: /^Retry/ }), page.getByText('the card was declined')]) {
+      const { x = Number.NaN, width: targetWidth = 0 } = (await target.boundingBox()) ?? {};
+      expect(targetWidth).toBeGreaterThan(40);
+      expect(x + targetWidth).toBeLessThanOrEqual(width);
+    }
+  }
+  await expectAccessible(page, 'dead letters');
+  await page.getByRole('button', { name: /^Retry/ }).click();
+  await page.getByText('failed again').waitFor();
+  await Promise.all([page.close(), system.stop()]);
+});

@@ -1,0 +1,78 @@
+/** Tests what the supervision tree shows for a real supervisor, and its layout. */
+import { expect, test } from 'vitest';
+import type { ClusterView } from '../../../../cluster/status/view.ts';
+import type { TreeNode } from '../../../../protocol/supervisor/verbs.ts';
+import { supervisor } from '../../../../runtime/supervisor/tree.ts';
+import { rectsOverlap } from '../../../../visualizer/chart/geometry.ts';
+import { type Branch, flattenBranches, processTreeOf } from '../../../../visualizer/webUi/supervision/branches.ts';
+import { layOutTree, type TreeFilter } from '../../../../visualizer/webUi/supervision/treeLayout.ts';
+import { atOnce, group, Stage, supervise } from '../../../support/web/programs.ts';
+import { treeNode } from '../../../support/web/trees.ts';
+
+const rootOf = (children: readonly TreeNode[]): Branch => {
+  const tree = treeNode('node-1', { supervision: { strategy: 'one_for_one' }, children });
+  const node = { name: 'node-1', role: undefined, process: undefined, epoch: undefined, election: undefined };
+  const nodes = [{ ...node, tree, trouble: undefined }];
+  const view: ClusterView = { cluster: 'lab', atMs: 0, host: undefined, hostFailure: undefined, nodes };
+  return processTreeOf(view, 'node-1') as Branch;
+};
+
+const startLine = () => {
+  const stage = new Stage();
+  const children = ['a', 'b', 'c'].map((name) => stage.program(name));
+  const line = group(children, { name: 'line', strategy: 'rest_for_one', intensity: 2, periodMs: 60_000 });
+  const tree = supervise([supervisor(line, { backoff: atOnce }), stage.program('other')]);
+  tree.unit.start();
+  const incidents = () =>
+    flattenBranches(rootOf(tree.unit.children())).flatMap(({ name, incident }) =>
+      incident ? `${name} ${incident}` : [],
+    );
+  return { ...tree, stage, incidents };
+};
+
+test('a crash, the restarts that it causes and the spent budget are shown, and then fade', async () => {
+  const { stage, incidents, node, clock } = startLine();
+  expect(incidents()).toEqual([]);
+  stage.ends('b');
+  expect(incidents()).toEqual(['b crashed', 'c restarted']);
+  expect(node('line').supervision).toEqual({
+    strategy: 'rest_for_one',
+    budget: { intensity: 2, periodMs: 60_000, remaining: 1 },
+  });
+  await clock.advance(61_000);
+  expect(incidents()).toEqual([]);
+  expect(node('line').supervision?.budget?.remaining).toBe(2);
+});
+
+test('a supervisor that exhausts its budget is shown as crashed, and its subtree as restarted', () => {
+  const { stage, incidents } = startLine();
+  for (let crash = 0; crash < 3; crash += 1) stage.ends('c');
+  expect(incidents()).toEqual(['line crashed', 'a restarted', 'b restarted', 'c restarted']);
+});
+
+const noFilter: TreeFilter = { text: '', selectedId: undefined, extraPages: new Map() };
+const crashed: Partial<TreeNode> = { uptimeMs: 5, restarts: 1, incarnation: 2, lastExit: { type: 'error' } };
+const workers = (count: number, prefix = 'w') =>
+  Array.from({ length: count }, (_, i) => treeNode(`node-1/${prefix}${i}`, i === 1_500 ? crashed : {}));
+const namesIn = (root: Branch, filter: Partial<TreeFilter>) =>
+  layOutTree(root, { ...noFilter, ...filter }, 1_000).cards.map((card) =>
+    'branch' in card ? card.branch.name : `${card.hidden.length} more`,
+  );
+
+test('of 2,000 children, the first, the crashed and the selected ones have a card', () => {
+  const root = rootOf(workers(2_000));
+  expect(namesIn(root, { selectedId: 'node-1/w700' }).slice(-4)).toEqual(['w11', 'w700', 'w1500', '1986 more']);
+  expect(namesIn(root, { extraPages: new Map([['node-1', 1]]) }).slice(-3)).toEqual(['w61', 'w1500', '1937 more']);
+  expect(namesIn(root, { text: 'W1999' })).toEqual(['node-1', 'w1999']);
+  expect(namesIn(root, { text: 'crashed' })).toEqual(['node-1', 'w1500']);
+});
+
+test.each([1_000, 340])('cards do not overlap in a pane of %i px, whatever the shape of the tree', (paneWidth) => {
+  const supervisorOf = (name: string, children: readonly TreeNode[]) =>
+    treeNode(`node-1/${name}`, { actor: 'supervisor', children });
+  const groups = [0, 1, 2, 40].map((count) => supervisorOf(`s${count}`, workers(count, `s${count}-`)));
+  const root = rootOf([...workers(2), supervisorOf('outer', [supervisorOf('inner', groups)]), treeNode('node-1/last')]);
+  const { cards, height } = layOutTree(root, noFilter, paneWidth);
+  expect(cards.filter((a, i) => cards.slice(0, i).some((b) => rectsOverlap(a, b)))).toEqual([]);
+  expect(cards.filter((card) => card.y < 0 || card.y + card.height > height)).toEqual([]);
+});

@@ -1,0 +1,59 @@
+<script lang="ts">
+/** Chooses the page for an id in a cluster or an application: a supervision tree, a list of keys, or a statechart. */
+import KeysView from '../keys/KeysView.svelte';
+import type { Router } from '../router.svelte.ts';
+import ClusterSequence from '../sequence/ClusterSequence.svelte';
+import type { Connection } from '../session.svelte.ts';
+import { hasSupervisionTree } from '../supervision/branches.ts';
+import SupervisionView from '../supervision/SupervisionView.svelte';
+import type { ActorRow } from '../tree/rows.ts';
+import ActorView from './ActorView.svelte';
+
+interface Props {
+  readonly router: Router;
+  readonly connection: Connection;
+  readonly id: string;
+  readonly rows: readonly ActorRow[];
+  readonly theme: 'light' | 'dark';
+}
+const { router, connection, id, rows, theme }: Props = $props();
+const { bus, source, watch, messages } = $derived(connection);
+
+/** This stays true while the supervisor's node is down, so that the page does not change during a restart. */
+let isTree = $state(false);
+$effect.pre(() => {
+  if (!isTree && watch.view !== undefined) isTree = hasSupervisionTree(watch.view, id);
+});
+const [node = '', actor = ''] = $derived(id.split('/'));
+</script>
+
+{#snippet clusterSequence()}
+  {#if messages !== undefined}
+    <ClusterSequence {router} {watch} {messages} />
+  {/if}
+{/snippet}
+
+{#if watch.view === undefined}
+  <p class="dim">Loading the actor…</p>
+{:else if isTree}
+  <SupervisionView {router} {connection} {id} {rows} />
+{:else if rows.some((row) => row.hasKeys && row.id === id)}
+  <KeysView {router} {bus} {id} />
+{:else}
+  <ActorView
+    {router}
+    {source}
+    {id}
+    {rows}
+    {theme}
+    treeHref={router.treeHref(node, `${node}/${actor}`)}
+    clusterSequence={messages && clusterSequence}
+  />
+{/if}
+
+<style>
+p {
+  margin: 0;
+  padding: 24px;
+}
+</style>

@@ -1,0 +1,30 @@
+/** Derives what each lifeline looks like next to each row of the cluster's sequence diagram. */
+import type { ConversationRow } from './conversation.ts';
+
+export type Lifeline = 'leader' | 'silent';
+
+export interface DiagramRow {
+  readonly row: ConversationRow;
+  /** The nodes that lead or are silent at this row. */
+  readonly lifelines: ReadonlyMap<string, Lifeline>;
+}
+
+export const withLifelines = (rows: readonly ConversationRow[]): readonly DiagramRow[] => {
+  let lifelines: ReadonlyMap<string, Lifeline> = new Map();
+  const set = (node: string, lifeline: Lifeline | undefined): void => {
+    const others = [...lifelines].filter(([name]) => name !== node);
+    lifelines = new Map(lifeline === undefined ? others : [...others, [node, lifeline]]);
+  };
+  return rows.map((row) => {
+    if (row.kind === 'silence') set(row.node, 'silent');
+    else if (row.kind === 'state') set(row.node, row.state === 'leading' ? 'leader' : undefined);
+    else if (row.kind === 'routine') set(row.from, 'leader');
+    else if (row.kind === 'note') lifelines = new Map();
+    else if (row.type === 'coordinator') {
+      // A rival that goes on leading gets its bar back with its next heartbeat.
+      lifelines = new Map([...lifelines].filter(([, lifeline]) => lifeline !== 'leader'));
+      set(row.from, 'leader');
+    } else if (lifelines.get(row.from) === 'silent') set(row.from, undefined);
+    return { row, lifelines };
+  });
+};
