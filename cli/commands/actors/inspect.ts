@@ -17,16 +17,16 @@ import { connectOperator } from '../../../cluster/connect.ts';
 import { UnknownIdError } from '../../../cluster/errors.ts';
 import type { HistoryStep, PendingWork, TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
-import { toSingleLine } from '../../../protocol/text.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
 import { type Context, interactiveTimeout } from '../../context.ts';
 import { resolveKeyedAddress } from '../../keyedAddress.ts';
 import type { Output, Paint } from '../../output.ts';
 import { lastExitText, nodeActivity, statusColour } from '../../render/cluster.ts';
-import { formatCount, plain } from '../../render/text.ts';
+import { bytesText, formatCount, plain } from '../../render/text.ts';
 import { renderTree, type TreeItem } from '../../render/tree.ts';
 import { dateTimeText, formatDuration } from '../../times.ts';
+import { historyLines } from './historyLines.ts';
 import { isObject, stateLines } from './stateOutline.ts';
 
 export const run = async (context: Context, args: Arguments<'inspect'>): Promise<undefined> => {
@@ -67,7 +67,7 @@ const fetchNodeFields = async ({ bus, nodes }: Connection, name: string, tree: T
 /** Returns the node's supervision tree, or undefined if the node does not respond. */
 const fetchNodeTree = async ({ bus, nodes }: Connection, id: string): Promise<TreeNode | undefined> => {
   if (!nodes.some(({ name }) => name === id)) return undefined;
-  return askVerb(bus, id, 'supervisor.tree', {}, interactiveTimeout).catch(() => undefined);
+  return askVerb(bus, id, 'supervisor.tree', { usage: true }, interactiveTimeout).catch(() => undefined);
 };
 
 /** Returns the node's entry in the `host` tree, or the node's own root if it runs without a `host`. */
@@ -78,7 +78,7 @@ const fetchProcessNode = async (
 ): Promise<TreeNode> => {
   try {
     const processNode = findInTree(
-      await requestForActor(connection, address, 'supervisor.tree', {}, interactiveTimeout),
+      await requestForActor(connection, address, 'supervisor.tree', { usage: true }, interactiveTimeout),
       address.id,
     );
     if (processNode !== undefined) return processNode;
@@ -108,7 +108,7 @@ const inspectActor = async (
   key: string | undefined,
 ): Promise<void> => {
   const { id } = address;
-  const tree = await requestForActor(connection, address, 'supervisor.tree', {}, interactiveTimeout);
+  const tree = await requestForActor(connection, address, 'supervisor.tree', { usage: true }, interactiveTimeout);
   const actor = findInTree(tree, id);
   if (actor === undefined) throw unknownIdError(tree, id);
   // A stopped actor has no snapshot or statechart, and a set of keyed actors has no single state.
@@ -140,12 +140,7 @@ const inspectActor = async (
         : [labelledLine('keys', `${keysPage.total}; list them with: ${commandText(['ps', '--keyed', id])}`)]),
       ...(snapshot === null ? [] : snapshotLines(snapshot, output, paint)),
       ...(snapshot !== null && actor.actor === 'keyRotation' ? keySourceLines(snapshot.context) : []),
-      ...(history.length === 0
-        ? []
-        : [
-            heading('history', paint),
-            ...history.slice(-historyStepsMax).map((step) => stepLine(step, key !== undefined)),
-          ]),
+      ...(history.length === 0 ? [] : [heading('history', paint), ...historyLines(history, key !== undefined, paint)]),
       ...(definition === null
         ? []
         : [heading('statechart', paint), ...stateLines(definition.definition, snapshot?.value, paint, output.width)]),
@@ -189,16 +184,6 @@ const fetchHistory = async (
   }
 };
 
-/** Maximum number of history steps in text output. */
-const historyStepsMax = 20;
-
-const stepLine = ({ atMs, event, snapshot }: HistoryStep, withPayload: boolean): string => {
-  const { type, ...data } = event ?? { type: 'started' };
-  const eventText = !withPayload || Object.keys(data).length === 0 ? type : `${type} ${JSON.stringify(data)}`;
-  const outcome = snapshot.error === undefined ? stateText(snapshot.value) : `failed: ${snapshot.error}`;
-  return `${dateTimeText(atMs)}  ${plain(eventText)} → ${plain(toSingleLine(outcome))}`;
-};
-
 /**
  * Explains the `channel`, `reason` and `entropy` fields of `keyRotation`, whose normal values could be mistaken for
  * faults.
@@ -219,7 +204,7 @@ const labelWidth = 10;
 const labelledLine = (label: string, text: string): string => `${label.padEnd(labelWidth)}${text}`;
 
 const statusLines = (child: TreeNode, paint: Paint): readonly string[] => {
-  const { id, actor, status, state, restarts, incarnation, uptimeMs, pid, mailbox, isolation } = child;
+  const { id, actor, status, state, restarts, incarnation, uptimeMs, pid, mailbox, isolation, usage } = child;
   const lastExit = lastExitText(child);
   const uptimeText = status === 'running' ? ` for ${formatDuration(uptimeMs)}` : '';
   return [
@@ -231,6 +216,9 @@ const statusLines = (child: TreeNode, paint: Paint): readonly string[] => {
     ...(lastExit === undefined ? [] : [labelledLine('last exit', plain(lastExit))]),
     labelledLine('isolation', pid === null ? isolation : `${isolation}, pid ${pid}`),
     labelledLine('mailbox', String(mailbox)),
+    ...(usage === undefined
+      ? []
+      : [labelledLine('memory', bytesText(usage.memoryBytes)), labelledLine('CPU time', formatDuration(usage.cpuMs))]),
   ];
 };
 
