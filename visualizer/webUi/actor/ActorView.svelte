@@ -147,6 +147,15 @@ $effect(() => {
 /** Repeated events are collapsed to keep state changes visible, so collapsing is off for a machine without states. */
 const hasStates = $derived((chart?.root.children.length ?? 0) > 0);
 let collapsesRepeats = $derived(hasStates);
+/**
+ * Returns the payload that repeats of a step must share. Payloads are the point of a keyed actor's history, and of the
+ * state changes in a program that is being debugged. Elsewhere they are mostly timestamps and nonces.
+ */
+const payloadOf = ({ event }: Step, keepsState: boolean): unknown => {
+  const isProgram = source.runsOf !== undefined;
+  const isKeyed = !isProgram && id.split('/').length > 2;
+  return isKeyed || (isProgram && !keepsState) ? event : undefined;
+};
 
 const stateAndEventNames = $derived(
   chart === undefined
@@ -333,6 +342,7 @@ const finishQuickEvent = (message: string): void => {
           selected={selectedStep}
           onselect={selectStep}
           {collapsesRepeats}
+          {payloadOf}
           {source}
           rows={rows.filter((row) => row.id !== id)}
         />
@@ -396,6 +406,7 @@ const finishQuickEvent = (message: string): void => {
           steps={recorder.steps}
           selected={selectedStep}
           onselect={selectStep}
+          {payloadOf}
           bind:collapsesRepeats
           bind:filterText
           bind:matchingRows

@@ -27,11 +27,13 @@ interface Props {
   readonly selected: Step | undefined;
   readonly onselect: (step: Step) => void;
   readonly collapsesRepeats: boolean;
+  /** Returns the payload that repeats of a step must share. */
+  readonly payloadOf: (step: Step, keepsState: boolean) => unknown;
   readonly source: ActorDataSource;
   /** The actors that can be added to the diagram. */
   readonly rows: readonly ActorRow[];
 }
-const { name, chart, steps, selected, onselect, collapsesRepeats, source, rows }: Props = $props();
+const { name, chart, steps, selected, onselect, collapsesRepeats, payloadOf, source, rows }: Props = $props();
 
 /** Actors on the same node are labelled without the node name. */
 const labelOf = (participant: string): string => {
@@ -141,7 +143,8 @@ const identifyMessage = ({
   to,
 }: SequenceMessage): StepIdentity | undefined => {
   if (!collapsesRepeats) return undefined;
-  return identifyStep(step, { snapshot: { ...step.snapshot, value: before } }, [kind, from, to, text, isIgnored]);
+  const details = [kind, from, to, text, isIgnored, payloadOf(step, before === step.snapshot.value)];
+  return identifyStep(step, { snapshot: { ...step.snapshot, value: before } }, details);
 };
 const collapsedMessages = $derived(collapseRepeats(visibleMessages, identifyMessage, ({ step }) => step === selected));
 const selectedMessage = $derived(selected && collapsedMessages.find(({ step }) => step === selected));

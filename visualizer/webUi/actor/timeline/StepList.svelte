@@ -14,6 +14,8 @@ interface Props {
   /** The selected step, or undefined while the view is live. */
   readonly selected: Step | undefined;
   readonly onselect: (step: Step) => void;
+  /** Returns the payload that repeats of a step must share. */
+  readonly payloadOf: (step: Step, keepsState: boolean) => unknown;
   /** The filter text. A word such as `.total` shows only the changes of that context field. */
   filterText: string;
   collapsesRepeats: boolean;
@@ -25,6 +27,7 @@ let {
   steps,
   selected,
   onselect,
+  payloadOf,
   filterText = $bindable(),
   collapsesRepeats = $bindable(),
   matchingRows = $bindable(),
@@ -67,7 +70,8 @@ const identifyRow = ({ previousStep, change, step }: Row): StepIdentity | undefi
   if (!collapsesRepeats || change !== '') return undefined;
   // Recorded steps have no sender and no transitions, so these only tell apart the steps that keep the state.
   const keepsState = previousStep?.snapshot.value === step.snapshot.value;
-  return identifyStep(step, previousStep, keepsState ? [step.source, step.taken, step.refusal] : undefined);
+  const details = keepsState ? [step.source, step.taken, step.refusal] : [];
+  return identifyStep(step, previousStep, [...details, payloadOf(step, keepsState)]);
 };
 const rows = $derived(collapseRepeats(filteredRows, identifyRow, ({ step }) => step === selected));
 /** A line below this step separates the flight recorder's steps from the live ones. */
