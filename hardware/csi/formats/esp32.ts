@@ -26,6 +26,7 @@ import {
 import { ColumnFinder, type ColumnIndices, type ColumnLayout } from './esp32Columns.ts';
 import {
   type Esp32Row,
+  findTimestampInCells,
   findTimestampInText,
   joinNumberCells,
   markerPattern,
@@ -183,11 +184,19 @@ const toFrame = (line: ParsedLine): CsiFrame | string => {
   });
 };
 
-const parseRow = (
-  { cells, listIndex }: Esp32Row,
-  { columns, start }: ColumnLayout,
-  numbers: Float64Array,
-): ParsedLine => {
+/** Finds a timestamp that a script has added to a row. The firmware's own columns are never searched. */
+const findAddedTimestamp = ({ cells, listIndex }: Esp32Row, { addedColumns, start }: ColumnLayout) => {
+  if (addedColumns === undefined)
+    return findTimestampInCells(cells.slice(listIndex + 1)) ?? findTimestampInCells(cells.slice(0, start));
+  const candidates = addedColumns.filter(
+    ({ index, mayHoldUnixTime }) => mayHoldUnixTime || !/^\d{10}$/.test(cells[index] ?? ''),
+  );
+  return findTimestampInCells(candidates.map(({ index }) => cells[index] ?? ''));
+};
+
+const parseRow = (row: Esp32Row, layout: ColumnLayout, numbers: Float64Array): ParsedLine => {
+  const { cells } = row;
+  const { columns, start } = layout;
   const cell = (column: number): string | undefined => (column < 0 ? undefined : cells[start + column]);
   const hasDecimals = /[.,]/.test(cell(columns.length) ?? '');
   const sender = cell(columns.mac);
@@ -197,11 +206,7 @@ const parseRow = (
     // The ESP32 prints the imaginary part first, so `i ^ 1` swaps each pair.
     csi: numbers.map((_, i) => numbers[i ^ 1] ?? 0),
     sender: sender === undefined ? undefined : readMac(sender),
-    pcTime:
-      clockColumnTimestamp ??
-      findTimestampInText(cells.slice(listIndex + 1).join(' ')) ??
-      findTimestampInText(cells.slice(0, start).join(' ')) ??
-      parseLeadingTimestamp(cell(columns.pcTime)),
+    pcTime: clockColumnTimestamp ?? findAddedTimestamp(row, layout) ?? parseLeadingTimestamp(cell(columns.pcTime)),
     integerAt: (column) => {
       const value = parseLocaleNumber(cell(column), hasDecimals || column !== columns.time);
       // The tools write whole microseconds, so a value with a fraction is in seconds.
@@ -244,7 +249,8 @@ class Esp32Reader implements CaptureRecordReader {
     }
     const text = buffer.toString('latin1', offset, Math.min(lineEnd, offset + lineBytesMax));
     const from = text.indexOf(lineMarker);
-    if (from > 0 && text.includes('[', from) && isPreviousLineRemainder(text.slice(0, from))) return nonCsiRecord(from);
+    const hasUnexpectedPrefix = from > 0 && !this.#columnFinder.hasLeadingColumns && text.includes('[', from);
+    if (hasUnexpectedPrefix && isPreviousLineRemainder(text.slice(0, from))) return nonCsiRecord(from);
     // If the serial port dropped the end of a line, a second marker follows in the same line, and this record ends
     // there.
     const nextOffset = from < 0 ? -1 : text.indexOf(lineMarker, from + lineMarker.length);

@@ -42,7 +42,7 @@ export interface ColumnIndices {
   readonly details: readonly { readonly column: number; readonly name: string }[];
 }
 
-const detailColumns = ['rate', 'sig_mode', 'mcs', 'stbc', 'ant', 'agc_gain', 'fft_gain', 'first_word', 'len'];
+const detailColumns = ['rate', 'sig_mode', 'mcs', 'stbc', 'ant', 'agc_gain', 'fft_gain', 'len', 'first_word'];
 
 const indexColumns = (names: readonly string[]): ColumnIndices => ({
   mac: names.indexOf('mac'),
@@ -55,7 +55,7 @@ const indexColumns = (names: readonly string[]): ColumnIndices => ({
   time: names.indexOf('local_timestamp'),
   length: names.indexOf('len'),
   pcTime: Math.max(names.indexOf('timestamp'), names.indexOf('real_timestamp')),
-  details: names.flatMap((name, column) => (detailColumns.includes(name) ? [{ column, name }] : [])),
+  details: detailColumns.map((name) => ({ column: names.indexOf(name), name })).filter(({ column }) => column >= 0),
 });
 
 const layoutsByLength = new Map(layouts.map((names) => [names.length, { names, columns: indexColumns(names) }]));
@@ -122,15 +122,42 @@ export interface ColumnLayout {
   readonly columns: ColumnIndices;
   /** Index of the first column. */
   readonly start: number;
+  /**
+   * The columns that a script has added, and that may hold the recording computer's time, sorted by name. It is
+   * undefined without a header.
+   */
+  readonly addedColumns?: readonly AddedColumn[];
 }
+
+interface AddedColumn {
+  /** Index of the cell in its row. */
+  readonly index: number;
+  /** Whether a plain integer in this column can be a Unix time. A board's clock or a counter has ten digits too. */
+  readonly mayHoldUnixTime: boolean;
+}
+
+const clockNamePattern = /^$|time|date|stamp|epoch|unix|clock|host|rece?i?v|zeit|(^|_)(pc|ts?|at|utc)(_|$)/;
+const boardNamePattern = /(^|_)(board|boot|chip|device|esp\d*|local|uptime)(_|$)/;
+
+/** @param isFirmwareColumn whether the position of a column shows that the firmware has written it */
+const findAddedColumns = (names: readonly string[], isFirmwareColumn: (index: number) => boolean): AddedColumn[] =>
+  [...names.entries()]
+    .filter(([index, name]) => !isFirmwareColumn(index) && !csiColumnNames.includes(name))
+    .filter(([, name]) => !knownColumnNames.has(name) || name === 'timestamp')
+    .sort(([, a], [, b]) => Number(a > b) - Number(a < b))
+    .map(([index, name]) => ({ index, mayHoldUnixTime: clockNamePattern.test(name) && !boardNamePattern.test(name) }));
+
+/** Whether a standard column that is not in its place is elsewhere. Scripts add their own `timestamp` anywhere. */
+const isMoved = (name: string, names: readonly string[]): boolean => name !== 'timestamp' && names.includes(name);
 
 /**
  * Determines the layout of a line from its column count, unless the most recent header row specifies a different one.
  */
 export class ColumnFinder {
   #header: (ColumnLayout & { readonly length: number; readonly list: number }) | undefined;
-  /** Number of columns before the CSI values. It is set only if the last header has a non-standard column order. */
+  /** Number of columns before the CSI values. It is set only if the header is needed to interpret them. */
   #customColumnCount: number | undefined;
+  #hasLeadingColumns = false;
 
   /** Returns whether these cells are a header, and if so remembers its columns. */
   readHeader(cells: readonly string[]): boolean {
@@ -144,14 +171,20 @@ export class ColumnFinder {
     // standard column appears at a different position.
     const isStandard =
       standardLayout?.names.every(
-        (name, index) => headerNames[index] === name || !standardLayout.names.includes(headerNames[index] ?? ''),
+        (name, index) =>
+          headerNames[index] === name ||
+          (!standardLayout.names.includes(headerNames[index] ?? '') && !isMoved(name, names)),
       ) === true;
     const hasEssentialColumn = essentialColumns.some((name) => names.includes(name));
-    this.#customColumnCount = isStandard || !hasEssentialColumn ? undefined : listIndex - firstColumn;
     const standardPlacement =
       isStandard && standardLayout !== undefined ? { columns: standardLayout.columns, start: firstColumn } : undefined;
     const layout = standardPlacement ?? (hasEssentialColumn ? { columns: indexColumns(names), start: 0 } : undefined);
-    this.#header = layout && { ...layout, length: names.length, list: listIndex };
+    const addedColumns = findAddedColumns(names, (index) => isStandard && index >= firstColumn && index < listIndex);
+    // The fast path takes any timestamp outside the firmware's columns, which is right only for a single time column.
+    const isFastPathRight = isStandard && addedColumns.length <= 1 && addedColumns[0]?.mayHoldUnixTime !== false;
+    this.#customColumnCount = isFastPathRight || layout === undefined ? undefined : listIndex - firstColumn;
+    this.#header = layout && { ...layout, addedColumns, length: names.length, list: listIndex };
+    this.#hasLeadingColumns = layout !== undefined && firstColumn > 0;
     return true;
   }
 
@@ -185,6 +218,11 @@ export class ColumnFinder {
         return { list, length };
     }
     return undefined;
+  }
+
+  /** Whether the header has columns in front of the one with `CSI_DATA`. */
+  get hasLeadingColumns(): boolean {
+    return this.#hasLeadingColumns;
   }
 
   /** Whether a header has been seen, so that lines without `CSI_DATA` can be read. */

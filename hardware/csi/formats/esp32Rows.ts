@@ -153,6 +153,14 @@ export const findTimestampInText = (text: string): string | undefined => {
   return undefined;
 };
 
+/** Returns the first PC timestamp in some cells. The date and the time of day may be in separate cells, in any order. */
+export const findTimestampInCells = (cells: readonly string[]): string | undefined => {
+  const date = cells.find((cell) => /^\d{1,4}[-/. ](?:\d{1,2}|[a-z]{3,9})[-/. ]\d{1,4}$/i.test(cell));
+  const time = cells.find((cell) => /^\d{1,2}:\d{2}/.test(cell));
+  const dateAndTime = date === undefined || time === undefined ? undefined : findTimestampInText(`${date} ${time}`);
+  return dateAndTime ?? findTimestampInText(cells.join(' | '));
+};
+
 /**
  * Returns the timestamp at the start of a cell, if any. Later digits are ignored, so that the decimals of
  * `1,1400000000000001` are not mistaken for a Unix time.
