@@ -10,7 +10,7 @@ import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodeOf, exitCodes } from '../../exitCodes.ts';
 import { formatCount } from '../../render/text.ts';
-import { type Device, readDevices } from './fleetFile.ts';
+import { type Device, type DeviceList, readDevices } from './fleetFile.ts';
 
 export const run = async (context: Context, args: Arguments<'enrol'>): Promise<ExitCode | undefined> => {
   const { output } = context;
@@ -54,7 +54,7 @@ export const run = async (context: Context, args: Arguments<'enrol'>): Promise<E
 };
 
 /** Enrols the devices with one validator. A rejected device does not prevent the others from being enrolled. */
-const enrolWithValidator = async ({ bus }: OperatorConnection, validator: string, devices: readonly Device[]) => {
+const enrolWithValidator = async ({ bus }: OperatorConnection, validator: string, devices: DeviceList) => {
   /** Rejection reasons by MAC. */
   const rejections = new Map<string, string>();
   /** Enrols a batch. The request is all-or-nothing, so if a device is rejected, the batch is retried without it. */

@@ -1,7 +1,6 @@
 /** Parses the device list of `isochron enrol`, which has a MAC address and an X25519 public key on each line. */
 import { FileError } from '../../../cluster/errors.ts';
 import { readInput } from '../../../cluster/files/read.ts';
-import { formatNameList } from '../../../cluster/status/view.ts';
 import { macWithColons, readMac, validateSenderMac } from '../../../protocol/bytes.ts';
 import { splitWords } from '../../../protocol/text.ts';
 import type { VerbRequest } from '../../../protocol/verbs.ts';
@@ -16,25 +15,82 @@ const invalidLineMessage = 'expected a MAC of 12 hex digits and an X25519 key of
 
 type NumberedDevice = Device & { readonly line: number };
 
+const macBytes = 6;
+const keyBytes = 32;
+/** A record holds a MAC, a key and a line number. */
+const recordBytes = macBytes + keyBytes + 4;
+
+/** Devices as binary records outside the JavaScript heap. As objects, the longest list would need 400 MB of heap. */
+export class DeviceList {
+  readonly #records: Buffer;
+  length = 0;
+
+  constructor(capacity: number) {
+    this.#records = Buffer.alloc(capacity * recordBytes);
+  }
+
+  push({ deviceMac, kexKey, line }: NumberedDevice): void {
+    const offset = recordBytes * this.length++;
+    this.#records.write(deviceMac + kexKey, offset, 'hex');
+    this.#records.writeUInt32BE(line, offset + macBytes + keyBytes);
+  }
+
+  at(index: number): NumberedDevice {
+    const macOffset = recordBytes * index;
+    const keyOffset = macOffset + macBytes;
+    return {
+      deviceMac: this.#records.toString('hex', macOffset, keyOffset),
+      kexKey: this.#records.toString('hex', keyOffset, keyOffset + keyBytes),
+      line: this.#records.readUInt32BE(keyOffset + keyBytes),
+    };
+  }
+
+  slice(start: number, end: number): readonly Device[] {
+    return Array.from({ length: Math.min(end, this.length) - start }, (_, i) => {
+      const { deviceMac, kexKey } = this.at(start + i);
+      return { deviceMac, kexKey };
+    });
+  }
+}
+
+/** Maximum number of duplicates that are reported individually. */
+const listedDuplicatesMax = 10;
+
 /**
  * Reads and validates the whole file before any device is enrolled.
  * @throws FileError that names the line
  */
-export const readDevices = async (context: Context, file: string): Promise<readonly Device[]> => {
+export const readDevices = async (context: Context, file: string): Promise<DeviceList> => {
   const { source, text } = await readInput(context, file, fleetBytesMax);
-  const devicesByMac = new Map<string, NumberedDevice>();
+  // Each device takes at least two hex digits for each of its bytes.
+  const devices = new DeviceList(Math.ceil(text.length / (2 * (macBytes + keyBytes))));
+  const indexByMac = new Map<number, number>();
   const duplicates: string[] = [];
+  let duplicateCount = 0;
   for (const device of parseDevices(source, text)) {
-    const previousEntry = devicesByMac.get(device.deviceMac);
+    const mac = Number.parseInt(device.deviceMac, 16);
+    const index = indexByMac.get(mac);
+    const previousEntry = index === undefined ? undefined : devices.at(index);
     checkMac(source, device, previousEntry);
-    if (previousEntry === undefined) devicesByMac.set(device.deviceMac, device);
-    else duplicates.push(`line ${device.line} duplicates the device on line ${previousEntry.line}`);
+    if (previousEntry === undefined) {
+      indexByMac.set(mac, devices.length);
+      devices.push(device);
+    } else if (duplicateCount++ < listedDuplicatesMax)
+      duplicates.push(`line ${device.line} duplicates the device on line ${previousEntry.line}`);
   }
-  if (devicesByMac.size === 0)
+  if (devices.length === 0)
     throw new FileError(source, '', 'expected a MAC address and a public key on each line, found none');
-  if (duplicates.length > 0) context.output.message(`${source}: ${formatNameList(duplicates)}`);
-  return [...devicesByMac.values()].map(({ deviceMac, kexKey }) => ({ deviceMac, kexKey }));
+  const omittedNote = duplicateCount > duplicates.length ? ` and ${duplicateCount - duplicates.length} more` : '';
+  if (duplicateCount > 0) context.output.message(`${source}: ${duplicates.join(', ')}${omittedNote}`);
+  return devices;
 };
+
+/** Yields each line as its words, without holding all lines in memory. */
+function* wordsByLine(text: string): Generator<{ readonly lineNumber: number; readonly words: readonly string[] }> {
+  let lineNumber = 0;
+  for (const [, line = ''] of text.matchAll(/([^\r\n]*)(?:\r\n?|\n|$)/g))
+    yield { lineNumber: ++lineNumber, words: splitWords(line) };
+}
 
 /**
  * Returns whether a word looks like part of a MAC or key, even a damaged one. Lines without such a word are headings or
@@ -49,12 +105,9 @@ const looksLikeMacOrKey = (word: string): boolean => /(?:[0-9a-f]{2}[:.-]?){4}/i
 export function* parseDevices(source: string, text: string): Generator<NumberedDevice> {
   let incompleteEntry: { readonly macs: readonly string[]; readonly line: number } | undefined;
   const invalidLineError = (line: number): FileError => new FileError(source, `line ${line}`, invalidLineMessage);
-  for (const [index, words] of text
-    .split(/\r\n?|\n/)
-    .map(splitWords)
-    .entries()) {
+  for (const { lineNumber, words } of wordsByLine(text)) {
     if (words[0]?.startsWith('#') || !words.some(looksLikeMacOrKey)) continue;
-    const line = incompleteEntry?.line ?? index + 1;
+    const line = incompleteEntry?.line ?? lineNumber;
     const macs = [...(incompleteEntry?.macs ?? []), ...words.flatMap((word) => readMac(word) ?? [])];
     const [kexKey, ...extraKeys] = words.filter((word) => /^[0-9a-f]{64}$/i.test(word));
     const [deviceMac] = macs;
