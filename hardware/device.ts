@@ -1,42 +1,171 @@
 /**
- * Reads a serial port or named pipe as a non-blocking stream. Reading a silent device as a file would block a thread of
- * the libuv pool, and four such reads would block all file access, DNS lookups and even process exit.
+ * Opens the byte streams of a radio without blocking: named pipes, standard input, devices, and TCP or Unix sockets.
+ * Reading a silent device as a file would block a thread of the libuv pool, and four such reads would block all file
+ * access, DNS lookups and even process exit.
  */
-import { closeSync, constants, openSync, statSync } from 'node:fs';
-import { Socket } from 'node:net';
-import { isatty, ReadStream } from 'node:tty';
-import type { ByteStream } from './csi/capture.ts';
+import { once } from 'node:events';
+import { constants, createReadStream, fstatSync, openSync, type Stats, statSync } from 'node:fs';
+import { open } from 'node:fs/promises';
+import { connect, type NetConnectOpts, Socket } from 'node:net';
+import { Readable } from 'node:stream';
+import { errorText } from '../protocol/errors.ts';
+import { sleepUnlessAborted } from '../timing/waiting.ts';
+import { type SourceClock, SourceError } from './ports.ts';
+import { openSerialPort } from './serialPort.ts';
+import { invalidOptionError, parseServerAddress } from './sourceName.ts';
 
-const { O_NOCTTY, O_NONBLOCK, O_RDONLY, O_RDWR } = constants;
+const { O_NOCTTY, O_NONBLOCK, O_RDONLY, O_RDWR, O_WRONLY } = constants;
 
-const destroyOnAbort = <Stream extends Socket>(stream: Stream, signal: AbortSignal): Stream => {
+const tcpScheme = 'tcp:';
+const deviceReadBytes = 262_144;
+/** How often a device without data is read again. Node.js cannot wait for a device that is not a terminal. */
+const devicePollMs = 2;
+
+const codeOf = (error: unknown): unknown => (error as { readonly code?: unknown }).code;
+
+/** Returns undefined if the path cannot be examined. Opening it as a file then reports the reason. */
+const tryStat = (path: string): Stats | undefined => {
+  try {
+    return statSync(path);
+  } catch {
+    return undefined;
+  }
+};
+
+/** Returns the kind of a byte stream, or undefined for a regular or missing file. */
+export const streamKindOf = (location: string): 'stdin' | 'tcp' | 'pipe' | 'socket' | 'device' | undefined => {
+  if (location === '-') return 'stdin';
+  if (location.startsWith(tcpScheme)) return 'tcp';
+  const stats = tryStat(location);
+  if (stats?.isFIFO()) return 'pipe';
+  if (stats?.isSocket()) return 'socket';
+  return stats?.isCharacterDevice() ? 'device' : undefined;
+};
+
+const destroyOnAbort = <Stream extends Readable>(stream: Stream, signal: AbortSignal): Stream => {
   const destroy = (): void => void stream.destroy();
   signal.addEventListener('abort', destroy, { once: true });
   stream.once('close', () => signal.removeEventListener('abort', destroy));
+  if (signal.aborted) destroy();
   return stream;
 };
 
+/** @throws SourceError */
+const connectSocket = async (location: string, signal: AbortSignal): Promise<Socket> => {
+  const options: NetConnectOpts = location.startsWith(tcpScheme)
+    ? { ...parseServerAddress(location), noDelay: true }
+    : { path: location };
+  const socket = connect(options);
+  try {
+    await once(socket, 'connect', { signal });
+    return socket;
+  } catch (error) {
+    socket.destroy();
+    if (signal.aborted) throw new SourceError('CAPTURE_STOPPED', `${location}: stopped before it was connected`);
+    throw new SourceError('SOURCE_UNREACHABLE', `cannot connect to ${location}: ${codeOf(error) ?? errorText(error)}`);
+  }
+};
+
+// ── Input ──
+
+/**
+ * The dummy writer of each pipe that has not delivered data yet, by path. It outlives the stream until the pipe is
+ * reopened, so that SIGPIPE does not kill a writer that has opened the pipe but is still starting its radio.
+ */
+const dummyWriters = new Map<string, Socket>();
+
 /** Opens a named pipe. The stream waits for the first writer, and ends when the last writer closes the pipe. */
-const openPipe = (path: string, signal: AbortSignal): ByteStream => {
+const openPipe = (path: string): Socket => {
   // Without a writer, the pipe would report its end at once, so a dummy writer holds it open until data arrives. Both
   // descriptors are wrapped in sockets, so that Node.js closes them if their thread exits.
   const dummyWriter = new Socket({ fd: openSync(path, O_RDWR | O_NONBLOCK), readable: false, writable: true });
+  dummyWriters.get(path)?.destroy();
+  dummyWriters.set(path, dummyWriter);
   const stream = new Socket({ fd: openSync(path, O_RDONLY | O_NONBLOCK), readable: true, writable: false });
-  const closeDummyWriter = (): void => void dummyWriter.destroy();
-  stream.once('readable', closeDummyWriter).once('close', closeDummyWriter);
-  return destroyOnAbort(stream, signal);
+  return stream.once('readable', () => dummyWriter.destroy());
+};
+
+/** Reads a character device such as a kernel driver's sample stream. */
+async function* pollDevice(path: string, clock: SourceClock, signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
+  const file = await open(path, O_RDONLY | O_NONBLOCK | O_NOCTTY);
+  const buffer = Buffer.alloc(deviceReadBytes);
+  try {
+    while (!signal.aborted) {
+      try {
+        const { bytesRead } = await file.read(buffer, 0, buffer.length, null);
+        if (bytesRead === 0) return;
+        yield Buffer.from(buffer.subarray(0, bytesRead));
+      } catch (error) {
+        if (codeOf(error) !== 'EAGAIN') throw error;
+        await sleepUnlessAborted(clock, devicePollMs, signal);
+      }
+    }
+  } finally {
+    await file.close();
+  }
+}
+
+export interface DeviceOptions {
+  readonly clock: SourceClock;
+  /** The speed of a serial port. */
+  readonly baud?: number | undefined;
+}
+
+const openCharacterDevice = async (path: string, { baud, clock }: DeviceOptions, signal: AbortSignal) => {
+  const port = await openSerialPort(path, baud, signal);
+  if (port !== undefined) return port;
+  if (baud !== undefined) throw invalidOptionError('baud', `${path} is not a serial port`);
+  return Readable.from(pollDevice(path, clock, signal), { objectMode: false });
 };
 
 /**
- * Opens a serial port or pipe until the signal aborts. Returns undefined for a regular or missing file.
- * @throws the operating system's error if the device cannot be read
+ * Opens descriptor 0. `process.stdin` is not connected to it in a worker thread, and cannot be reopened. Closing the
+ * returned stream leaves the descriptor open.
  */
-export const openDevice = (path: string, signal: AbortSignal): ByteStream | undefined => {
-  const stats = statSync(path, { throwIfNoEntry: false });
-  if (stats?.isFIFO()) return openPipe(path, signal);
-  if (!stats?.isCharacterDevice()) return undefined;
-  const fd = openSync(path, O_RDONLY | O_NONBLOCK | O_NOCTTY);
-  if (isatty(fd)) return destroyOnAbort(new ReadStream(fd), signal);
-  closeSync(fd);
-  return undefined;
+const openStandardInput = async (options: DeviceOptions, signal: AbortSignal): Promise<Readable> => {
+  const stats = fstatSync(0);
+  if (stats.isCharacterDevice()) return openCharacterDevice('/dev/stdin', options, signal);
+  if (stats.isFile()) return Readable.from(createReadStream('', { fd: 0, autoClose: false }).iterator(keepOpen));
+  return new Socket({ fd: 0, readable: true, writable: false });
+};
+
+const keepOpen = { destroyOnReturn: false };
+
+const openInput = async (location: string, options: DeviceOptions, signal: AbortSignal): Promise<Readable> => {
+  const kind = streamKindOf(location);
+  if (kind === 'device') return openCharacterDevice(location, options, signal);
+  if (kind === 'stdin') return openStandardInput(options, signal);
+  if (options.baud !== undefined) throw invalidOptionError('baud', `${location} is not a serial port`);
+  if (kind === undefined) throw new SourceError('NO_SUCH_SOURCE', `${location} has disappeared`, { file: location });
+  return kind === 'pipe' ? openPipe(location) : connectSocket(location, signal);
+};
+
+/**
+ * Opens a byte stream for reading, until the signal aborts.
+ * @throws SourceError, or the operating system's error if a pipe or device cannot be read
+ */
+export const openDevice = async (location: string, options: DeviceOptions, signal: AbortSignal): Promise<Readable> =>
+  destroyOnAbort(await openInput(location, options, signal), signal);
+
+// ── Output ──
+
+/**
+ * Opens a named pipe or a socket for writing, until the signal aborts.
+ * @throws SourceError, also while a pipe has no reader
+ */
+export const openOutput = async (location: string, signal: AbortSignal): Promise<Socket> => {
+  const kind = streamKindOf(location);
+  if (kind === 'tcp' || kind === 'socket')
+    return destroyOnAbort((await connectSocket(location, signal)).resume(), signal);
+  if (kind !== 'pipe') {
+    const message = `${location} is not a named pipe or a socket; create the pipe with mkfifo, or use tcp://host:port`;
+    throw new SourceError('NO_SUCH_SOURCE', message, { file: location });
+  }
+  try {
+    const fd = openSync(location, O_WRONLY | O_NONBLOCK);
+    return destroyOnAbort(new Socket({ fd, readable: false, writable: true }), signal);
+  } catch (error) {
+    const reason = codeOf(error) === 'ENXIO' ? 'no program is reading it' : errorText(error);
+    throw new SourceError('SOURCE_UNREACHABLE', `cannot write to ${location}: ${reason}`, { file: location });
+  }
 };

@@ -9,14 +9,16 @@
  * Trade-off: strong multipath also lowers the correlation (to 0.5 in a simulated room), so fewer frames are shown than
  * were sent. Nodes are unaffected, because they recognise their own pilots by the training pattern.
  */
-import { existsSync } from 'node:fs';
 import { open, stat } from 'node:fs/promises';
+import { basename } from 'node:path';
 import { type ByteStream, isCapture, openCapture } from './csi/capture.ts';
 import { describeUnsupportedFile } from './csi/firstBytes.ts';
-import { openDevice } from './device.ts';
+import { openDevice, streamKindOf } from './device.ts';
+import { parseFileName } from './iq/fileName.ts';
 import { iqCsi } from './iq/iqCsi.ts';
 import { detectSampleFileType, openSamples, type SourceWorld } from './iq/open.ts';
 import { type CsiSource, type SampleSource, SourceError } from './ports.ts';
+import { QueryOptions, splitSourceName } from './sourceName.ts';
 
 /** Whether the source is a live receiver or a simulation rather than a file. */
 const isLive = (source: string): boolean => /^(sim|rtl_tcp):/.test(source);
@@ -59,24 +61,16 @@ const readFirstBytes = async (path: string): Promise<Buffer | undefined> => {
   }
 };
 
-/** Splits a source name into path and options. A question mark may also be part of the file name. */
-const splitSourceName = (source: string): { readonly path: string; readonly options: string } => {
-  const queryIndex = existsSync(source) ? -1 : source.lastIndexOf('?');
-  return queryIndex < 0
-    ? { path: source, options: '' }
-    : { path: source.slice(0, queryIndex), options: source.slice(queryIndex) };
-};
-
 const isSigmf = (path: string): boolean => /\.sigmf-(meta|data)$/.test(path);
 
 /**
  * Returns an error if the file cannot be a sample recording. With `type=`, bytes that merely resemble a capture are
  * read as samples, but text and compressed files are still rejected.
  */
-const checkSampleFileFormat = (firstBytes: Buffer, path: string, options: string): SourceError | undefined => {
+const checkSampleFileFormat = (firstBytes: Buffer, path: string, query: string): SourceError | undefined => {
   const reason = describeUnsupportedFile(firstBytes);
-  const isCaptureFile = (reason !== undefined || !/[?&]type=/.test(options)) && isCapture(firstBytes);
-  const [, field = ''] = /^\?([^=&]*)/.exec(options) ?? [];
+  const isCaptureFile = (reason !== undefined || !/(^|&)type=/.test(query)) && isCapture(firstBytes);
+  const [field = ''] = query.split(/[=&]/, 1);
   if (isCaptureFile)
     return new SourceError('OPTION_INVALID', `${field}: ${path} is not a sample recording, so it takes no options`, {
       field,
@@ -84,28 +78,41 @@ const checkSampleFileFormat = (firstBytes: Buffer, path: string, options: string
   return reason === undefined ? undefined : new SourceError('CAPTURE_UNKNOWN_FORMAT', `${path}: ${reason}`);
 };
 
+/** Whether a byte stream carries raw samples, which only its options or the name of a pipe can tell. */
+const carriesSamples = (location: string, query: string): boolean =>
+  !/^(baud=[^&]*)?$/.test(query) ||
+  (streamKindOf(location) === 'pipe' && parseFileName(basename(location)).datatype !== undefined);
+
 /**
  * Opens a sample source. Returns `undefined` if the content is a capture, regardless of the file name.
  * @throws SourceError for an invalid option
  */
 const openSampleSource = async (source: string, world: SourceWorld): Promise<SampleSource | undefined> => {
-  if (isLive(source) || source.startsWith('-?')) return openSamples(source, world);
-  const { path, options } = splitSourceName(source);
+  if (isLive(source)) return openSamples(source, world);
+  const { location: path, query } = splitSourceName(source);
+  if (streamKindOf(path) !== undefined) return carriesSamples(path, query) ? openSamples(source, world) : undefined;
   const firstBytes = isSigmf(path) ? undefined : await readFirstBytes(path);
   const fileType = firstBytes && detectSampleFileType(firstBytes);
   const formatError =
-    firstBytes === undefined || fileType !== undefined ? undefined : checkSampleFileFormat(firstBytes, path, options);
+    firstBytes === undefined || fileType !== undefined ? undefined : checkSampleFileFormat(firstBytes, path, query);
   if (formatError !== undefined) {
-    if (options === '') return undefined;
+    if (query === '') return undefined;
     throw formatError;
   }
   try {
     return openSamples(source, world, fileType);
   } catch (error) {
-    const isNotSampleFile = error instanceof SourceError && error.details.field === 'type' && options === '';
+    const isNotSampleFile = error instanceof SourceError && error.details.field === 'type' && query === '';
     if (!isNotSampleFile) throw error;
     return undefined;
   }
+};
+
+const openNamedCapture = async (source: string, world: SourceWorld, signal: AbortSignal): Promise<CsiSource> => {
+  const { location, query } = splitSourceName(source);
+  if (streamKindOf(location) === undefined) return openCapture(source, signal);
+  const options = { clock: world.clock, baud: new QueryOptions(query).baud() };
+  return openCapture(await openDevice(location, options, signal), signal, world.headers);
 };
 
 /**
@@ -122,11 +129,8 @@ export const openCsi = async (
 ): Promise<CsiSource> => {
   const { source, correlationMin } = extractCorrelationOption(typeof input === 'string' ? input : '');
   const samples = typeof input === 'string' ? await openSampleSource(source, world) : undefined;
-  if (samples === undefined) {
-    if (typeof input !== 'string') return openCapture(input, signal);
-    const device = openDevice(source, signal);
-    return device === undefined ? openCapture(source, signal) : openCapture(device, signal, world.headers);
-  }
+  if (samples === undefined)
+    return typeof input === 'string' ? openNamedCapture(source, world, signal) : openCapture(input, signal);
   const { trainingPattern } = world;
   return iqCsi(samples, trainingPattern === undefined ? { correlationMin } : { trainingPattern });
 };

@@ -79,7 +79,7 @@ const swapByteOrder = (bytes: Uint8Array, size: 1 | 2 | 4 | 8): void => {
  * size.
  */
 const ensureAligned = (bytes: Uint8Array, size: number): Uint8Array =>
-  bytes.byteOffset % size === 0 ? bytes : bytes.slice();
+  bytes.byteOffset % size === 0 ? bytes : new Uint8Array(bytes);
 
 const realToComplex = (real: Float32Array): Float32Array => {
   const iq = new Float32Array(2 * real.length);

@@ -1,13 +1,14 @@
-/** Opens a sample source by name: a file, an rtl_tcp server or a simulation. Options follow a `?`. */
+/** Opens a sample source by name: a file, a byte stream, an rtl_tcp server or a simulation. Options follow a `?`. */
 
 import { readFile, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { errorText } from '../../protocol/errors.ts';
-import { checkForOctalAddress } from '../../protocol/text.ts';
 import { createChannel } from '../channel.ts';
 import { createTextConverter, isTar } from '../csi/firstBytes.ts';
 import type { HeaderStore } from '../csi/streamHeader.ts';
+import { openDevice, streamKindOf } from '../device.ts';
 import { type SampleSource, type SourceClock, SourceError, type Tuning } from '../ports.ts';
+import { invalidOptionError, parseServerAddress, QueryOptions, rateHzMax, splitSourceName } from '../sourceName.ts';
 import { parseDatatypeName } from './datatypes.ts';
 import { parseFileName } from './fileName.ts';
 import { PipedSource } from './pipedSource.ts';
@@ -29,54 +30,19 @@ export interface SourceWorld {
   readonly headers?: HeaderStore;
 }
 
-const invalidOptionError = (field: string, message: string): SourceError =>
-  new SourceError('OPTION_INVALID', `${field}: ${message}`, { field });
-
-/** The options after the `?`. Each option is removed when it is read, so that any that remain are unknown. */
-class QueryOptions {
-  readonly #remainingOptions: Map<string, string>;
-
-  constructor(text: string) {
-    this.#remainingOptions = new Map(new URLSearchParams(text));
-  }
-
-  has(name: string): boolean {
-    return this.#remainingOptions.has(name);
-  }
-
-  text(name: string): string | undefined {
-    const value = this.#remainingOptions.get(name);
-    this.#remainingOptions.delete(name);
-    return value;
-  }
-
-  number(name: string, min: number, max: number): number | undefined {
-    const text = this.text(name);
-    if (text === undefined) return undefined;
-    const value = text.trim() === '' ? Number.NaN : Number(text);
-    if (!(value >= min && value <= max))
-      throw invalidOptionError(name, `expected a number from ${min} to ${max}, got ${text}`);
-    return value;
-  }
-
-  rejectUnknown(): void {
-    const [name] = this.#remainingOptions.keys();
-    if (name !== undefined) throw invalidOptionError(name, 'unknown option for this source');
-  }
-}
-
-const rateHzMax = 1e12;
 const centerHzMax = 1e12;
 
-// ── Files ───────────────────────────────────────────────────────────────────
+// ── Files and streams ───────────────────────────────────────────────────────
 
-const openRaw = (path: string, options: QueryOptions): SampleSource => {
+const openRaw = (path: string, options: QueryOptions, clock: SourceClock): SampleSource => {
+  const isStream = streamKindOf(path) !== undefined;
   const name = basename(path);
   const nameMetadata = parseFileName(name);
   const type = options.text('type');
   const datatype = type === undefined ? nameMetadata.datatype : parseDatatypeName(type);
   const rateHz = options.number('rate', 1, rateHzMax) ?? nameMetadata.rateHz;
   const centerHz = options.number('freq', 0, centerHzMax) ?? nameMetadata.centerHz ?? 0;
+  const baud = isStream ? options.baud() : undefined;
   options.rejectUnknown();
   if (datatype === undefined) {
     throw invalidOptionError(
@@ -85,7 +51,8 @@ const openRaw = (path: string, options: QueryOptions): SampleSource => {
     );
   }
   if (rateHz === undefined) throw invalidOptionError('rate', `add ?rate=, in samples per second, to ${name}`);
-  if (path === '-') return new PipedSource({ input: process.stdin, datatype, rateHz, centerHz });
+  if (isStream)
+    return new PipedSource({ open: (signal) => openDevice(path, { clock, baud }, signal), datatype, rateHz, centerHz });
   const segments = [{ start: 0, streamIndex: 0, headerBytes: 0, centerHz, unixUs: nameMetadata.unixUs }];
   const recording = { datatype, rateHz, channels: 1, segments, trailingBytes: 0, sha512: undefined };
   return new RecordedSource(async () => ({ file: path, recording }));
@@ -152,11 +119,8 @@ const fileTypeByExtension = (path: string): SampleFile | undefined => {
 
 const rtlTcpPort = 1234;
 
-const openRtlTcp = (address: string, options: QueryOptions, clock: SourceClock): SampleSource => {
-  const { host, port } = /^\/\/(?<host>\[[^\]]+\]|[^:/]+)(?::(?<port>\d{1,5}))?\/?$/.exec(address)?.groups ?? {};
-  if (host === undefined) throw invalidOptionError('address', 'expected rtl_tcp://<host>:<port>');
-  const addressProblem = checkForOctalAddress(host);
-  if (addressProblem !== undefined) throw invalidOptionError('address', `expected ${addressProblem}`);
+const openRtlTcp = (location: string, options: QueryOptions, clock: SourceClock): SampleSource => {
+  const address = parseServerAddress(location, rtlTcpPort);
   const requestedTuning = {
     centerHz: options.number('freq', 0, centerHzMax),
     rateHz: options.number('rate', 1, rateHzMax),
@@ -166,7 +130,7 @@ const openRtlTcp = (address: string, options: QueryOptions, clock: SourceClock):
   const tuning: Partial<Tuning> = Object.fromEntries(
     Object.entries(requestedTuning).filter(([, value]) => value !== undefined),
   );
-  return new RtlTcpSource({ host: host.replace(/^\[|\]$/g, ''), port: Number(port ?? rtlTcpPort), clock, tuning });
+  return new RtlTcpSource({ ...address, clock, tuning });
 };
 
 // ── Simulation ──────────────────────────────────────────────────────────────
@@ -196,20 +160,25 @@ const openSimulated = (options: QueryOptions, { clock, channel, trainingPattern 
 
 /**
  * Opens a sample source, such as `recording.sigmf-meta`, `samples.dat?type=ci16_le&rate=20e6`, `-?type=ci8&rate=20e6`
- * (standard input), `rtl_tcp://host:1234?freq=2412e6` or `sim:?seed=7&snr=20`.
+ * (standard input), `rtl_tcp://host:1234?freq=2412e6` or `sim:?seed=7&snr=20`. Raw samples can also come from a named
+ * pipe, a device or `tcp://host:port`.
  * @param detectedType the file type, if it has already been detected
  * @throws SourceError if an option is missing or invalid. A missing source is reported only by `open`.
  */
 export const openSamples = (source: string, world: SourceWorld, detectedType?: SampleFile): SampleSource => {
-  const queryIndex = source.lastIndexOf('?');
-  const location = queryIndex < 0 ? source : source.slice(0, queryIndex);
-  const options = new QueryOptions(queryIndex < 0 ? '' : source.slice(queryIndex + 1));
-  if (location.startsWith('rtl_tcp:')) return openRtlTcp(location.slice('rtl_tcp:'.length), options, world.clock);
+  const { location, query } = splitSourceName(source);
+  const options = new QueryOptions(query);
+  if (location.startsWith('rtl_tcp:')) return openRtlTcp(location, options, world.clock);
   if (location === 'sim:') return openSimulated(options, world);
   if (location.startsWith('sim:')) throw invalidOptionError('address', `expected sim: or sim:?seed=7, got ${location}`);
+  if (streamKindOf(location) !== undefined) return openRaw(location, options, world.clock);
+  const [scheme] = /^\w+:\/\//.exec(location) ?? [];
+  if (scheme !== undefined)
+    throw invalidOptionError('address', `${scheme} is not supported; send the samples to a named pipe or over tcp://`);
   if (detectedType === 'description' || /\.sigmf-(meta|data)$/.test(location))
     return openWithMetadata(options, () => loadSigmfMetadata(location));
   const fileType = options.has('type') ? undefined : (detectedType ?? fileTypeByExtension(location));
   if (fileType === 'archive') return openWithMetadata(options, () => loadArchiveMetadata(location));
-  return fileType === 'wav' ? openWithMetadata(options, () => loadWavMetadata(location)) : openRaw(location, options);
+  if (fileType === 'wav') return openWithMetadata(options, () => loadWavMetadata(location));
+  return openRaw(location, options, world.clock);
 };

@@ -1,4 +1,5 @@
 /** Reads IQ samples from a file, with or without SigMF metadata. */
+import { constants } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { toHex } from '../../protocol/bytes.ts';
 import { createSha512 } from '../../protocol/crypto.ts';
@@ -268,7 +269,8 @@ export class RecordedSource implements SampleSource {
 const openFile = async (path: string): Promise<FileHandle> => {
   let file: FileHandle;
   try {
-    file = await open(path, 'r');
+    // Without this flag, opening a named pipe would block a thread until the pipe has a writer.
+    file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
   } catch (error) {
     throw new SourceError('NO_SUCH_SOURCE', `cannot read ${path}: ${errorCodeOrText(error)}`, { file: path });
   }

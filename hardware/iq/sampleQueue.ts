@@ -1,4 +1,4 @@
-/** Buffers the bytes from a live receiver in blocks of a fixed size. */
+/** Buffers the bytes from a live receiver in blocks of a limited size. */
 
 /** Block size: 8 ms at 2 Msps. It is even, so that I and Q stay together. */
 export const queueBlockBytes = 32_768;
@@ -33,6 +33,7 @@ export class SampleQueue {
       from += part.length;
       if (this.#filledBytes === queueBlockBytes) this.#enqueueBlock();
     }
+    this.#onArrival?.();
   }
 
   #enqueueBlock(): void {
@@ -44,7 +45,6 @@ export class SampleQueue {
     this.#blocks.push({ bytes: this.#currentBlock, droppedBytes: this.#droppedBytes });
     this.#droppedBytes = 0;
     this.#currentBlock = new Uint8Array(queueBlockBytes);
-    this.#onArrival?.();
   }
 
   /** Drops all buffered bytes, except for a half sample whose other half has not arrived yet. */
@@ -67,11 +67,18 @@ export class SampleQueue {
     this.#blocks = [];
   }
 
+  /** Returns the oldest samples. An incomplete block is returned too, because the time of arrival maps the clock. */
   shift(): QueuedBlock | undefined {
-    return this.#blocks.shift();
+    const wholeBytes = this.#filledBytes - (this.#filledBytes % 2);
+    if (this.#blocks.length > 0 || wholeBytes === 0) return this.#blocks.shift();
+    const block = { bytes: this.#currentBlock.slice(0, wholeBytes), droppedBytes: this.#droppedBytes };
+    this.#currentBlock.copyWithin(0, wholeBytes, this.#filledBytes);
+    this.#filledBytes -= wholeBytes;
+    this.#droppedBytes = 0;
+    return block;
   }
 
-  /** Sets the function to call when a block is ready. */
+  /** Sets the function to call when bytes have arrived. */
   onArrival(listener: (() => void) | undefined): void {
     this.#onArrival = listener;
   }

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { PassThrough, Readable } from 'node:stream';
+import { addAbortSignal, PassThrough, Readable } from 'node:stream';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { parseDatatypeName } from '../../../hardware/iq/datatypes.ts';
@@ -266,7 +266,8 @@ describe('a raw file', () => {
 
 describe('a pipe', () => {
   const datatype = parseDatatypeName('ci16_be')!;
-  const piped = (input: Readable) => new PipedSource({ input, datatype, rateHz: 1e6, centerHz: 0 });
+  const piped = (input: Readable) =>
+    new PipedSource({ open: async (signal) => addAbortSignal(signal, input), datatype, rateHz: 1e6, centerHz: 0 });
 
   it('yields whole samples regardless of write sizes, and ends with its writer', async () => {
     const parts = [bytes(64, 0, 192), bytes(0, 32), bytes(0, 224, 0, 1)];

@@ -81,9 +81,10 @@ const commands = {
     }),
   elapsed: ({ clock, log }) => log.info('elapsed', { ms: clock.elapsed() }),
   // Import this lazily, because it would dominate the startup time of every actor in these tests.
-  radio: async ({ log }, { pipe }) => {
+  radio: async ({ clock, log }, { pipe }) => {
     const { openDevice } = await import('../../../dist/hardware/device.js');
-    openDevice(pipe, AbortSignal.timeout(1)).once('close', () => log.info('radio_closed'));
+    const stream = await openDevice(pipe, { clock }, AbortSignal.timeout(1));
+    stream.once('close', () => log.info('radio_closed'));
   },
   write: (_, { file }) => writeFileSync(file, ''),
   writeAtExit: (_, { file }) => void process.on('exit', () => writeFileSync(file, '')),
