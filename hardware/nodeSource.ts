@@ -24,6 +24,14 @@ export const openNodeSource = async (path: string, world: SourceWorld, signal: A
   }
 };
 
+const explainSafely = (source: CsiSource): string => {
+  try {
+    return String(source.explainNoFrames?.());
+  } catch (error) {
+    return `explainNoFrames threw: ${errorText(error)}`;
+  }
+};
+
 /**
  * Converts every error of a user's source to a `SourceError`. Any other error would crash the sampler, and restart the
  * node's key and token actors with it.
@@ -42,6 +50,7 @@ const withSourceErrors = (path: string, source: CsiSource): CsiSource => {
         throw toSourceError(error);
       }
     },
+    ...(source.explainNoFrames && { explainNoFrames: () => explainSafely(source) }),
     async close() {
       try {
         await source.close();

@@ -141,6 +141,8 @@ export interface CsiSource {
   /** Assumptions made because the metadata is incomplete. Available after the first frame. */
   readonly remarks?: readonly string[];
   frames(signal: AbortSignal): AsyncIterable<CsiFrame>;
+  /** Explains why the latest input contains no frames, if the source can tell. */
+  explainNoFrames?(): string;
   close(): Promise<void>;
 }
 

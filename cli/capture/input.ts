@@ -14,10 +14,10 @@ import type { Context } from '../context.ts';
 import { parseDuration, parseTime } from '../times.ts';
 
 /**
- * Returns true for a source that is not a file path, such as `sim:`, or `-?type=ci8&rate=20e6` for raw samples on
- * stdin.
+ * Returns true for a source that is not a file path, such as `sim:`, `tcp://host:port`, or `-?type=ci8&rate=20e6`
+ * for raw samples on stdin.
  */
-const isSourceUrl = (source: string): boolean => /^(sim:|rtl_tcp:|-\?)/.test(source);
+const isSourceUrl = (source: string): boolean => /^(sim:|rtl_tcp:|-\?|\w+:\/\/)/.test(source);
 
 export interface CaptureInput {
   readonly input: string | ByteStream;
@@ -84,6 +84,10 @@ class MultiFileSource implements CsiSource {
   /** Warnings about values that were assumed because the files' metadata is incomplete. */
   get remarks(): readonly string[] {
     return [...new Set(this.#sources.flatMap(({ remarks }) => remarks ?? []))];
+  }
+
+  explainNoFrames(): string {
+    return this.#sources.at(-1)?.explainNoFrames?.() ?? 'none of the files contains a readable frame';
   }
 
   async *frames(signal: AbortSignal): AsyncGenerator<CsiFrame, void, undefined> {

@@ -30,8 +30,6 @@ const modifiedFirmwareHint = (): string =>
 const adviceByErrorReason: Readonly<Record<string, (name: string) => string>> = {
   distorted: (name) =>
     `the frames were distorted by echoes or by a second station. To see them, run: isochron capture ${shellQuote(`${name}${name.includes('?') ? '&' : '?'}correlation=0`)}`,
-  'without Q': () => 'the samples have no Q component; record complex (I/Q) samples',
-  weak: () => 'all frames are too weak; move closer or increase the gain',
   [amplitudesOnlyReason]: () => 'the file contains derived amplitudes or phases; use the original ESP32 log',
   [columnsMissingReason]: () =>
     "the columns do not match any known tool's output; add a header line, such as type,mac,rssi,channel,local_timestamp,len,data",
@@ -71,7 +69,6 @@ export const explainNoFrames = (request: CaptureRequest): string => {
     return 'no frame with channel data: only Nexmon packets to UDP port 5500 contain it';
   if (format === 'esp32' && mostFrequentReason === undefined)
     return 'no frame with channel data: the log has a header but no packets. Is the chip collecting CSI, and is a station transmitting?';
-  if (format === 'iq' && mostFrequentReason === undefined)
-    return 'no frame with channel data: Wi-Fi needs 20 million samples per second; check the datatype and rate (docs/hardware.md)';
+  if (source.explainNoFrames !== undefined) return `no frame with channel data: ${source.explainNoFrames()}`;
   return 'no frame with channel data';
 };

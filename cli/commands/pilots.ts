@@ -3,13 +3,15 @@
  * format. The cluster's pilot plan assigns the time slots in which a radio transmits them.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { basename, resolve } from 'node:path';
 import { askVerb } from '../../bus/requester.ts';
-import { connectOperator } from '../../cluster/connect.ts';
-import { UsageError } from '../../cluster/errors.ts';
+import { connectOperator, type OperatorConnection } from '../../cluster/connect.ts';
+import { UnknownIdError, UsageError } from '../../cluster/errors.ts';
+import { clusterPaths, readClusterFiles, readMembership } from '../../cluster/files/clusterFiles.ts';
 import { refuseOverwriteError } from '../../cluster/files/read.ts';
 import { findReadyValidator } from '../../cluster/status/gather.ts';
 import { pilotFile, pilotRecorder } from '../../hardware/iq/pilotFile.ts';
+import type { Member } from '../../protocol/membership/types.ts';
 import type { PilotPlan } from '../../protocol/messages.ts';
 import { featureConfigFromJson } from '../../protocol/time/featureConfig.ts';
 import type { Arguments } from '../arguments.ts';
@@ -21,29 +23,60 @@ export const run = async (context: Context, args: Arguments<'pilots'>): Promise<
   const metaFile = `${basePath}.sigmf-meta`;
   const dataFile = `${basePath}.sigmf-data`;
   guardAgainstOverwrite(metaFile, dataFile);
-  const plan = restrictToSlot(await fetchPilotPlan(context), args.slot);
+  const connection = await connectOperator(context);
+  const plan = restrictToSlot(await fetchPilotPlan(connection), args.slot);
+  const sender = findSender(connection, args.node, basename(basePath));
   const rateHz = args.rate;
   const datatype = args.type;
-  const { data, meta, samples: sampleCount, starts: pilotStarts } = pilotFile({ plan, rateHz, datatype });
+  const {
+    data,
+    meta,
+    samples: sampleCount,
+    starts: pilotStarts,
+  } = pilotFile({ plan, rateHz, datatype, mac: sender?.mac });
   // The metadata file is written last, so a recording that has one is complete.
   writeFileSync(dataFile, data);
   writeFileSync(metaFile, meta);
   const { frameDurationMs } = plan;
+  if (sender === undefined)
+    context.output.warn(
+      'these pilots do not identify their sender, so a radio that hears itself will mistake them for its peer; add --node',
+    );
   context.output.result(
-    { file: metaFile, datatype, rateHz, samples: sampleCount, starts: pilotStarts, frameDurationMs },
+    {
+      file: metaFile,
+      node: sender?.name ?? null,
+      datatype,
+      rateHz,
+      samples: sampleCount,
+      starts: pilotStarts,
+      frameDurationMs,
+    },
     () =>
       [
         `${dataFile}: ${formatCount(pilotStarts.length, 'pilot')} in ${sampleCount} samples, ${datatype} at ${rateHz / 1e6} Msps`,
-        `Transmit it in a loop, starting at an epoch boundary. It is one frame of ${frameDurationMs} ms.`,
+        `Transmit it ${sender === undefined ? '' : `from ${sender.name} `}in a loop, starting at an epoch boundary. It is one frame of ${frameDurationMs} ms.`,
       ].join('\n'),
   );
 };
 
 /** Fetches the plan from the running cluster, because the first leader chooses the training pattern at random. */
-const fetchPilotPlan = async (context: Context): Promise<PilotPlan> => {
-  const connection = await connectOperator(context);
+const fetchPilotPlan = async (connection: OperatorConnection): Promise<PilotPlan> => {
   const reply = await askVerb(connection.bus, await findReadyValidator(connection), 'config.get', {});
   return featureConfigFromJson(reply).pilotPlan;
+};
+
+/**
+ * Returns the node whose pilots are written: that of `--node`, or else the one after which the file is named.
+ * @throws UnknownIdError
+ */
+const findSender = ({ dir }: OperatorConnection, node: string | undefined, fileName: string): Member | undefined => {
+  const { members } = readMembership(clusterPaths(dir).membership, readClusterFiles(dir).config).snapshot;
+  const radioMembers = members.filter(({ role }) => role !== 'client');
+  const sender = radioMembers.find(({ name }) => name === (node ?? fileName));
+  if (sender !== undefined || node === undefined) return sender;
+  const names = radioMembers.map(({ name }) => name);
+  throw new UnknownIdError(node, names);
 };
 
 /** @throws UsageError when the plan has no pilot in this slot */

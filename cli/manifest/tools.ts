@@ -107,7 +107,7 @@ export const toolCommands = [
     args: [
       {
         name: 'source',
-        summary: 'a file, - for standard input, rtl_tcp://host:port or sim:',
+        summary: 'a file, pipe or device, - for standard input, tcp://host:port, rtl_tcp://host:port or sim:',
         required: true,
         value: text('source', 'file'),
       },
@@ -152,15 +152,15 @@ export const toolCommands = [
       'isochron capture walk.pcap --csv --sender 02:00:5e:10:00:01 > walk.csv':
         'export one sender for a spreadsheet or pandas',
       'isochron capture walk.pcap --json | tail -n 1': 'print the summary as JSON',
-      'cat /dev/ttyUSB0 | isochron capture -': 'read an ESP32 live from a serial port',
+      "isochron capture '/dev/ttyUSB0?baud=921600'": 'read an ESP32 live from a serial port',
     },
   },
   {
     name: 'pilots',
     summary: 'generate the pilot signal for a radio to transmit',
     description:
-      'Fetches the pilot plan from the running cluster and writes one frame of it as a SigMF recording (<file>.sigmf-meta and <file>.sigmf-data). The transmitter must repeat the frame, starting at an epoch boundary. Both ends of a link send pilots, and --slot lets them take turns. See docs/hardware.md for details.',
-    json: '{file, datatype, rateHz, samples, starts, frameDurationMs}',
+      'Fetches the pilot plan from the running cluster and writes one frame of it as a SigMF recording (<file>.sigmf-meta and <file>.sigmf-data). The transmitter must repeat the frame, starting at an epoch boundary. Each node has its own pilot, and --slot lets the two ends of a link take turns. A node with hardware.sink writes its pilots itself and needs no file. See docs/hardware.md for details.',
+    json: '{file, node, datatype, rateHz, samples, starts, frameDurationMs}',
     options: [
       {
         name: 'out',
@@ -169,6 +169,12 @@ export const toolCommands = [
         summary: 'the recording to write',
         value: text('file', 'file'),
         default: 'pilots',
+      },
+      {
+        name: 'node',
+        summary:
+          'the node that transmits the pilots (default: the node that has the name of the file, if there is one)',
+        value: text('name'),
       },
       { name: 'rate', summary: 'samples per second', value: integerInRange(1, sampleRateMax), default: '20000000' },
       {
@@ -184,9 +190,9 @@ export const toolCommands = [
       },
     ],
     examples: {
-      'isochron pilots -o pilots': 'write a recording at the Wi-Fi sample rate',
+      'isochron pilots -o pilots --node device-1': 'write the pilots of device-1 at the Wi-Fi sample rate',
       'isochron pilots -o device-1 --rate 2000000 --type ci8 --slot 5':
-        'write a recording for a HackRF whose peer uses slot 0',
+        'write a recording of 8-bit samples for a node whose peer uses slot 0',
     },
   },
   {

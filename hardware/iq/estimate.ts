@@ -6,18 +6,21 @@
  * symbols. The *best window* is the position where the detector's autocorrelation peaked. A *tone* is an OFDM
  * subcarrier.
  */
+import { clippedFraction, findToneShift } from './impairments.ts';
 import {
   fftIndex,
   fftSize,
   longGuardSamples,
   longSymbol,
   longTrainingSigns,
-  shortPeriod,
+  signatureBytes,
+  signatureSymbols,
   symbolGuardSamples,
   toFrequencyDomain,
   toTimeDomain,
   usedTones,
 } from './preamble.ts';
+import { autocorrelation, type Complex, derotate, type ReceivedSamples } from './signal.ts';
 
 /**
  * The FFT window starts in the middle of the guard interval, this many samples before the symbol on the strongest path.
@@ -51,6 +54,11 @@ const smoothnessMin = 0.35;
  * only one symbol.
  */
 const symbolPowerRatioMin = 0.25;
+/**
+ * A pilot has a signature if the symbols after the training pattern reach this fraction of the pattern's level. At the
+ * lowest usable SNR, noise alone reaches about 0.45.
+ */
+const signatureLevelMin = 0.65;
 
 export interface Preamble {
   /** First sample of the first long training symbol on the strongest path. */
@@ -72,78 +80,20 @@ export interface Preamble {
    * nothing to compare.
    */
   readonly pattern: number | undefined;
+  /**
+   * The bits of the symbols after the training pattern. It is undefined if silence follows the pattern, and empty if
+   * the samples end there.
+   */
+  readonly signature: Uint8Array | undefined;
+  /** The fraction of the long field's values that the receiver has clipped, or 0 if clipping is negligible. */
+  readonly clipped: number;
 }
 
 /**
- * Why no estimate was made: the signal is not a preamble (`other`), its SNR is too low (`weak`), or it is truncated
- * (`cut`).
+ * Why no estimate was made: the signal is not a preamble (`other`), its SNR is too low (`weak`), it is truncated
+ * (`cut`), or its spectrum is mirrored.
  */
-export type EstimateFailure = 'other' | 'weak' | 'cut';
-
-/** Copies samples from `from` on into `output`, and undoes a phase shift of `radiansPerSample` per sample. */
-const derotate = (
-  iq: Float32Array,
-  from: number,
-  output: Float64Array,
-  samples: number,
-  radiansPerSample: number,
-): void => {
-  const stepRe = Math.cos(radiansPerSample);
-  const stepIm = -Math.sin(radiansPerSample);
-  let re = 1;
-  let im = 0;
-  for (let n = 0; n < samples; n++) {
-    const i = iq[2 * (from + n)] ?? 0;
-    const q = iq[2 * (from + n) + 1] ?? 0;
-    output[2 * n] = i * re - q * im;
-    output[2 * n + 1] = i * im + q * re;
-    const nextRe = re * stepRe - im * stepIm;
-    im = re * stepIm + im * stepRe;
-    re = nextRe;
-  }
-};
-
-/** Returns the complex autocorrelation Σ conj(s[n]) · s[n + lag], and the energy Σ |s[n]|². */
-const autocorrelation = (iq: Float32Array | Float64Array, from: number, samples: number, lag: number) => {
-  let re = 0;
-  let im = 0;
-  let energy = 0;
-  for (let index = 2 * from; index < 2 * (from + samples); index += 2) {
-    const earlyRe = iq[index] ?? 0;
-    const earlyIm = iq[index + 1] ?? 0;
-    const lateRe = iq[index + 2 * lag] ?? 0;
-    const lateIm = iq[index + 2 * lag + 1] ?? 0;
-    re += earlyRe * lateRe + earlyIm * lateIm;
-    im += earlyRe * lateIm - earlyIm * lateRe;
-    energy += earlyRe * earlyRe + earlyIm * earlyIm;
-  }
-  return { re, im, energy };
-};
-
-/** Number of samples used to distinguish a short training field from an unmodulated carrier. */
-const carrierTestSamples = 112;
-/**
- * A signal counts as a carrier if its correlation at lag 8 is at least this fraction of its correlation at lag 16. For
- * a short field, the ratio is nearly 0.
- */
-const carrierRatioMin = 0.85;
-
-/**
- * Whether the signal before `end` is a carrier, such as the DC offset of the receiver. Much faster than a search for
- * the long field.
- */
-export const isCarrier = (iq: Float32Array, end: number): boolean => {
-  const from = end - carrierTestSamples - shortPeriod;
-  const halfPeriod = autocorrelation(iq, from, carrierTestSamples, shortPeriod / 2);
-  const fullPeriod = autocorrelation(iq, from, carrierTestSamples, shortPeriod);
-  return Math.hypot(halfPeriod.re, halfPeriod.im) > carrierRatioMin * Math.hypot(fullPeriod.re, fullPeriod.im);
-};
-
-/** Whether Q is missing. Without Q, the tones on both sides of the carrier overlap and cannot be separated. */
-export const lacksQuadrature = (iq: Float32Array, end: number): boolean => {
-  for (let index = 2 * (end - carrierTestSamples) + 1; index < 2 * end; index += 2) if (iq[index] !== 0) return false;
-  return true;
-};
+export type EstimateFailure = 'other' | 'weak' | 'cut' | 'I and Q swapped';
 
 /** Index of the strongest path. */
 const strongestPath = (impulseResponse: Float64Array): number => {
@@ -185,37 +135,47 @@ export class ChannelEstimator {
   readonly #scratch: Float64Array;
   readonly #firstSymbol = new Float64Array(2 * fftSize);
   readonly #secondSymbol = new Float64Array(2 * fftSize);
-  /** Length of the training pattern after the long field, in samples. */
+  /** The result of `#demodulate`, for each of `usedTones`. */
+  readonly #softBits = new Float64Array(2 * usedTones.length);
+  /** Number of symbols that follow the long field in a pilot with a signature. */
+  readonly #pilotSymbols: number;
+  /** Length of those symbols in samples. */
   readonly patternSamples: number;
 
   constructor(pattern: readonly Int8Array[]) {
     this.#pattern = pattern;
-    this.patternSamples = pattern.length * patternSymbolSamples;
+    this.#pilotSymbols = pattern.length === 0 ? 0 : pattern.length + signatureSymbols;
+    this.patternSamples = this.#pilotSymbols * patternSymbolSamples;
     this.#scratch = new Float64Array(2 * (longFftAdvanceSamples + 2 * fftSize + this.patternSamples));
   }
 
   /**
-   * @param end end of the best window in the short training field, as an index of `iq`
-   * @param samples number of samples in `iq`; at least `searchSamples` after `end`
-   * @param radiansPerSample phase rotation per sample, measured in the short field
+   * @param end end of the best window in the short training field, as a sample index
+   * @param samples number of valid samples; at least `searchSamples` after `end`
+   * @param shortFieldRotation phase rotation per sample, measured in the short field
    */
-  estimate(iq: Float32Array, end: number, samples: number, radiansPerSample: number): Preamble | EstimateFailure {
-    const start = this.#findLongField(iq, end, radiansPerSample);
+  estimate(
+    received: ReceivedSamples,
+    end: number,
+    samples: number,
+    shortFieldRotation: number,
+  ): Preamble | EstimateFailure {
+    const longField = this.#findLongField(received, end, shortFieldRotation);
+    if (longField === 'mirrored') return 'I and Q swapped';
+    const { start, toneShift } = longField;
     if (start + 2 * fftSize > samples) return 'cut';
-    const fineRotation = this.#refineRotation(iq, start, radiansPerSample);
+    const coarseRotation = shortFieldRotation + (2 * Math.PI * toneShift) / fftSize;
+    const fineRotation = this.#refineRotation(received, start, coarseRotation);
     const followingSymbols = Math.floor((samples - start - 2 * fftSize) / patternSymbolSamples);
-    const symbols = Math.min(this.#pattern.length, followingSymbols);
+    const symbols = Math.min(this.#pilotSymbols, followingSymbols);
     const sampleCount = longFftAdvanceSamples + 2 * fftSize + patternSymbolSamples * symbols;
-    derotate(iq, start - longFftAdvanceSamples, this.#scratch, sampleCount, fineRotation);
+    derotate(received, start - longFftAdvanceSamples, this.#scratch, sampleCount, fineRotation);
     const csi = new Float64Array(2 * usedTones.length);
     const snr = this.#estimateResponse(csi);
     const firstPower = correlateWithLongSymbol(this.#scratch, longFftAdvanceSamples);
     const secondPower = correlateWithLongSymbol(this.#scratch, longFftAdvanceSamples + fftSize);
-    if (
-      smoothness(csi) < smoothnessMin ||
-      Math.min(firstPower, secondPower) < symbolPowerRatioMin * Math.max(firstPower, secondPower)
-    )
-      return 'other';
+    if (smoothness(csi) < smoothnessMin) return 'other';
+    if (Math.min(firstPower, secondPower) < symbolPowerRatioMin * Math.max(firstPower, secondPower)) return 'other';
     if (snr < snrMin) return 'weak';
     const { energy } = autocorrelation(this.#scratch, longFftAdvanceSamples, 2 * fftSize, 0);
     return {
@@ -225,7 +185,8 @@ export class ChannelEstimator {
       snrDb: Math.min(10 * Math.log10(snr), snrDbMax),
       power: energy / (2 * fftSize),
       correlation: Math.sqrt((firstPower + secondPower) / (energy * fftSize)),
-      pattern: symbols > 0 ? this.#matchPattern(csi, symbols) : undefined,
+      clipped: clippedFraction(received.iq, start, 2 * fftSize),
+      ...this.#readPilotSymbols(csi, symbols),
     };
   }
 
@@ -233,27 +194,32 @@ export class ChannelEstimator {
    * Refines the phase rotation using both long symbols. This is four times as precise, because they are four times as
    * far apart as short symbols.
    */
-  #refineRotation(iq: Float32Array, start: number, radiansPerSample: number): number {
-    derotate(iq, start - longFftAdvanceSamples, this.#scratch, 2 * fftSize, radiansPerSample);
+  #refineRotation(received: ReceivedSamples, start: number, radiansPerSample: number): number {
+    derotate(received, start - longFftAdvanceSamples, this.#scratch, 2 * fftSize, radiansPerSample);
     const { re, im } = autocorrelation(this.#scratch, 0, fftSize, fftSize);
     return radiansPerSample + Math.atan2(im, re) / fftSize;
   }
 
   /**
    * Finds the start of the long field. The field has a period of 64 samples, so any window in it contains the whole
-   * symbol, cyclically shifted. The strongest path in the impulse response gives the shift.
+   * symbol, cyclically shifted. The strongest path in the impulse response gives the shift. Also returns the
+   * remaining carrier offset in tones.
    */
-  #findLongField(iq: Float32Array, end: number, radiansPerSample: number): number {
-    derotate(iq, end + searchStartOffset + fftSize, this.#scratch, fftSize, radiansPerSample);
-    toFrequencyDomain(this.#firstSymbol, this.#scratch.subarray(0, 2 * fftSize));
+  #findLongField(received: ReceivedSamples, end: number, radiansPerSample: number) {
+    const spectrum = this.#firstSymbol;
+    derotate(received, end + searchStartOffset + fftSize, this.#scratch, fftSize, radiansPerSample);
+    toFrequencyDomain(spectrum, this.#scratch.subarray(0, 2 * fftSize));
+    const toneShift = findToneShift(spectrum);
+    if (toneShift === 'mirrored') return toneShift;
     this.#secondSymbol.fill(0);
     for (let i = 0; i < usedTones.length; i++) {
       const index = 2 * fftIndex(usedTones[i] as number);
-      this.#secondSymbol[index] = (longTrainingSigns[i] as number) * (this.#firstSymbol[index] as number);
-      this.#secondSymbol[index + 1] = (longTrainingSigns[i] as number) * (this.#firstSymbol[index + 1] as number);
+      const shiftedIndex = 2 * fftIndex((usedTones[i] as number) + toneShift);
+      this.#secondSymbol[index] = (longTrainingSigns[i] as number) * (spectrum[shiftedIndex] as number);
+      this.#secondSymbol[index + 1] = (longTrainingSigns[i] as number) * (spectrum[shiftedIndex + 1] as number);
     }
     toTimeDomain(this.#firstSymbol, this.#secondSymbol);
-    return end + searchStartOffset + strongestPath(this.#firstSymbol);
+    return { start: end + searchStartOffset + strongestPath(this.#firstSymbol), toneShift };
   }
 
   /** Least squares estimate: the mean of both symbols, corrected by the signs that were sent. Returns the SNR. */
@@ -282,39 +248,76 @@ export class ChannelEstimator {
   }
 
   /**
-   * Returns how well the symbols match the training pattern. Each symbol is compared separately, so that a small
-   * carrier offset does not cancel the sum.
+   * Compares the symbols after the preamble with the training pattern, and reads the signature. Each symbol is compared
+   * separately, so that a small carrier offset does not cancel the sum.
    */
-  #matchPattern(csi: Float64Array, symbols: number): number {
+  #readPilotSymbols(csi: Float64Array, symbols: number): Pick<Preamble, 'pattern' | 'signature'> {
+    if (symbols === 0) return { pattern: undefined, signature: undefined };
+    const patternSymbols = Math.min(symbols, this.#pattern.length);
     let sum = 0;
-    let expectedEnergy = 0;
     let receivedEnergy = 0;
-    for (let symbol = 0; symbol < symbols; symbol++) {
-      const from = 2 * (longFftAdvanceSamples + 2 * fftSize + patternSymbolSamples * symbol + patternFftAdvanceSamples);
-      toFrequencyDomain(this.#firstSymbol, this.#scratch.subarray(from, from + 2 * fftSize));
-      let re = 0;
-      let im = 0;
+    let re = 0;
+    let im = 0;
+    for (let symbol = 0; symbol < patternSymbols; symbol++) {
+      receivedEnergy += this.#demodulate(csi, symbol);
+      const signs = this.#pattern[symbol] as Int8Array;
+      re = 0;
+      im = 0;
       for (let i = 0; i < usedTones.length; i++) {
-        const tone = usedTones[i] as number;
-        const index = 2 * fftIndex(tone);
-        const rootIndex = 2 * fftIndex((tone * patternFftAdvanceSamples) % fftSize);
-        const cos = rootsOfUnity[rootIndex] as number;
-        const sin = rootsOfUnity[rootIndex + 1] as number;
-        const rawRe = this.#firstSymbol[index] as number;
-        const rawIm = this.#firstSymbol[index + 1] as number;
-        const receivedRe = rawRe * cos - rawIm * sin;
-        const receivedIm = rawRe * sin + rawIm * cos;
-        const sign = this.#pattern[symbol]?.[i] ?? 0;
-        const expectedRe = sign * (csi[2 * i] as number);
-        const expectedIm = sign * (csi[2 * i + 1] as number);
-        re += expectedRe * receivedRe + expectedIm * receivedIm;
-        im += expectedRe * receivedIm - expectedIm * receivedRe;
-        expectedEnergy += expectedRe * expectedRe + expectedIm * expectedIm;
-        receivedEnergy += receivedRe * receivedRe + receivedIm * receivedIm;
+        re += (signs[i] as number) * (this.#softBits[2 * i] as number);
+        im += (signs[i] as number) * (this.#softBits[2 * i + 1] as number);
       }
       sum += Math.hypot(re, im);
     }
-    return sum / Math.sqrt(expectedEnergy * receivedEnergy);
+    const expectedEnergy = patternSymbols * autocorrelation(csi, 0, usedTones.length, 0).energy;
+    return {
+      pattern: sum / Math.sqrt(expectedEnergy * receivedEnergy),
+      signature: symbols < this.#pilotSymbols ? new Uint8Array() : this.#readSignature(csi, { re, im }),
+    };
+  }
+
+  /** @param reference the correlation of the last pattern symbol, which gives the expected phase and level */
+  #readSignature(csi: Float64Array, reference: Complex): Uint8Array | undefined {
+    const bits = new Uint8Array(signatureBytes);
+    let level = 0;
+    for (let symbol = 0; symbol < signatureSymbols; symbol++) {
+      this.#demodulate(csi, this.#pattern.length + symbol);
+      for (let i = 0; i < usedTones.length; i++) {
+        const value =
+          reference.re * (this.#softBits[2 * i] as number) + reference.im * (this.#softBits[2 * i + 1] as number);
+        const bit = symbol * usedTones.length + i;
+        if (value < 0) bits[bit >> 3] = (bits[bit >> 3] as number) | (0x80 >> (bit & 7));
+        level += Math.abs(value) / signatureSymbols;
+      }
+    }
+    return level >= signatureLevelMin * (reference.re ** 2 + reference.im ** 2) ? bits : undefined;
+  }
+
+  /**
+   * Multiplies each tone of a symbol after the long field by the conjugate of the channel, and stores the products in
+   * `#softBits`. Returns the energy of the symbol.
+   */
+  #demodulate(csi: Float64Array, symbol: number): number {
+    const from = 2 * (longFftAdvanceSamples + 2 * fftSize + patternSymbolSamples * symbol + patternFftAdvanceSamples);
+    toFrequencyDomain(this.#firstSymbol, this.#scratch.subarray(from, from + 2 * fftSize));
+    let energy = 0;
+    for (let i = 0; i < usedTones.length; i++) {
+      const tone = usedTones[i] as number;
+      const index = 2 * fftIndex(tone);
+      const rootIndex = 2 * fftIndex((tone * patternFftAdvanceSamples) % fftSize);
+      const cos = rootsOfUnity[rootIndex] as number;
+      const sin = rootsOfUnity[rootIndex + 1] as number;
+      const rawRe = this.#firstSymbol[index] as number;
+      const rawIm = this.#firstSymbol[index + 1] as number;
+      const receivedRe = rawRe * cos - rawIm * sin;
+      const receivedIm = rawRe * sin + rawIm * cos;
+      const channelRe = csi[2 * i] as number;
+      const channelIm = csi[2 * i + 1] as number;
+      this.#softBits[2 * i] = channelRe * receivedRe + channelIm * receivedIm;
+      this.#softBits[2 * i + 1] = channelRe * receivedIm - channelIm * receivedRe;
+      energy += receivedRe * receivedRe + receivedIm * receivedIm;
+    }
+    return energy;
   }
 }
 

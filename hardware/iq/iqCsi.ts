@@ -1,5 +1,6 @@
 /** Converts IQ samples into channel state information (CSI), with one frame for each 802.11 legacy preamble. */
 
+import { toHex } from '../../protocol/bytes.ts';
 import { iqCsiOptions } from '../../protocol/libraryOptions.ts';
 import { warnAboutUnknownOptions } from '../../protocol/optionNames.ts';
 import { hostTimestampField, wifiChannelNumber } from '../csi/records.ts';
@@ -11,6 +12,7 @@ import {
   type SampleBlock,
   type SampleSource,
 } from '../ports.ts';
+import { SignalDiagnosis } from './diagnosis.ts';
 import type { Preamble } from './estimate.ts';
 import { usedTones } from './preamble.ts';
 import { PreambleDetector, type RejectReason } from './preambleDetector.ts';
@@ -18,7 +20,7 @@ import { PreambleDetector, type RejectReason } from './preambleDetector.ts';
 export interface IqCsiOptions {
   /**
    * Training pattern of the pilot plan. If it is set, `details.pattern` reports how well each frame matches it, from 0
-   * to 1.
+   * to 1, and `details.signature` holds the received signature of the sender in hex, if the pilot has one.
    */
   readonly trainingPattern?: Uint8Array;
   /** Minimum correlation, 0…1. Preambles below it are counted as `distorted` and yield no frame. Default: 0. */
@@ -31,7 +33,8 @@ export interface IqCsiOptions {
  *
  * `counts.bytes` counts 8 bytes per sample, and `counts.others` counts periodic signals that are not preambles.
  * `counts.damaged` counts each `gap`, and preambles that were `weak`, `distorted`, `cut` (by a gap or the end of the
- * stream) or `without Q`.
+ * stream), `without Q` or had `I and Q swapped`. A frame that the receiver has clipped has `details.clipped`, the
+ * fraction of its values at the limit.
  */
 export const iqCsi = (source: SampleSource, options: IqCsiOptions = {}): CsiSource => {
   warnAboutUnknownOptions('iqCsi', options, iqCsiOptions);
@@ -44,6 +47,7 @@ class IqCsiSource implements CsiSource {
   readonly #source: SampleSource;
   readonly #detector: PreambleDetector;
   readonly #correlationMin: number;
+  readonly #diagnosis = new SignalDiagnosis();
 
   constructor(source: SampleSource, { trainingPattern = new Uint8Array(), correlationMin = 0 }: IqCsiOptions) {
     this.#source = source;
@@ -52,7 +56,11 @@ class IqCsiSource implements CsiSource {
   }
 
   get remarks(): readonly string[] {
-    return this.#source.remarks ?? [];
+    return [...(this.#source.remarks ?? []), ...this.#diagnosis.remarks()];
+  }
+
+  explainNoFrames(): string {
+    return this.#diagnosis.explainNoFrames();
   }
 
   async *frames(signal: AbortSignal): AsyncGenerator<CsiFrame, void> {
@@ -67,6 +75,7 @@ class IqCsiSource implements CsiSource {
         this.#detector.restart(block.firstSample);
       }
       this.counts.bytes += bytesPerSample * (block.iq.length / 2);
+      this.#diagnosis.addBlock(block);
       yield* this.#toFrames(this.#detector.push(block.iq), block);
       previousBlock = block;
     }
@@ -84,11 +93,13 @@ class IqCsiSource implements CsiSource {
         continue;
       }
       this.counts.frames += 1;
+      this.#diagnosis.addPreamble(preamble);
       yield toFrame(preamble, block);
     }
   }
 
   #countRejection(reason: RejectReason): void {
+    this.#diagnosis.addRejection(reason);
     if (reason === 'carrier' || reason === 'other') this.counts.others += 1;
     else this.#countDamage(reason);
   }
@@ -108,7 +119,7 @@ const isContiguous = (block: SampleBlock, previousBlock: SampleBlock | undefined
 /** Minimum pattern match for the cluster's own pilots. Other frames average 0.12 and reach 0.5 once in a million. */
 const patternMatchMin = 0.5;
 
-/** Whether a frame is a pilot with the training pattern of its source. */
+/** Whether a frame is a pilot with the training pattern of its source, whichever node has sent it. */
 export const isOwnPilot = ({ details }: CsiFrame): boolean => Number(details.pattern ?? 0) >= patternMatchMin;
 
 const bytesPerSample = 2 * Float32Array.BYTES_PER_ELEMENT;
@@ -118,7 +129,7 @@ const powerToDb = (power: number): number => 10 * Math.log10(power);
 const roundTo = (value: number, digits: number): number => Number(value.toFixed(digits));
 
 const toFrame = (
-  { startSample, rotation, csi, snrDb, power, correlation, pattern }: Preamble,
+  { startSample, rotation, csi, snrDb, power, correlation, pattern, signature, clipped }: Preamble,
   { rateHz, centerHz, firstSample, unixUs }: SampleBlock,
 ): CsiFrame => ({
   ...frameDefaults,
@@ -136,6 +147,8 @@ const toFrame = (
     powerDbfs: roundTo(powerToDb(power), 1),
     correlation: roundTo(correlation, 3),
     ...(pattern === undefined ? {} : { pattern: roundTo(pattern, 3) }),
+    ...(signature !== undefined && (pattern ?? 0) >= patternMatchMin ? { signature: toHex(signature) } : {}),
+    ...(clipped === 0 ? {} : { clipped: roundTo(clipped, 2) }),
     ...(unixUs === undefined ? {} : hostTimestampField(unixUs + ((startSample - firstSample) * usPerSecond) / rateHz)),
   },
 });

@@ -4,6 +4,7 @@ import type { PilotPlan } from '../../protocol/messages.ts';
 import { pilotTimes } from '../../protocol/time/featureConfig.ts';
 import { SourceError } from '../ports.ts';
 import { pilotSamples } from './preamble.ts';
+import { pilotSignature } from './signature.ts';
 
 const bytesPerSample = { ci8: 2, ci16_le: 4, cf32_le: 8 } as const;
 type PilotDatatype = keyof typeof bytesPerSample;
@@ -21,6 +22,8 @@ export interface PilotFileOptions {
   readonly plan: PilotPlan;
   readonly rateHz: number;
   readonly datatype: PilotDatatype;
+  /** The 6-byte MAC address of the transmitting node. Without it, the pilots do not identify their sender. */
+  readonly mac?: Uint8Array | undefined;
 }
 
 export interface PilotFile {
@@ -37,30 +40,40 @@ export interface PilotFile {
  * Renders one frame of a pilot plan as a SigMF recording.
  * @throws SourceError if pilots would overlap, or the frame has too many samples for a file
  */
-export const pilotFile = ({ plan, rateHz, datatype }: PilotFileOptions): PilotFile => {
+export const pilotFile = ({ plan, rateHz, datatype, mac }: PilotFileOptions): PilotFile => {
   const { frameDurationMs, trainingPattern } = plan;
   const invalidRateError = (message: string) =>
     new SourceError('OPTION_INVALID', `rate: ${message}`, { field: 'rate' });
   const samples = Math.round((frameDurationMs * rateHz) / msPerSecond);
   if (samples > samplesMax)
     throw invalidRateError(`a frame of ${samples} samples exceeds the limit of ${samplesMax}; lower the rate`);
-  const pilot = pilotSamples(trainingPattern);
+  const pilot = pilotSamples(trainingPattern, mac && pilotSignature(trainingPattern, mac));
   const pilotStarts = pilotTimes(plan, 0, frameDurationMs).map((ms) => Math.round((ms * rateHz) / msPerSecond));
   // The transmitter loops the recording, so the last pilot must end before the first pilot of the next repetition.
   const nextPilotStarts = [...pilotStarts.slice(1), samples + (pilotStarts[0] ?? 0)];
   if (pilotStarts.some((start, i) => start + pilot.length / 2 > (nextPilotStarts[i] ?? 0)))
     throw invalidRateError(`pilots of ${pilot.length / 2} samples would overlap; raise the rate`);
   const data = Buffer.alloc(samples * bytesPerSample[datatype]);
-  const writeSample = createSampleWriter(data, datatype);
-  const scale = peakAmplitude / pilot.reduce((max, value) => Math.max(max, Math.abs(value)), 0);
-  for (const start of pilotStarts)
-    for (const [i, value] of pilot.entries()) writeSample(value * scale, (2 * start + i) % (2 * samples));
+  const pilotBytes = encodePilot(pilot, datatype);
+  for (const start of pilotStarts) {
+    const copiedBytes = pilotBytes.copy(data, (start % samples) * bytesPerSample[datatype]);
+    pilotBytes.copy(data, 0, copiedBytes);
+  }
   return {
     meta: buildSigmfMetadata({ rateHz, datatype, starts: pilotStarts, length: pilot.length / 2 }),
     data,
     samples,
     starts: pilotStarts,
   };
+};
+
+/** Converts a pilot to a sample type, at the highest level that a transmitter can send without distortion. */
+export const encodePilot = (pilot: Float64Array, datatype: PilotDatatype): Buffer => {
+  const bytes = Buffer.alloc((pilot.length / 2) * bytesPerSample[datatype]);
+  const writeSample = createSampleWriter(bytes, datatype);
+  const scale = peakAmplitude / pilot.reduce((max, value) => Math.max(max, Math.abs(value)), 0);
+  for (const [index, value] of pilot.entries()) writeSample(value * scale, index);
+  return bytes;
 };
 
 const createSampleWriter = (data: Buffer, datatype: PilotDatatype): ((value: number, index: number) => void) => {

@@ -1,6 +1,7 @@
 /**
  * Generates pilots: the legacy preamble (IEEE 802.11-2020 §17.3.3) followed by training symbols that identify the
- * cluster's own frames. At rates other than 20 Msps, only the spacing of the 64 tones changes.
+ * cluster's own frames, and a signature that identifies the sender. At rates other than 20 Msps, only the spacing of the
+ * 64 tones changes.
  */
 import FFT from 'fft.js';
 
@@ -97,12 +98,23 @@ export const patternSigns = (pattern: Uint8Array): readonly Int8Array[] => {
   );
 };
 
-/** Returns a complete pilot with mean power 1: the preamble followed by the training pattern symbols. */
-export const pilotSamples = (pattern: Uint8Array = new Uint8Array()): Float64Array => {
+/** Number of symbols in a sender's signature (`signature.ts`). They carry one bit per tone. */
+export const signatureSymbols = 2;
+export const signatureBytes = (signatureSymbols * usedTones.length) / 8;
+
+/**
+ * Returns a complete pilot with mean power 1: the preamble, the training pattern and the sender's signature.
+ * @param signature the sender's 13 bytes, as docs/wire.md defines them. Without them, the pilot does not identify its sender.
+ */
+export const pilotSamples = (
+  pattern: Uint8Array = new Uint8Array(),
+  signature: Uint8Array = new Uint8Array(),
+): Float64Array => {
+  const symbols = [...patternSigns(pattern), ...patternSigns(signature)];
   const parts = [
     repeatPeriod(shortSymbol(), shortFieldSamples),
     repeatPeriod(longSymbol, longGuardSamples + 2 * fftSize),
-    ...patternSigns(pattern).map((signs) => repeatPeriod(symbolFromSigns(signs), symbolGuardSamples + fftSize)),
+    ...symbols.map((signs) => repeatPeriod(symbolFromSigns(signs), symbolGuardSamples + fftSize)),
   ];
   return Float64Array.from(parts.flatMap((part) => [...part]));
 };

@@ -6,109 +6,16 @@
  * blocks.
  */
 
+import { BlockAutocorrelator, blocksPerWindow, dcBlocks, samplesPerBlock } from './autocorrelator.ts';
 import {
   ChannelEstimator,
   type EstimateFailure,
   estimateSamplesMin,
-  isCarrier,
-  lacksQuadrature,
   type Preamble,
   searchSamples,
 } from './estimate.ts';
-import { fftSize, patternSigns, shortPeriod } from './preamble.ts';
-
-const samplesPerBlock = shortPeriod;
-/**
- * Number of 16-sample blocks in a correlation window. The short training field spans at least nine whole blocks, and
- * each block is correlated with its predecessor, which gives eight pairs.
- */
-const blocksPerWindow = 8;
-
-/**
- * Autocorrelation with a lag of 16 samples (Schmidl & Cox 1997), which is high in the short training field and low in
- * noise and data. Sums are computed per block of 16 samples, and a window adds up 8 blocks. Unlike a sliding sum, this
- * cannot drift after a strong signal or get stuck at NaN.
- */
-class BlockAutocorrelator {
-  /** The complex correlation of each block with the previous block, as alternating real and imaginary parts. */
-  readonly #correlation: Float64Array;
-  readonly #energy: Float64Array;
-  #count = 0;
-
-  constructor(capacity: number) {
-    this.#correlation = new Float64Array(2 * capacity);
-    this.#energy = new Float64Array(capacity);
-  }
-
-  get count(): number {
-    return this.#count;
-  }
-
-  /** Computes the sums for all complete blocks in the first `samples` complex samples. */
-  measure(iq: Float32Array, samples: number): void {
-    const completeBlocks = Math.floor(samples / samplesPerBlock);
-    for (let block = this.#count; block < completeBlocks; block++) {
-      const from = 2 * samplesPerBlock * block;
-      let re = 0;
-      let im = 0;
-      let energy = 0;
-      // The first block has no predecessor. It is compared with itself, and no window begins there.
-      const lag = block === 0 ? 0 : 2 * samplesPerBlock;
-      for (let index = from; index < from + 2 * samplesPerBlock; index += 2) {
-        const i = iq[index] as number;
-        const q = iq[index + 1] as number;
-        const previousI = iq[index - lag] as number;
-        const previousQ = iq[index - lag + 1] as number;
-        re += previousI * i + previousQ * q;
-        im += previousI * q - previousQ * i;
-        energy += i * i + q * q;
-      }
-      this.#correlation[2 * block] = re;
-      this.#correlation[2 * block + 1] = im;
-      this.#energy[block] = energy;
-    }
-    this.#count = completeBlocks;
-  }
-
-  /** Squared correlation of the window that ends with `block`, 0…1. */
-  squaredCorrelation(block: number): number {
-    let re = 0;
-    let im = 0;
-    let energy = 0;
-    for (let index = block - blocksPerWindow + 1; index <= block; index++) {
-      re += this.#correlation[2 * index] as number;
-      im += this.#correlation[2 * index + 1] as number;
-      energy += this.#energy[index] as number;
-    }
-    const laggedEnergy = energy - (this.#energy[block] as number) + (this.#energy[block - blocksPerWindow] as number);
-    const power = energy * laggedEnergy;
-    return power > 0 ? (re * re + im * im) / power : 0;
-  }
-
-  /** Phase rotation per sample in the window that ends with `block`, radians. */
-  phaseRotation(block: number): number {
-    let re = 0;
-    let im = 0;
-    for (let index = block - blocksPerWindow + 1; index <= block; index++) {
-      re += this.#correlation[2 * index] as number;
-      im += this.#correlation[2 * index + 1] as number;
-    }
-    return Math.atan2(im, re) / shortPeriod;
-  }
-
-  /** Removes the first `blockCount` blocks. */
-  dropFirst(blockCount: number): void {
-    this.#correlation.copyWithin(0, 2 * blockCount, 2 * this.#count);
-    this.#energy.copyWithin(0, blockCount, this.#count);
-    this.#count -= blockCount;
-  }
-
-  clear(): void {
-    this.#count = 0;
-  }
-}
-
-// ── Preambles ────────────────────────────────────────────────────────────────
+import { isCarrier, lacksQuadrature } from './impairments.ts';
+import { fftSize, patternSigns } from './preamble.ts';
 
 /** Number of samples processed at once. They fit in the CPU cache, and memory use is independent of the input size. */
 const sliceSamples = 8192;
@@ -124,8 +31,8 @@ const risingEdgeBlocks = 10;
 /** Number of windows after the best one that are still above the threshold. */
 const fallingEdgeBlocks = blocksPerWindow - 2;
 
-/** Number of blocks retained for the next window: the window's blocks plus one reference block. */
-const retainedBlocks = blocksPerWindow + 1;
+/** Number of blocks retained for the next window: the window's blocks, and those that give its DC offset. */
+const retainedBlocks = dcBlocks;
 
 /** The reason why a candidate was not a usable preamble. */
 export type RejectReason = EstimateFailure | 'carrier' | 'without Q';
@@ -229,10 +136,11 @@ export class PreambleDetector {
   }
 
   #analyse(block: number, end: number): Preamble | RejectReason {
-    if (isCarrier(this.#iq, end)) return 'carrier';
+    const received = { iq: this.#iq, dc: this.#autocorrelator.dcOffset(block) };
+    if (isCarrier(received, end)) return 'carrier';
     if (lacksQuadrature(this.#iq, end)) return 'without Q';
     if (end + searchSamples > this.#sampleCount) return 'cut';
-    return this.#estimator.estimate(this.#iq, end, this.#sampleCount, this.#autocorrelator.phaseRotation(block));
+    return this.#estimator.estimate(received, end, this.#sampleCount, this.#autocorrelator.phaseRotation(block));
   }
 
   /** Drops all samples and blocks that the window ending with `#nextBlock` does not need. */

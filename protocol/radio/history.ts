@@ -9,6 +9,7 @@
  */
 import { toHex } from '../bytes.ts';
 import { equalBytes, sha256 } from '../crypto.ts';
+import { BandwidthCheck } from './bandwidth.ts';
 import { type EntropyEstimate, entropyBitsMin, estimateEntropy, mostCommonValueEntropy } from './entropy.ts';
 import {
   AgreementError,
@@ -33,6 +34,7 @@ export interface MeasuredWindow {
   /** The amplitudes of all subcarriers for each frame, normalised for each frame and pair of antennas. */
   readonly frames: readonly Float64Array[];
   readonly snrDb: number | undefined;
+  readonly bandwidthMhz?: number | undefined;
 }
 
 /** Identifies a window at both ends. */
@@ -148,6 +150,9 @@ const historyWindowsMax = 128;
  */
 const agreedWindowsMin = 3;
 
+/** The ways in which an agreement fails if the channel is flat. */
+const flatChannelSymptoms: readonly string[] = ['STATIC_CHANNEL', 'NOT_RECIPROCAL', 'TOO_FEW_BITS'];
+
 const isEqual = (a: Float32Array, b: Float32Array): boolean =>
   a.length === b.length && a.every((value, i) => value === b[i]);
 
@@ -164,6 +169,7 @@ export class LinkHistory {
   readonly #revealedSubcarriers = new WeakMap<LinkVector, Uint8Array>();
   /** Why the last window was rejected. */
   #lastRejection: AgreementErrorCode | undefined;
+  readonly #bandwidth = new BandwidthCheck();
 
   /** @param role the role of this end */
   constructor(role: 'device' | 'validator') {
@@ -176,6 +182,7 @@ export class LinkHistory {
    */
   add(measurement: MeasuredWindow, sampleCount: number): void {
     if (this.#windows.some((storedWindow) => isSameWindow(storedWindow, measurement))) return;
+    this.#bandwidth.add(measurement);
     try {
       const vector = computeLinkVector(measurement, this.#role, Math.ceil(sampleCount / 2));
       const isRepeated = this.#windows.some(({ values }) => isEqual(values, vector.values));
@@ -197,6 +204,15 @@ export class LinkHistory {
     );
     if (windows.length === 0) throw new AgreementError(this.#lastRejection ?? 'NO_WINDOW');
     return windows.toReversed();
+  }
+
+  get hasTooLittleBandwidth(): boolean {
+    return this.#bandwidth.hasTooLittleBandwidth;
+  }
+
+  /** Whether a narrow band is the real cause of an agreement that failed with this error code. */
+  isCausedByBandwidth(code: string): boolean {
+    return flatChannelSymptoms.includes(code) && this.hasTooLittleBandwidth;
   }
 
   /** Whether any window was measured in this or the previous epoch. */

@@ -11,6 +11,7 @@ import { type ErrorDetails, IsochronError } from '../errors.ts';
 import type { FeatureBits } from '../identity/featureKeys.ts';
 import type { FeatureConfig } from '../messages.ts';
 import { selectSubcarriers, subcarriersMin } from '../time/featureConfig.ts';
+import { tooLittleBandwidthMessage } from './bandwidth.ts';
 
 /** Each element is one bit, 0 or 1. */
 export type Bits = Uint8Array;
@@ -27,6 +28,7 @@ const agreementErrorMessages = {
   TOO_FEW_BITS: 'the two ends have too few bits in common; they may not be measuring the same channel',
   NOT_RECIPROCAL: 'the bits measured at the two ends have too many mismatches to correct',
   STATIC_CHANNEL: 'the channel hardly changes between windows, so its bits are easy to guess from earlier ones',
+  TOO_LITTLE_BANDWIDTH: tooLittleBandwidthMessage,
   HELPER_FORGED: 'the message does not match the link secret and this agreement, or was modified',
   CONFIG_DIFFERS: 'the two ends of the link use different feature configurations',
 } as const;
