@@ -8,9 +8,10 @@ import type { Arguments } from '../arguments.ts';
 import { CsvRows } from '../capture/csv.ts';
 import { captureSummaryToJson } from '../capture/formats.ts';
 import { type CaptureInput, createFrameTransform, FrameFilter, openInputs, resolveInput } from '../capture/input.ts';
-import { type ChannelRecording, evaluateKeyAgreement, formatKeyAgreement, readRecording } from '../capture/keys.ts';
+import { evaluateKeyAgreement, formatKeyAgreement } from '../capture/keys.ts';
 import { explainNoFrames } from '../capture/noFrames.ts';
 import { CaptureOutputs, filesToWrite } from '../capture/outputs.ts';
+import { type ChannelRecording, surveyRecording } from '../capture/recording.ts';
 import { type CaptureStats, captureSummaryLines, durationSeconds, plotBusiestSender } from '../capture/table.ts';
 import { FrameTally } from '../capture/tally.ts';
 import type { Context } from '../context.ts';
@@ -96,12 +97,12 @@ const showKeyAgreement = async (
     throw new UsageError('--keys: expected two files, one recording from each end of a link');
   const recordings: ChannelRecording[] = [];
   for (const [index, input] of inputs.entries()) {
-    const recording = await readRecording(await openInputs([input], context, signal), signal);
+    const recording = await surveyRecording(() => openInputs([input], context, signal), signal);
     if (recording === undefined) throw new UsageError(`--keys: ${names[index]} has no frames with a timestamp`);
     recordings.push(recording);
   }
   const [first, second] = recordings as [ChannelRecording, ChannelRecording];
-  const stats = evaluateKeyAgreement(first, second);
+  const stats = await evaluateKeyAgreement(first, second);
   context.output.result({ keys: stats }, () => formatKeyAgreement(stats).join('\n'));
   return stats.isEnough ? exitCodes.ok : exitCodes.failure;
 };

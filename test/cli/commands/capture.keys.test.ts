@@ -36,6 +36,7 @@ it('both ends of a link agree even though one recording started later', async ()
   const { code, keys } = await keysOf(device, validator);
   expect(code).toBe(0);
   expect(keys.shiftSeconds).toBeCloseTo(-1.2, 1);
+  expect(keys.isShiftEstimated).toBe(true);
   expect(keys.agreed).toBeGreaterThan(0.9 * keys.agreements);
   expect(keys.freshBits).toBeGreaterThan(0.5);
 });
@@ -43,8 +44,10 @@ it('both ends of a link agree even though one recording started later', async ()
 it('different links share no keys, and a static channel has no fresh bits', async () => {
   const apart = await keysOf(createChannel({ seed: 5 }).device, createChannel({ seed: 6 }).validator);
   expect([apart.code, apart.keys.agreed]).toEqual([1, 0]);
+  expect(apart.keys).toMatchObject({ shiftSeconds: 0, isShiftEstimated: false });
   const { device, validator } = createChannel({ seed: 7, dopplerHz: 0 });
   const still = await keysOf(device, validator);
   expect(still.code).toBe(1);
   expect(still.keys.freshBits).toBeLessThan(0.5);
+  expect(still.keys).toMatchObject({ shiftSeconds: 0, isShiftEstimated: false, hasTooLittleBandwidth: false });
 });
