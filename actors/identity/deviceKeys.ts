@@ -27,6 +27,7 @@ import {
   agreementToJson,
   createSketchMessage,
   createSubcarrierOffer,
+  measuredVector,
   replyFromJson,
 } from '../../protocol/radio/agreement.ts';
 import { type AgreementEntropy, summariseEntropy } from '../../protocol/radio/entropy.ts';
@@ -175,16 +176,12 @@ const buildAgreementInput = (
   };
 };
 
-/**
- * Derives new keys for an epoch that also depend on the measured channel to the home validator.
- * @throws AgreementError from either end if the channel is not good enough. The existing keys stay valid.
- */
-export const agreeDeviceKeys = async (
+const runAgreement = async (
   world: NodeActorWorld,
+  homeValidator: Member,
   input: KeysInput,
   signal: AbortSignal,
 ): Promise<AgreementEntropy> => {
-  const homeValidator = requireHomeValidator(world, input.home);
   const radioLinks = links.of(world);
   const agreementInput = buildAgreementInput(world, homeValidator, input.epoch);
   const { nonce, deviceMac, planDigest } = agreementInput.terms;
@@ -204,7 +201,7 @@ export const agreeDeviceKeys = async (
   const estimate = radioLinks.historyFor(homeValidator.mac).requireMinEntropy(agreementInput.config, answer.usable);
 
   radioLinks.historyFor(homeValidator.mac).markUsed(answer.windows);
-  radioLinks.cacheBits(terms.nonce, bits);
+  radioLinks.cacheBits(terms.nonce, { ...bits, vector: measuredVector(agreementInput, answer) });
   try {
     const confirmation = await askVerb(
       world.bus,
@@ -218,6 +215,25 @@ export const agreeDeviceKeys = async (
   } catch (error) {
     // The home validator may have replaced the keys even though its reply was lost, so fetch its current keys.
     if (!signal.aborted) await deriveDeviceKeys(world, input, signal);
+    throw error;
+  }
+};
+
+/**
+ * Derives new keys for an epoch that also depend on the measured channel to the home validator.
+ * @throws AgreementError from either end if the channel is not good enough. The existing keys stay valid.
+ */
+export const agreeDeviceKeys = async (
+  world: NodeActorWorld,
+  input: KeysInput,
+  signal: AbortSignal,
+): Promise<AgreementEntropy> => {
+  const homeValidator = requireHomeValidator(world, input.home);
+  try {
+    return await runAgreement(world, homeValidator, input, signal);
+  } catch (error) {
+    if (error instanceof IsochronError && links.of(world).historyFor(homeValidator.mac).isCausedByBandwidth(error.code))
+      throw new AgreementError('TOO_LITTLE_BANDWIDTH', { symptom: error.code });
     throw error;
   }
 };

@@ -8,7 +8,7 @@ import type { keyRotationMachine } from '../../machines/keyRotation.ts';
 import { fromHex, toBase64, toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import type { FeatureBits } from '../../protocol/identity/featureKeys.ts';
+import type { MeasuredBits } from '../../protocol/identity/featureKeys.ts';
 import { sealKeys } from '../../protocol/identity/seal.ts';
 import type { DeriveRequest, GetRequest, KeyMaterialReply, KeyRequest } from '../../protocol/identity/verbs.ts';
 import { measurementField } from '../../protocol/identity/verbs.ts';
@@ -125,7 +125,7 @@ const markInUseAndAnnounce = async (world: NodeActorWorld, keys: KeyMaterial): P
   else world.clock.after(0, () => void announceKeys(world, keys));
 };
 
-const deriveIfNeeded = (world: NodeActorWorld, request: BusRequest<DeriveRequest>, bits: FeatureBits | undefined) => {
+const deriveIfNeeded = (world: NodeActorWorld, request: BusRequest<DeriveRequest>, bits: MeasuredBits | undefined) => {
   const { deviceMac, epoch, nonce } = request.payload;
   if (!needsNewKeys(world, request.payload)) return;
   if (!request.payload.prefetch && bits === undefined) assertChannelAllowed(world, { channel: 'test', epoch });

@@ -3,7 +3,7 @@ import { toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import {
   deriveFeatureKeys,
-  type FeatureBits,
+  type MeasuredBits,
   parseFeatureBits,
   pseudonymOf,
 } from '../../protocol/identity/featureKeys.ts';
@@ -26,7 +26,7 @@ export interface KeySpec {
   /** A 16-byte nonce. It is random by default. */
   readonly nonce?: Uint8Array | undefined;
   /** The bits that both ends agreed on, and their source. The default is the test channel. */
-  readonly features?: (FeatureBits & { readonly channel: ChannelName }) | undefined;
+  readonly features?: (MeasuredBits & { readonly channel: ChannelName }) | undefined;
 }
 
 const nonceBytes = 16;
@@ -126,7 +126,7 @@ export const persistKeys = (world: Pick<NodeActorWorld, 'store' | 'memory' | 'lo
 };
 
 /** Checks whether the keys were derived from the given channel bits, by deriving the keys again and comparing them. */
-export const isDerivedFrom = (world: NodeActorWorld, keys: KeyMaterial, bits: FeatureBits): boolean => {
+export const isDerivedFrom = (world: NodeActorWorld, keys: KeyMaterial, bits: MeasuredBits): boolean => {
   if (keys.channel !== 'request') return false;
   const { deriveKeys = deriveFeatureKeys } = world;
   const { counter, deviceMac, epoch, nonce, planDigest, validatorMac } = keys;
@@ -142,10 +142,10 @@ export const isDerivedFrom = (world: NodeActorWorld, keys: KeyMaterial, bits: Fe
 export const parseChannelBits = (
   { facts }: Pick<NodeActorWorld, 'facts'>,
   { features, featureVector }: Pick<DeriveRequest, 'features' | 'featureVector'>,
-): FeatureBits | undefined => {
+): MeasuredBits | undefined => {
   if (features !== undefined) return parseFeatureBits(features.count, features.bits);
   if (featureVector === undefined) return undefined;
   const config = facts.get(configFact);
   if (!config) throw new NotConfiguredError();
-  return quantiseVector(featureVector, config);
+  return { ...quantiseVector(featureVector, config), vector: featureVector };
 };

@@ -8,13 +8,14 @@
  */
 import { concatBytes, fromHex, toHex, u32Bytes, utf8 } from '../../protocol/bytes.ts';
 import { sha256 } from '../../protocol/crypto.ts';
-import type { FeatureBits, KeyContext } from '../../protocol/identity/featureKeys.ts';
+import type { FeatureBits, KeyContext, MeasuredBits } from '../../protocol/identity/featureKeys.ts';
 import type { channelSources } from '../../protocol/identity/verbs.ts';
 import {
   type AgreementParty,
   type AgreeRequest,
   agreementToJson,
   type ConfirmRequest,
+  measuredVector,
   offerFromJson,
   recoverBits,
   replyToSubcarrierOffer,
@@ -62,7 +63,7 @@ class RadioLinks {
   /** Link histories, keyed by the peer's MAC in hex. */
   readonly #histories = new Map<string, LinkHistory>();
   /** Agreed bits, keyed by nonce in hex. */
-  readonly #agreedBits = new Map<string, FeatureBits>();
+  readonly #agreedBits = new Map<string, MeasuredBits>();
   readonly #role: 'device' | 'validator';
 
   constructor(role: 'device' | 'validator') {
@@ -81,13 +82,13 @@ class RadioLinks {
     return this.#histories.get(mac)?.hasWindowsFor(epoch) ?? false;
   }
 
-  cacheBits(nonce: string, bits: FeatureBits): void {
+  cacheBits(nonce: string, bits: MeasuredBits): void {
     this.#agreedBits.set(nonce, bits);
     const [oldestNonce] = this.#agreedBits.keys();
     if (this.#agreedBits.size > cachedAgreementsMax && oldestNonce !== undefined) this.#agreedBits.delete(oldestNonce);
   }
 
-  findAgreedBits(nonce: string): FeatureBits | undefined {
+  findAgreedBits(nonce: string): MeasuredBits | undefined {
     return this.#agreedBits.get(nonce);
   }
 }
@@ -173,7 +174,7 @@ export const confirmAgreedBits = (world: NodeActorWorld, request: ConfirmRequest
   const party = buildAgreementInput(world, request);
   const sketch = sketchFromJson(request);
   const history = links.of(world).historyFor(request.deviceMac);
-  const bits = recoverAgreedBits(history, party, sketch);
+  const bits = { ...recoverAgreedBits(history, party, sketch), vector: measuredVector(party, sketch) };
   history.markUsed(sketch.windows);
   history.recordMaskDisclosure(sketch.windows, sketch.usable);
   const estimate = history.requireMinEntropy(party.config, sketch.usable);

@@ -31,6 +31,11 @@ export interface FeatureBits {
   readonly packed: Uint8Array;
 }
 
+/** Channel bits with the measurement that they were quantised from, if this node has it. */
+export interface MeasuredBits extends FeatureBits {
+  readonly vector?: ArrayLike<number> | undefined;
+}
+
 /**
  * Reads bits from a request. The padding must be zero, or the two ends would derive different keys.
  * @throws BytesTextError
@@ -62,7 +67,7 @@ export interface FeatureKeys {
  * Derives a device's keys.
  * @param linkSecret the 32-byte X25519 shared secret of the two ends, or a provisioned key
  */
-export type DeriveKeys = (linkSecret: Uint8Array, bits: FeatureBits, context: KeyContext) => FeatureKeys;
+export type DeriveKeys = (linkSecret: Uint8Array, bits: MeasuredBits, context: KeyContext) => FeatureKeys;
 
 export const derivationVersion = 1;
 const pseudonymBytes = 12;

@@ -1,6 +1,6 @@
 /**
  * Key engines let an application replace the derivation in `featureKeys.ts` with its own. Both ends of a link call the
- * engine with the same arguments and must get the same keys.
+ * engine with the same channel bits and must get the same keys.
  */
 import { equalBytes } from '../crypto.ts';
 import { errorText, IsochronError } from '../errors.ts';
@@ -24,7 +24,7 @@ export interface EngineKeys {
   readonly digest: Uint8Array;
 }
 
-/** Further inputs of the derivation, which are the same at both ends of the radio link. */
+/** Further inputs of the derivation, which are the same at both ends of the radio link except for `featureVector`. */
 export interface EngineLink {
   /**
    * The 32-byte secret that the device and the validator share. An engine should mix it into `K` and `Ks`, because
@@ -33,6 +33,12 @@ export interface EngineLink {
   readonly secret: Uint8Array;
   /** The 32-byte digest of the current feature configuration. */
   readonly configDigest: Uint8Array;
+  /**
+   * This node's raw measurement, from which `features` was quantised: the `featureVector` of a request, or the sampler's
+   * amplitudes at the selected subcarriers, window after window. It is absent if the node has none. The two ends measure
+   * different noise, so an engine that uses it must correct the differences itself.
+   */
+  readonly featureVector?: Float64Array;
 }
 
 export interface KeyEngine {
@@ -90,10 +96,10 @@ const validateKeys = (keys: unknown): EngineKeys => {
 /** Wraps an engine in a derivation that validates its results and throws `KeyEngineError` on failure. */
 export const wrapKeyEngine =
   (engine: KeyEngine): DeriveKeys =>
-  (secret, { count, packed }, context) => {
+  (secret, { count, packed, vector }, context) => {
     const { deviceMac, validatorMac, domain, epoch, nonce, counter, planDigest } = context;
     const features = unpackBits(packed, count);
-    const link = { secret, configDigest: planDigest };
+    const link = { secret, configDigest: planDigest, ...(vector && { featureVector: Float64Array.from(vector) }) };
     let keys: unknown;
     try {
       keys = engine.deriveKeys(

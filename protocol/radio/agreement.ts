@@ -93,11 +93,12 @@ export interface SketchMessage extends SubcarrierReply {
 // ── The steps ────────────────────────────────────────────────────────────────
 
 /**
- * Builds the device's first request.
+ * Builds the device's first request. It prefers the previous epoch's windows, so that a late agreement, such as one
+ * with a new leader, leaves the current epoch's windows for the next epoch's keys.
  * @throws AgreementError NO_WINDOW
  */
 export const createSubcarrierOffer = (device: AgreementParty): SubcarrierOffer => {
-  const selectedWindows = device.windows.slice(0, offeredWindowsMax);
+  const selectedWindows = device.windows.toSorted((a, b) => a.epoch - b.epoch).slice(0, offeredWindowsMax);
   if (selectedWindows.length === 0) throw new AgreementError('NO_WINDOW');
   const windows = selectedWindows.map(({ epoch, window }) => ({ epoch, window }));
   const offer = { windows, usable: packBits(findUsableSubcarriers(selectedWindows)) };
@@ -158,6 +159,16 @@ export const recoverBits = (validator: AgreementParty, sketch: SketchMessage): F
   if (bits === undefined || !equalBytes(createAuthenticator(validator)('proof', bits), sketch.proof))
     throw new AgreementError('NOT_RECIPROCAL');
   return featureBitsOf(bits);
+};
+
+/** Returns the amplitudes from which this end has quantised the bits of an agreement, window after window. */
+export const measuredVector = (
+  party: AgreementParty,
+  { windows, usable }: Pick<SubcarrierOffer, 'windows' | 'usable'>,
+): readonly number[] => {
+  const selectedWindows = selectWindows(party, windows);
+  const positions = selectUsableSubcarriers(party.config, commonUsableSubcarriers(selectedWindows, usable));
+  return selectedWindows.flatMap(({ values }) => positions.map((position) => values[position] ?? 0));
 };
 
 // ── Subcarriers and bits of one end ───────────────────────────────────────────────
@@ -290,7 +301,7 @@ export const agreeRequestSchema = agreementContextSchema.extend({
     .array(windowSchema)
     .min(1)
     .max(offeredWindowsMax)
-    .describe('Windows that the device has measured, newest first.'),
+    .describe('Windows that the device has measured, in the order in which it prefers them.'),
   usable: bitmapSchema.describe(
     'One bit per channel position (ordered by device antenna, then by the eight validator antennas, then by subcarrier), set if the position was measured in every listed window.',
   ),

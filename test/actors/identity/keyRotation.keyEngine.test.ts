@@ -9,6 +9,7 @@ import { loadKeyEngine } from '../../../cluster/files/modules.ts';
 import { fromHex, toHex } from '../../../protocol/bytes.ts';
 import { x25519Agree } from '../../../protocol/crypto.ts';
 import { deriveFeatureKeys } from '../../../protocol/identity/featureKeys.ts';
+import { type KeyEngine, wrapKeyEngine } from '../../../protocol/identity/keyEngine.ts';
 import type { KeyMaterialReply } from '../../../protocol/identity/verbs.ts';
 import { quantiseVector } from '../../../protocol/radio/quantise.ts';
 import { settled, startSimulatedCluster } from '../../support/cluster/tokens.ts';
@@ -43,6 +44,30 @@ test('a key engine loaded from a file derives the keys at both ends of a link', 
       sessionKey: expected?.sessionKey,
     });
   }
+});
+
+test('a key engine receives the raw measurement whenever its node has one', { tags: 'slow' }, async () => {
+  const engine: KeyEngine = await import(example);
+  const vectors: (Float64Array | undefined)[] = [];
+  const deriveKeys = wrapKeyEngine({
+    deriveKeys: (...args) => {
+      vectors.push(args[8].featureVector);
+      return engine.deriveKeys(...args);
+    },
+  });
+  const cluster = await startSimulatedCluster({ deriveKeys, radio: () => 'sim:?seed=5' }, 22_500);
+  expect(vectors[0]).toBeUndefined();
+  const [validatorVector = [], deviceVector = []] = vectors.filter((vector) => vector !== undefined).slice(-2);
+  expect([validatorVector.length, deviceVector.length]).toEqual([4 * 64, 4 * 64]);
+  const differences = Array.from(deviceVector, (value, i) => Math.abs(value - validatorVector[i]!));
+  expect(Math.max(...differences)).toBeGreaterThan(0);
+  expect(Math.max(...differences)).toBeLessThan(0.3);
+
+  const featureVector = Array.from({ length: 64 }, (_, i) => Math.sin(i));
+  const epoch = cluster.epochNow('validator-2') + 1;
+  const request = { deviceMac: toHex(cluster.member('device-1').mac), epoch, featureVector };
+  await settled(cluster, cluster.ask('validator-2', 'keys.derive', request, 'validator-1'));
+  expect(vectors.at(-1)).toEqual(Float64Array.from(featureVector));
 });
 
 describe('an invalid key engine is rejected with the reason', () => {
