@@ -39,8 +39,10 @@ export const createNodeIdentity = ({ role, mac, rank, groupShare, ...keys }: Nod
 
 /** The radio configuration of a node (docs/hardware.md). */
 export interface HardwareConfig {
-  /** A file, a device, an ES module, `rtl_tcp://host:port` or `sim:`. */
+  /** A file, a byte stream, an ES module, `rtl_tcp://host:port` or `sim:`. */
   readonly source: string;
+  /** The byte stream to which the node writes its pilots. */
+  readonly sink?: string | undefined;
   /** Name of the node that sent the frames, for sources that do not report it. */
   readonly peer?: string | undefined;
   /** Where the sampler runs. Default: in a thread. */

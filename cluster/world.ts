@@ -274,8 +274,9 @@ const createNodeStart = ({ dir }: NodeFiles, random: Random): NodeStart => {
 const resolveHardwareConfig = ({ config, dir }: NodeFiles, env: Env): HardwareConfig | undefined => {
   if (env.ISOCHRON_HARDWARE) return { source: env.ISOCHRON_HARDWARE };
   if (config.hardware === undefined) return undefined;
-  const { source } = config.hardware;
-  return { ...config.hardware, source: /^[a-z_]+:/.test(source) ? source : resolve(dir, source) };
+  const { sink, source } = config.hardware;
+  const locate = (name: string): string => (/^([a-z_]+:|-(\?|$))/.test(name) ? name : resolve(dir, name));
+  return { ...config.hardware, source: locate(source), sink: sink && locate(sink) };
 };
 
 /** Returns the bus options that are common to NATS and the in-memory bus. */

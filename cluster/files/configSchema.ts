@@ -128,7 +128,7 @@ const udpAddressSchema = stringMatching(invalidUdpAddressMessage, (text) => pars
 const hardwareSchema = z
   .strictObject({
     source: nonEmptyString('expected a file, rtl_tcp://host:port or sim:').describe(
-      'A device, a pipe, an ES module, `rtl_tcp://host:port` or `sim:`. Paths are relative to this file.',
+      'A device, a pipe, `-` for standard input, an ES module, `tcp://host:port`, `rtl_tcp://host:port` or `sim:`. Paths are relative to this file.',
     ),
     peer: nameSchema.optional().describe('The node that sends the frames, if the source does not identify the sender.'),
   })
@@ -175,6 +175,11 @@ export const nodeConfigSchema = z.strictObject({
     .describe('The `address:port` on which beacons are sent and received over UDP (docs/time.md).'),
   hardware: hardwareSchema
     .extend({
+      sink: nonEmptyString('expected a pipe or tcp://host:port, with ?type= and &rate=')
+        .optional()
+        .describe(
+          'The pipe or `tcp://host:port` to which the node writes its pilots, such as `tx?type=ci8&rate=20e6`.',
+        ),
       isolation: z
         .enum(['inline', 'thread'], 'expected "inline" or "thread"')
         .optional()
