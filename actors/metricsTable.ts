@@ -54,10 +54,10 @@ export const nodeMetrics = {
   }),
   sampler_frames_total: counter('Frames received from link peers during the measurement windows.'),
   sampler_windows_total: counter('Measurement windows in which enough frames were received.', {
-    outcome: ['measured', 'lowSnr', 'antennaLost'],
+    outcome: ['measured', 'lowSnr', 'antennaLost', 'clipping'],
   }),
   sampler_troubles_total: counter('Radio faults that prevented a measurement. The node retries.', {
-    trouble: ['deviceLost', 'overrun', 'gap', 'tooFewFrames', 'lowSnr', 'antennaLost'],
+    trouble: ['deviceLost', 'overrun', 'gap', 'tooFewFrames', 'lowSnr', 'antennaLost', 'clipping'],
   }),
   sampler_dropped_total: counter('Radio records that were corrupt, truncated or missing.'),
   sampler_snr_db: gauge('Signal-to-noise ratio of the best link, in decibels.'),

@@ -26,7 +26,7 @@ export type SamplerInput = {
  */
 export type CaptureFault = 'overrun' | 'gap' | 'tooFewFrames';
 /** Faults that are detected from the contents of the frames. */
-export type EstimateFault = 'lowSnr' | 'antennaLost';
+export type EstimateFault = 'lowSnr' | 'antennaLost' | 'clipping';
 export type SamplerFault = CaptureFault | EstimateFault | 'deviceLost';
 
 /** The interval in which one channel vector is measured. All nodes use the same windows. */
@@ -41,7 +41,10 @@ export type MeasurementWindow = {
 
 /** The result of capturing one window. `reason` describes the fault, if there was one. */
 export type Capture = {
+  /** Number of frames from peers. */
   readonly frames: number;
+  /** Whether the device has delivered any input since the previous window, even if it was only noise. */
+  readonly isReceiving: boolean;
   readonly fault: CaptureFault | null;
   readonly reason: string | null;
 };
@@ -66,7 +69,7 @@ export type SamplerContext = SamplerInput & {
   /** Summary of the last window that produced a vector. */
   readonly estimate: Estimate | null;
   readonly consecutiveFaults: number;
-  /** Number of consecutive windows without any frame. */
+  /** Number of consecutive windows in which the device delivered nothing. */
   readonly emptyWindows: number;
   /** Description of the last fault. It is reset to null by the next successful measurement. */
   readonly reason: string | null;
@@ -87,8 +90,11 @@ export type FaultParams = { readonly fault: SamplerFault; readonly reason: strin
 
 type FaultResult = Pick<Capture | Estimate, 'fault' | 'reason'>;
 
-/** The device is reopened after this many windows without a frame, because a hung device reports no error. */
+/** The device is reopened after this many windows without input, because a hung device reports no error. */
 const emptyWindowsMax = 3;
+
+type Reception = Pick<Capture, 'frames' | 'isReceiving'>;
+const isEmpty = ({ frames, isReceiving }: Reception): boolean => frames === 0 && !isReceiving;
 
 const sampler = setup({
   types: {
@@ -99,6 +105,8 @@ const sampler = setup({
   },
   actors: {
     receive: activity(),
+    /** Writes this node's pilots to `hardware.sink`. It continues during faults, because peers measure them. */
+    transmit: activity(),
     awaitWindow: task<MeasurementWindow>(),
     capture: task<Capture, MeasurementWindow>(),
     estimate: task<Estimate, MeasurementWindow>(),
@@ -108,8 +116,8 @@ const sampler = setup({
 
     adoptPlan: assign(({ event }) => ({ version: narrowEvent(event, 'plan.updated').version })),
     setWindow: assign((_, window: MeasurementWindow) => ({ window })),
-    countEmptyWindow: assign(({ context }, { frames }: Pick<Capture, 'frames'>) => ({
-      emptyWindows: frames === 0 ? context.emptyWindows + 1 : 0,
+    countEmptyWindow: assign(({ context }, reception: Reception) => ({
+      emptyWindows: isEmpty(reception) ? context.emptyWindows + 1 : 0,
     })),
     countFault: assign(({ context }, { reason }: FaultParams) => ({
       consecutiveFaults: context.consecutiveFaults + 1,
@@ -128,8 +136,9 @@ const sampler = setup({
     hasTooFewFrames: (_, { fault }: FaultResult) => fault === 'tooFewFrames',
     isLowSnr: (_, { fault }: FaultResult) => fault === 'lowSnr',
     isAntennaLost: (_, { fault }: FaultResult) => fault === 'antennaLost',
-    isDeviceSilent: ({ context }, { frames }: Pick<Capture, 'frames'>) =>
-      frames === 0 && context.emptyWindows + 1 >= emptyWindowsMax,
+    isClipping: (_, { fault }: FaultResult) => fault === 'clipping',
+    isDeviceSilent: ({ context }, reception: Reception) =>
+      isEmpty(reception) && context.emptyWindows + 1 >= emptyWindowsMax,
   },
   delays: {
     openTimeout: ({ context }) => context.openTimeoutMs,
@@ -141,7 +150,7 @@ const sampler = setup({
 type TaskDone<Output> = { event: { readonly output: Output } };
 const taskOutput = <Output>({ event }: TaskDone<Output>): Output => event.output;
 
-const countEmptyWindow = { type: 'countEmptyWindow', params: taskOutput<Pick<Capture, 'frames'>> } as const;
+const countEmptyWindow = { type: 'countEmptyWindow', params: taskOutput<Reception> } as const;
 
 const faultActions = <Fault extends SamplerFault>(fault: Fault) => {
   const params = ({ event }: TaskDone<FaultResult>): FaultParams => ({ fault, reason: event.output.reason ?? '' });
@@ -156,8 +165,12 @@ const faultTransition = <Guard extends string, Fault extends SamplerFault>(guard
   ({
     guard: { type: guard, params: taskOutput<FaultResult> },
     target: fault,
-    actions: [countEmptyWindow, ...faultActions(fault)],
+    actions: faultActions(fault),
   }) as const;
+
+/** Builds the transition for a fault during a capture. */
+const captureFaultTransition = <Guard extends string, Fault extends CaptureFault>(guard: Guard, fault: Fault) =>
+  ({ ...faultTransition(guard, fault), actions: [countEmptyWindow, ...faultActions(fault)] }) as const;
 
 /** Builds the transition for a device that was disconnected or has stopped sending. */
 const deviceLostTransition = (getReason: (args: { event: unknown }) => string) => {
@@ -170,6 +183,9 @@ const deviceLostTransition = (getReason: (args: { event: unknown }) => string) =
     ],
   } as const;
 };
+
+const describeSilence = ({ event }: { event: unknown }): string =>
+  `no frames in ${emptyWindowsMax} windows (${(event as TaskDone<Capture>['event']).output.reason})`;
 
 /** Builds the state for a fault in one window. The device stays open. */
 const faultState = <Fault extends SamplerFault>(fault: Fault, description: string) =>
@@ -189,6 +205,7 @@ export const samplerMachine = sampler.createMachine({
     reason: null,
   }),
   initial: 'idle',
+  invoke: { id: 'transmitter', src: 'transmit' },
   states: {
     idle: {
       description: 'The time or the pilot plan is unknown, so the radio stays closed.',
@@ -228,7 +245,8 @@ export const samplerMachine = sampler.createMachine({
               },
             },
             capturing: {
-              description: 'Collects the required pilot frames from every node until the window ends.',
+              description:
+                'Collects the required pilot frames from every node, and waits for those that the radio delivers late.',
               invoke: {
                 id: 'capture',
                 src: 'capture',
@@ -236,11 +254,11 @@ export const samplerMachine = sampler.createMachine({
                 onDone: [
                   {
                     guard: { type: 'isDeviceSilent', params: taskOutput<Capture> },
-                    ...deviceLostTransition(() => `no frames in ${emptyWindowsMax} windows`),
+                    ...deviceLostTransition(describeSilence),
                   },
-                  faultTransition('isOverrun', 'overrun'),
-                  faultTransition('isGap', 'gap'),
-                  faultTransition('hasTooFewFrames', 'tooFewFrames'),
+                  captureFaultTransition('isOverrun', 'overrun'),
+                  captureFaultTransition('isGap', 'gap'),
+                  captureFaultTransition('hasTooFewFrames', 'tooFewFrames'),
                   { target: 'estimating', actions: countEmptyWindow },
                 ],
               },
@@ -254,6 +272,7 @@ export const samplerMachine = sampler.createMachine({
                 onDone: [
                   faultTransition('isLowSnr', 'lowSnr'),
                   faultTransition('isAntennaLost', 'antennaLost'),
+                  faultTransition('isClipping', 'clipping'),
                   { target: 'armed', actions: { type: 'recordEstimate', params: taskOutput<Estimate> } },
                 ],
               },
@@ -263,6 +282,7 @@ export const samplerMachine = sampler.createMachine({
             tooFewFrames: faultState('tooFewFrames', 'No node sent as many frames as the pilot plan requires.'),
             lowSnr: faultState('lowSnr', 'The signal-to-noise ratio is too low to measure the channel.'),
             antennaLost: faultState('antennaLost', 'A receive chain that was working no longer picks up any signal.'),
+            clipping: faultState('clipping', 'The signal is so strong that the receiver clips it.'),
           },
         },
       },

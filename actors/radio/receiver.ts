@@ -6,6 +6,7 @@
 import { type CaptureCounts, type CsiFrame, type CsiSource, countDamaged, SourceError } from '../../hardware/ports.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
+import { FrameLog } from './frameLog.ts';
 import type { FrameCollection } from './window.ts';
 
 /** Number of frames read before yielding to the event loop. A recording delivers frames without any pause. */
@@ -18,6 +19,8 @@ export interface ReceiverOptions {
   /** Whether the device must be reopened, because the options it was opened with are outdated. */
   readonly needsReopen: () => boolean;
   readonly clock: Clock;
+  /** Returns how long frames must be retained. */
+  readonly retentionMs: () => number;
   /** Returns the sender's MAC in hex, or undefined if the frame does not belong to one of this node's links. */
   readonly identifySender: (frame: CsiFrame) => string | undefined;
 }
@@ -31,6 +34,13 @@ export class RadioReceiver {
   #framesPerSecond: { readonly second: number; frames: number }[] = [];
   #source: CsiSource | undefined;
   #reportedDrops = 0;
+  #gapCount = 0;
+  /** The recent frames of the open device. */
+  log = new FrameLog();
+  /** When the device was opened, on the monotonic clock. */
+  openedAtMs = 0;
+  /** Number of frames from peers since the sampler started. */
+  peerFrameCount = 0;
   /**
    * Highest number of receive chains (antennas) seen since the radio was opened. It is updated per measurement window
    * rather than per frame, because a single frame may be corrupt.
@@ -47,6 +57,16 @@ export class RadioReceiver {
 
   get format(): string | null {
     return this.#source?.format ?? null;
+  }
+
+  /** A number that changes whenever the device delivers anything, even if it is not a frame. */
+  get inputCount(): number {
+    const { counts } = this;
+    return counts.bytes + counts.frames + counts.others + countDamaged(counts);
+  }
+
+  explainNoFrames(): string | undefined {
+    return this.#source?.explainNoFrames?.();
   }
 
   /** Returns the number of corrupt records since the last call. */
@@ -93,6 +113,9 @@ export class RadioReceiver {
     try {
       this.#source = source;
       this.receiveChainCount = 0;
+      this.#gapCount = 0;
+      this.log = new FrameLog();
+      this.openedAtMs = this.#options.clock.elapsed();
       onOpened();
       let count = 0;
       for await (const frame of source.frames(signal)) {
@@ -111,12 +134,20 @@ export class RadioReceiver {
   }
 
   #onFrame(frame: CsiFrame): void {
+    const nowMs = this.#options.clock.elapsed();
     const second = this.#currentSecond();
     const lastBucket = this.#framesPerSecond.at(-1);
     if (lastBucket?.second === second) lastBucket.frames++;
-    else this.#framesPerSecond = [...this.#framesPerSecond.slice(-rateWindowSeconds), { second, frames: 1 }];
+    else {
+      this.#framesPerSecond = [...this.#framesPerSecond.slice(-rateWindowSeconds), { second, frames: 1 }];
+      this.log.discardBefore(nowMs - this.#options.retentionMs());
+    }
     const sender = this.#options.identifySender(frame);
+    const gapCount = this.counts.damaged.gap ?? 0;
+    this.log.add(frame, sender, nowMs, gapCount > this.#gapCount);
+    this.#gapCount = gapCount;
     if (sender === undefined) return;
+    this.peerFrameCount++;
     for (const collection of this.#collections) collection.add(sender, frame);
   }
 }

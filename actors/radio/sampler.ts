@@ -8,7 +8,6 @@ import type { CsiFrame } from '../../hardware/ports.ts';
 import { countDamaged } from '../../hardware/ports.ts';
 import { type SamplerContext, samplerMachine } from '../../machines/sampler.ts';
 import { toHex } from '../../protocol/bytes.ts';
-import { IsochronError } from '../../protocol/errors.ts';
 import type { CaptureRequest, HardwareCapture, HardwareStatus } from '../../protocol/radio/verbs.ts';
 import { type ActorDefinition, type AnswersOf, type EffectsOf, hears } from '../../runtime/core/definition/define.ts';
 import { delay } from '../../timing/waiting.ts';
@@ -22,17 +21,18 @@ import {
 } from '../facts.ts';
 import { perIncarnation } from '../perIncarnation.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
+import { isDeviceError, openTimeoutMs } from './devices.ts';
 import { measurementsForEstimate, type OpenRadio, SamplingSession } from './sampling.ts';
+import { type OpenSink, PilotTransmitter } from './transmitter.ts';
 import { FrameCollection, meanSnrDb } from './window.ts';
 
-/** A device that takes longer than this to open is considered hung. Even a remote server replies within a second. */
-const openTimeoutMs = 10_000;
+/** The two directions of a node's radio. */
+interface Radio {
+  readonly sampling: SamplingSession;
+  readonly transmitter: PilotTransmitter;
+}
 
-/** Recognises errors from the device or the operating system. Any other error is a bug and terminates the actor. */
-const isDeviceError = (error: unknown): error is Error =>
-  error instanceof IsochronError || (error instanceof Error && typeof (error as { code?: unknown }).code === 'string');
-
-const samplerEffects = (world: NodeActorWorld, sampling: SamplingSession): EffectsOf<typeof samplerMachine> => {
+const samplerEffects = (world: NodeActorWorld, { sampling, transmitter }: Radio): EffectsOf<typeof samplerMachine> => {
   const { log, metrics } = world;
   return {
     receive: async (_input, signal, send) => {
@@ -47,6 +47,10 @@ const samplerEffects = (world: NodeActorWorld, sampling: SamplingSession): Effec
         if (!isDeviceError(error)) throw error;
         send({ type: 'radio.lost', reason: error.message });
       }
+    },
+    transmit: async (_input, signal) => {
+      const sink = world.config.hardware?.sink;
+      if (sink !== undefined) await transmitter.run(sink, signal);
     },
     awaitWindow: (_input, signal) => sampling.awaitWindow(signal),
     capture: async (window, signal) => {
@@ -72,13 +76,14 @@ const samplerEffects = (world: NodeActorWorld, sampling: SamplingSession): Effec
  * Maps fact changes to plan updates. The version is null while the time is unknown, because the windows would not line
  * up with those of other nodes. The time is known from the first synchronisation until a forced resync.
  */
-const createPlanEventMapper = ({ facts }: NodeActorWorld) => {
+const createPlanEventMapper = ({ facts }: NodeActorWorld, transmitter: PilotTransmitter) => {
   let lastVersion: number | null = null;
   let isTimeKnown = false;
   return () => {
     const isInHoldover = (facts.get(holdoverEpochsFact) ?? null) !== null;
     isTimeKnown ||= facts.get(clockFact)?.synchronized === true || isInHoldover;
     if (facts.get(isResyncForcedFact) === true) isTimeKnown = false;
+    transmitter.isTimeKnown = isTimeKnown;
     const version = isTimeKnown ? (facts.get(configFact)?.version ?? null) : null;
     if (version === lastVersion) return undefined;
     lastVersion = version;
@@ -108,7 +113,8 @@ const stateText = (value: unknown): string =>
         .join(' ')
     : String(value);
 
-const hardwareHandlers = (world: NodeActorWorld, sampling: SamplingSession): AnswersOf<typeof samplerMachine> => {
+const hardwareHandlers = (world: NodeActorWorld, radio: Radio): AnswersOf<typeof samplerMachine> => {
+  const { sampling, transmitter } = radio;
   const memberName = (mac: string): string =>
     world.facts.get(membersFact)?.all.find((member) => toHex(member.mac) === mac)?.name ?? mac;
 
@@ -123,7 +129,9 @@ const hardwareHandlers = (world: NodeActorWorld, sampling: SamplingSession): Ans
     const { receiver } = sampling;
     const { estimate, reason } = context;
     const state = stateText(value);
-    const peers = Object.entries(measurementsForEstimate(estimate)).map(([mac, { frames, usable, snrDb }]) => ({
+    // After a fault, the last estimate no longer describes the channel.
+    const measurements = reason === null ? measurementsForEstimate(estimate) : {};
+    const peers = Object.entries(measurements).map(([mac, { frames, usable, snrDb }]) => ({
       node: memberName(mac),
       frames: frames.length,
       places: usable.reduce((sum, isUsable) => sum + isUsable, 0),
@@ -135,9 +143,12 @@ const hardwareHandlers = (world: NodeActorWorld, sampling: SamplingSession): Ans
       state,
       trouble: snapshot.hasTag('trouble') ? (state.split('.').at(-1) ?? null) : null,
       reason,
+      warning: reason === null ? sampling.warning : null,
+      sinkProblem: transmitter.problem,
       epoch: estimate?.epoch ?? null,
       window: estimate?.window ?? null,
       frames: receiver.counts.frames,
+      peerFrames: receiver.peerFrameCount,
       rateHz: receiver.rateHz,
       dropped: countDamaged(receiver.counts),
       snrDb: estimate?.snrDb ?? null,
@@ -177,9 +188,15 @@ const hardwareHandlers = (world: NodeActorWorld, sampling: SamplingSession): Ans
 
 // ── Definition ───────────────────────────────────────────────────────────────
 
+const openSinkOnDemand: OpenSink = async (...args) =>
+  (await import('../../hardware/iq/pilotSink.ts')).openPilotSink(...args);
+
 /** @param open opens a real (not simulated) radio */
-export const defineSampler = (open: OpenRadio): ActorDefinition<typeof samplerMachine> => {
-  const getSampling = perIncarnation((world) => new SamplingSession(world, open));
+export const defineSampler = (open: OpenRadio, openSink = openSinkOnDemand): ActorDefinition<typeof samplerMachine> => {
+  const getRadio = perIncarnation((world) => ({
+    sampling: new SamplingSession(world, open),
+    transmitter: new PilotTransmitter(world, openSink),
+  }));
   return defineNodeActor({
     name: 'sampler',
     module: import.meta.url,
@@ -190,13 +207,13 @@ export const defineSampler = (open: OpenRadio): ActorDefinition<typeof samplerMa
       retryMaxMs: parameters.epochDurationMs,
       openTimeoutMs,
     }),
-    effects: (world) => samplerEffects(world, getSampling(world)),
+    effects: (world) => samplerEffects(world, getRadio(world)),
     hears: (world) => {
-      const onChange = createPlanEventMapper(world);
+      const onChange = createPlanEventMapper(world, getRadio(world).transmitter);
       return [hears(configFact, onChange), hears(clockFact, onChange), hears(isResyncForcedFact, onChange)];
     },
     states: (state) => [state(channelMeasurementsFact, ({ context }) => measurementsForEstimate(context.estimate))],
-    answers: (world) => hardwareHandlers(world, getSampling(world)),
+    answers: (world) => hardwareHandlers(world, getRadio(world)),
     operable: ['operator.reopen'],
   });
 };

@@ -6,21 +6,31 @@
 
 import { averageAmplitudes, ChannelHistory } from '../../hardware/csi/amplitudes.ts';
 import type { HeaderStore } from '../../hardware/csi/streamHeader.ts';
-import { isOwnPilot } from '../../hardware/iq/iqCsi.ts';
 import type { SourceWorld } from '../../hardware/iq/open.ts';
-import { type CsiFrame, type CsiSource, SourceError } from '../../hardware/ports.ts';
+import { isSigned } from '../../hardware/iq/signature.ts';
+import { type CsiSource, SourceError } from '../../hardware/ports.ts';
 import type { Capture, Estimate, MeasurementWindow } from '../../machines/sampler.ts';
 import { toHex } from '../../protocol/bytes.ts';
-import type { Member } from '../../protocol/membership/types.ts';
+import { equalBytes } from '../../protocol/crypto.ts';
 import type { FeatureConfig } from '../../protocol/messages.ts';
+import { BandwidthCheck, tooLittleBandwidthMessage } from '../../protocol/radio/bandwidth.ts';
 import { pilotTimes } from '../../protocol/time/featureConfig.ts';
 import { delay } from '../../timing/waiting.ts';
-import { clusterNow, configFact, epochTiming, membersFact } from '../facts.ts';
+import { clusterNow, configFact, epochTiming } from '../facts.ts';
 import { tryStore } from '../tryStore.ts';
 import type { NodeActorWorld } from '../world.ts';
+import { deliveryDelayMaxMs } from './frameLog.ts';
 import { RadioReceiver } from './receiver.ts';
+import { Senders } from './senders.ts';
 import { createSimulatedRadio, type Pilots } from './simulated.ts';
-import { estimateChannel, FrameCollection, type Measurements, nextWindow } from './window.ts';
+import {
+  collectWindow,
+  estimateChannel,
+  type FrameCollection,
+  isClipped,
+  type Measurements,
+  nextWindow,
+} from './window.ts';
 
 /**
  * Opens the configured radio.
@@ -31,10 +41,11 @@ export type OpenRadio = (source: string, world: SourceWorld, signal: AbortSignal
 /** Tolerance for a timer that fires too early. */
 const timerToleranceMs = 1;
 
-const noMembers: readonly Member[] = [];
+/** How often a window that has ended is checked for its last frames. */
+const closePollMs = 10;
 
-/** Formats whose capture tools inject packets with the tool's own address instead of the node's. */
-const packetInjectionFormats: readonly CsiFrame['format'][] = ['intel5300', 'atheros'];
+const unsignedPilotsWarning =
+  "the pilots do not identify their sender, so this radio's own pilots would be mistaken for its peer's; use hardware.sink or pilots --node";
 
 const measurementsByEstimate = new WeakMap<Estimate, Measurements>();
 
@@ -65,62 +76,74 @@ export class SamplingSession {
   readonly #openRadio: OpenRadio;
   readonly receiver: RadioReceiver;
   #collection: FrameCollection | undefined;
-  /** The last known members, and this node's link peers among them. */
-  #peerCache: { readonly members: readonly Member[]; readonly peers: ReadonlyMap<string, Member> } = {
-    members: noMembers,
-    peers: new Map(),
-  };
-  /** Version of the plan with which the device was opened. */
-  #planVersion: number | undefined;
-  readonly #histories = new Map<string, ChannelHistory>();
+  readonly #senders: Senders;
+  /** The training pattern with which the device was opened. */
+  #trainingPattern: Uint8Array | undefined;
+  readonly #links = new Map<string, { readonly history: ChannelHistory; readonly bandwidth: BandwidthCheck }>();
+  /** How late this thread noticed the start of the current window. */
+  #lateMs = 0;
+  /** The receiver's `inputCount` after the last window. */
+  #lastInputCount = 0;
+  /** Describes a weakness of the last measured window that did not make it unusable. */
+  warning: string | null = null;
   /** Start of the last window in cluster time. It prevents measuring a window twice after the clock is set back. */
   #lastWindowStartMs = 0;
 
   constructor(world: NodeActorWorld, open: OpenRadio) {
     this.#world = world;
     this.#openRadio = open;
+    this.#senders = new Senders(world);
     this.receiver = new RadioReceiver({
       open: (signal) => this.#openSource(signal),
       needsReopen: () => this.#needsReopen(),
       clock: world.clock,
-      identifySender: (frame) => this.#identifySender(frame),
+      retentionMs: () => this.#config().measurementWindowMs + 2 * deliveryDelayMaxMs,
+      identifySender: (frame) => this.#senders.identify(frame),
     });
   }
 
-  /** Resolves when the next window begins. */
+  /**
+   * Resolves when the next window has begun. That window may already be over, because waiting for the delayed frames of
+   * one window must not cost the next one.
+   */
   async awaitWindow(signal: AbortSignal): Promise<MeasurementWindow> {
     const { clock } = this.#world;
     for (;;) {
-      const upcomingWindow = this.#nextWindowFrom(Math.max(this.#now(), this.#lastWindowStartMs + 1));
-      await delay(clock, Math.max(0, upcomingWindow.startMs - this.#now()), signal);
-      // If a clock correction during the wait has moved the time outside the window, choose the window again.
-      if (this.#now() < upcomingWindow.startMs - timerToleranceMs || this.#now() >= upcomingWindow.endMs) continue;
-      this.#lastWindowStartMs = upcomingWindow.startMs;
-      return upcomingWindow;
+      const openForMs = clock.elapsed() - this.receiver.openedAtMs;
+      const earliestMs = this.#now() - Math.min(openForMs, deliveryDelayMaxMs);
+      const window = this.#nextWindowFrom(Math.max(earliestMs, this.#lastWindowStartMs + 1));
+      this.#lateMs = await this.#waitUntil(window.startMs, signal);
+      // If a clock correction during the wait has moved the time away from the window, choose the window again.
+      const nowMs = this.#now();
+      if (nowMs >= window.startMs - timerToleranceMs && nowMs < window.endMs + deliveryDelayMaxMs) return window;
     }
   }
 
   async capture({ endMs, startMs }: MeasurementWindow, signal: AbortSignal): Promise<Capture> {
-    const collection = new FrameCollection(this.#config().sampleCount);
-    const initialGapCount = this.#gapCount();
-    const stopCollecting = this.receiver.collect(collection);
-    try {
-      await delay(this.#world.clock, Math.max(0, endMs - this.#now()), signal);
-    } finally {
-      stopCollecting();
-    }
+    const { clock } = this.#world;
+    const { receiver } = this;
+    const toMonotonic = (clusterMs: number): number => clusterMs - this.#now() + clock.elapsed();
+    const lateMs = Math.max(this.#lateMs, await this.#waitUntil(endMs, signal));
+    while (receiver.log.isAwaitingFrames(toMonotonic(endMs), clock.elapsed())) await delay(clock, closePollMs, signal);
+    this.#lastWindowStartMs = startMs;
+    const monotonicStartMs = toMonotonic(startMs - timerToleranceMs);
+    const { frames, hasGap, isTimedBySource } = receiver.log.between(monotonicStartMs, toMonotonic(endMs));
+    const collection = collectWindow(frames, this.#config().sampleCount);
     this.#collection = collection;
-    const lateMs = this.#now() - endMs;
+    const isReceiving = receiver.inputCount !== this.#lastInputCount;
+    this.#lastInputCount = receiver.inputCount;
     const toCapture = (fault: Capture['fault'], reason: string | null): Capture => ({
-      frames: collection.receivedCount,
+      frames: frames.length,
+      isReceiving,
       fault,
       reason,
     });
-    // If the timer fired more than a window's length late, the collected frames may belong to another window.
-    if (lateMs > endMs - startMs) return toCapture('overrun', `the window was read ${Math.round(lateMs)} ms too late`);
-    if (this.#gapCount() > initialGapCount) return toCapture('gap', 'samples are missing within the window');
-    if (collection.completeGroups().length === 0)
-      return toCapture('tooFewFrames', this.#describeMissingFrames(collection));
+    const isComplete = collection.completeGroups().length > 0;
+    // If a timer fired more than a window's length late, frames without a timestamp may belong to another window.
+    if (lateMs > endMs - startMs && !(isTimedBySource && isComplete))
+      return toCapture('overrun', `the window was read ${Math.round(lateMs)} ms too late`);
+    if (hasGap) return toCapture('gap', 'samples are missing within the window');
+    if (!isComplete) return toCapture('tooFewFrames', this.#describeMissingFrames(collection, monotonicStartMs));
     return toCapture(null, null);
   }
 
@@ -146,28 +169,53 @@ export class SamplingSession {
       reason,
     };
     measurementsByEstimate.set(estimate, measurements);
-    for (const [mac, { usable, frames }] of Object.entries(measurements))
-      this.#linkHistory(mac).add(averageAmplitudes(frames.map((values) => ({ usable, values }))));
+    for (const [mac, measurement] of Object.entries(measurements)) {
+      const { history, bandwidth } = this.#link(mac);
+      history.add(averageAmplitudes(measurement.frames.map((values) => ({ usable: measurement.usable, values }))));
+      bandwidth.add(measurement);
+    }
+    this.warning = this.#findWarning(groups, measurements);
     return estimate;
+  }
+
+  #findWarning(groups: ReturnType<FrameCollection['completeGroups']>, measurements: Measurements): string | null {
+    const warnings = groups.flatMap((group) => {
+      const {
+        frames: [frame],
+        sender,
+      } = group;
+      const peer = this.#senders.peers.get(sender)?.name ?? sender;
+      if (!(sender in measurements)) return [`the frames of ${peer} are ${isClipped(group) ? 'clipped' : 'too weak'}`];
+      return [
+        ...(this.#link(sender).bandwidth.hasTooLittleBandwidth ? [tooLittleBandwidthMessage] : []),
+        ...(frame?.details.pattern !== undefined && !isSigned(frame) ? [unsignedPilotsWarning] : []),
+      ];
+    });
+    return warnings.length === 0 ? null : [...new Set(warnings)].join('. Also, ');
   }
 
   /** Returns the min-entropy per window of the link to a node, or null until there are enough windows. */
   linkEntropy(mac: string): number | null {
-    return this.#histories.get(mac)?.entropyBits ?? null;
+    return this.#links.get(mac)?.history.entropyBits ?? null;
   }
 
-  #linkHistory(mac: string): ChannelHistory {
-    const history = this.#histories.get(mac) ?? new ChannelHistory();
-    this.#histories.set(mac, history);
-    return history;
+  #link(mac: string) {
+    const link = this.#links.get(mac) ?? { history: new ChannelHistory(), bandwidth: new BandwidthCheck() };
+    this.#links.set(mac, link);
+    return link;
+  }
+
+  /** Waits until a cluster time, and returns by how many ms the timer was late. */
+  async #waitUntil(clusterMs: number, signal: AbortSignal): Promise<number> {
+    const { clock } = this.#world;
+    const waitMs = Math.max(0, clusterMs - this.#now());
+    const dueMs = clock.elapsed() + waitMs;
+    await delay(clock, waitMs, signal);
+    return clock.elapsed() - dueMs;
   }
 
   #now(): number {
     return clusterNow(this.#world);
-  }
-
-  #gapCount(): number {
-    return this.receiver.counts.damaged.gap ?? 0;
   }
 
   /**
@@ -184,61 +232,33 @@ export class SamplingSession {
     return nextWindow(clusterMs, this.#config(), epochTiming(this.#world));
   }
 
-  #describeMissingFrames(collection: FrameCollection): string {
+  /** @param startMs the start of the window on the monotonic clock */
+  #describeMissingFrames(collection: FrameCollection, startMs: number): string {
     const largestFrameCount = Math.max(0, ...collection.largestGroups().map(({ frames }) => frames.length));
     const { sampleCount } = this.#config();
-    return largestFrameCount === 0 && collection.receivedCount === 0
-      ? `no frames received from any node; ${sampleCount} are needed`
-      : `received at most ${largestFrameCount} frames from any one node; ${sampleCount} are needed`;
-  }
-
-  // ── Peers ──
-
-  /** Returns this node's link peers, keyed by MAC in hex. A link connects a device and a validator. */
-  #peers(): ReadonlyMap<string, Member> {
-    const { facts, identity } = this.#world;
-    // Use only the `all` array, because in a worker thread the fact is plain data without the methods of `Members`.
-    const members = facts.get(membersFact)?.all ?? noMembers;
-    if (members !== this.#peerCache.members) {
-      const peerRole = identity.role === 'validator' ? 'device' : 'validator';
-      const peers = new Map(members.filter(({ role }) => role === peerRole).map((peer) => [toHex(peer.mac), peer]));
-      this.#peerCache = { members, peers };
-    }
-    return this.#peerCache.peers;
-  }
-
-  #identifySender(frame: CsiFrame): string | undefined {
-    const { sender } = frame;
-    const peers = this.#peers();
-    if (sender !== undefined && peers.has(sender)) return sender;
-    if (sender !== undefined && !packetInjectionFormats.includes(frame.format)) return undefined;
-    // Raw IQ samples contain frames from all nearby stations, so ignore those that are not this cluster's pilots.
-    if (frame.format === 'iq' && !isOwnPilot(frame)) return undefined;
-    const configuredPeer = this.#world.config.hardware?.peer;
-    // The frame does not identify its sender, so assume the configured peer, or the sole peer if there is only one.
-    const macs = [...peers.keys()];
-    if (configuredPeer !== undefined) return macs.find((mac) => peers.get(mac)?.name === configuredPeer);
-    return macs.length === 1 ? macs[0] : undefined;
+    if (largestFrameCount > 0)
+      return `received at most ${largestFrameCount} frames from any one node; ${sampleCount} are needed`;
+    const cause = this.#senders.explainIgnoredFrames(startMs) ?? this.receiver.explainNoFrames();
+    return `no frames received from any node${cause === undefined ? `; ${sampleCount} are needed` : `: ${cause}`}`;
   }
 
   // ── Device ──
 
   /**
-   * Returns true if the device must be reopened for a new plan. This applies only to IQ sources, which search for the
-   * plan's training pattern.
+   * Returns true if the device must be reopened for a new training pattern, which only IQ sources search for. Other
+   * changes of the plan leave it open, because closing a pipe terminates its writer.
    */
   #needsReopen(): boolean {
-    return (
-      this.receiver.format === 'iq' && this.#planVersion !== undefined && this.#planVersion !== this.#config().version
-    );
+    if (this.receiver.format !== 'iq' || this.#trainingPattern === undefined) return false;
+    return !equalBytes(this.#trainingPattern, this.#config().pilotPlan.trainingPattern);
   }
 
   async #openSource(signal: AbortSignal): Promise<CsiSource> {
     const { source } = this.#world.config.hardware ?? {};
     if (source === undefined) throw new SourceError('SOURCE_MISSING', 'no radio is configured; set hardware.source');
     if (!source.startsWith('sim:')) {
-      const { version, pilotPlan } = this.#config();
-      this.#planVersion = version;
+      const { pilotPlan } = this.#config();
+      this.#trainingPattern = pilotPlan.trainingPattern;
       return this.#openRadio(
         source,
         {
@@ -260,7 +280,7 @@ export class SamplingSession {
     const { pilotPlan, sampleCount, measurementWindowMs } = this.#config();
     const timesMs = pilotTimes(pilotPlan, upcomingWindow.startMs, measurementWindowMs).slice(0, sampleCount);
     await delay(clock, Math.max(0, (timesMs.at(-1) ?? upcomingWindow.startMs) - this.#now()), signal);
-    const peers = Array.from(this.#peers(), ([mac, { role }]) => ({ mac, isDevice: role === 'device' }));
+    const peers = Array.from(this.#senders.peers, ([mac, { role }]) => ({ mac, isDevice: role === 'device' }));
     return { timesMs: timesMs.map((timeMs) => timeMs - config.genesisMs), peers };
   }
 }

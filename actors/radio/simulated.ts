@@ -89,7 +89,8 @@ export const createSimulatedRadio = ({ source, mac: ownMac, pilots }: SimulatedR
             const channelEnd = channelEnds.get(peer.mac) ?? channelEndFor(peer);
             channelEnds.set(peer.mac, channelEnd);
             counts.frames++;
-            yield { ...channelEnd.frameAt(timeMs), sender: peer.mac };
+            // These frames are never buffered, and their simulated times do not follow corrections of the clock.
+            yield { ...channelEnd.frameAt(timeMs), sender: peer.mac, timeUs: undefined };
           }
       }
     },

@@ -1,9 +1,11 @@
 /** Pure functions for one measurement window: its schedule, the frames received in it, and the channel estimate. */
 import { type Amplitudes, amplitudesOf, frameShapeKey } from '../../hardware/csi/amplitudes.ts';
+import { isSigned } from '../../hardware/iq/signature.ts';
 import type { CsiFrame } from '../../hardware/ports.ts';
 import type { EstimateFault, MeasurementWindow } from '../../machines/sampler.ts';
 import type { FeatureConfig } from '../../protocol/messages.ts';
 import type { MeasuredWindow } from '../../protocol/radio/history.ts';
+import type { LoggedFrame } from './frameLog.ts';
 
 // ── Schedule ──
 
@@ -91,6 +93,37 @@ export class FrameCollection {
   }
 }
 
+/** A pilot counts as damaged by a collision if its mismatch is this many times that of its sender's cleaner pilots. */
+const collisionMismatchRatio = 5;
+/** A mismatch below this value (−17 dB) is harmless, however clean the other pilots are. */
+const harmlessMismatch = 0.02;
+
+/** Returns the fraction of a pilot's power that does not match its training pattern, or 0 for other frames. */
+const mismatchOf = ({ details }: CsiFrame): number => 1 - Number(details.pattern ?? 1) ** 2;
+
+/** Returns the frames of one sender that are fit to be averaged. */
+const selectCleanFrames = (frames: readonly CsiFrame[]): readonly CsiFrame[] => {
+  // If this peer signs its pilots, unsigned ones are from another radio, and were attributed to it only by default.
+  const ownFrames = frames.some(isSigned) ? frames.filter(isSigned) : frames;
+  const lowerQuartile = ownFrames.map(mismatchOf).sort((a, b) => a - b)[Math.floor(ownFrames.length / 4)] ?? 0;
+  const mismatchMax = Math.max(harmlessMismatch, collisionMismatchRatio * lowerQuartile);
+  return ownFrames.filter((frame) => !(mismatchOf(frame) > mismatchMax));
+};
+
+/** Groups the frames of a window. Both ends retain the earliest ones, so that they average the same moments. */
+export const collectWindow = (frames: readonly LoggedFrame[], sampleCount: number): FrameCollection => {
+  const framesBySender = new Map<string, CsiFrame[]>();
+  for (const { sender, frame } of frames) {
+    const senderFrames = framesBySender.get(sender) ?? [];
+    senderFrames.push(frame);
+    framesBySender.set(sender, senderFrames);
+  }
+  const collection = new FrameCollection(sampleCount);
+  for (const [sender, senderFrames] of framesBySender)
+    for (const frame of selectCleanFrames(senderFrames)) collection.add(sender, frame);
+  return collection;
+};
+
 // ── Channel estimation and fault detection ──
 
 /** Below this SNR the two ends of a link measure different channels, even if they average many frames. */
@@ -111,7 +144,7 @@ interface ChannelEstimate {
   readonly reason: string | null;
 }
 
-/** Estimates the channel to each node from its complete group of frames, and detects antenna and SNR faults. */
+/** Estimates the channel to each node from its complete group of frames, and detects faults in the signal. */
 export const estimateChannel = (
   groups: readonly FrameGroup[],
   { epoch, window }: Pick<MeasuredWindow, 'epoch' | 'window'>,
@@ -122,12 +155,17 @@ export const estimateChannel = (
     receiveChainCount,
   );
   const allLinks = groups.map(({ sender, frames }) => [sender, { epoch, window, ...measureWindow(frames) }] as const);
-  const usableLinks = allLinks.filter(([, { snrDb }]) => snrDb === undefined || snrDb >= snrMinDb);
+  const clippedSenders = new Set(groups.filter(isClipped).map(({ sender }) => sender));
+  const usableLinks = allLinks.filter(
+    ([sender, { snrDb }]) => !clippedSenders.has(sender) && (snrDb === undefined || snrDb >= snrMinDb),
+  );
   const bestSnrDb = Math.max(...allLinks.map(([, { snrDb }]) => snrDb ?? Number.NEGATIVE_INFINITY));
   const snrDb = Number.isFinite(bestSnrDb) ? bestSnrDb : null;
   if (antennaProblem !== undefined) return { measurements: {}, snrDb, fault: 'antennaLost', reason: antennaProblem };
   if (usableLinks.length > 0)
     return { measurements: Object.fromEntries(usableLinks), snrDb, fault: null, reason: null };
+  if (clippedSenders.size > 0)
+    return { measurements: {}, snrDb, fault: 'clipping', reason: 'the receiver clips the pilots; reduce the gain' };
   return {
     measurements: {},
     snrDb,
@@ -135,6 +173,9 @@ export const estimateChannel = (
     reason: `the best SNR is ${bestSnrDb.toFixed(1)} dB, but at least ${snrMinDb} dB is required`,
   };
 };
+
+export const isClipped = ({ frames }: FrameGroup): boolean =>
+  2 * frames.filter(({ details }) => details.clipped !== undefined).length > frames.length;
 
 const mean = (values: readonly number[]): number | undefined =>
   values.length === 0 ? undefined : values.reduce((sum, value) => sum + value, 0) / values.length;
@@ -187,12 +228,13 @@ const usableSubcarrierMask = (frames: readonly Amplitudes[]): Uint8Array =>
 
 const measureWindow = (frames: readonly CsiFrame[]): Omit<MeasuredWindow, 'epoch' | 'window'> => {
   const amplitudes = frames.map(amplitudesOf);
-  const [{ receivers, transmitters }] = frames as readonly [CsiFrame];
+  const [{ receivers, transmitters, bandwidthMhz }] = frames as readonly [CsiFrame];
   return {
     receivers,
     transmitters,
     usable: usableSubcarrierMask(amplitudes),
     frames: amplitudes.map(({ values }) => values),
     snrDb: meanSnrDb(frames),
+    bandwidthMhz,
   };
 };

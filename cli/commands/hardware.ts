@@ -22,11 +22,15 @@ const formatDecimal = (value: number | null): string => (value === null ? '-' : 
 const statsCell = (text: (reception: RadioStats) => string) => (row: RadioRow) =>
   'reception' in row ? text(row.reception) : '-';
 
+/** The reason outlasts `trouble`, which is null again while the sampler retries. */
+const faultOf = ({ reason, sinkProblem, trouble }: RadioStats): string | undefined =>
+  sinkProblem ?? reason ?? trouble ?? undefined;
+
 /**
  * Describes a node's radio problem. `UNKNOWN_VERB` means that the node has no radio, so no actor handles the request.
  */
 const problemText = (row: RadioRow): string => {
-  if ('reception' in row) return row.reception.reason ?? row.reception.trouble ?? '-';
+  if ('reception' in row) return faultOf(row.reception) ?? row.reception.warning ?? '-';
   return row.error.code === 'UNKNOWN_VERB' ? 'no radio (hardware.source)' : row.error.message;
 };
 
@@ -83,6 +87,6 @@ export const run = async (context: Context, args: Arguments<'hardware'>): Promis
   context.output.result({ cluster: connection.cluster, nodes }, () =>
     tableLines(columns(listenMs !== undefined), rows, context.output).join('\n'),
   );
-  const hasWorkingRadio = rows.some((row) => 'reception' in row && (row.reception.trouble ?? null) === null);
+  const hasWorkingRadio = rows.some((row) => 'reception' in row && faultOf(row.reception) === undefined);
   return hasWorkingRadio ? exitCodes.ok : exitCodes.inactive;
 };

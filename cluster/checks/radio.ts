@@ -24,6 +24,7 @@ export class RadioMonitor implements Monitor {
   readonly #node: MonitoredNode;
   readonly #noFramesFault: DebouncedFault;
   readonly #unusableDataFault: DebouncedFault;
+  readonly #sinkFault: DebouncedFault;
   #lastFrameCount = 0;
   /** The latest fault. It is remembered here because the sampler's status omits it while the sampler is retrying. */
   #lastFault: string | null = null;
@@ -33,6 +34,7 @@ export class RadioMonitor implements Monitor {
     const { clock, config } = node.world;
     this.#node = node;
     this.#noFramesFault = new DebouncedFault(clock, noFramesGraceMs);
+    this.#sinkFault = new DebouncedFault(clock, noFramesGraceMs);
     this.#unusableDataFault = new DebouncedFault(
       clock,
       noFramesGraceMs + faultGraceEpochs * config.parameters.epochDurationMs,
@@ -63,14 +65,16 @@ export class RadioMonitor implements Monitor {
     );
   }
 
-  #evaluate({ epoch, frames, reason, trouble: fault }: HardwareStatus): HealthCheck {
+  #evaluate({ epoch, peerFrames: frames = 0, reason, sinkProblem, trouble: fault }: HardwareStatus): HealthCheck {
     this.#lastFault = reason === null ? null : (fault ?? this.#lastFault);
     const hasNoFrames =
       this.#lastFault === 'deviceLost' || (this.#lastFault === 'tooFewFrames' && frames <= this.#lastFrameCount);
     this.#lastFrameCount = frames;
-    // A confirmed outage persists even if the frame count rises, because unknown senders also add to that count.
+    // A confirmed outage persists until a window is measured, even if a few frames arrive.
     this.#noFramesFault.observe(hasNoFrames || (this.#noFramesFault.isConfirmed && this.#lastFault === 'tooFewFrames'));
     this.#unusableDataFault.observe(reason !== null);
+    this.#sinkFault.observe(typeof sinkProblem === 'string');
+    if (this.#sinkFault.isConfirmed) return problem('failed', `the radio cannot transmit: ${sinkProblem}`, radioFix);
     if (this.#noFramesFault.isConfirmed) return problem('failed', `the radio delivers nothing: ${reason}`, radioFix);
     if (this.#unusableDataFault.isConfirmed)
       return problem('warning', `the radio's measurements are unusable: ${reason}`, radioFix);

@@ -32,8 +32,14 @@ export const hardwareStatusSchema = z.object({
   source: z.string().describe('Value of `hardware.source` in the configuration.'),
   format: z.string().nullable().describe('The detected format, or null while the source is not open.'),
   state: z.string().describe('State of the sampler, such as `attached.measuring.armed`.'),
-  trouble: z.string().nullable().describe('`deviceLost`, `overrun`, `gap`, `tooFewFrames`, `lowSnr`, `antennaLost`.'),
+  trouble: z
+    .string()
+    .nullable()
+    .describe('`deviceLost`, `overrun`, `gap`, `tooFewFrames`, `lowSnr`, `antennaLost`, `clipping`.'),
   reason: z.string().nullable().describe('A description of the fault reported in `trouble`.'),
+  warning: z.string().nullish().describe('A weakness that does not prevent measuring, such as too little bandwidth.'),
+  sinkProblem: z.string().nullish().describe("Why this node's pilots are not being transmitted properly."),
+  peerFrames: z.int().optional().describe('Number of frames that came from peers rather than from other senders.'),
   epoch: epochSchema.nullable().describe('Epoch of the last measured window.'),
   window: z.int().nullable().describe('Index of the last measured window within its epoch.'),
   ...statisticsFields,

@@ -169,11 +169,11 @@ test('a tone that is zero in some frames counts as measured, but one that is zer
 });
 
 describe('a radio that provides IQ samples', () => {
-  test('is reopened without a fault when a new plan changes the training pattern', async () => {
+  test('stays open when the plan is rotated, because its training pattern stays the same', async () => {
     const { cluster, radio } = await withRadio({ configRotationEpochs: 3 });
     expect(radio.opened).toBe(1);
     await cluster.clock.advance(cluster.parameters.configRotationEpochs * epochMs);
-    expect(radio.opened).toBe(2);
+    expect(radio.opened).toBe(1);
     expect(await statusOf(cluster)).toMatchObject({ trouble: null, reason: null, epoch: expect.any(Number) });
   });
 

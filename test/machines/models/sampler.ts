@@ -14,8 +14,9 @@ import { isIn, model, type Step } from './model.ts';
 
 const input = { retryMs: 1_000, retryMaxMs: 5_000, openTimeoutMs: 10_000 };
 const window: MeasurementWindow = { epoch: 3, window: 1, startMs: 16_000, endMs: 16_200 };
-const captured = (frames: number, fault: Capture['fault'] = null): Capture => ({
+const captured = (frames: number, fault: Capture['fault'] = null, isReceiving = frames > 0): Capture => ({
   frames,
+  isReceiving,
   fault,
   reason: fault && `told ${fault}`,
 });
@@ -34,7 +35,7 @@ const doneOf = (step: SamplerStep, task: string): unknown =>
   step.event.type === `xstate.done.actor.${task}` ? step.event.output : undefined;
 const callsTo = ({ acts }: SamplerStep, effect: string): readonly unknown[] =>
   acts.filter((act) => act.effect === effect).map(({ params }) => params);
-const faults = ['deviceLost', 'overrun', 'gap', 'tooFewFrames', 'lowSnr', 'antennaLost'] as const;
+const faults = ['deviceLost', 'overrun', 'gap', 'tooFewFrames', 'lowSnr', 'antennaLost', 'clipping'] as const;
 const faultOf = ({ tags }: SamplerStep['after']): string | undefined => faults.find((one) => tags.includes(one));
 
 const isOver = ({ event }: SamplerStep, delay: string): boolean => event.type.startsWith(`xstate.after.${delay}.`);
@@ -57,13 +58,14 @@ export const sampler = model<typeof samplerMachine>({
       done: [
         captured(12),
         captured(0, 'tooFewFrames'),
+        captured(0, 'tooFewFrames', true),
         captured(3, 'tooFewFrames'),
         captured(9, 'overrun'),
         captured(9, 'gap'),
       ],
       failed: [],
     },
-    estimate: { done: [estimated(), estimated('lowSnr'), estimated('antennaLost')], failed: [] },
+    estimate: { done: [estimated(), estimated('lowSnr'), estimated('antennaLost'), estimated('clipping')], failed: [] },
   }),
   equivalenceClass: ({ version, estimate, consecutiveFaults: consecutive, emptyWindows, reason }) =>
     [version === null, estimate === null, Math.min(consecutive, 4), emptyWindows, reason === null].join(),
@@ -91,7 +93,7 @@ export const sampler = model<typeof samplerMachine>({
         const estimate = doneOf(step, 'estimation') as Estimate | undefined;
         const told = capture ?? estimate;
         if (told === undefined) return true;
-        const isDead = capture?.frames === 0 && step.before.context.emptyWindows === 2;
+        const isDead = capture?.isReceiving === false && step.before.context.emptyWindows === 2;
         if (isDead || told.fault !== null) return faultOf(step.after) === (isDead ? 'deviceLost' : told.fault);
         return isIn(step.after, inMeasuring(capture ? 'estimating' : 'armed'));
       },
@@ -175,11 +177,11 @@ export const sampler = model<typeof samplerMachine>({
         (isIn(before, 'deviceLost') ? isIn(after, 'attached.opening') : after.at.join() === before.at.join()),
     },
     {
-      description: 'consecutive empty windows are counted, and a frame or a reopened device resets the count',
+      description: 'consecutive empty windows are counted, and any input or a reopened device resets the count',
       holds: (step) => {
         const { emptyWindows } = step.before.context;
         const capture = doneOf(step, 'capture') as Capture | undefined;
-        const counted = capture === undefined ? emptyWindows : capture.frames === 0 ? emptyWindows + 1 : 0;
+        const counted = capture === undefined ? emptyWindows : capture.isReceiving ? 0 : emptyWindows + 1;
         return step.after.context.emptyWindows === (isIn(step.after, 'attached.measuring') ? counted : 0);
       },
     },

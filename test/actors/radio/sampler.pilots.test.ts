@@ -1,0 +1,131 @@
+/** Clusters whose radios identify senders by their pilots, hear themselves, and deliver frames in long blocks. */
+// @module-tag slow
+import { expect, test } from 'vitest';
+import { defineSampler } from '../../../actors/radio/sampler.ts';
+import type { OpenRadio } from '../../../actors/radio/sampling.ts';
+import { collectWindow } from '../../../actors/radio/window.ts';
+import type { BusCore } from '../../../bus/core.ts';
+import { runMonitors } from '../../../cluster/checks/monitor.ts';
+import { RadioMonitor } from '../../../cluster/checks/radio.ts';
+import { createChannel } from '../../../hardware/channel.ts';
+import { pilotSignature } from '../../../hardware/iq/signature.ts';
+import type { CsiFrame } from '../../../hardware/ports.ts';
+import { toHex } from '../../../protocol/bytes.ts';
+import type { HardwareStatus } from '../../../protocol/radio/verbs.ts';
+import { anyDefinition } from '../../../runtime/core/definition/define.ts';
+import { SimulatedCluster } from '../../../simulation/cluster.ts';
+import { delay } from '../../../timing/waiting.ts';
+import { settled } from '../../support/cluster/tokens.ts';
+
+const nodes = ['validator-1', 'validator-2', 'device-1', 'device-2'];
+const pilotIntervalMs = 20;
+
+interface Air {
+  /** The nodes whose pilots every radio receives. */
+  readonly senders?: readonly string[];
+  readonly devices?: number;
+  readonly distort?: (frame: CsiFrame) => CsiFrame;
+}
+
+const startCluster = async ({ senders = nodes, devices = 2, distort = (frame) => frame }: Air) => {
+  const open: OpenRadio = async (source, { trainingPattern = new Uint8Array() }) => {
+    const node = source.slice('test:'.length);
+    const links = senders.map((sender) => ({
+      channel: createChannel({ seed: (nodes.indexOf(node) + 2) * (nodes.indexOf(sender) + 2), validatorAntennas: 1 }),
+      details: { pattern: 0.99, signature: toHex(pilotSignature(trainingPattern, cluster.member(sender).mac)) },
+    }));
+    const counts = { bytes: 0, frames: 0, others: 0, damaged: {} };
+    const blockMs = 131 + 117 * nodes.indexOf(node);
+    async function* frames(signal: AbortSignal): AsyncGenerator<CsiFrame> {
+      for (let timeMs = Math.ceil(cluster.clock.elapsed() / pilotIntervalMs) * pilotIntervalMs; ; ) {
+        await delay(cluster.clockOf(node)!, blockMs, signal);
+        for (; timeMs <= cluster.clock.elapsed(); timeMs += pilotIntervalMs)
+          for (const { channel, details } of links) {
+            counts.frames++;
+            const end = node.startsWith('device') ? channel.device : channel.validator;
+            yield distort({ ...end.frameAt(timeMs), sender: undefined, details });
+          }
+      }
+    }
+    return { format: 'iq', counts, frames, close: async () => {} };
+  };
+  const cluster = await SimulatedCluster.create({
+    seed: 1,
+    preset: 'lab',
+    devices,
+    radio: (node) => `test:${node}`,
+    replace: (definition) => (definition.name === 'sampler' ? anyDefinition(defineSampler(open)) : definition),
+  });
+  cluster.startAll();
+  await cluster.clock.advance(22_000);
+  const statusOf = (node: string) => settled<HardwareStatus>(cluster, cluster.ask(node, 'hardware.status'));
+  const keysOf = async (node: string) =>
+    (await settled<{ context: object }>(cluster, cluster.ask(node, 'actor.snapshot', { id: `${node}/keyRotation` })))
+      .context;
+  return { cluster, statusOf, keysOf };
+};
+
+test('two devices have channel keys with the leader, and with its successor', async () => {
+  const { cluster, keysOf, statusOf } = await startCluster({});
+  expect(await statusOf('validator-1')).toMatchObject({
+    peers: [{ node: 'device-1' }, { node: 'device-2' }],
+    warning: null,
+  });
+  for (const home of ['validator-2', 'validator-2', 'validator-1', 'validator-1']) {
+    if (home === 'validator-1' && cluster.clockOf('validator-2') !== undefined) cluster.crash('validator-2');
+    await cluster.clock.advance(5_000);
+    for (const device of ['device-1', 'device-2'])
+      expect(await keysOf(device)).toMatchObject({ home, reason: null, channel: 'sampler' });
+  }
+});
+
+test('a radio that hears only itself is unhealthy, and is not reopened', async () => {
+  const { cluster, statusOf } = await startCluster({ senders: ['device-1'] });
+  expect(await statusOf('device-1')).toMatchObject({
+    peers: [],
+    reason: expect.stringContaining('only its own pilots'),
+  });
+  expect((await statusOf('device-2')).reason).toContain('only nodes of its own role');
+  expect(cluster.metrics('device-1').filter(({ labels }) => labels.trouble === 'deviceLost')).toEqual([]);
+  const world = cluster.world('device-1');
+  const bus = world.bus as BusCore;
+  const monitor = new RadioMonitor({ world, system: cluster.system('device-1'), askOwn: bus.askOwn.bind(bus) });
+  const { checks } = runMonitors([monitor], world.clock);
+  await cluster.clock.advance(12_000);
+  expect(checks()).toMatchObject([{ status: 'failed' }]);
+});
+
+test('clipped pilots are reported instead of being measured', async () => {
+  const { statusOf } = await startCluster({
+    senders: ['validator-2'],
+    distort: (frame) => ({ ...frame, details: { ...frame.details, clipped: 0.3 } }),
+  });
+  expect(await statusOf('device-1')).toMatchObject({ peers: [], reason: expect.stringContaining('reduce the gain') });
+});
+
+test('a band that is too narrow is named as the reason for keys without the channel', async () => {
+  const { keysOf, statusOf } = await startCluster({
+    senders: ['validator-2', 'device-1'],
+    distort: (frame) => ({ ...frame, bandwidthMhz: 2, csi: frame.csi.map((value, i) => 1 + i / 500 + value / 1_000) }),
+  });
+  expect(await keysOf('device-1')).toMatchObject({ channel: 'test', reason: 'TOO_LITTLE_BANDWIDTH' });
+  expect((await statusOf('validator-2')).warning).toContain('bandwidth is too small');
+});
+
+test('pilots that have collided are not averaged, nor unsigned ones beside signed ones', () => {
+  const frame = createChannel({ seed: 1 }).device.frameAt(0);
+  const signed = [0.998, 0.9, 0.997, 0.995, 0.7, 0.998].map((pattern) => ({ pattern, signature: '00' }));
+  const frames = [{ pattern: 0.999 }, ...signed].map((details) => ({ sender: 'a', frame: { ...frame, details } }));
+  const [group] = collectWindow(frames, 4).completeGroups();
+  expect(group?.frames.map(({ details }) => details.pattern)).toEqual([0.998, 0.997, 0.995, 0.998]);
+});
+
+test('an unsigned pilot is attributed to the only peer with a warning, and to none of several', async () => {
+  const distort = (frame: CsiFrame) => ({ ...frame, details: { pattern: 0.99 } });
+  const { statusOf } = await startCluster({ senders: ['device-1'], distort, devices: 1 });
+  expect(await statusOf('validator-1')).toMatchObject({
+    peers: [{ node: 'device-1' }],
+    warning: expect.stringContaining('do not identify their sender'),
+  });
+  expect((await statusOf('device-1')).reason).toContain('set hardware.peer');
+});
