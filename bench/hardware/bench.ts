@@ -2,8 +2,8 @@
  * `bench -- hardware` measures how fast captures and IQ samples are read. `--part <name>` runs one part, and `--quick`
  * runs one round.
  */
-import { execFile } from 'node:child_process';
-import { createWriteStream, mkdtempSync, rmSync } from 'node:fs';
+import { execFile, execFileSync, spawn } from 'node:child_process';
+import { createWriteStream, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { finished } from 'node:stream/promises';
@@ -12,6 +12,9 @@ import { promisify } from 'node:util';
 import { openCapture } from '../../hardware/csi/capture.ts';
 import { iqCsi } from '../../hardware/iq/iqCsi.ts';
 import { openSamples } from '../../hardware/iq/open.ts';
+import { pilotFile } from '../../hardware/iq/pilotFile.ts';
+import { Noise } from '../../hardware/noise.ts';
+import { sha256 } from '../../protocol/crypto.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { type Capture, captures, repeated } from '../../test/support/hardware/captures.ts';
 import {
@@ -226,11 +229,60 @@ const benchmarkIqSamples = async ({ rounds, logProgress }: RunOptions): Promise<
   }
 };
 
+// ── A node's stream: 8-bit samples at 20 Msps from a named pipe, with a signed pilot every millisecond ──
+
+const streamSeconds = 5;
+
+const plan = {
+  frameDurationMs: 100,
+  slotsPerFrame: 100,
+  pilotSlots: Array.from({ length: 100 }, (_, slot) => slot),
+  trainingPattern: sha256(Uint8Array.of(1)),
+};
+
+/** Returns one frame of the plan as a cheap radio receives it, with noise and a DC offset. */
+const generateStreamFrame = (): Int8Array => {
+  const { data } = pilotFile({ plan, rateHz, datatype: 'ci8', mac: Uint8Array.of(2, 0, 0, 0, 0, 1) });
+  const noise = new Noise(1);
+  return new Int8Array(data).map((value) => Math.round(value / 2 + 6 + noise.gaussian()));
+};
+
+const benchmarkStream = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> => {
+  const folder = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
+  try {
+    const file = join(folder, 'frame');
+    const pipe = join(folder, 'rx');
+    writeFileSync(file, generateStreamFrame());
+    execFileSync('mkfifo', [pipe]);
+    const files = Array.from({ length: (1_000 * streamSeconds) / plan.frameDurationMs }, () => file);
+    const speeds: number[] = [];
+    for (let round = 0; round < rounds; round++) {
+      const samples = openSamples(`${pipe}?type=ci8&rate=${rateHz}`, { clock });
+      const csi = iqCsi(samples, { trainingPattern: plan.trainingPattern });
+      spawn('sh', ['-c', 'exec cat "$@" > "$0"', pipe, ...files], { stdio: 'inherit' });
+      const startCpu = cpuSeconds();
+      let pilots = 0;
+      for await (const { details } of csi.frames(neverAborted)) if (details.signature !== undefined) pilots++;
+      speeds.push(streamSeconds / (cpuSeconds() - startCpu));
+      await csi.close();
+      if (pilots !== files.length * plan.pilotSlots.length) throw new BenchError(`found only ${pilots} pilots`);
+      logProgress(`stream: ${speeds.at(-1)?.toFixed(1)} × real time`);
+    }
+    return {
+      figures: { 'ci8 from a pipe at 20 Msps, by CPU time': figure('× real time', speeds) },
+      bars: [checkThreshold('ci8 from a pipe at 20 Msps on one core', median(speeds), '× real time', '>=', 1)],
+    };
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+};
+
 // ── Definition ───────────────────────────────────────────────────────────────
 
 const parts: Readonly<Record<string, (scale: RunOptions) => Promise<PartResult>>> = {
   parsers: benchmarkParsers,
   iq: benchmarkIqSamples,
+  stream: benchmarkStream,
 };
 
 const roundsDefault = 5;
