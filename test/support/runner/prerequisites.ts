@@ -18,6 +18,7 @@ export const go = process.env.GO ?? 'go';
 export const goPath = process.env.GOPATH ?? '/usr/share/gocode';
 /** Debian installs SciPy for this interpreter, which need not be the first one on PATH. */
 export const systemPython = '/usr/bin/python3';
+export const gnuRadioPython = process.env.GNURADIO_PYTHON ?? systemPython;
 /** The arguments with which `unshare` runs a command as PID 1. */
 export const asPid1 = ['--map-root-user', '--pid', '--fork', '--mount-proc', '--kill-child'];
 
@@ -56,6 +57,11 @@ const probes: Readonly<Record<string, Probe>> = {
   ps: needsFile('/bin/ps', 'ps is not installed (Debian package procps)'),
   python: needsCommand('python3', ['--version'], 'python3 is not installed'),
   scipy: needsCommand(systemPython, ['-c', 'import scipy'], 'SciPy is not installed (Debian package python3-scipy)'),
+  gnuradio: needsCommand(
+    gnuRadioPython,
+    ['-c', "import importlib.util, sys; sys.exit(importlib.util.find_spec('gnuradio') is None)"],
+    'GNU Radio is not installed; install the Debian package gnuradio, or set GNURADIO_PYTHON to a Python that has it',
+  ),
   go: needsCommand(go, ['version'], 'Go is not installed (Debian package golang-go)'),
   'go-nats': needsFile(
     join(goPath, 'src/github.com/nats-io/nats.go'),
