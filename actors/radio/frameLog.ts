@@ -52,6 +52,8 @@ export interface LoggedFrame {
   /** The peer's MAC in hex. */
   readonly sender: string;
   readonly frame: CsiFrame;
+  /** When the radio received the frame, in ms since the start of the window. */
+  readonly offsetMs: number;
 }
 
 interface Entry {
@@ -60,7 +62,7 @@ interface Entry {
   /** It is undefined if the frame has no timestamp. */
   readonly mapping: ClockMapping | undefined;
   /** It is undefined for a frame that is retained only because it marks a gap. */
-  readonly peerFrame: LoggedFrame | undefined;
+  readonly peerFrame: Omit<LoggedFrame, 'offsetMs'> | undefined;
   readonly followsGap: boolean;
 }
 
@@ -100,13 +102,13 @@ export class FrameLog {
   between(startMs: number, endMs: number) {
     const offsets = new Map(this.#entries.map(({ mapping }) => [mapping, Number.NaN]));
     for (const mapping of offsets.keys()) offsets.set(mapping, mapping?.offsetMs ?? Number.NaN);
-    const entries = this.#entries.filter(({ arrivalMs, mapping, sourceMs }) => {
+    const entries = this.#entries.flatMap(({ arrivalMs, followsGap, mapping, peerFrame, sourceMs }) => {
       const mappedMs = sourceMs + (offsets.get(mapping) ?? Number.NaN);
       const timeMs = Number.isNaN(mappedMs) ? arrivalMs : Math.min(mappedMs, arrivalMs);
-      return timeMs >= startMs && timeMs < endMs;
+      return timeMs >= startMs && timeMs < endMs ? [{ followsGap, peerFrame, offsetMs: timeMs - startMs }] : [];
     });
     return {
-      frames: entries.flatMap(({ peerFrame }) => peerFrame ?? []),
+      frames: entries.flatMap(({ peerFrame, offsetMs }) => (peerFrame ? [{ ...peerFrame, offsetMs }] : [])),
       hasGap: this.#overflowMs >= startMs || entries.some(({ followsGap }) => followsGap),
       /** Whether the source's clock has timed the frames, so that it does not matter when they were read. */
       isTimedBySource: this.#mapping?.offsetMs !== undefined,

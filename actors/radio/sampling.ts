@@ -16,13 +16,14 @@ import type { FeatureConfig } from '../../protocol/messages.ts';
 import { BandwidthCheck, tooLittleBandwidthMessage } from '../../protocol/radio/bandwidth.ts';
 import { pilotTimes } from '../../protocol/time/featureConfig.ts';
 import { delay } from '../../timing/waiting.ts';
-import { clusterNow, configFact, epochTiming } from '../facts.ts';
+import { clusterNow, configFact, epochTiming, membersFact } from '../facts.ts';
 import { tryStore } from '../tryStore.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { deliveryDelayMaxMs } from './frameLog.ts';
 import { RadioReceiver } from './receiver.ts';
 import { Senders } from './senders.ts';
 import { createSimulatedRadio, type Pilots } from './simulated.ts';
+import { roundDurationMs, takesTurns } from './turns.ts';
 import {
   collectWindow,
   estimateChannel,
@@ -128,7 +129,7 @@ export class SamplingSession {
     this.#lastWindowStartMs = startMs;
     const monotonicStartMs = toMonotonic(startMs - timerToleranceMs);
     const { frames, hasGap, isTimedBySource } = receiver.log.between(monotonicStartMs, toMonotonic(endMs));
-    const collection = collectWindow(frames, this.#config().sampleCount);
+    const collection = collectWindow(frames, this.#config().sampleCount, this.#sampleSpacingMs());
     this.#collection = collection;
     const isReceiving = receiver.inputCount !== this.#lastInputCount;
     this.#lastInputCount = receiver.inputCount;
@@ -226,6 +227,13 @@ export class SamplingSession {
     const config = this.#world.facts.get(configFact);
     if (config === undefined || config === null) throw new Error('cannot measure the channel without a pilot plan');
     return config;
+  }
+
+  /** Returns the mean interval between a node's pilots, or less if the samples would not fit into a window. */
+  #sampleSpacingMs(): number {
+    const { measurementWindowMs, pilotPlan, sampleCount } = this.#config();
+    const memberCount = this.#world.facts.get(membersFact)?.all.filter(takesTurns).length ?? 1;
+    return Math.min(roundDurationMs(pilotPlan, memberCount), measurementWindowMs / (sampleCount + 1));
   }
 
   #nextWindowFrom(clusterMs: number): MeasurementWindow {

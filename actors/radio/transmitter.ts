@@ -16,7 +16,7 @@ import { deadline, delay, sleepUnlessAborted } from '../../timing/waiting.ts';
 import { clusterNow, configFact, membersFact } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { isDeviceError, openTimeoutMs } from './devices.ts';
-import { findPlanProblem, nextPilotTime, type Turn } from './turns.ts';
+import { findPlanProblem, nextPilotTime, type Turn, takesTurns } from './turns.ts';
 
 /** @throws SourceError */
 export type OpenSink = (sink: string, signal: AbortSignal) => Promise<PilotSink>;
@@ -125,7 +125,7 @@ class PilotWriter {
     const members = facts.get(membersFact)?.all;
     if (config === undefined || config === null || members === undefined) return undefined;
     if (this.#schedule?.config === config && this.#schedule.members === members) return this.#schedule;
-    const macs = members.filter(({ role }) => role === 'validator' || role === 'device').map(({ mac }) => mac);
+    const macs = members.filter(takesTurns).map(({ mac }) => mac);
     const index = macs.sort(compareBytes).findIndex((mac) => equalBytes(mac, identity.mac));
     if (index < 0) return undefined;
     const { pilotPlan: plan } = config;

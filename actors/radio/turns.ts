@@ -6,8 +6,12 @@
  * amounts, so with a fixed order, two pilots that overlap once would overlap in every round.
  */
 import { Noise } from '../../hardware/noise.ts';
+import type { Member } from '../../protocol/membership/types.ts';
 import type { FeatureConfig, PilotPlan } from '../../protocol/messages.ts';
 import { pilotTimes } from '../../protocol/time/featureConfig.ts';
+
+/** Whether a member gets a turn. Clients have no radio. */
+export const takesTurns = ({ role }: Member): boolean => role !== 'client';
 
 export interface Turn {
   readonly plan: PilotPlan;
@@ -16,7 +20,7 @@ export interface Turn {
   readonly index: number;
 }
 
-const roundDurationMs = ({ frameDurationMs, pilotSlots }: PilotPlan, memberCount: number): number =>
+export const roundDurationMs = ({ frameDurationMs, pilotSlots }: PilotPlan, memberCount: number): number =>
   frameDurationMs * Math.ceil(memberCount / pilotSlots.length);
 
 /** Returns when a node transmits in a round, in ms since genesis. */

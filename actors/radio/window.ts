@@ -102,25 +102,52 @@ const harmlessMismatch = 0.02;
 const mismatchOf = ({ details }: CsiFrame): number => 1 - Number(details.pattern ?? 1) ** 2;
 
 /** Returns the frames of one sender that are fit to be averaged. */
-const selectCleanFrames = (frames: readonly CsiFrame[]): readonly CsiFrame[] => {
+const selectCleanFrames = (frames: readonly LoggedFrame[]): readonly LoggedFrame[] => {
   // If this peer signs its pilots, unsigned ones are from another radio, and were attributed to it only by default.
-  const ownFrames = frames.some(isSigned) ? frames.filter(isSigned) : frames;
-  const lowerQuartile = ownFrames.map(mismatchOf).sort((a, b) => a - b)[Math.floor(ownFrames.length / 4)] ?? 0;
+  const signedFrames = frames.filter(({ frame }) => isSigned(frame));
+  const ownFrames = signedFrames.length > 0 ? signedFrames : frames;
+  const mismatches = ownFrames.map(({ frame }) => mismatchOf(frame)).sort((a, b) => a - b);
+  const lowerQuartile = mismatches[Math.floor(mismatches.length / 4)] ?? 0;
   const mismatchMax = Math.max(harmlessMismatch, collisionMismatchRatio * lowerQuartile);
-  return ownFrames.filter((frame) => !(mismatchOf(frame) > mismatchMax));
+  return ownFrames.filter(({ frame }) => !(mismatchOf(frame) > mismatchMax));
 };
 
-/** Groups the frames of a window. Both ends retain the earliest ones, so that they average the same moments. */
-export const collectWindow = (frames: readonly LoggedFrame[], sampleCount: number): FrameCollection => {
-  const framesBySender = new Map<string, CsiFrame[]>();
-  for (const { sender, frame } of frames) {
-    const senderFrames = framesBySender.get(sender) ?? [];
-    senderFrames.push(frame);
-    framesBySender.set(sender, senderFrames);
+const amplitudeAt = ({ frame: { csi } }: LoggedFrame, index: number): number =>
+  Math.hypot(csi[index] ?? 0, csi[index + 1] ?? 0);
+
+/** Returns a frame with the amplitudes at a time, interpolated between the nearest frames. It has no phases. */
+const interpolateFrame = (frames: readonly LoggedFrame[], offsetMs: number): CsiFrame => {
+  const after = frames.find((candidate) => candidate.offsetMs >= offsetMs) ?? (frames.at(-1) as LoggedFrame);
+  const before = frames.findLast((candidate) => candidate.offsetMs < offsetMs) ?? after;
+  const weight = before === after ? 0 : (offsetMs - before.offsetMs) / (after.offsetMs - before.offsetMs);
+  const csi = before.frame.csi.map((_, index) =>
+    index % 2 === 0 ? (1 - weight) * amplitudeAt(before, index) + weight * amplitudeAt(after, index) : 0,
+  );
+  return { ...(weight < 0.5 ? before : after).frame, csi };
+};
+
+/**
+ * Groups the frames of a window so that both ends average the same moments. The two ends transmit in different turns
+ * and lose different pilots to collisions, so signed pilots are resampled at common times. Of other frames, the
+ * earliest are used, as in every release.
+ * @param spacingMs the interval between the common times
+ */
+export const collectWindow = (frames: readonly LoggedFrame[], sampleCount: number, spacingMs: number) => {
+  const framesBySender = new Map<string, LoggedFrame[]>();
+  for (const loggedFrame of frames) {
+    const senderFrames = framesBySender.get(loggedFrame.sender) ?? [];
+    senderFrames.push(loggedFrame);
+    framesBySender.set(loggedFrame.sender, senderFrames);
   }
   const collection = new FrameCollection(sampleCount);
-  for (const [sender, senderFrames] of framesBySender)
-    for (const frame of selectCleanFrames(senderFrames)) collection.add(sender, frame);
+  for (const [sender, senderFrames] of framesBySender) {
+    const cleanFrames = selectCleanFrames(senderFrames);
+    const canResample = cleanFrames.length >= sampleCount && cleanFrames.every(({ frame }) => isSigned(frame));
+    const selectedFrames = canResample
+      ? Array.from({ length: sampleCount }, (_, i) => interpolateFrame(cleanFrames, (i + 1) * spacingMs))
+      : cleanFrames.map(({ frame }) => frame);
+    for (const frame of selectedFrames) collection.add(sender, frame);
+  }
   return collection;
 };
 

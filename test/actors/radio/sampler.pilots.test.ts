@@ -112,12 +112,18 @@ test('a band that is too narrow is named as the reason for keys without the chan
   expect((await statusOf('validator-2')).warning).toContain('bandwidth is too small');
 });
 
-test('pilots that have collided are not averaged, nor unsigned ones beside signed ones', () => {
-  const frame = createChannel({ seed: 1 }).device.frameAt(0);
-  const signed = [0.998, 0.9, 0.997, 0.995, 0.7, 0.998].map((pattern) => ({ pattern, signature: '00' }));
-  const frames = [{ pattern: 0.999 }, ...signed].map((details) => ({ sender: 'a', frame: { ...frame, details } }));
-  const [group] = collectWindow(frames, 4).completeGroups();
-  expect(group?.frames.map(({ details }) => details.pattern)).toEqual([0.998, 0.997, 0.995, 0.998]);
+test('lost, collided and unsigned pilots do not change the moments that are averaged', () => {
+  const frame = createChannel({ seed: 1, validatorAntennas: 1 }).device.frameAt(0);
+  // The amplitude of each pilot equals its time, and that of each damaged pilot is zero.
+  const pilot = (offsetMs: number, amplitude: number, details: CsiFrame['details']) => ({
+    sender: 'a',
+    offsetMs,
+    frame: { ...frame, details, csi: frame.csi.map((_, i) => (i % 2 === 0 ? 0 : amplitude)) },
+  });
+  const frames = [5, 35, 90, 105, 150].map((timeMs) => pilot(timeMs, timeMs, { pattern: 0.998, signature: '00' }));
+  frames.splice(2, 0, pilot(50, 0, { pattern: 0.9, signature: '00' }), pilot(70, 0, { pattern: 0.999 }));
+  const [group] = collectWindow(frames, 4, 20).completeGroups();
+  expect(group?.frames.map(({ csi }) => Math.round(csi[0]!))).toEqual([20, 40, 60, 80]);
 });
 
 test('an unsigned pilot is attributed to the only peer with a warning, and to none of several', async () => {
