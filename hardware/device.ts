@@ -105,7 +105,7 @@ async function* pollDevice(path: string, clock: SourceClock, signal: AbortSignal
   }
 }
 
-export interface DeviceOptions {
+interface DeviceOptions {
   readonly clock: SourceClock;
   /** The speed of a serial port. */
   readonly baud?: number | undefined;

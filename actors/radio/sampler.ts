@@ -188,11 +188,10 @@ const hardwareHandlers = (world: NodeActorWorld, radio: Radio): AnswersOf<typeof
 
 // ── Definition ───────────────────────────────────────────────────────────────
 
-const openSinkOnDemand: OpenSink = async (...args) =>
-  (await import('../../hardware/iq/pilotSink.ts')).openPilotSink(...args);
+const openSink: OpenSink = async (...args) => (await import('../../hardware/iq/pilotSink.ts')).openPilotSink(...args);
 
 /** @param open opens a real (not simulated) radio */
-export const defineSampler = (open: OpenRadio, openSink = openSinkOnDemand): ActorDefinition<typeof samplerMachine> => {
+export const defineSampler = (open: OpenRadio): ActorDefinition<typeof samplerMachine> => {
   const getRadio = perIncarnation((world) => ({
     sampling: new SamplingSession(world, open),
     transmitter: new PilotTransmitter(world, openSink),

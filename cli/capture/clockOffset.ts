@@ -1,4 +1,4 @@
-/** Estimates the clock offset between two recordings of one link, by cross-correlating the changes of their amplitudes. */
+/** Estimates the clock offset between two recordings of one link, by cross-correlating their amplitudes. */
 import type { ReceivedFrame } from './recording.ts';
 
 /** The maximum clock offset between two recordings. */

@@ -1,7 +1,7 @@
 /**
  * Generates pilots: the legacy preamble (IEEE 802.11-2020 §17.3.3) followed by training symbols that identify the
- * cluster's own frames, and a signature that identifies the sender. At rates other than 20 Msps, only the spacing of the
- * 64 tones changes.
+ * cluster's own frames, and a signature that identifies the sender. At rates other than 20 Msps, only the spacing of
+ * the 64 tones changes.
  */
 import FFT from 'fft.js';
 

@@ -34,9 +34,9 @@ export interface EngineLink {
   /** The 32-byte digest of the current feature configuration. */
   readonly configDigest: Uint8Array;
   /**
-   * This node's raw measurement, from which `features` was quantised: the `featureVector` of a request, or the sampler's
-   * amplitudes at the selected subcarriers, window after window. It is absent if the node has none. The two ends measure
-   * different noise, so an engine that uses it must correct the differences itself.
+   * This node's raw measurement, from which `features` was quantised: the `featureVector` of a request, or the
+   * sampler's amplitudes at the selected subcarriers, window after window. It is absent if the node has none. The two
+   * ends measure different noise, so an engine that uses it must correct the differences itself.
    */
   readonly featureVector?: Float64Array;
 }

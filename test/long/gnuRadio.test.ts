@@ -1,4 +1,4 @@
-/** Follows docs/hardware.md with the example flowgraph on real GNU Radio. The commands and settings come from the page. */
+/** Follows docs/hardware.md with the example flowgraph on real GNU Radio, using the page's own commands. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';

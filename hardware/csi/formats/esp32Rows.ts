@@ -153,7 +153,7 @@ export const findTimestampInText = (text: string): string | undefined => {
   return undefined;
 };
 
-/** Returns the first PC timestamp in some cells. The date and the time of day may be in separate cells, in any order. */
+/** Returns the first PC timestamp in some cells. The date and the time may be in separate cells, in any order. */
 export const findTimestampInCells = (cells: readonly string[]): string | undefined => {
   const date = cells.find((cell) => /^\d{1,4}[-/. ](?:\d{1,2}|[a-z]{3,9})[-/. ]\d{1,4}$/i.test(cell));
   const time = cells.find((cell) => /^\d{1,2}:\d{2}/.test(cell));

@@ -5,14 +5,14 @@ import { Noise } from '../../../hardware/noise.ts';
 import type { CsiFrame, SampleSource } from '../../../hardware/ports.ts';
 import { collect, never } from './samples.ts';
 
-export interface Echo {
+interface Echo {
   /** The delay in samples. */
   readonly delay: number;
   readonly re: number;
   readonly im: number;
 }
 
-export const roomEchoes: readonly Echo[] = [
+const roomEchoes: readonly Echo[] = [
   { delay: 0, re: 0.8, im: 0.1 },
   { delay: 1, re: -0.2, im: 0.4 },
   { delay: 3, re: 0.25, im: -0.1 },
