@@ -73,14 +73,14 @@ export class SignalDiagnosis {
   }
 
   explainNoFrames(): string {
-    const blocks = this.#count('blocks');
+    const blocks = this.#total('blocks');
     if (blocks === 0) return 'no samples have arrived; check the program that writes them';
-    if (this.#count('constant') === blocks) return 'all samples are equal; check the receiver and its gain';
-    if (2 * this.#count('saturated') > blocks)
+    if (this.#total('constant') === blocks) return 'all samples are equal; check the receiver and its gain';
+    if (2 * this.#total('saturated') > blocks)
       return 'the samples are clipped even between frames; reduce the gain, and check that the sample type is right';
     const [rejection] = (Object.keys(explanationByRejection) as RejectReason[])
-      .filter((reason) => this.#count(reason) > 0)
-      .sort((a, b) => this.#count(b) - this.#count(a));
+      .filter((reason) => this.#total(reason) > 0)
+      .sort((a, b) => this.#total(b) - this.#total(a));
     const explanation = rejection === undefined ? undefined : explanationByRejection[rejection];
     if (explanation !== undefined) return explanation;
     const advice = 'the samples contain no preamble; check the frequency, and that the sample type and rate are right';
@@ -93,7 +93,7 @@ export class SignalDiagnosis {
     this.#evidence[finding] = (this.#evidence[finding] ?? 0) + 1;
   }
 
-  #count(finding: keyof Evidence): number {
+  #total(finding: keyof Evidence): number {
     return (this.#evidence[finding] ?? 0) + (this.#olderEvidence[finding] ?? 0);
   }
 }
