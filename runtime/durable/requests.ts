@@ -4,6 +4,7 @@ import type { AnyEventObject } from 'xstate';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { RequestError, RequestOptions, RequestOutcome } from '../core/definition/replies.ts';
 import { type MachineView, publicView } from '../core/machine/view.ts';
+import { exposeCaller } from '../core/messaging/caller.ts';
 import type {
   DeadLetterSource,
   DeadLettersPage,
@@ -57,7 +58,11 @@ export const requestKeyedActor = async (
   scope?: string,
 ): Promise<RequestOutcome> => {
   const { actors, token, key } = actor;
-  const result = await actors.call(token, key, event, { sender: id && syntheticSenderId('request', id), input, scope });
+  const result = await actors.call(token, key, exposeCaller(event), {
+    sender: id && syntheticSenderId('request', id),
+    input,
+    scope,
+  });
   if (result.isReused === true) return { outcome: 'failed', reason: 'invalid', error: { ...requestIdReusedError } };
   const summary = toPublicOutcome(result.outcome);
   const isHandled = summary.outcome === 'handled';

@@ -7,6 +7,7 @@ import { SlowDispatchMonitor } from '../clock/slowDispatchMonitor.ts';
 import { UnitNotFoundError, UnitStateError, WrongNodeError } from '../core/errors.ts';
 import { Instance } from '../core/instance/instance.ts';
 import type { MachineView } from '../core/machine/view.ts';
+import { exposeCaller } from '../core/messaging/caller.ts';
 import type { DeadLetterSource } from '../core/messaging/deadLetterQueue.ts';
 import { FactBoard } from '../core/messaging/facts.ts';
 import type { KeyedActors, KeyedActorTarget } from '../core/messaging/keyedActors.ts';
@@ -172,7 +173,7 @@ export class RunningTree {
    */
   send(id: string, event: AnyEventObject): SendResult {
     checkEvent(event);
-    return this.directory.send(id, event);
+    return this.directory.send(id, exposeCaller(event));
   }
 
   /**

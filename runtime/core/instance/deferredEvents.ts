@@ -8,6 +8,7 @@ import type { DurableState } from '../../durable/state/durable.ts';
 import { decodeState, encodeState, isStorable } from '../../durable/state/values.ts';
 import { warnOnce } from '../../options/warnings.ts';
 import type { AnyDefinition } from '../definition/define.ts';
+import { exposeCaller, hideCaller } from '../messaging/caller.ts';
 
 /** Maximum number of deferred events per actor. */
 const deferredEventsMax = 1_024;
@@ -73,7 +74,8 @@ export class DeferredEvents {
   /** Returns false if there is no space for the event. */
   add(event: AnyEventObject): boolean {
     if (this.size >= deferredEventsMax) return false;
-    const stored = this.#durable !== undefined && isStorable(event) ? encodeState({ event }) : undefined;
+    const stored =
+      this.#durable !== undefined && isStorable(event) ? encodeState({ event: exposeCaller(event) }) : undefined;
     const entries = [...this.#entries, { event, stored }];
     if (stored !== undefined && this.#durable?.saveDeferred(encodedEvents(entries))) {
       this.#entries = entries;
@@ -113,7 +115,10 @@ export class DeferredEvents {
    */
   #recordAttempt(entry: DeferredEvent): void {
     if (!this.#isTransactional || entry.attempts === undefined) return;
-    const updatedEntry = { ...entry, stored: encodeState({ event: entry.event, attempts: entry.attempts + 1 }) };
+    const updatedEntry = {
+      ...entry,
+      stored: encodeState({ event: exposeCaller(entry.event), attempts: entry.attempts + 1 }),
+    };
     this.#durable?.saveDeferred(
       encodedEvents(this.#entries.map((candidate) => (candidate === entry ? updatedEntry : candidate))),
     );
@@ -148,5 +153,5 @@ const encodedEvents = (entries: readonly DeferredEvent[]): readonly StoreValue[]
 /** Decodes a copy, because `decodeState` mutates its argument and the original will be stored again. */
 const decodeEntry = (stored: StoreValue): DeferredEvent => {
   const { event, attempts = 0 } = decodeState(structuredClone(stored)) as unknown as DeferredEvent;
-  return { event, stored, attempts };
+  return { event: hideCaller(event), stored, attempts };
 };

@@ -30,6 +30,7 @@ import { crashFields, PreviewError, toExitReason } from '../errors.ts';
 import type { Effects, EngineHost } from '../machine/engine.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import type { MachineView } from '../machine/view.ts';
+import { exposeCaller } from '../messaging/caller.ts';
 import { markScheduled, validateEvent } from '../messaging/validateEvent.ts';
 import { ActorStatus } from './actorStatus.ts';
 import { dispatchAttributedTo, runAttributedTo } from './attribution.ts';
@@ -289,7 +290,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   /** Reports a dead letter to the supervisor. Without a supervisor, dead letters are only counted. */
   #reportDeadLetter(event: AnyEventObject, reason: DeadLetterReason, cause?: string): false {
-    if (this.#hooks.undelivered !== undefined) this.#hooks.undelivered(event, reason, cause);
+    if (this.#hooks.undelivered !== undefined) this.#hooks.undelivered(exposeCaller(event), reason, cause);
     else this.#environment.world.metrics.count('dead_letters_total', { actor: this.definition.name, reason });
     return false;
   }

@@ -10,6 +10,7 @@ import type { AnyEventObject, AnyStateMachine, EventFromLogic } from 'xstate';
 import type { FencingToken } from '../../../storage/actorStorage.ts';
 import type { JobDefinition, Pool } from '../../jobs/job.ts';
 import type { Requestable, RequestOptions, RequestOutcome } from '../definition/replies.ts';
+import { exposeCaller } from './caller.ts';
 import { checkEvent, type SendResult } from './mailbox.ts';
 
 /** The address of another actor. The actor may run in another thread or process, or may not be running at all. */
@@ -113,7 +114,7 @@ class ActorAddress implements Recipient {
   send(event: AnyEventObject): SendResult {
     checkEvent(event);
     const { scope, reach: router, unit: incarnation } = this.#sender;
-    if (scope.open) return router.send(this.id, event);
+    if (scope.open) return router.send(this.id, exposeCaller(event));
     incarnation.onLateResult();
     return false;
   }
@@ -123,7 +124,9 @@ class ActorAddress implements Recipient {
     options?: RequestOptions,
   ): Promise<RequestOutcome<AnyStateMachine, Reply, Refusal>> {
     const { scope, reach: router, unit: incarnation } = this.#sender;
-    if (scope.open) return (router.request ?? throwRequestUnavailable)(this.id, event, options) as Promise<never>;
+    checkEvent(event);
+    if (scope.open)
+      return (router.request ?? throwRequestUnavailable)(this.id, exposeCaller(event), options) as Promise<never>;
     incarnation.onLateResult();
     return { outcome: 'failed', reason: 'stopped' };
   }
@@ -131,8 +134,8 @@ class ActorAddress implements Recipient {
   post(event: AnyEventObject): void {
     const { scope, reach: router, unit: incarnation } = this.#sender;
     if (!scope.open) incarnation.onLateResult();
-    else if (router.post === undefined) void router.send(this.id, event);
-    else router.post(this.id, event);
+    else if (router.post === undefined) void router.send(this.id, exposeCaller(event));
+    else router.post(this.id, exposeCaller(event));
   }
 }
 

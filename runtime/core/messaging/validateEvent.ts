@@ -5,7 +5,7 @@ import { isPromiseLike } from '../../../timing/promises.ts';
 import { validateBySchema } from '../../system/userVerbs.ts';
 import type { Log } from '../../world/world.ts';
 import type { AnyDefinition } from '../definition/define.ts';
-import { callerOf, withCaller } from './caller.ts';
+import { callerOf, hideCaller, withCaller } from './caller.ts';
 
 const scheduledEvents = new WeakSet<AnyEventObject>();
 
@@ -18,21 +18,24 @@ export const markScheduled = (event: AnyEventObject): AnyEventObject => {
   return event;
 };
 
-/** Returns the event as parsed by the schema. An invalid event is logged, and the result is undefined. */
+/**
+ * Returns the event as the machine receives it: parsed by the schema, and with its caller hidden. An invalid event is
+ * logged, and the result is undefined.
+ */
 export const validateEvent = (
   { accepts }: AnyDefinition,
   event: AnyEventObject,
   log: Log,
   listener?: { invalid(error: unknown): void },
 ): AnyEventObject | undefined => {
-  if (accepts === undefined) return event;
+  if (accepts === undefined) return hideCaller(event);
   try {
     // Hide the caller's identity from the schema and restore it afterwards. A schema could otherwise reject or strip
     // that field, or fill it from untrusted input.
     const caller = callerOf(event);
     const parsedEvent = validateBySchema(accepts, withCaller(event, undefined));
     if (isPromiseLike(parsedEvent)) throw new TypeError('the schema in `accepts` must validate synchronously');
-    return withCaller(parsedEvent as AnyEventObject, caller);
+    return hideCaller(withCaller(parsedEvent as AnyEventObject, caller));
   } catch (error) {
     if (scheduledEvents.has(event)) return event;
     log.warn('event_refused', { event: event.type, error: errorText(error) });

@@ -23,6 +23,7 @@ import type { Clock } from '../../../timing/clock.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { MachineView } from '../../core/machine/view.ts';
 import type { TakenTransition } from '../../core/machine/xstatePrivate.ts';
+import { exposeCaller } from '../../core/messaging/caller.ts';
 import { redactedErrorText, withoutSecrets } from '../../observability/log/redact.ts';
 import { toBoundedPlainData } from '../../observability/plain.ts';
 import type { Random } from '../../world/world.ts';
@@ -138,7 +139,7 @@ export class ActorHistory {
     taken: readonly TakenTransition[],
     isEmitted = false,
   ): void => {
-    if (!isEmitted) this.#pendingTransitions.push({ event, view, taken });
+    if (!isEmitted) this.#pendingTransitions.push({ event: exposeCaller(event), view, taken });
   };
 
   /** Adds the transitions of a dispatch that succeeded. */

@@ -38,6 +38,7 @@ import {
   sendLater,
   stopChildSilently,
 } from '../../core/machine/xstatePrivate.ts';
+import { hideCaller } from '../../core/messaging/caller.ts';
 import { warnOnce } from '../../options/warnings.ts';
 import { fieldsSignatureOf } from '../evolution/contextFields.ts';
 import { isCompleteStateValue } from '../evolution/stateNames.ts';
@@ -191,7 +192,7 @@ export class Restoration {
       // scratch.
       if (source === undefined || target === undefined || state.records.has(source)) continue;
       // Copy the event before using it as a map key, because XState reuses one event object for every visit of a state.
-      const copy = { ...this.#resolveRefs(event, from) };
+      const copy = hideCaller({ ...this.#resolveRefs(event, from) });
       state.fullDelays.set(copy, delayMs);
       if (retry !== undefined) state.retries.set(copy, retry);
       sendLater(source, target, copy, waitMs, id);

@@ -20,6 +20,7 @@ import {
   parentActorOf,
   syncsSnapshots,
 } from '../../core/machine/xstatePrivate.ts';
+import { exposeCaller } from '../../core/messaging/caller.ts';
 import { childFieldsSignatureOf, fieldsSignatureOf, type StoredContext } from '../evolution/contextFields.ts';
 import { findChildOrigin, findCompletedWork, findTimerOrigin } from '../evolution/origins.ts';
 import { type ActorPath, type StoredRef, serializeRefs, toStoredRef } from './actorRefs.ts';
@@ -104,7 +105,7 @@ export class StateWriter {
       return [
         {
           id,
-          event: this.#withStoredRefs(event),
+          event: this.#withStoredRefs(exposeCaller(event)),
           ...times,
           ...(origin !== undefined && { origin }),
           ...this.#retryField(event),

@@ -72,6 +72,33 @@ test('the idempotency keys of actions differ between callers and between actors'
   expect(new Set(paymentKeys).size).toBe(8);
 });
 
+test('a machine that spreads an event does not copy its caller, and one that forwards it keeps the caller', async () => {
+  const vouchers = defineVouchers();
+  const auction = defineActor({
+    name: 'auction',
+    machine: setup({ actions: { forward: action<typeof claim>() } }).createMachine({
+      context: { events: [] as object[] },
+      on: {
+        claim: {
+          actions: [
+            assign({ events: ({ event }) => [{ ...event }, event] }),
+            { type: 'forward', params: ({ event }) => event },
+          ],
+        },
+      },
+    }),
+    effects: (world) => ({ forward: (event) => void world.actor(vouchers, 'a').send(event) }),
+    durable: { version: 1 },
+  });
+  const { start, settle, clock } = createDeployment('a local store');
+  const { system } = await start([keyed(auction, { historyMs: 60_000 }), keyed(vouchers)]);
+  await settle(system.actor(auction, 'lamp').send(withCaller(claim, 'ann')));
+  await clock.advance(100);
+  expect((await system.peek(auction, 'lamp'))?.context.events).toEqual([claim, claim]);
+  expect((await system.peek(vouchers, 'a'))?.context.last).toBe('ann');
+  expect(JSON.stringify(await system.history(auction, 'lamp'))).toContain('"isochron.caller":"ann"');
+});
+
 test('a schema that moves nested fields up cannot forge a caller', async () => {
   const accepts = z.object({ data: z.looseObject({}) }).transform(({ data }) => ({ ...data, ...claim }));
   const { post } = await startGateway({ ...defineVouchers(), accepts });
