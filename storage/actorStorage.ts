@@ -15,6 +15,8 @@ export interface StorageObserver extends FailureReporter {
   ownershipChanged(change: 'acquired' | 'released' | 'lost' | 'paused' | 'resumed', partition: string): void;
   /** Reports that some processes are idle, because there are more processes than shards. */
   tooFewShards?(shards: number, processes: number): void;
+  /** Reports that the clocks of two servers differ. */
+  clocksDiffer?(differenceMs: number): void;
   /** The option `shards` has no effect, because the definition was created with another count. */
   shardCountDiffers?(stored: number, configured: number): void;
 }
@@ -113,6 +115,8 @@ export interface Partition extends Ownership {
    * `pageToken`. Releases up to 0.5 ignore pages, so they must be prevented from opening such storage.
    */
   readonly hasPages?: boolean;
+  /** Whether an operator has accepted a loss of data, after which a record may be older or newer than its pages. */
+  readonly hasAcceptedLoss?: boolean;
   /**
    * Whether `dueTimes` has omitted times far in the future, so that it must be called again after `dueScanIntervalMs`.
    */

@@ -60,6 +60,10 @@ export class StorageMonitor implements StorageObserver {
     this.#world.log.warn('too_few_shards', { unit: this.#childId, shards, processes });
   }
 
+  clocksDiffer(differenceMs: number): void {
+    this.#world.log.warn('server_clocks_differ', { unit: this.#childId, differenceMs });
+  }
+
   shardCountDiffers(stored: number, configured: number): void {
     this.#world.log.warn('shard_count_differs', { unit: this.#childId, stored, configured });
   }

@@ -128,9 +128,16 @@ const resolveSchedules = (
 const isSameSchedule = (a: EventSchedule, b: EventSchedule): boolean =>
   a.type === b.type && a.at === b.at && a.timeZone === b.timeZone;
 
+const isFromWrongClock = ({ sinceMs }: PendingSchedule, nowMs: number): boolean => sinceMs > nowMs + clockAheadMaxMs;
+
+const withoutFutureTimes = (schedules: readonly PendingSchedule[], nowMs: number): readonly PendingSchedule[] =>
+  schedules.some((schedule) => isFromWrongClock(schedule, nowMs))
+    ? schedules.map((schedule) => (isFromWrongClock(schedule, nowMs) ? { ...schedule, sinceMs: nowMs } : schedule))
+    : schedules;
+
 /** Returns `Infinity` if the schedule has no further occurrence. */
 const nextDueMs = (schedule: PendingSchedule, nowMs: number): number =>
-  nextOccurrenceAfter(schedule, schedule.sinceMs > nowMs + clockAheadMaxMs ? nowMs : schedule.sinceMs) ??
+  nextOccurrenceAfter(schedule, isFromWrongClock(schedule, nowMs) ? nowMs : schedule.sinceMs) ??
   Number.POSITIVE_INFINITY;
 
 const isDue = (schedule: PendingSchedule, nowMs: number): boolean => nextDueMs(schedule, nowMs) <= nowMs;
@@ -235,7 +242,8 @@ export class ScheduleRunner {
   /** The state from which the times were computed. */
   #lastState: ScheduleState | undefined;
   readonly #nextCheck: Timeout;
-  #isSending = false;
+  /** When the earliest of the saved schedules is due. */
+  #dueMs = Number.POSITIVE_INFINITY;
   #hasFinished = false;
 
   constructor(
@@ -253,55 +261,48 @@ export class ScheduleRunner {
     this.#dependsOnState = Object.values(times).some((time) => typeof time === 'function');
   }
 
-  /**
-   * Sends the due events, and schedules the next check.
-   * @throws DefinitionError if the state yields an invalid time
-   */
-  look(): void {
+  /** Returns the schedules that are at least `lateMs` late, earliest first. */
+  findDue(lateMs: number): readonly PendingSchedule[] {
     const nowMs = this.#clock.now();
-    const schedules = this.#computePending(nowMs);
-    const dueSchedules = schedules.filter((schedule) => isDue(schedule, nowMs));
-    if (dueSchedules.length > 0) {
-      this.#pendingSchedules = schedules.map((schedule) =>
-        dueSchedules.includes(schedule) ? { ...schedule, sinceMs: nowMs } : schedule,
-      );
-      this.#isSending = true;
-      for (const schedule of dueSchedules) this.#send(toScheduledEvent(schedule, nowMs));
-      this.#isSending = false;
-    }
-    // Store the new times only after sending, so that the events are sent again if the process dies in between.
-    this.#reschedule(nowMs);
+    if (this.#dueMs > nowMs - lateMs) return [];
+    return (this.#pendingSchedules ?? [])
+      .filter((schedule) => nextDueMs(schedule, nowMs) <= nowMs - lateMs)
+      .sort((a, b) => nextDueMs(a, nowMs) - nextDueMs(b, nowMs));
+  }
+
+  /** Sends the event of a due schedule, unless the state has cancelled that schedule since. */
+  send(dueSchedule: PendingSchedule): void {
+    if (this.#pendingSchedules?.includes(dueSchedule) !== true) return;
+    const nowMs = this.#clock.now();
+    this.#pendingSchedules = this.#pendingSchedules.map((schedule) =>
+      schedule === dueSchedule ? { ...schedule, sinceMs: nowMs } : schedule,
+    );
+    this.#send(toScheduledEvent(dueSchedule, nowMs));
+    // Store the new time only after sending, so that the event is sent again if the process dies in between.
+    this.save();
   }
 
   /**
-   * Recomputes the times if the state has changed.
+   * Computes and validates the times for the current state, and stores nothing.
    * @throws DefinitionError if the state yields an invalid time
    */
-  onStateChanged(): void {
-    if (this.#dependsOnState && !this.#isSending && this.#lastState !== this.#owner.look())
-      this.#reschedule(this.#clock.now());
-  }
-
-  #reschedule(nowMs: number): void {
-    const schedules = this.#computePending(nowMs);
-    if (this.#hasFinished) return;
-    this.#save(schedules);
-    const waitMs = Math.min(checkIntervalMs, Math.max(0, earliestDueMs(schedules, nowMs) - this.#clock.now()));
-    this.#nextCheck.start(waitMs, () => this.look());
-  }
-
-  /** Returns the times that the actor waits for in its current state. */
-  #computePending(nowMs: number): readonly PendingSchedule[] {
+  derive(): void {
+    if (!this.#dependsOnState && this.#lastState !== undefined) return;
     const state = this.#owner.look();
+    if (state === this.#lastState || state.status !== 'active') return;
+    const nowMs = this.#clock.now();
     const previousSchedules =
-      this.#pendingSchedules ?? readPendingSchedules(this.#schedules, this.#store, this.#owner.id);
-    if (state === this.#lastState || state.status !== 'active') return previousSchedules;
+      this.#pendingSchedules ??
+      withoutFutureTimes(readPendingSchedules(this.#schedules, this.#store, this.#owner.id), nowMs);
     const schedules = Object.entries(this.#schedules).flatMap(([type, time = '']) =>
       withDefinitionErrors(this.#owner.definition.name, type, () =>
         resolveSchedules(time, state).map((zonedTime) => {
           const existing = previousSchedules.find((schedule) => isSameSchedule(schedule, { type, ...zonedTime }));
           const isComputedDate = (): boolean => typeof time === 'function' && isOneTime(zonedTime);
-          return existing ?? { type, ...zonedTime, sinceMs: isComputedDate() ? 0 : nowMs };
+          const schedule = existing ?? { type, ...zonedTime, sinceMs: isComputedDate() ? 0 : nowMs };
+          // Only the search for an occurrence reveals an unknown time zone.
+          nextDueMs(schedule, nowMs);
+          return schedule;
         }),
       ),
     );
@@ -309,12 +310,31 @@ export class ScheduleRunner {
     this.#pendingSchedules = schedules.filter(
       (schedule, i) => schedules.findIndex((candidate) => isSameSchedule(candidate, schedule)) === i,
     );
-    return this.#pendingSchedules;
   }
 
-  #save(schedules: readonly PendingSchedule[]): void {
-    if (schedules === this.#savedSchedules) return;
+  /** Stores the times if they have changed, and waits for the earliest. */
+  save(): void {
+    const schedules = this.#pendingSchedules;
+    if (schedules === undefined || schedules === this.#savedSchedules || this.#hasFinished) return;
+    this.#write(schedules);
     this.#savedSchedules = schedules;
+    this.#waitForNext(schedules);
+  }
+
+  #waitForNext(schedules: readonly PendingSchedule[]): void {
+    const nowMs = this.#clock.now();
+    this.#dueMs = earliestDueMs(schedules, nowMs);
+    this.#nextCheck.start(Math.min(checkIntervalMs, Math.max(0, this.#dueMs - nowMs)), () => {
+      // One check sends one event, so that each event's state is validated and saved separately.
+      const [dueSchedule] = this.findDue(0);
+      if (dueSchedule !== undefined) return this.send(dueSchedule);
+      this.#pendingSchedules = withoutFutureTimes(schedules, this.#clock.now());
+      if (this.#pendingSchedules === schedules) this.#waitForNext(schedules);
+      else this.save();
+    });
+  }
+
+  #write(schedules: readonly PendingSchedule[]): void {
     const { id } = this.#owner;
     const isComputed = ({ type }: PendingSchedule): boolean => typeof this.#schedules[type] === 'function';
     const lastSent = Object.fromEntries(

@@ -85,6 +85,10 @@ export const logActions: Readonly<Record<string, EventDescriptions>> = {
       'A definition has more processes than [shards](nats.md#sharding), or its `shards` option differs from the stored count.',
     ],
     [
+      'server_clocks_differ',
+      'The clocks of two NATS servers differ by `differenceMs`. [Synchronise them](nats.md#production-servers).',
+    ],
+    [
       'storage_failed storage_recovered',
       'A background storage operation, named in `operation`, started failing or is working again.',
     ],

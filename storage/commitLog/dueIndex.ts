@@ -25,6 +25,7 @@ const pageBytesMax = 4_000;
 /** Maximum encoded size of an index entry, excluding its token. */
 const entryOverheadBytes = 12;
 const concurrentReads = 16;
+const clockJumpMinMs = 1_000;
 
 const pageSchema = z.object({ version: z.int(), dueTimes: z.array(z.tuple([z.string(), z.number()])) });
 type StoredPage = z.infer<typeof pageSchema>;
@@ -87,8 +88,22 @@ export class DueIndex {
    */
   #insertionPage: Page | undefined;
 
+  /** The clock's offset when the due times were last adjusted. */
+  #clockOffsetMs: number;
+
   constructor(options: DueIndexOptions) {
     this.#options = options;
+    this.#clockOffsetMs = options.time.offsetMs;
+  }
+
+  /** Moves all due times back if the clock was set back, or the next checkpoint would store them as far too late. */
+  #followClock(): void {
+    const setBackMs = this.#clockOffsetMs - this.#options.time.offsetMs;
+    if (Math.abs(setBackMs) < clockJumpMinMs) return;
+    this.#clockOffsetMs -= setBackMs;
+    if (setBackMs < 0) return;
+    for (const { dueTimes } of this.#pages)
+      for (const [token, dueMs] of dueTimes) dueTimes.set(token, dueMs - setBackMs);
   }
 
   /** Reads the pages unless that has been done, and resolves with false if the index has to be rebuilt. */
@@ -112,6 +127,7 @@ export class DueIndex {
   }
 
   toMap(): Map<string, number> {
+    this.#followClock();
     return new Map(this.#pages.flatMap(({ dueTimes }) => [...dueTimes]));
   }
 
@@ -120,6 +136,7 @@ export class DueIndex {
    * so that a former owner's delayed write to that page fails its compare-and-set.
    */
   set(token: string, dueMs: number | undefined): void {
+    this.#followClock();
     if (this.#state !== 'valid') this.#changesAwaitingRebuild.set(token, dueMs);
     else if (dueMs === undefined || !Number.isFinite(dueMs)) this.#remove(token);
     else {
@@ -140,7 +157,7 @@ export class DueIndex {
     const pages = Array.from(this.#dirtyPages, (page) => ({
       subject: subjectPrefix + page.number,
       data: encodePlain({ version: ++page.version, dueTimes: [...page.dueTimes] } satisfies StoredPage),
-      headers: () => time.clockHeaders(),
+      headers: () => time.checkpointHeaders(),
     }));
     const pageCount = this.#pages.findLastIndex(({ bytes }) => bytes > 0) + 1;
     const stamp = { generation, pageCount, versionSum: sumVersions(this.#pages.slice(0, pageCount)) };

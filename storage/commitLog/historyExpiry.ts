@@ -4,22 +4,34 @@
  */
 
 import { Timeout } from '../../timing/timeout.ts';
-import { type StoredMessage, undefinedIfMissing } from '../broker.ts';
+import { type StoredMessage, type Stream, undefinedIfMissing } from '../broker.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
+import { ServerClock } from '../distributed/ownership/serverClock.ts';
+import { getBallast } from '../distributed/space/ballast.ts';
 import { originalStoredMs } from '../distributed/space/secureErasure.ts';
 import { historyOf } from './names.ts';
 
 /** Expired segments are purged at a tenth of the retention period, clamped to this range. */
 const intervalMs = { min: 1_000, max: 3_600_000 };
 
-const purgeExpired = async ({ broker, address, clock }: LayoutContext, maxAgeMs: number): Promise<void> => {
-  const { config, prefix } = historyOf(address);
+/** Reads the clock that stamps the segments, which may differ from the clocks of this process and of other servers. */
+const readStreamTime = async (context: LayoutContext, stream: Stream, subject: string): Promise<number> => {
+  const clock = new ServerClock(context.clock);
+  const probe = () => getBallast(context).writeUsingReserve(() => stream.append({ subject, data: new Uint8Array() }));
+  await stream.purge(subject, await clock.measure(stream, probe));
+  return clock.now();
+};
+
+const purgeExpired = async (context: LayoutContext, maxAgeMs: number): Promise<void> => {
+  const { broker, address } = context;
+  const { config, prefix, root } = historyOf(address);
   const stream = broker.stream(config.name);
   const filter = `${prefix}>`;
-  const oldestMs = clock.now() - maxAgeMs;
+  const oldestSegment = await stream.next(0, filter).catch(undefinedIfMissing);
+  if (oldestSegment === undefined) return;
+  const oldestMs = (await readStreamTime(context, stream, `${root}.clock`)) - maxAgeMs;
   const isExpired = (segment?: StoredMessage): segment is StoredMessage =>
     segment !== undefined && originalStoredMs(segment) < oldestMs;
-  const oldestSegment = await stream.next(0, filter).catch(undefinedIfMissing);
   if (!isExpired(oldestSegment)) return;
   let lastExpiredSeq = oldestSegment.seq;
   let upperSeq = (await stream.state()).lastSeq;
@@ -33,7 +45,7 @@ const purgeExpired = async ({ broker, address, clock }: LayoutContext, maxAgeMs:
   await stream.purge(filter, lastExpiredSeq);
 };
 
-/** Returns a function that stops the expiry. The clock must follow the server's time. */
+/** Returns a function that stops the expiry. */
 export const startHistoryExpiry = (context: LayoutContext, maxAgeMs: number): (() => void) => {
   const { clock, reporter } = context;
   const timeout = new Timeout(clock);

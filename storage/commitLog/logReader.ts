@@ -13,13 +13,13 @@ import { readDueMs, shardNumbersOf, shardOf } from '../distributed/layout.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { currentState, currentView, listSubjects, outdatedError } from '../distributed/provenRead.ts';
 import { readAll } from '../distributed/readAll.ts';
+import { indexHeader } from '../distributed/recordTime.ts';
 import { type RecordVersion, RecordWatchers } from '../distributed/recordWatchers.ts';
 import { decodeEntry } from './logEntry.ts';
 import type { LogObserver } from './logShard.ts';
 import { LogTail } from './logTail.ts';
 import {
   describeRecordStream,
-  indexHeader,
   isRecordSubject,
   recordFilter,
   type ShardNames,

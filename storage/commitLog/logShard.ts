@@ -104,15 +104,15 @@ export class LogShard implements ShardStore {
   #purgedIndex: number;
 
   private constructor(context: LayoutContext, options: LogShardOptions, head: StoredEntry) {
-    const { broker, address, clock, reporter, watermarks } = context;
-    const { number, claimId, pair, erasure } = options;
+    const { broker, address, reporter, watermarks } = context;
+    const { number, claimId, clock, pair, erasure } = options;
     const names = shardNames(address, number);
     const stream = broker.stream(names.logs.name);
     const subject = names.log;
     const time = new ClockSkewCorrector(clock, claimId);
     this.stream = stream;
     this.writer = new FencedWriter(
-      { ...options, stream, subject, clock, reporter, id: claimId, name: address.name },
+      { ...options, stream, subject, reporter, id: claimId, name: address.name },
       head.seq,
     );
     this.reserve = pair.reserve;

@@ -24,12 +24,13 @@ export const checkpointUnowned = async (
   { number, timeoutMs, seals }: MaintenanceOptions,
 ): Promise<void> => {
   const clock = new ServerClock(settings.clock);
-  const context = { ...settings, clock, watermarks: new Watermarks(settings) };
+  const context = { ...settings, watermarks: new Watermarks(settings) };
   const endMs = clock.elapsed() + timeoutMs;
   let shard: LogShard | undefined;
   try {
     shard = await LogShard.open(context, {
       number,
+      clock,
       pair: createStreamPair(context, streamPairNumber(number)),
       keepMs: 0,
       claimId: randomId(settings.random),

@@ -22,9 +22,6 @@ const streamPairCount = 2;
 export const streamPairNumbers: readonly number[] = Array.from({ length: streamPairCount }, (_, number) => number);
 export const streamPairNumber = (shard: number): number => shard % streamPairCount;
 
-/** The index of the log entry that a checkpointed record comes from. A migrated record has none. */
-export const indexHeader = 'Isochron-Index';
-
 export interface NamespaceStream extends MessageLocation {
   /** The prefix of the subjects of all definitions, without the final dot. */
   readonly root: string;

@@ -10,9 +10,9 @@
  */
 import { BrokerError, isBrokerFailure, type MessageHeaders, type StoredMessage, type Stream } from '../broker.ts';
 import { inParallel } from '../distributed/readAll.ts';
+import { indexHeader } from '../distributed/recordTime.ts';
 import { tombstoneHeaders } from '../distributed/space/tombstones.ts';
 import type { LoggedChange } from './logTail.ts';
-import { indexHeader } from './names.ts';
 
 export interface RecordVersion {
   readonly subject: string;

@@ -12,7 +12,7 @@ import { StaleRecordGuard } from '../distributed/deposedLeader.ts';
 import { slotsPerShard } from '../distributed/layout.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { outdatedError } from '../distributed/provenRead.ts';
-import type { ClockSkewCorrector } from '../distributed/recordTime.ts';
+import { type ClockSkewCorrector, indexHeader } from '../distributed/recordTime.ts';
 import { getBallast } from '../distributed/space/ballast.ts';
 import { streamFullError } from '../distributed/space/spaceReserve.ts';
 import type { Watermarks } from '../distributed/watermarks.ts';
@@ -24,7 +24,6 @@ import type { LoggedChange } from './logTail.ts';
 import { type LogTail, messageOverheadBytes } from './logTail.ts';
 import type { LogWriter } from './logWriter.ts';
 import type { ShardNames } from './names.ts';
-import { indexHeader } from './names.ts';
 import { readCheckpointed } from './readCheckpointed.ts';
 import type { RecordVersion } from './recordStream.ts';
 import { RecordStream } from './recordStream.ts';
@@ -221,7 +220,7 @@ export class ShardRecords {
       data: change.data,
       headers: () => ({
         [indexHeader]: String(change.entry.index),
-        ...time.recordHeaders(change.dueMs, this.#writerClockAheadMs(change)),
+        ...(change.dueMs !== undefined && time.checkpointHeaders(change.dueMs, this.#writerClockAheadMs(change))),
       }),
     };
   }

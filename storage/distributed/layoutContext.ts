@@ -10,7 +10,6 @@ import type { Watermarks } from './watermarks.ts';
 export interface LayoutContext {
   readonly broker: Broker;
   readonly address: ActorAddress;
-  /** A clock that follows the server's time once a shard has been claimed. */
   readonly clock: Clock;
   readonly random: Pick<BusRandom, 'bytes'>;
   readonly reporter: FailureReporter;

@@ -2,6 +2,9 @@
  * Corrects stored timers for clock skew. Timers in a record are wall-clock times, and the writer's clock may have been
  * hours off. Each write therefore carries the writer's time, the server stores its own time beside it, and the next
  * reader corrects the timers by the difference.
+ *
+ * A shard's clock follows the leader of the stream that it commits to. Another stream may be led by a server with a
+ * different clock, so a message that is written to such a stream states the difference itself.
  */
 import type { Clock } from '../../timing/clock.ts';
 import type { MessageHeaders, StoredMessage } from '../broker.ts';
@@ -16,13 +19,18 @@ const clockHeader = 'Isochron-Clock';
  */
 const clockOffsetHeader = 'Isochron-Own-Clock';
 
+/** In a checkpoint, this header holds how far the clock that set the timers was ahead of the shard's clock. */
+const aheadHeader = 'Isochron-Ahead';
+/** The index of the log entry that a checkpointed record comes from. A migrated record has none. */
+export const indexHeader = 'Isochron-Index';
+
 /** The parts of a message that tell when it was written. */
 export type Timestamp = Pick<StoredMessage, 'header' | 'storedMs'>;
 
 /** Copies a message's timestamps, so that its payload can be garbage-collected. */
 export const copyTimestamp = (message: StoredMessage): Timestamp => {
   const headers: MessageHeaders = Object.fromEntries(
-    [clockHeader, clockOffsetHeader].map((name) => [name, message.header(name) ?? '']),
+    [clockHeader, clockOffsetHeader, aheadHeader, indexHeader].map((name) => [name, message.header(name) ?? '']),
   );
   return { storedMs: originalStoredMs(message), header: (name) => headers[name] || undefined };
 };
@@ -36,7 +44,6 @@ export class ClockSkewCorrector {
     this.#claimId = claimId;
   }
 
-  /** @param aheadMs how far the clock that set the timers was ahead of this one */
   clockHeaders(aheadMs = 0): MessageHeaders {
     const nowMs = this.#clock.now() + aheadMs;
     return {
@@ -45,8 +52,26 @@ export class ClockSkewCorrector {
     };
   }
 
-  recordHeaders(dueMs: number | undefined, aheadMs = 0): MessageHeaders | undefined {
-    return dueMs === undefined ? undefined : { [dueHeader]: String(Math.ceil(dueMs)), ...this.clockHeaders(aheadMs) };
+  /** The headers of a record that is written to the stream whose leader the shard's clock follows. */
+  recordHeaders(dueMs: number | undefined): MessageHeaders | undefined {
+    return dueMs === undefined ? undefined : { [dueHeader]: String(Math.ceil(dueMs)), ...this.clockHeaders() };
+  }
+
+  /**
+   * The headers of a message that a checkpoint writes to the record stream.
+   * @param aheadMs how far the clock that set the timers was ahead of this one
+   */
+  checkpointHeaders(dueMs?: number, aheadMs = 0): MessageHeaders {
+    return {
+      ...this.recordHeaders(dueMs),
+      ...this.clockHeaders(aheadMs),
+      [aheadHeader]: String(Math.round(aheadMs)),
+    };
+  }
+
+  /** The wall clock minus the monotonic clock. It changes when the clock jumps. */
+  get offsetMs(): number {
+    return this.#clock.now() - this.#clock.elapsed();
   }
 
   /**
@@ -55,8 +80,12 @@ export class ClockSkewCorrector {
    */
   writerClockAheadMs(message: Timestamp): number {
     const [writer, writerOffsetMs] = message.header(clockOffsetHeader)?.split(' ') ?? [];
-    if (writer === this.#claimId) return Number(writerOffsetMs) - (this.#clock.now() - this.#clock.elapsed());
-    const aheadMs = Number(message.header(clockHeader)) - originalStoredMs(message);
-    return Number.isFinite(aheadMs) ? aheadMs : 0;
+    if (writer === this.#claimId) return Number(writerOffsetMs) - this.offsetMs;
+    const writtenMs = Number(message.header(clockHeader));
+    // Checkpoints of releases up to 0.6 state no difference. Their writers followed the shard's clock too.
+    const statedMs = message.header(aheadHeader) ?? (message.header(indexHeader) && 0);
+    const aheadMs = statedMs === undefined ? writtenMs - originalStoredMs(message) : Number(statedMs);
+    // A write cannot lie in the future. If it seems to, the server's clock has been set back since.
+    return Number.isFinite(writtenMs) ? Math.max(aheadMs, writtenMs - this.#clock.now()) : 0;
   }
 }

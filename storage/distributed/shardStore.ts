@@ -4,6 +4,7 @@
  * and 0.4, and `../commitLog/` is the current one.
  */
 
+import type { Clock } from '../../timing/clock.ts';
 import type { RecordChange, RecordSource, StoredRecord } from '../actorStorage.ts';
 import type { Stream } from '../broker.ts';
 import type { CommitHold } from './commitHold.ts';
@@ -31,6 +32,8 @@ export interface ShardStoreOptions extends Pick<FencedWriterOptions, 'mayWrite' 
   readonly number: number;
   /** A unique id, which differs even between two claims by the same process. */
   readonly claimId: string;
+  /** The shard's clock, which follows the leader of `ShardStore.stream`. */
+  readonly clock: Clock;
   /** Called when the shard has to be claimed again. */
   readonly onLost: () => void;
 }

@@ -102,6 +102,11 @@ export class Watermarks {
     return [...this.#marks.keys()];
   }
 
+  /** Whether an operator has ever chosen to continue without lost data. */
+  get hasBeenReset(): boolean {
+    return [...this.#marks.values()].some(([generation]) => generation > 0);
+  }
+
   acknowledgedSeq(source: string): number {
     const [, seq] = this.#marks.get(source) ?? noWatermark;
     return seq;

@@ -5,16 +5,23 @@
 import { dueScanIntervalMs } from '../actorStorage.ts';
 import { isStoreError } from '../errors.ts';
 import { duePrefix, type Store, type StoreEntry } from '../store.ts';
-import { getOr, readEntries } from './storeAccess.ts';
+import { getOr, readEntries, readKeyBatches } from './storeAccess.ts';
 
 /** How far ahead a scan reads. Two scan intervals ensure that no due time is missed if the next scan is late. */
 const lookAheadMs = 2 * dueScanIntervalMs;
+
+/** The entry `clock.keyed.<actor>` holds the latest time at which a due time was written, give or take the tolerance. */
+export const clockMarkPrefix = 'clock.keyed.';
+const clockToleranceMs = 10_000;
+const keysPerWrite = 1_000;
 
 export class DueEntries {
   /** Whether the store has due times beyond those that `scan` has returned. */
   hasUnreadDueTimes = false;
   readonly #store: Store;
   readonly #prefix: string;
+  readonly #clockMarkKey: string;
+  #clockMarkMs: number | undefined;
   #scannedUntilMs: number | undefined;
   /**
    * The actors that may have a due-time entry in the store. For all other actors, a commit can skip clearing the entry.
@@ -24,13 +31,44 @@ export class DueEntries {
   constructor(store: Store, name: string) {
     this.#store = store;
     this.#prefix = `${duePrefix}${name}.`;
+    this.#clockMarkKey = clockMarkPrefix + name;
   }
 
   keyOf(token: string): string {
     return this.#prefix + token;
   }
 
+  /** Returns the entry to commit together with a due time, if the stored clock mark is outdated. */
+  clockMarkEntry(nowMs: number): Readonly<Record<string, number>> | undefined {
+    return nowMs > this.#readClockMark() + clockToleranceMs ? { [this.#clockMarkKey]: nowMs } : undefined;
+  }
+
+  onClockMarkWritten(nowMs: number): void {
+    this.#clockMarkMs = nowMs;
+  }
+
+  #readClockMark(): number {
+    this.#clockMarkMs ??= Number(this.#read(this.#clockMarkKey) ?? 0);
+    return this.#clockMarkMs;
+  }
+
+  /**
+   * Makes all waiting actors due now if the clock has been set back, because their times may be far too late. Each actor
+   * then limits its timers to their full delays.
+   */
+  #wakeAllIfClockWasAhead(nowMs: number): void {
+    if (this.#readClockMark() <= nowMs + clockToleranceMs) return;
+    for (const keys of readKeyBatches(this.#store, this.#prefix, keysPerWrite)) {
+      const laterKeys = keys.filter((key) => Number(this.#read(key)) > nowMs);
+      this.#store.putAll(Object.fromEntries(laterKeys.map((key) => [key, nowMs])));
+    }
+    this.#store.put(this.#clockMarkKey, nowMs);
+    this.#clockMarkMs = nowMs;
+    this.#scannedUntilMs = undefined;
+  }
+
   scan(nowMs: number): ReadonlyMap<string, number> {
+    this.#wakeAllIfClockWasAhead(nowMs);
     const dueTimes = new Map<string, number>();
     // An actor whose entry is damaged is activated at once, and then finds its due time in its record.
     for (const [key, dueMs = 0] of this.#readUntil(nowMs + lookAheadMs))

@@ -134,7 +134,9 @@ export class LocalPartition implements Partition, Placement {
     const { store, name } = this.#options;
     // Without a prototype, V8 uses a hash table instead of creating a hidden class for every set of keys.
     const entries: Record<string, StoreValue> = Object.create(null);
-    Object.assign(entries, otherEntries, this.#ownerEntry.unsavedEntries);
+    const nowMs = this.clock.now();
+    const clockMark = updates.some(({ dueMs }) => dueMs !== undefined) && this.#dueEntries.clockMarkEntry(nowMs);
+    Object.assign(entries, otherEntries, this.#ownerEntry.unsavedEntries, clockMark);
     const deletedKeys: string[] = [];
     for (const update of updates) {
       if (update.pages !== undefined) store.markAsPaged?.();
@@ -148,6 +150,7 @@ export class LocalPartition implements Partition, Placement {
     }
     writeAll(store, entries, deletedKeys);
     this.#ownerEntry.unsavedEntries = undefined;
+    if (clockMark) this.#dueEntries.onClockMarkWritten(nowMs);
   }
 
   #onCommitted(changes: readonly RecordChange[]): void {

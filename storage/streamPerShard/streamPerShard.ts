@@ -107,11 +107,11 @@ class StreamShard implements ShardStore {
   #writtenDuringCompaction: Map<string, number> | undefined;
 
   constructor(context: LayoutContext, options: ShardStoreOptions, lastSeq: number, previousOwner: string) {
-    const { broker, address, clock, reporter } = context;
-    const { number, claimId } = options;
+    const { broker, address, reporter } = context;
+    const { number, claimId, clock } = options;
     const stream = broker.stream(shardStream(address, number));
     this.stream = stream;
-    this.writer = new FencedWriter({ ...options, stream, clock, reporter, id: claimId, name: address.name }, lastSeq);
+    this.writer = new FencedWriter({ ...options, stream, reporter, id: claimId, name: address.name }, lastSeq);
     this.fenceName = `${address.name}.${number}`;
     this.previousOwner = previousOwner;
     this.#context = context;

@@ -13,7 +13,7 @@ import type { AnyActorRef, AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { Clock } from '../../../timing/clock.ts';
-import { type EventSchedules, ScheduleRunner } from '../../durable/schedules.ts';
+import { ScheduleRunner } from '../../durable/schedules.ts';
 import type { Repair } from '../../durable/state/failedTasks.ts';
 import { finalStateOf, lostOutputEvent, storeWithFallbacks, withoutOutput } from '../../durable/state/finished.ts';
 import type { StateToRestore } from '../../durable/state/restoration.ts';
@@ -31,7 +31,7 @@ import type { Effects, EngineHost } from '../machine/engine.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import type { MachineView } from '../machine/view.ts';
 import { exposeCaller } from '../messaging/caller.ts';
-import { markScheduled, validateEvent } from '../messaging/validateEvent.ts';
+import { isScheduled, markScheduled, validateEvent } from '../messaging/validateEvent.ts';
 import { ActorStatus } from './actorStatus.ts';
 import { dispatchAttributedTo, runAttributedTo } from './attribution.ts';
 import { DeferredEvents } from './deferredEvents.ts';
@@ -97,6 +97,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   #parts: InstanceParts;
   #observer: Observer | undefined;
   #scheduleRunner: ScheduleRunner | undefined;
+  /** Whether the restored state has overdue timers, which must fire before its tasks restart or an event is delivered. */
+  #mustCatchUp = false;
   /** Nesting depth of dispatches. The state is saved after the outermost dispatch. */
   #dispatchDepth = 0;
   #dispatchStartMs = 0;
@@ -149,7 +151,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     const { world } = this.#parts;
     if (world !== undefined && hasSubscriptions(this.definition))
       this.guard(() => new Subscriptions(this, { ...this.#parts, world }).start());
-    if (this.definition.every !== undefined) this.#startSchedules(this.definition.every);
+    if (!this.#mustCatchUp) this.#sendScheduledEvents(0);
     if (this.#isOpen) this.#hooks.started();
   }
 
@@ -168,12 +170,15 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   }
 
   #startMachine(): void {
+    this.#scheduleRunner = this.#createScheduleRunner();
     this.guard(() => {
       this.#parts.engine.start();
+      this.#mustCatchUp = this.#phase !== 'running' && this.#parts.scope.findOverdueTimers().length > 0;
       // From here on, an error is a failure of the actor and does not mean that the saved state is invalid.
       if (this.#phase === 'restoring') this.#phase = 'resuming';
     });
-    if (this.#phase === 'resuming') this.#parts.engine.resumeWork();
+    // Overdue timers do not fire here, because their actions may need actors that start after this one.
+    if (this.#phase === 'resuming' && !this.#mustCatchUp) this.#parts.engine.resumeWork();
     if (this.#phase === 'resuming') this.#phase = 'running';
   }
 
@@ -205,12 +210,37 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     return this.#phase === 'running' || this.#phase === 'resuming';
   }
 
-  #startSchedules(schedules: EventSchedules): void {
+  // ── Deadlines ────────────────────────────────────────────────────────────
+
+  #createScheduleRunner(): ScheduleRunner | undefined {
+    const { every } = this.definition;
     const { store } = this.#environment.world;
-    this.#scheduleRunner = new ScheduleRunner(schedules, this, { clock: this.#parts.scope, store }, (event) =>
-      this.accept(markScheduled(event)),
-    );
-    this.guard(() => this.#scheduleRunner?.look());
+    const send = (event: AnyEventObject): void => this.accept(markScheduled(event));
+    return every && new ScheduleRunner(every, this, { clock: this.#parts.scope, store }, send);
+  }
+
+  /**
+   * Fires the timers and schedules whose time has passed, in the order of their deadlines, so that a later event cannot
+   * overtake them. The instance may have exited when this returns.
+   */
+  fireOverdue(): void {
+    if (this.#phase !== 'running' || this.#dispatchDepth > 0 || this.#unpause !== undefined) return;
+    for (const { lateMs, fire } of this.#parts.scope.findOverdueTimers()) {
+      this.#sendScheduledEvents(lateMs);
+      fire();
+    }
+    this.#sendScheduledEvents(0);
+    if (!this.#mustCatchUp || !this.#isOpen) return;
+    this.#mustCatchUp = false;
+    this.#parts.engine.resumeWork();
+    this.#replayDeferred();
+  }
+
+  /** Sends the scheduled events that are at least `lateMs` late, each in a dispatch of its own. */
+  #sendScheduledEvents(lateMs: number): void {
+    const runner = this.#scheduleRunner;
+    if (runner === undefined) return;
+    for (const schedule of runner.findDue(lateMs)) if (this.#isOpen) this.guard(() => runner.send(schedule));
   }
 
   // ── Delivering events ────────────────────────────────────────────────────
@@ -220,6 +250,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
    * the exit become dead letters.
    */
   deliver(rawEvent: AnyEventObject, activity?: AnyActorRef, listener?: DeliveryListener): boolean {
+    if (this.#mustCatchUp && !isScheduled(rawEvent)) this.fireOverdue();
     if (!this.#isOpen) return this.#reportDeadLetter(rawEvent, 'stopped');
     const event = validateEvent(this.definition, rawEvent, this.#environment.log, listener);
     if (event !== undefined)
@@ -247,6 +278,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
    * false if the machine is no longer waiting for that task or timer.
    */
   redeliver(event: AnyEventObject): boolean {
+    if (this.#mustCatchUp) this.fireOverdue();
     if (!this.#isOpen) return this.#reportDeadLetter(event, 'stopped');
     const repair = this.#planRedelivery(event);
     if (repair !== undefined) return this.#parts.engine.repair(repair);
@@ -333,6 +365,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     const unpause = this.#unpause;
     this.#unpause = undefined;
     if (unpause !== undefined && this.#parts.scope.open) this.guard(unpause);
+    if (this.#mustCatchUp) this.fireOverdue();
   }
 
   /**
@@ -622,7 +655,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
    */
   #replayDeferred(): void {
     this.#deferredEvents?.replay(
-      (type) => this.#phase === 'running' && this.#parts.engine.handles(type),
+      (type) => this.#phase === 'running' && !this.#mustCatchUp && this.#parts.engine.handles(type),
       (event) => {
         this.#hooks.applied?.();
         this.#dispatch(event);
@@ -646,9 +679,11 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     // Do not save while paused, because a task may have finished without the machine having received its result.
     if (this.#unpause !== undefined) return;
     try {
-      // Update the schedule first, so that a crash cannot leave a stored state without the schedule derived from it.
-      this.#scheduleRunner?.onStateChanged();
+      // The schedules are validated before the state is saved, and saved after it, so that neither is stored if the
+      // other is invalid. If the process dies in between, the next start derives them from the state again.
+      this.#scheduleRunner?.derive();
       saver.dispatched(this.#parts.engine);
+      this.#scheduleRunner?.save();
     } catch (error) {
       this.crash(error);
     }

@@ -13,6 +13,21 @@ export interface ScopeOwner {
   guard(run: () => void): void;
   /** Reports that a release function threw. The other release functions still run. */
   releaseFailed(error: unknown): void;
+  /** Called before a timer fires that was already overdue when it was set, such as a restored one. */
+  fireOverdue?(): void;
+}
+
+/** A timer of the machine whose time has passed, although the event loop has not run it yet. */
+export interface OverdueTimer {
+  readonly lateMs: number;
+  /** Runs the timer, unless it has been cancelled since. */
+  fire(): void;
+}
+
+/** The handle of a machine's timer. */
+interface Deadline {
+  readonly dueElapsedMs: number;
+  readonly run: () => void;
 }
 
 /** Counts of the resources that an incarnation owns. */
@@ -28,6 +43,9 @@ const actorExitedReason = new DOMException('the actor has exited', 'AbortError')
 
 /** Returns whether an effect was aborted because its actor exited, rather than because the actor left a state. */
 export const isAbortedByActorExit = ({ reason }: AbortSignal): boolean => reason === actorExitedReason;
+
+const noTimers: readonly OverdueTimer[] = [];
+const isDeadline = (timer: Timer): timer is Deadline => 'dueElapsedMs' in timer;
 
 export class Scope implements Clock {
   #isOpen = true;
@@ -129,8 +147,12 @@ export class Scope implements Clock {
   }
 
   after(delayMs: number, run: () => void): Timer {
-    const handle: Timer = {};
+    return this.#startTimer({}, delayMs, run);
+  }
+
+  #startTimer(handle: Timer, delayMs: number, run: () => void, isOverdue = false): Timer {
     const baseTimer = this.#baseClock.after(delayMs, () => {
+      if (isOverdue) this.#owner.fireOverdue?.();
       if (this.#timers?.delete(handle)) this.#owner.guard(run);
     });
     if (this.#isOpen) {
@@ -147,9 +169,31 @@ export class Scope implements Clock {
     this.#baseClock.cancel(baseTimer);
   }
 
-  /** Implements XState's clock interface. A delay until a time in the past is negative, so it is clamped. */
+  /**
+   * Implements XState's clock interface. A negative delay means that the timer is already overdue. A delay of 0 is no
+   * deadline: it asks to run after the events that are already waiting.
+   */
   setTimeout(run: () => void, delayMs: number): Timer {
-    return this.after(Math.max(delayMs, 0), run);
+    if (delayMs === 0) return this.after(0, run);
+    const deadline: Deadline = { dueElapsedMs: this.elapsed() + delayMs, run };
+    return this.#startTimer(deadline, Math.max(delayMs, 0), run, delayMs < 0);
+  }
+
+  /** Returns the machine's timers whose time has passed, in the order of their deadlines. */
+  findOverdueTimers(): readonly OverdueTimer[] {
+    if (this.#timers === undefined || this.#timers.size === 0) return noTimers;
+    const elapsedMs = this.elapsed();
+    const timers: OverdueTimer[] = [];
+    for (const handle of this.#timers.keys()) {
+      if (!isDeadline(handle) || handle.dueElapsedMs > elapsedMs) continue;
+      const fire = (): void => {
+        if (this.#timers?.has(handle) !== true) return;
+        this.cancel(handle);
+        this.#owner.guard(handle.run);
+      };
+      timers.push({ lateMs: elapsedMs - handle.dueElapsedMs, fire });
+    }
+    return timers.sort((a, b) => b.lateMs - a.lateMs);
   }
 
   clearTimeout(timer: Timer): void {

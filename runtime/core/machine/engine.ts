@@ -203,14 +203,15 @@ export class Engine {
   /** Restarts the tasks that were running in the restored state, or reports their interruption to the machine. */
   resumeWork(): void {
     const restoration = this.#restoration;
+    if (restoration === undefined) return;
+    this.#restoration = undefined;
     const host: RestorationHost = {
       step: (cause, run) => this.#runStep({ cause, isResuming: true }, run),
       // A delayed retry also continues the stored task, so it must get the same idempotency key.
       stepAfter: (delayMs, cause, run) => this.#runStepAfter(delayMs, { cause, isResuming: true }, run),
       abandoned: (event) => this.#host.onTaskAbandoned(event),
     };
-    restoration?.resumeWork(host, this.#clock.now());
-    this.#restoration = undefined;
+    restoration.resumeWork(host, this.#clock.now());
   }
 
   /** Runs a step that no event has triggered, such as restarting a task, as a dispatch of its own. */

@@ -18,6 +18,8 @@ export const markScheduled = (event: AnyEventObject): AnyEventObject => {
   return event;
 };
 
+export const isScheduled = (event: AnyEventObject): boolean => scheduledEvents.has(event);
+
 /**
  * Returns the event as the machine receives it: parsed by the schema, and with its caller hidden. An invalid event is
  * logged, and the result is undefined.
@@ -37,7 +39,7 @@ export const validateEvent = (
     if (isPromiseLike(parsedEvent)) throw new TypeError('the schema in `accepts` must validate synchronously');
     return hideCaller(withCaller(parsedEvent as AnyEventObject, caller));
   } catch (error) {
-    if (scheduledEvents.has(event)) return event;
+    if (isScheduled(event)) return event;
     log.warn('event_refused', { event: event.type, error: errorText(error) });
     listener?.invalid(error);
     return undefined;

@@ -122,6 +122,10 @@ export class KeyedActor implements DrainableActor {
     return !this.activation.hasEnded && this.activation.runner?.isRunningTask === true;
   }
 
+  noteDueTime(dueMs: number): void {
+    if (this.activation.runner === undefined) this.#committedDueMs = Math.min(dueMs, this.#committedDueMs ?? dueMs);
+  }
+
   whenDispatched(): Promise<unknown> | undefined {
     // The rejection can be ignored: the failure has been reported, and has ended the activation.
     return this.activation.isSettled ? undefined : this.activation.execute(() => undefined).catch(() => undefined);
@@ -140,9 +144,6 @@ export class KeyedActor implements DrainableActor {
       machine: KeyedMachine | undefined,
       error?: Error,
     ): BatchResult => {
-      // Activating the actor has cancelled its scheduled wake-up, but a duplicate batch does not start the machine.
-      // Start it now, so that its timers and tasks run.
-      if (this.#startTimer === undefined && machine?.needsStart) this.#scheduleStart(0);
       if (wireBatch.origins !== undefined && outcomes.includes(false))
         return {
           answers: outcomes,
@@ -254,6 +255,8 @@ export class KeyedActor implements DrainableActor {
     if (partition.mayPreviousOwnerBeRunning && machine.stored.hasNonIdempotentTasks)
       throw new UnitStateError(this.#id, 'waits: its work may still run in a process that is not responding');
     if (partition.followsCrash) machine.planRecovery();
+    // The activation has replaced the actor's scheduled wake-up, and a duplicate or refused batch starts no machine.
+    if (machine.needsStart) this.#scheduleStart(0);
     return machine;
   }
 
@@ -285,12 +288,12 @@ export class KeyedActor implements DrainableActor {
 
   /**
    * Handles a damaged page of the request table. If request ids were lost, retries can no longer be recognised, so the
-   * request is refused unless the definition accepts data loss.
+   * request is refused unless the definition or an operator has accepted data loss.
    */
   #onPageLoss(loss: LostDataKind): void {
     const { definition, world } = this.#host;
     const reason = pageLossReasons[loss];
-    if (loss === 'ids' && definition.durable?.unreadable !== 'restart') {
+    if (loss === 'ids' && definition.durable?.unreadable !== 'restart' && this.partition.hasAcceptedLoss !== true) {
       this.#host.reportUnreadable(this.#id, reason);
       // On a broker, the error counts as temporary, because a new owner may simply have rewritten the page.
       throw new UnreadableRecordError(this.#id, reason, { isTemporary: this.partition.isShared });

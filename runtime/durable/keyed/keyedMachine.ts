@@ -62,6 +62,9 @@ export interface KeyedMachineOptions {
 /** The code of the error with which a machine refuses its stored state (state/durable.ts). */
 const unreadableCode = 'STATE_UNREADABLE';
 
+/** A timer that keeps crashing the machine backs off after two attempts, so this limit is only a backstop. */
+const timerRestartsMax = 16;
+
 export class KeyedMachine implements Runner, ChildHooks {
   record: ActorRecord;
   stored: StoredMachine;
@@ -124,7 +127,7 @@ export class KeyedMachine implements Runner, ChildHooks {
       probation: host.probation,
       id,
       token,
-      startMachine: () => this.#start(),
+      startMachine: () => this.#startAndCatchUp(),
       onTrialStarted: () => scheduleStart(0),
     });
     const hungDispatch = partition.hungDispatch;
@@ -141,7 +144,7 @@ export class KeyedMachine implements Runner, ChildHooks {
       return this.#recovery.run().finally(() => {
         this.#recovery = undefined;
       });
-    if (this.record.finalState === undefined) this.#start();
+    this.#startAndCatchUp();
   }
 
   /**
@@ -184,9 +187,9 @@ export class KeyedMachine implements Runner, ChildHooks {
   #dispatch(event: AnyEventObject, id: string, reply: PendingReply | undefined): DispatchResult {
     const { record } = this;
     if (this.#hungAtStart) return this.#options.activation.reportQuarantined(record, event, 'hung');
-    this.#refusalReason = undefined;
     this.#lastExit = undefined;
-    const instance = record.finalState === undefined ? this.#start() : undefined;
+    const instance = this.#startAndCatchUp();
+    this.#refusalReason = undefined;
     this.#currentDispatch = { id, event, keyCount: 0 };
     this.#reply = reply;
     const isHandled =
@@ -240,6 +243,20 @@ export class KeyedMachine implements Runner, ChildHooks {
     this.stored = new StoredMachine(this.record, host.definition, id, partition.clock);
     this.#consecutiveFailures = 0;
     this.#input = undefined;
+  }
+
+  /**
+   * Starts the machine if necessary, and fires its overdue timers. Returns undefined if the actor has finished or cannot
+   * start.
+   */
+  #startAndCatchUp(): Instance | undefined {
+    for (let restarts = 0; this.record.finalState === undefined; restarts++) {
+      const instance = this.#start();
+      // A timer that crashes the machine must not be blamed on the waiting event, so the machine starts again.
+      if (restarts < timerRestartsMax) instance?.fireOverdue();
+      if (instance === this.#instance) return instance;
+    }
+    return undefined;
   }
 
   /** Returns undefined if the start fails. @throws UnreadableRecordError if this process cannot read the stored state */

@@ -35,6 +35,13 @@ interface OwnedActors {
   drainer?: TaskDrainer;
 }
 
+/** Keeps a stored due time until the actor's loaded record replaces it, because a load in progress may still fail. */
+const noteDueTime = ({ active, dueTimes }: OwnedActors, token: string, dueMs: number): void => {
+  const actor = active.get(token);
+  if (actor === undefined) dueTimes.setIfEarlier(token, dueMs);
+  else actor.noteDueTime(dueMs);
+};
+
 export class LocalActors implements PlacementListener {
   readonly #host: KeyedHost;
   readonly #reporter: FailureReporter;
@@ -119,7 +126,7 @@ export class LocalActors implements PlacementListener {
       onDue: (token, dueMs) => {
         const partition = placement.owned(token);
         const partitionActors = partition && this.#partitions.get(partition);
-        if (partitionActors?.active.has(token) === false) partitionActors.dueTimes.setIfEarlier(token, dueMs);
+        if (partitionActors !== undefined) noteDueTime(partitionActors, token, dueMs);
       },
     });
     if (this.#partitions.size > 0) this.#retentionSweep.scheduleScan();
@@ -143,7 +150,7 @@ export class LocalActors implements PlacementListener {
   }
 
   #scanDueTimes(partition: Partition, partitionActors: OwnedActors): void {
-    const { active, dueTimes, nextDueScan } = partitionActors;
+    const { nextDueScan } = partitionActors;
     const isWanted = (): boolean => this.#partitions.has(partition);
     const options = {
       clock: partition.clock,
@@ -154,7 +161,7 @@ export class LocalActors implements PlacementListener {
     };
     retry(() => partition.dueTimes(), options).then(
       (times) => {
-        for (const [token, dueMs] of times) if (!active.has(token)) dueTimes.setIfEarlier(token, dueMs - preloadMs);
+        for (const [token, dueMs] of times) noteDueTime(partitionActors, token, dueMs - preloadMs);
         if (partition.hasUnreadDueTimes === true && isWanted())
           nextDueScan.start(dueScanIntervalMs, () => this.#scanDueTimes(partition, partitionActors));
       },

@@ -8,14 +8,12 @@
 import type { AnyEventObject } from 'xstate';
 import type { Ownership } from '../../../storage/actorStorage.ts';
 import { deferred } from '../../../timing/promises.ts';
-import { delay, pollUntil } from '../../../timing/waiting.ts';
+import { pollUntil } from '../../../timing/waiting.ts';
 import type { Activation, Runner } from '../activation/activation.ts';
 import { type PoisonMessageIsolator, recordedCrashesMax } from '../activation/quarantine.ts';
 import { taskEventPrefix } from '../state/storedTree.ts';
 import type { StoredMachine } from './storedMachine.ts';
 
-/** How long to wait after starting a machine, so that its overdue timers have fired. */
-const overdueTimersWaitMs = 5;
 /** A task that is suspected of crashing the process counts as harmless once it has run for this long. */
 const trialDurationMs = 3_000;
 const pollMs = 100;
@@ -92,7 +90,7 @@ export class Recovery<R extends Runner> {
    * request skips the trial queue, because that crash was probably unrelated.
    */
   async run(): Promise<void> {
-    const { activation, runner, ownership, startMachine } = this.#options;
+    const { activation, runner, startMachine } = this.#options;
     const skipsTrial = this.#crashCount === 0 || (this.isWaitingForTrial && this.#crashCount < recordedCrashesMax);
     const isAlone = !skipsTrial && (await this.#trialStarted.promise);
     const checkpoint = activation.checkpoint(runner);
@@ -100,7 +98,6 @@ export class Recovery<R extends Runner> {
     try {
       await activation.commitCrashMarks(runner.record, checkpoint);
       startMachine();
-      await delay(ownership.clock, overdueTimersWaitMs);
     } finally {
       void this.#awaitTrialEnd();
     }

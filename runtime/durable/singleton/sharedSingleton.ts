@@ -50,6 +50,7 @@ import {
 } from './compat.ts';
 import { InboxResults, withFailures } from './inboxResults.ts';
 import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
+import { withClockAhead, withTimersOnOwnClock } from './timerSkew.ts';
 
 /** How many ids one inbox message may list as settled, meaning that those outbox events will never be resent. */
 const settledIdsPerEventMax = 16;
@@ -206,9 +207,14 @@ export class SharedSingleton implements ChildHandle {
     const context = this.#context;
     const name = this.#name;
     const consumerAbort = new AbortController();
-    let committedRecord = claim.record;
+    let committedRecord = withTimersOnOwnClock(name, claim.record, claim.clockAheadMs());
     const commit = (next: SingletonRecord, failure: string | undefined): Promise<void> => {
-      const record = withFailures(next, committedRecord, failure);
+      const record = withClockAhead(
+        name,
+        withFailures(next, committedRecord, failure),
+        committedRecord,
+        claim.clockAheadMs(),
+      );
       return claim.commit(record).then(() => {
         committedRecord = record;
       });
@@ -222,7 +228,7 @@ export class SharedSingleton implements ChildHandle {
       context,
       ownership: claim,
       deadLetters: letters,
-      stored: toActorRecord(name, claim.record),
+      stored: toActorRecord(name, committedRecord),
       entryBytesMax: limit,
       settledOriginsMax,
       hangWatch: this.#hangWatch,

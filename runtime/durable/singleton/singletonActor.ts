@@ -241,6 +241,7 @@ export class SingletonActor implements Runner, ChildHooks {
 
   dispatch(event: AnyEventObject, id: string): Awaitable<DispatchResult> {
     const { machine } = this;
+    if (machine instanceof Instance && this.#options.ownership.isHeld) machine.fireOverdue();
     // Check the lease explicitly: if the process was suspended, the lease may have expired before its timer could fire.
     if (this.#isEnding || !this.#options.ownership.isHeld || machine?.deliver === undefined)
       throw this.#eventNotStartedError;

@@ -115,11 +115,10 @@ export class MachineState {
   }
 
   #captureDelay(send: DelayedSend): CapturedDelay {
-    const delayMs = Math.max(send.delay, 0);
     return {
       send,
-      delayMs: this.#fullDelays?.get(send.event) ?? delayMs,
-      dueElapsedMs: this.#clock.elapsed() + delayMs,
+      delayMs: this.#fullDelays?.get(send.event) ?? Math.max(send.delay, 0),
+      dueElapsedMs: this.#clock.elapsed() + send.delay,
     };
   }
 

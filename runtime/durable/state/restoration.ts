@@ -86,6 +86,9 @@ interface RestoredChild {
   readonly isPlaceholder: boolean;
 }
 
+/** The delay of a timer that is due at this very moment. A delay of 0 would not count as a deadline. */
+const justOverdueMs = -0.001;
+
 const snapshotOf = (actor: AnyActorRef): AnyMachineSnapshot => actor.getSnapshot();
 
 export class Restoration {
@@ -179,11 +182,11 @@ export class Restoration {
     // snapshot.
     for (const { actor, owner } of this.#children) snapshotOf(owner).children[actor.id] = actor;
     const timers = collectTimers(this.#stateToRestore.state)
-      .map((timer) => ({
-        ...timer,
-        waitMs: Math.max(restoredDelayMs(timer, this.#stateToRestore.delays, nowMs), retryDelayMs(timer.retry, nowMs)),
-      }))
-      // Overdue timers all wait for 0 ms, and must still fire in the order of their deadlines.
+      .map((timer) => {
+        const remainingMs = restoredDelayMs(timer, this.#stateToRestore.delays, nowMs);
+        const backoffMs = retryDelayMs(timer.retry, nowMs);
+        return { ...timer, waitMs: (backoffMs > 0 ? Math.max(remainingMs, backoffMs) : remainingMs) || justOverdueMs };
+      })
       .sort((a, b) => a.waitMs - b.waitMs || a.dueMs - b.dueMs || (a.order ?? 0) - (b.order ?? 0));
     for (const { id, event, from, to, delayMs, waitMs, retry } of timers) {
       const source = this.#actorsByPath.get(pathKey(from));

@@ -145,13 +145,13 @@ export const usesRemainingPolicy = (policies: RestorePolicies): boolean =>
   Object.values(policies).includes('remaining');
 
 /**
- * Returns a restored timer's delay in milliseconds. It never exceeds the full delay, even if the wall clock was set
- * back.
+ * Returns a restored timer's delay in milliseconds, which is negative if the timer is overdue. It never exceeds the full
+ * delay, even if the wall clock was set back.
  */
 export const restoredDelayMs = (delayed: DelayedEvent, policies: RestorePolicies, nowMs: number): number => {
   switch (findPolicy(delayed.event.type, policies) ?? 'restart') {
     case 'deadline':
-      return Math.min(Math.max(delayed.dueMs - nowMs, 0), delayed.delayMs);
+      return Math.min(delayed.dueMs - nowMs, delayed.delayMs);
     case 'remaining':
       return delayed.leftMs;
     case 'restart':

@@ -130,6 +130,8 @@ const failureMessages: Readonly<Record<string, (fields: LogFields) => string>> =
     `${unit}: ${processes} processes share ${shards} shards, so some of them run no actors. Raise the count with: isochron migrate --shards`,
   shard_count_differs: ({ unit, stored, configured }) =>
     `${unit}: the option shards has no effect, because the stored data has ${stored} shards. Change it with: isochron migrate --shards ${configured}`,
+  server_clocks_differ: ({ unit, differenceMs }) =>
+    `${unit}: the clocks of the NATS servers differ by ${differenceMs} ms, so timers move when a stream changes its leader. Synchronise the servers' clocks`,
   name_shared: ({ unit, other, namespace }) =>
     `${unit}: another service on this server (tree '${other}') has actors with the same name. They are not shared, because this service uses createSystem({ namespace: '${namespace}' })`,
   event_given_up: ({ unit, event }) =>

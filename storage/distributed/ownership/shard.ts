@@ -30,6 +30,8 @@ const noRespondersTimeoutMs = 500;
  * longer before they take over.
  */
 const readLeaseMs = 1_500;
+/** The server's clock is measured again at this interval, because it may jump when the server synchronises its time. */
+const clockMeasureIntervalMs = 300_000;
 
 export interface ClaimOptions extends Liveness {
   readonly broker: Broker;
@@ -50,6 +52,7 @@ export interface ClaimOptions extends Liveness {
   /** Called when the shard has to be claimed again. */
   readonly onLost: () => void;
   readonly onVersionRequired: (version: number) => void;
+  readonly hasAcceptedLoss: () => boolean;
 }
 
 export class Shard implements Partition {
@@ -63,6 +66,8 @@ export class Shard implements Partition {
   hungDispatch: HungDispatch | undefined;
   /** The monotonic time at which the last acknowledged write was sent. Until then, the shard was certainly ours. */
   confirmedMs = Number.NEGATIVE_INFINITY;
+  /** The monotonic time at which the server's clock should be measured again. */
+  measureClockAtMs: number;
   readonly #options: ClaimOptions;
   readonly #store: ShardStore;
   /** When this process took over from an owner that had not released the shard. */
@@ -84,6 +89,7 @@ export class Shard implements Partition {
     this.hashSlotCount = slotsPerShard(claim.address);
     this.processId = processId;
     this.clock = clock;
+    this.measureClockAtMs = clock.elapsed() + clockMeasureIntervalMs;
     this.fence = { of: store.fenceName, number: 0, renew: (above) => this.#renewFence(above) };
     this.#owner = processId;
     this.#options = claim;
@@ -96,8 +102,8 @@ export class Shard implements Partition {
    * @throws StorageLostError if the stream was deleted or rolled back
    */
   static async claim(claim: ClaimOptions): Promise<Shard> {
-    const { layout, number, claimId, acks, processId, mayWrite, onLost } = claim;
-    const store = await layout.openShard({ number, claimId, mayWrite, onLost, sharedAcks: { acks, processId } });
+    const { layout, number, claimId, clock, acks, processId, mayWrite, onLost } = claim;
+    const store = await layout.openShard({ number, claimId, clock, mayWrite, onLost, sharedAcks: { acks, processId } });
     const { previousOwner } = store;
     const shard = new Shard(claim, store);
     if (previousOwner !== '' && claim.hasDied(previousOwner)) await shard.#inspectCrash(previousOwner);
@@ -136,6 +142,10 @@ export class Shard implements Partition {
 
   get mayPreviousOwnerBeRunning(): boolean {
     return this.#isPreviousOwnerConnected && this.clock.elapsed() < this.#crashSeenMs + silenceMaxMs;
+  }
+
+  get hasAcceptedLoss(): boolean {
+    return this.#options.hasAcceptedLoss();
   }
 
   requireVersion(version: number): void {
@@ -188,6 +198,7 @@ export class Shard implements Partition {
 
   /** Confirms the claim, and measures the server's clock again. */
   async measureClock(): Promise<void> {
+    this.measureClockAtMs = this.clock.elapsed() + clockMeasureIntervalMs;
     await this.#store.reserve.admit(0, () => this.#claimAndMeasureClock());
   }
 

@@ -50,8 +50,8 @@ const requestTimeoutMs = 2_000;
 /** At this interval, a process probes its least recently written shard with a write, to check that it still owns it. */
 const probeIntervalMs = 2_000;
 const probeTimeoutMs = 2_000;
-/** The server's clock is measured again at this interval, because it may jump when the server synchronises its time. */
-const clockMeasureIntervalMs = 300_000;
+/** Servers whose clocks differ by more than this are reported. */
+const clockDifferenceMaxMs = 5_000;
 
 /** During a rolling deployment, processes may outnumber shards for this long without a warning. */
 const tooFewShardsGraceMs = 10_000;
@@ -77,12 +77,11 @@ export class Shards implements Placement {
   readonly #unsubscribeReconnect: (() => void) | undefined;
   /** The subscriptions that refuse the requests for shards with lost data. */
   readonly #lostShardSubscriptions = new Map<number, Subscription>();
-  readonly #clock: ServerClock;
   readonly #claimSubscription: Subscription | undefined;
   readonly #ownedShards = new Map<number, OwnedShard>();
   /** When each of the claims in progress began. */
   readonly #claimStartTimes = new Map<number, number>();
-  #nextClockMeasurementMs: number;
+  #hasReportedClocks = false;
   #probeAtMs = 0;
   /** When to warn that processes outnumber shards. It is undefined while they do not. */
   #warnAtMs: number | undefined;
@@ -91,7 +90,7 @@ export class Shards implements Placement {
   #isCheckingForResharding = false;
   #isClosed = false;
 
-  private constructor(options: ShardsOptions, watermarks: Watermarks, layout: Layout, serverClock: ServerClock) {
+  private constructor(options: ShardsOptions, watermarks: Watermarks, layout: Layout) {
     const { broker, address, clock, random, version } = options;
     const processId = randomId(random);
     this.processId = processId;
@@ -100,8 +99,6 @@ export class Shards implements Placement {
     this.#watermarks = watermarks;
     this.#options = options;
     this.#acks = new AckReceiver(broker, baseSubject(address), processId, clock);
-    this.#clock = serverClock;
-    this.#nextClockMeasurementMs = clock.elapsed() + clockMeasureIntervalMs;
 
     this.#heartbeats = new Heartbeats({
       broker,
@@ -125,13 +122,12 @@ export class Shards implements Placement {
   static async join(options: ShardsOptions): Promise<Shards> {
     const { broker, address, clock, random, observer } = options;
     const watermarks = new Watermarks({ broker, address, clock, reporter: observer });
-    const serverClock = new ServerClock(clock);
-    const layout = options.layout({ broker, address, random, watermarks, clock: serverClock, reporter: observer });
+    const layout = options.layout({ broker, address, random, watermarks, clock, reporter: observer });
     await layout.createStreams().catch(async (error: unknown) => {
       await layout.close();
       throw error;
     });
-    return new Shards(options, watermarks, layout, serverClock);
+    return new Shards(options, watermarks, layout);
   }
 
   get standIn(): WatchdogReportSettings | undefined {
@@ -288,22 +284,30 @@ export class Shards implements Placement {
     const { clock, observer } = this.#options;
     const shards = [...this.#ownedShards.values()].filter(({ phase }) => phase === 'active').map(({ shard }) => shard);
     const nowMs = clock.elapsed();
-    const isClockMeasurementDue = nowMs >= this.#nextClockMeasurementMs;
+    const unmeasuredShard = shards.find(({ measureClockAtMs }) => nowMs >= measureClockAtMs);
     const [stalestShard] = shards.sort((a, b) => a.confirmedMs - b.confirmedMs);
     if (this.#isProbing || stalestShard === undefined) return;
-    if (!isClockMeasurementDue && nowMs < Math.max(this.#probeAtMs, stalestShard.confirmedMs + probeIntervalMs)) return;
+    if (unmeasuredShard === undefined && nowMs < Math.max(this.#probeAtMs, stalestShard.confirmedMs + probeIntervalMs))
+      return;
+    this.#compareClocks(shards);
     this.#isProbing = true;
     this.#probeAtMs = nowMs + probeIntervalMs;
-    if (isClockMeasurementDue) this.#nextClockMeasurementMs = nowMs + clockMeasureIntervalMs;
     let isFenced = false;
-    const write = (isClockMeasurementDue ? stalestShard.measureClock() : stalestShard.probe()).catch(
-      (error: unknown) => {
-        isFenced = error instanceof LeaseLostError;
-        if (!isFenced) observer.failed('write', error);
-      },
-    );
+    const write = (unmeasuredShard?.measureClock() ?? stalestShard.probe()).catch((error: unknown) => {
+      isFenced = error instanceof LeaseLostError;
+      if (!isFenced) observer.failed('write', error);
+    });
     if (!(await settlesWithin(clock, probeTimeoutMs, write)) || isFenced) this.#pauseAll();
     this.#isProbing = false;
+  }
+
+  /** Warns once if the shards' leaders disagree about the time, because a timer moves when its stream changes leader. */
+  #compareClocks(shards: readonly Shard[]): void {
+    const times = shards.map(({ clock }) => clock.now());
+    const differenceMs = Math.round(Math.max(...times) - Math.min(...times));
+    if (this.#hasReportedClocks || differenceMs <= clockDifferenceMaxMs) return;
+    this.#hasReportedClocks = true;
+    this.#options.observer.clocksDiffer?.(differenceMs);
   }
 
   #pauseAll(): void {
@@ -334,7 +338,7 @@ export class Shards implements Placement {
     ownedShard.phase = this.#heartbeats.isValid ? 'active' : 'paused';
     if (ownedShard.phase !== 'active') return;
     // Measure the server's clock again, because the connection may have moved to another server.
-    this.#nextClockMeasurementMs = this.#options.clock.elapsed();
+    shard.measureClockAtMs = this.#options.clock.elapsed();
     this.#reportOwnership('resumed', ownedShard);
     this.#options.listener.resumed(shard);
     // Start a due handover now, because a slow handler could pause the shard again before the next heartbeat.
@@ -354,7 +358,8 @@ export class Shards implements Placement {
         number,
         processId: this.processId,
         claimId: randomId(random),
-        clock: this.#clock,
+        // Each shard has its own clock, because different servers may lead their streams.
+        clock: new ServerClock(clock),
         acks: this.#acks,
         layout: this.#layout,
         reporter: observer,
@@ -364,6 +369,7 @@ export class Shards implements Placement {
           this.#heartbeats.isValid && (ownedShard?.phase === 'active' || ownedShard?.phase === 'releasing'),
         mayWrite: () => this.#mayWrite(number, ownedShard),
         onLost: () => ownedShard && this.#dropLostShard(ownedShard),
+        hasAcceptedLoss: () => this.#watermarks.hasBeenReset,
         onVersionRequired: (required) => this.#heartbeats.announceRequiredVersion(number, required),
       });
       observer.succeeded('claim');

@@ -7,12 +7,18 @@ import type { ActorAddress } from '../layout.ts';
 export interface SingletonRecord {
   /** The sequence number of the last inbox event that the entries reflect. */
   readonly handled: number;
+  /** The inbox's timestamp of that event. Releases up to 0.6 omit this and the next field. */
+  readonly handledMs?: number | undefined;
+  /** How far the clock that set the timers in the entries was ahead of the server's clock. */
+  readonly clockAheadMs?: number | undefined;
   readonly entries: Readonly<Record<string, Uint8Array>>;
 }
 
 const recordSchema = z.object({
   fence: z.int(),
   handled: z.int(),
+  handledMs: z.number().optional(),
+  clockAheadMs: z.number().optional(),
   entries: z.record(z.string(), z.instanceof(Uint8Array)),
 });
 

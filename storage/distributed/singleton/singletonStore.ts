@@ -11,13 +11,14 @@ import { encodeCbor } from '../../../bus/codec.ts';
 import { LeaseLostError } from '../../../bus/errors.ts';
 import { randomId } from '../../../protocol/bytes.ts';
 import type { Clock } from '../../../timing/clock.ts';
-import { crashWindowMs, type Ownership, type StorageObserver } from '../../actorStorage.ts';
+import { crashWindowMs, type FencingToken, type Ownership, type StorageObserver } from '../../actorStorage.ts';
 import {
   type Broker,
   BrokerError,
   isBrokerFailure,
   messageIdHeader,
   type NewMessage,
+  type StoredMessage,
   type Stream,
   undefinedIfMissing,
 } from '../../broker.ts';
@@ -27,6 +28,7 @@ import { CommitHold } from '../commitHold.ts';
 import { rereadIfOutdated } from '../deposedLeader.ts';
 import { type ActorAddress, actorsBucket } from '../layout.ts';
 import { Lease } from '../ownership/lease.ts';
+import { ServerClock } from '../ownership/serverClock.ts';
 import { currentState } from '../provenRead.ts';
 import { getBallast } from '../space/ballast.ts';
 import { StorageLostError, Watermarks } from '../watermarks.ts';
@@ -77,6 +79,8 @@ type EnqueueOutcome = number | 'overflow' | 'lost' | 'unknown';
 /** One period in which this process holds the lease. */
 export interface SingletonClaim extends Ownership {
   readonly record: SingletonRecord;
+  /** Returns how far this process's clock is ahead of the server's clock. */
+  clockAheadMs(): number;
   /** @throws LeaseLostError */
   commit(record: SingletonRecord): Promise<void>;
 }
@@ -115,6 +119,8 @@ export class SingletonStore {
   #lastSend: Promise<EnqueueOutcome> = Promise.resolve(0);
   #senderId: string | undefined;
   #sendCount = 0;
+  /** The event that `consume` has passed on last. */
+  #lastDelivered: Pick<StoredMessage, 'seq' | 'storedMs'> | undefined;
 
   private constructor(options: SingletonStoreOptions, watermarks: Watermarks) {
     const { broker, address, processName, clock, random, observer } = options;
@@ -273,7 +279,7 @@ export class SingletonStore {
     // Leave a damaged record alone: `claim` reports it, and the restore that replaces it also sets `handled`.
     if (entry === undefined || !isDecodable(entry)) return;
     const record = decodeSingleton(entry) as SingletonRecord;
-    const handled = await this.#resolveLastHandled(record.handled, entry);
+    const handled = await this.#resolveLastHandled(record, entry);
     if (handled < record.handled) await this.#bucket.put(key, encodeCbor({ ...record, handled }), entry.revision);
   }
 
@@ -308,33 +314,38 @@ export class SingletonStore {
     const hungDispatch = followsCrash ? await this.standIn.readHungDispatch() : undefined;
     if (!isHeld()) throw new LeaseLostError(address.name);
     const entry = await this.#bucket.getCurrent(stateKey(address), clock);
-    const { entries = {}, handled = 0 } = decodeSingleton(purpose === 'resume' ? entry : undefined) ?? {};
-    const record = { entries, handled: await this.#resolveLastHandled(handled, entry) };
-    if (purpose === 'resume' && record.handled > handled) this.#checkRollback(entry);
+    const stored = decodeSingleton(purpose === 'resume' ? entry : undefined) ?? { entries: {}, handled: 0 };
+    const record: SingletonRecord = { ...stored, handled: await this.#resolveLastHandled(stored, entry) };
+    if (purpose === 'resume' && record.handled > stored.handled) this.#checkRollback(entry);
     const subject = this.#bucket.subjectOf(stateKey(address));
     const id = randomId(random);
     const writer = new FencedWriter(
       { stream: this.#bucket.stream, subject, id, name: address.name, clock, reporter: observer, mayWrite },
       entry?.revision ?? 0,
     );
-    const commit = async (next: SingletonRecord): Promise<void> => {
+    let { handledMs } = record;
+    const commit = async ({ handled, clockAheadMs, entries }: SingletonRecord): Promise<number> => {
       if (!mayWrite()) throw new LeaseLostError(address.name);
-      const data = encodeCbor({ fence, handled: next.handled, entries: next.entries });
+      if (this.#lastDelivered?.seq === handled) handledMs = this.#lastDelivered.storedMs;
+      const data = encodeCbor({ fence, handled, handledMs, clockAheadMs, entries });
       // Commits may use the reserved space, because a full inbox can be trimmed only after its events are committed as
       // handled.
       const seq = await getBallast(this.#options).writeUsingReserve(() => writer.write({ subject, data }));
       this.#watermarks.raise(this.#watermarkSources.record, seq);
-      this.#trimmer.noteCommitted(next.handled);
-      this.#watermarks.raise(this.#watermarkSources.inbox, next.handled);
+      this.#trimmer.noteCommitted(handled);
+      this.#watermarks.raise(this.#watermarkSources.inbox, handled);
+      return seq;
     };
     this.#trimmer.reset((await this.#inbox.state()).bytes);
     // Rewrite the record to fence earlier holders. A restore skips this, because its empty record would erase the
     // stored state.
-    if (purpose === 'resume') await commit(record);
+    const serverClock = new ServerClock(clock);
+    if (purpose === 'resume') await serverClock.measure(this.#bucket.stream, () => commit(record));
     const claimedMs = clock.elapsed();
     return {
       record,
-      commit: (next) => this.#commitHold.run(() => commit(next)),
+      commit: async (next) => void (await this.#commitHold.run(() => commit(next))),
+      clockAheadMs: () => Math.round(clock.now() - serverClock.now()),
       hungDispatch,
       clock,
       processId: this.#processId,
@@ -347,10 +358,25 @@ export class SingletonStore {
       get followsCrash() {
         return followsCrash && clock.elapsed() < claimedMs + crashWindowMs;
       },
-      // The token never needs renewal: it is at least the time of the claim, so it increases even after the server
-      // loses data.
-      fence: { of: address.name, number: fence ?? 0, renew: async () => {} },
+      fence: this.#createFencingToken(fence ?? 0, writer, isHeld),
     };
+  }
+
+  /**
+   * Returns the token for outbox events. It begins at the time of the claim, so it must be renewed if a receiver has seen
+   * the token of a process whose clock was ahead, and the lease that recorded that token is gone.
+   */
+  #createFencingToken(number: number, writer: FencedWriter, isHeld: () => boolean): FencingToken {
+    const { address, observer } = this.#options;
+    const renew = (above: number): Promise<void> =>
+      writer.checkNotFenced().then(
+        () => {
+          if (isHeld()) token.number = Math.max(token.number, above + 1);
+        },
+        (error: unknown) => observer.failed('claim', error),
+      );
+    const token = { of: address.name, number, renew };
+    return token;
   }
 
   /**
@@ -368,16 +394,17 @@ export class SingletonStore {
 
   /**
    * Returns the sequence number of the last inbox event that the record reflects. If the inbox was rolled back or
-   * recreated, the stored number is too high, so the events' timestamps are compared with the record's instead.
+   * recreated, the stored number is too high, so the events' timestamps are compared with that of the last handled event
+   * instead. A record of release 0.6 or earlier has only its own timestamp.
    */
-  async #resolveLastHandled(handled: number, entry: BucketEntry | undefined): Promise<number> {
+  async #resolveLastHandled({ handled, handledMs }: SingletonRecord, entry: BucketEntry | undefined): Promise<number> {
     const read = () => currentState(this.#inbox, this.#options.clock);
     const { firstSeq, lastSeq } = await rereadIfOutdated(this.#options, read, (state) => state.lastSeq < handled);
     if (entry === undefined || lastSeq >= handled) return Math.max(handled, firstSeq - 1);
     for (let seq = lastSeq; seq >= Math.max(1, firstSeq); seq--) {
       const event = await this.#inbox.get(seq);
-      // An event from the same millisecond as the record counts as unhandled: a duplicate is better than a loss.
-      if (event !== undefined && event.storedMs < entry.storedMs) return seq;
+      // An event from the same millisecond counts as unhandled: a duplicate is better than a loss.
+      if (event !== undefined && event.storedMs < (handledMs ?? entry.storedMs)) return seq;
     }
     return Math.max(0, firstSeq - 1);
   }
@@ -390,6 +417,7 @@ export class SingletonStore {
       for await (const message of this.#inbox.follow({ from }, signal)) {
         if (signal.aborted) return;
         this.#trimmer.noteDelivered(message.data.length);
+        this.#lastDelivered = { seq: message.seq, storedMs: message.storedMs };
         await handle({
           seq: message.seq,
           data: message.data,

@@ -44,5 +44,5 @@ test('a restore can replace a record that cannot be decoded', async () => {
   await settled(claim.commit(record));
   // A restore that ends before its commit leaves the record as it is.
   await settled(store.claim('replace'));
-  expect((await settled(store.claim())).record).toEqual(record);
+  expect((await settled(store.claim())).record).toMatchObject(record);
 });

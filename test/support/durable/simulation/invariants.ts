@@ -1,8 +1,9 @@
 /** The safety properties of the bank's final state. */
 
 import { decodeEntry } from '../../../../storage/commitLog/logEntry.ts';
-import { indexHeader, shardNames } from '../../../../storage/commitLog/names.ts';
+import { shardNames } from '../../../../storage/commitLog/names.ts';
 import { dueHeader, shardOf } from '../../../../storage/distributed/layout.ts';
+import { indexHeader } from '../../../../storage/distributed/recordTime.ts';
 import type { MemoryBrokerServer } from '../../broker/brokerServer.ts';
 import type { StreamLog } from '../../broker/streamLog.ts';
 import { type Account, auditor, creditId } from './bank.ts';
