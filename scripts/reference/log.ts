@@ -102,6 +102,14 @@ export const logActions: Readonly<Record<string, EventDescriptions>> = {
     ],
     ['event_hung event_given_up', 'A [poison message](guarantees.md#poison-messages) became a dead letter.'],
     ['events_dropped', 'A shutdown ended while `count` events to keyed actors were still unacknowledged.'],
+    [
+      'events_waiting',
+      'Events have been [waiting](guarantees.md#waiting-events) for 10 seconds, for the given `reason`.',
+    ],
+    [
+      'singleton_state_ambiguous',
+      'A singleton started afresh, because its store has states from several other system `names`.',
+    ],
     ['events_missed', 'A listener of `ref.on` fell behind, and missed `count` emitted events.'],
     [
       'task_interrupted',

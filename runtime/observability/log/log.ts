@@ -139,6 +139,9 @@ const failureMessages: Readonly<Record<string, (fields: LogFields) => string>> =
   event_hung: ({ unit, event }) => `${unit} hung on the event ${event}, which is now a dead letter`,
   events_dropped: ({ unit, count }) =>
     `${unit} stopped with ${count} unacknowledged events, which may be lost. Await each send, or give the child a longer shutdown time`,
+  events_waiting: ({ unit, reason }) => `${unit} is keeping events that cannot be delivered yet: ${reason}`,
+  singleton_state_ambiguous: ({ unit, names }) =>
+    `${unit} started afresh, because its store has states under several other system names: ${names}`,
   events_missed: ({ unit, count }) =>
     `a listener of ${unit} fell behind and missed ${count} emitted events. To process every event, send it to a durable actor instead`,
   task_interrupted: ({ unit }) =>

@@ -112,6 +112,12 @@ export const runtimeMetrics = {
   events_dropped_total: counter('Events to keyed actors that were still unacknowledged when this process stopped.', {
     actor: actorLabelHelp,
   }),
+  actors_waiting: gauge(
+    'Outboxes, dead letters and commits of durable actors that have been waiting for over 10 seconds.',
+    {
+      actor: actorLabelHelp,
+    },
+  ),
   dead_letters_kept: gauge('Dead letters currently stored for keyed actors and for jobs that have an id.', {
     actor: actorLabelHelp,
   }),
