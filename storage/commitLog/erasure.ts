@@ -13,7 +13,10 @@ import { BrokerError, isBrokerFailure, type StoredMessage, type Stream } from '.
 import type { ActorAddress } from '../distributed/layout.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
 import {
+  type ErasedStream,
   Eraser,
+  erasureMarkerBytes,
+  fillerMessageBytes,
   ignoreStoreFullError,
   visitMessagesInOldFiles,
   withCopyHeaders,
@@ -28,8 +31,12 @@ import { checkpointUnowned } from './maintenanceClaim.ts';
 import { checkpointSubject, describeLogStream, describeRecordStream, shardNames } from './names.ts';
 import { LayoutRegistry } from './registry.ts';
 
-const idBytes = 12;
 const checkpointTimeoutMs = 5_000;
+/**
+ * How long one step is retried. A run takes thousands of requests and starts from the beginning after a failure, so on
+ * overloaded servers it would never finish if a single timeout ended it.
+ */
+const stepTimeoutMs = 120_000;
 const concurrentCopies = 8;
 /**
  * Returns the interval between erasure runs: ten times the last run's duration, but between 10 seconds and 10 minutes.
@@ -65,7 +72,7 @@ export class StreamPairEraser implements ShardErasure {
    * this process dies after the deletion.
    */
   async eraseAfter(shard: number, deletion: () => Promise<unknown>): Promise<void> {
-    const data = this.#context.random.bytes(idBytes);
+    const data = this.#context.random.bytes(erasureMarkerBytes);
     await this.#records.append({ subject: this.#markerSubject(shard), data }).catch(ignoreStoreFullError);
     await deletion();
     this.#schedule(shard, data);
@@ -97,16 +104,43 @@ export class StreamPairEraser implements ShardErasure {
     this.#eraser.schedule();
   }
 
+  #retryStep<T>(step: () => Promise<T>): Promise<T> {
+    const { clock } = this.#context;
+    return retry(step, {
+      clock,
+      withinMs: stepTimeoutMs,
+      isWanted: () => clock.elapsed() < this.#abortAtMs,
+      isTransient: (error) => isBrokerFailure(error, 'timeout', 'unavailable'),
+    });
+  }
+
+  /** Every request of an erasure can be repeated. Large filler is left out, because `writeFiller` shrinks it first. */
+  #withRetries(stream: Stream): ErasedStream {
+    return {
+      append: (message, condition) =>
+        condition === undefined && message.data.length > fillerMessageBytes.nearLimit
+          ? stream.append(message)
+          : this.#retryStep(() => stream.append(message, condition)),
+      get: (seq) => this.#retryStep(() => stream.get(seq)),
+      last: (subject) => this.#retryStep(() => stream.last(subject)),
+      next: (after, filter) => this.#retryStep(() => stream.next(after, filter)),
+      purge: (filter, upTo) => this.#retryStep(() => stream.purge(filter, upTo)),
+      remove: (seq) => this.#retryStep(() => stream.remove(seq)),
+      state: (filter) => this.#retryStep(() => stream.state(filter)),
+    };
+  }
+
   async #erase(): Promise<void> {
+    const records = this.#withRetries(this.#records);
     const markersAtStart = [...this.#pendingMarkers];
     // The logs come first, because their checkpoints remove the deleted records from the record stream.
     if (markersAtStart.length > 0) await this.#compactLogStream();
     await this.#compactRecordStream();
     for (const [shard, id] of markersAtStart) {
-      const marker = await this.#records.last(this.#markerSubject(shard));
+      const marker = await records.last(this.#markerSubject(shard));
       // Remove the erasure marker only if it is unchanged. A newer marker belongs to a deletion that this run may not
       // cover.
-      if (marker !== undefined && toHex(marker.data) === id) await this.#records.remove(marker.seq);
+      if (marker !== undefined && toHex(marker.data) === id) await records.remove(marker.seq);
       if (this.#pendingMarkers.get(shard) === id) this.#pendingMarkers.delete(shard);
     }
   }
@@ -118,7 +152,7 @@ export class StreamPairEraser implements ShardErasure {
 
   async #compactLogStream(): Promise<void> {
     const { address } = this.#context;
-    const logs = this.#logs;
+    const logs = this.#withRetries(this.#logs);
     const subject = `${describeLogStream(address, this.#pairNumber).root}.filler`;
     let previousSeq = 0;
     const filler = await writeFiller(this.#context, logs, subject, async (message) => {
@@ -139,7 +173,7 @@ export class StreamPairEraser implements ShardErasure {
 
   async #compactRecordStream(): Promise<void> {
     const { broker, address } = this.#context;
-    const records = this.#records;
+    const records = this.#withRetries(this.#records);
     const subject = shardNames(address, this.#pairNumber).filler;
     const filler = await writeFiller(this.#context, records, subject, (message) => records.append(message));
     const copyToNewFile = async (message: StoredMessage): Promise<void> => {
@@ -170,7 +204,7 @@ export class StreamPairEraser implements ShardErasure {
       if ((await this.#logs.get(seq)) !== undefined)
         throw new BrokerError('unavailable', `the commit log ${subject} was not checkpointed`);
     };
-    await retry(attempt, { clock, withinMs: checkpointTimeoutMs, isWanted: () => clock.elapsed() < this.#abortAtMs });
+    await retry(attempt, { clock, withinMs: stepTimeoutMs, isWanted: () => clock.elapsed() < this.#abortAtMs });
   }
 
   async #checkpointUnownedShard(address: ActorAddress, number: number): Promise<void> {

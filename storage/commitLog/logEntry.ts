@@ -45,6 +45,8 @@ const entrySchema = z.object({
   keepMs: z.number().optional(),
   /** The number of tombstones that checkpoints have written since the compaction with this sequence number. */
   tombstones: z.object({ compactionSeq: z.number(), count: z.number() }).optional(),
+  /** Set in a log that release 0.5 can write to, once that release's deletions are compacted or marked for it. */
+  usesTombstones: z.literal(true).optional(),
   /** Each change is the token, the record (null if it is deleted) and its due time. */
   changes: z.array(z.tuple([z.string(), recordSchema, dueTimeSchema])),
 });

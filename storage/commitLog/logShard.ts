@@ -17,6 +17,7 @@ import { outdatedError } from '../distributed/provenRead.ts';
 import { ClockSkewCorrector } from '../distributed/recordTime.ts';
 import type { ShardStore, ShardStoreOptions } from '../distributed/shardStore.ts';
 import { getBallast } from '../distributed/space/ballast.ts';
+import { erasureMarkerBytes, ignoreStoreFullError } from '../distributed/space/secureErasure.ts';
 import type { SpaceReserve } from '../distributed/space/spaceReserve.ts';
 import type { TombstoneCounter } from '../distributed/space/tombstones.ts';
 import { StorageLostError } from '../distributed/watermarks.ts';
@@ -82,6 +83,28 @@ const hintsForClaim = (
 ): OwnerHints => {
   const longestRetentionMs = Math.max(keepMs, ownRetentionMs);
   return { dueIndex, keepMs: Number.isFinite(longestRetentionMs) ? longestRetentionMs : undefined };
+};
+
+/**
+ * Release 0.5 deleted records without tombstones, so a server crash can bring them back (`space/tombstones.ts`). This
+ * marks the shard for an erasure, which removes their old versions, and returns the hint that it has been done.
+ */
+const markLegacyDeletions = async (
+  { broker, address, random }: LayoutContext,
+  names: ShardNames,
+  { deletedIndex, usesTombstones }: StoredEntry,
+): Promise<true | undefined> => {
+  // Release 0.5 cannot open a definition with a stored shard count.
+  if (address.storedShardCount !== undefined) return undefined;
+  if (usesTombstones || deletedIndex === 0) return true;
+  const marker = { subject: names.erasure, data: random.bytes(erasureMarkerBytes) };
+  return broker
+    .stream(names.records.name)
+    .append(marker)
+    .then(
+      () => true,
+      (error: unknown) => void ignoreStoreFullError(error),
+    );
 };
 
 export class LogShard implements ShardStore {
@@ -190,7 +213,9 @@ export class LogShard implements ShardStore {
     checkShardCount(address, head);
     const isEmpty = head.changedIndex === 0 && checkpointSeq === undefined && shardGeneration(watermarks, names) === 0;
     const hints = hintsForClaim(isEmpty ? emptyShardHints : head, options.keepMs);
-    const shard = new LogShard(context, options, { ...head, ...hints, shardCount: address.storedShardCount });
+    const usesTombstones = await markLegacyDeletions(context, names, head);
+    const shardCount = address.storedShardCount;
+    const shard = new LogShard(context, options, { ...head, ...hints, usesTombstones, shardCount });
     // Raise the watermarks to the stored positions, because the previous owner may have died before saving them.
     if (head.changedIndex > 0) shard.#raiseLogWatermarks(head.seq);
     shard.#raiseCheckpointWatermarks(checkpointSeq ?? 0);

@@ -65,6 +65,9 @@ const encodedBytes = (change: RecordChange): number =>
     0,
   );
 
+/** A deleted actor may leave a small record behind, whose write frees space all the same. */
+const isDeletion = ({ data, erases }: RecordChange): boolean => data === undefined || erases === true;
+
 export class LogWriter {
   readonly #options: LogWriterOptions;
   readonly #tail: LogTail;
@@ -119,7 +122,7 @@ export class LogWriter {
   rejectBlockedCommits(error: unknown): void {
     if (!this.#isFull) return;
     for (const queued of this.#changes.splice(0)) {
-      if (queued.value.data === undefined) this.#changes.push(queued);
+      if (isDeletion(queued.value)) this.#changes.push(queued);
       else queued.reject(error);
     }
     this.#schedule();
@@ -180,7 +183,7 @@ export class LogWriter {
       rowCount += 1 + (value.pages?.size ?? 0);
       bytesLeft -= encodedBytes(value);
       // Deletions never wait for a checkpoint, which may need the space that they free.
-      return bytesLeft < 0 || rowCount > changesMax || (isFull && value.data !== undefined);
+      return bytesLeft < 0 || rowCount > changesMax || (isFull && !isDeletion(value));
     });
     if (firstExcessIndex < 0) return this.#changes.splice(0);
     // An oversized change is written alone, unless it has to wait for a checkpoint.
@@ -193,7 +196,10 @@ export class LogWriter {
     const head = this.#head;
     const index = head.index + 1;
     const rows = changes.flatMap(expandPageChanges);
-    const { owner, savedIndex, savedSeq, shardCount, dueIndex, keepMs, tombstones } = { ...head, ...update };
+    const { owner, savedIndex, savedSeq, shardCount, dueIndex, keepMs, tombstones, usesTombstones } = {
+      ...head,
+      ...update,
+    };
     const checkpointPosition = savedIndex > head.savedIndex ? { savedIndex, savedSeq } : head;
     // If no logged change awaits a checkpoint, mark all earlier entries as checkpointed, so that they can be purged.
     const isFullyCheckpointed = checkpointPosition.savedIndex >= head.changedIndex;
@@ -207,8 +213,9 @@ export class LogWriter {
       ...(dueIndex && { dueIndex }),
       ...(keepMs !== undefined && { keepMs }),
       ...(tombstones && { tombstones }),
+      ...(usesTombstones && { usesTombstones }),
       changedIndex: changes.length > 0 ? index : head.changedIndex,
-      deletedIndex: rows.some(({ data }) => data === undefined) ? index : head.deletedIndex,
+      deletedIndex: changes.some(isDeletion) || rows.some(isDeletion) ? index : head.deletedIndex,
       changes: rows.map(({ token, data = null, dueMs = null }) => [token, data, dueMs && Math.ceil(dueMs)]),
     };
     const headers = changes.some(({ dueMs }) => dueMs !== undefined) ? time.clockHeaders() : undefined;

@@ -32,6 +32,15 @@ const cachedSeqsPerSlot = 1_024;
 const attemptsMax = 4;
 const emptyPayload = new Uint8Array();
 
+const remnantBytesMax = 4_000;
+
+/**
+ * Whether a change deletes a record, or may be the remnant of a deleted actor. Mistaking another small record for one
+ * is harmless, because the log keeps every change until it is checkpointed.
+ */
+export const freesSpace = ({ data, entry }: LoggedChange): boolean =>
+  data === undefined || (entry.deletedIndex === entry.index && data.length <= remnantBytesMax);
+
 /** Reads a record, and must never return a stale version, because a commit based on it would overwrite newer state. */
 type ReadCurrent = (subject: string, knownSeq?: number) => Promise<StoredMessage | undefined>;
 
@@ -107,7 +116,7 @@ export class RecordStream {
    */
   async removeDeleted(changesBySubject: ReadonlyMap<string, LoggedChange>): Promise<void> {
     const deletions = [...changesBySubject].filter(
-      ([, change]) => change.data === undefined && !this.#handledDeletions.has(change),
+      ([, change]) => freesSpace(change) && !this.#handledDeletions.has(change),
     );
     await runInBatches(deletions, this.#concurrentWrites, async ([subject, change]) => {
       const stored = await this.get(subject);

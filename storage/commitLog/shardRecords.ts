@@ -26,7 +26,7 @@ import type { LogWriter } from './logWriter.ts';
 import type { ShardNames } from './names.ts';
 import { readCheckpointed } from './readCheckpointed.ts';
 import type { RecordVersion } from './recordStream.ts';
-import { RecordStream } from './recordStream.ts';
+import { freesSpace, RecordStream } from './recordStream.ts';
 import { TokenFilter } from './tokenFilter.ts';
 
 const checkpointBatchSizePerSlot = 64;
@@ -179,7 +179,7 @@ export class ShardRecords {
       if (bytes + round.bytes + messageOverheadBytes > maxBytes) throw streamFullError(names.records.name);
       await this.#saveRound(round);
     };
-    const hasOnlyDeletions = round.changes.every(([, { data }]) => data === undefined);
+    const hasOnlyDeletions = round.changes.every(([, change]) => freesSpace(change));
     await (hasOnlyDeletions ? ballast.writeUsingReserve(save) : ballast.runWithHalfReserve(fullError, save));
   }
 

@@ -171,5 +171,5 @@ const removalBatchSize = 16;
  * Deletes messages individually. A purge would be cheaper, but a replicated nats-server before 2.9.18 that restarts
  * soon after a partial purge deletes everything that preceded it.
  */
-export const removeAll = (stream: Stream, sequences: readonly number[]): Promise<void> =>
+export const removeAll = (stream: Pick<Stream, 'remove'>, sequences: readonly number[]): Promise<void> =>
   inParallel(sequences, removalBatchSize, (seq) => stream.remove(seq));

@@ -119,7 +119,10 @@ export class LocalPartition implements Partition, Placement {
       deletions.flatMap((change) => this.#storeKeysOf(change)),
     );
     this.#onCommitted(deletions);
-    const updates = changes.filter(({ data }) => data !== undefined);
+    const remnants = changes.filter(({ data, erases }) => data !== undefined && erases);
+    if (remnants.length > 0) this.#writeUpdates(remnants, {});
+    this.#onCommitted(remnants);
+    const updates = changes.filter(({ data, erases }) => data !== undefined && !erases);
     if (updates.length > 0 || Object.keys(otherEntries).length > 0) this.#writeUpdates(updates, otherEntries);
     reporter.succeeded('write');
     this.#onCommitted(updates);

@@ -16,6 +16,9 @@ import { outdatedError } from '../provenRead.ts';
 import { inParallel } from '../readAll.ts';
 import { type BallastContext, getBallast } from './ballast.ts';
 
+/** The operations of a stream that an erasure needs. */
+export type ErasedStream = Pick<Stream, 'append' | 'get' | 'last' | 'next' | 'purge' | 'remove' | 'state'>;
+
 export interface EraserOptions {
   readonly erase: () => Promise<void>;
   /** Returns the minimum time from the start of one run to the start of the next. */
@@ -29,8 +32,11 @@ export const copyHeader = 'Isochron-Copy';
 /** In a copied message, this header holds the original's timestamp, in Unix milliseconds. */
 const originalTimeHeader = 'Isochron-Stored';
 
+/** The size of the random id in an erasure marker. */
+export const erasureMarkerBytes = 12;
+
 const fillerBytes = 9_000_000;
-const fillerMessageBytes = { min: 16_000, nearLimit: 64_000, max: 1_000_000 };
+export const fillerMessageBytes = { min: 16_000, nearLimit: 64_000, max: 1_000_000 };
 /**
  * Maximum size of a filler message as a fraction of the storage limit, so that even a nearly full store can be
  * compacted.
@@ -58,7 +64,7 @@ export const ignoreStoreFullError = (error: unknown): void => {
 };
 
 /** Returns the lower of a stream's and its account's size limits. */
-export const fetchCapacityBytes = async (broker: Broker, stream: Stream): Promise<number> => {
+export const fetchCapacityBytes = async (broker: Broker, stream: Pick<Stream, 'state'>): Promise<number> => {
   const [state, account] = await Promise.all([stream.state(), broker.accountUsage()]);
   return Math.min(state.maxBytes ?? account.maxBytes, account.maxBytes);
 };
@@ -71,12 +77,13 @@ export interface Filler {
 }
 
 /**
- * Writes enough padding to make the server start a new message file. In a full store, it retries with smaller messages.
+ * Writes enough padding to make the server start a new message file. In a full or overloaded store, it retries with smaller
+ * messages.
  * @param replace stores a message in place of the previous one
  */
 export const writeFiller = async (
   context: BallastContext,
-  stream: Stream,
+  stream: ErasedStream,
   subject: string,
   replace: (message: NewMessage) => Promise<number>,
 ): Promise<Filler> => {
@@ -96,6 +103,10 @@ export const writeFiller = async (
       firstSeq ||= seq;
       bytesLeft -= data.length;
     } catch (error) {
+      if (isBrokerFailure(error, 'timeout') && data.length > fillerMessageBytes.nearLimit) {
+        data = data.subarray(0, fillerMessageBytes.nearLimit);
+        continue;
+      }
       if (!isBrokerFailure(error, 'full')) throw error;
       // Remove all filler, including that of crashed processes, so that it does not keep the store full.
       for (
@@ -115,7 +126,7 @@ export const writeFiller = async (
  * walk throws unless it reaches that end.
  */
 export const visitMessagesInOldFiles = async (
-  stream: Stream,
+  stream: ErasedStream,
   { endSeq }: Filler,
   visit: (message: StoredMessage) => Promise<unknown>,
   concurrency = 1,

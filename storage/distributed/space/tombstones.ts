@@ -9,7 +9,7 @@
 import { type Broker, BrokerError, type StoredMessage, type Stream } from '../../broker.ts';
 import { splitKeepingTokenIntact } from '../../tokens.ts';
 import { removeAll } from '../readAll.ts';
-import { type Filler, fetchCapacityBytes, visitMessagesInOldFiles } from './secureErasure.ts';
+import { type ErasedStream, type Filler, fetchCapacityBytes, visitMessagesInOldFiles } from './secureErasure.ts';
 
 /** This header marks a tombstone, so that a scan can count tombstones without reading message bodies. */
 export const tombstoneHeader = 'Isochron-Deleted';
@@ -28,7 +28,7 @@ export const isObsoleteTombstone = ({ subject, data, seq }: StoredMessage, { fir
  */
 export const dropTombstones = async (
   { fencesSubjects }: Broker,
-  stream: Stream,
+  stream: ErasedStream,
   filler: Filler,
   copies: readonly number[] = [],
 ): Promise<void> => {

@@ -1,0 +1,48 @@
+/** Secure erasure on overloaded servers, and after release 0.5 has deleted records. */
+import { expect, test } from 'vitest';
+import { decodeEntry, encodeEntry } from '../../../storage/commitLog/logEntry.ts';
+import { shardNames } from '../../../storage/commitLog/names.ts';
+import { delay } from '../../../timing/waiting.ts';
+import { checkpointedMs, numberedTokens, onMemoryBroker } from '../../support/durable/brokerScenario.ts';
+import { registerAsRelease05 } from '../../support/durable/layouts.ts';
+import { joinStorage } from '../../support/durable/storageOwner.ts';
+
+const address = { cluster: 'local', name: 'order' };
+const names = shardNames(address, 0);
+
+test('an erasure finishes although some of its many requests time out', { tags: 'slow' }, () =>
+  onMemoryBroker(1, async (network) => {
+    const { server, clock } = network;
+    server.fileBytes = 16_000;
+    const { commit } = await joinStorage(network);
+    await Promise.all(numberedTokens(300).map((token) => commit(token, 'state')));
+    await delay(clock, checkpointedMs);
+    await commit('k0', undefined, { erases: true });
+    server.faults.lostAckRate = 0.02;
+    await delay(clock, 120_000);
+    expect(server.log(names.records.name).last(names.erasure)).toBeUndefined();
+  }),
+);
+
+test('a record that release 0.5 deleted does not return in a server crash after the upgrade', { tags: 'slow' }, () =>
+  onMemoryBroker(1, async (network) => {
+    const { server, clock, connect } = network;
+    server.fileBytes = 16_000;
+    registerAsRelease05(server, [address.name]);
+    const old = await joinStorage(network);
+    for (const text of ['first', 'second']) await old.commit('a', text).then(() => delay(clock, checkpointedMs));
+    old.kill();
+    // Release 0.5 removes the newest version, and drops the fields that it does not know from the log's head.
+    const records = connect().stream(names.records.name);
+    await records.remove((await records.last(names.record('a')))?.seq ?? 0);
+    const logs = connect().stream(names.logs.name);
+    const { usesTombstones: _, ...head } = decodeEntry((await logs.last(names.log))?.data ?? new Uint8Array());
+    const entry = { ...head, index: head.index + 1, deletedIndex: head.changedIndex };
+    await logs.append({ subject: names.log, data: encodeEntry(entry) });
+    const upgraded = await joinStorage(network);
+    await delay(clock, 3 * checkpointedMs);
+    upgraded.kill();
+    server.crash();
+    expect(await (await joinStorage(network)).read('a')).toBeUndefined();
+  }),
+);
