@@ -286,9 +286,12 @@ export interface ActorStorage {
 export interface StoredItem {
   /**
    * `record` is a keyed actor's state, `past` a history segment, `letter` a dead letter, and `singleton` a singleton's
-   * state.
+   * state. The other kinds describe the store, and come last:
+   * - `shards`: the definition's shard count is in `name`.
+   * - `store`: the source was a local store, and all of its other entries follow.
+   * - `entry`: one such entry of `world.store`, with its key in `name` and no `actor`.
    */
-  readonly kind: 'record' | 'past' | 'letter' | 'singleton';
+  readonly kind: 'record' | 'past' | 'letter' | 'singleton' | 'shards' | 'store' | 'entry';
   /** The name of the definition, as `<namespace>=<name>` outside the default namespace. */
   readonly actor: string;
   /** The actor's token. For a singleton, it is the name of the process whose store held it, or empty. */

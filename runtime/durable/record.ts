@@ -104,6 +104,11 @@ export interface KeyedRecord {
   readonly done?: FinalState | undefined;
   /** A counter that increases with each stored state. Releases up to 0.4 drop it. */
   readonly version?: number | undefined;
+  /**
+   * Marks a *remnant*: a record without an actor, which holds only undelivered events and the evidence that detects
+   * retries. `erases` says that its key must be erased from disk when it is deleted. Releases up to 0.6 drop this field.
+   */
+  readonly remnant?: { readonly erases: boolean } | undefined;
 }
 
 /** A record on its way to storage. Maps are much cheaper to build than objects whose field names differ for every actor. */
@@ -151,6 +156,7 @@ const recordSchema = z.object({
   entries: z.record(z.string(), z.instanceof(Uint8Array)),
   senders: z.record(z.string(), handledBatchSchema),
   version: z.number().optional(),
+  remnant: z.object({ erases: z.boolean() }).optional(),
   done: z
     .object({
       value: z.unknown(),
@@ -171,6 +177,12 @@ export const attemptingProcessesKey = 'triedBy';
 /** The size limit of a record. It leaves space for headers within the default NATS message limit of 1 MiB. */
 export const recordBytesMax = 1_000_000;
 
+/**
+ * Each event's state is checked against the record's limit. The deduplication tables grow afterwards, so a commit may
+ * exceed that limit by this much.
+ */
+const tableGrowthBytesMax = 24_000;
+
 /** The space in a message for its headers and for the framing of a record. */
 const framingBytes = 2_048;
 const defaultMaxPayload = 2 ** 20;
@@ -180,6 +192,10 @@ export const recordLimitOf = ({ jetStream }: Pick<World, 'jetStream'>, defaultLi
   const { maxPayload = Number.POSITIVE_INFINITY } = jetStream ?? {};
   return maxPayload >= defaultMaxPayload ? defaultLimit : Math.min(defaultLimit, maxPayload - framingBytes);
 };
+
+/** Returns the size limit of a keyed actor's commit. */
+export const commitLimitOf = (world: Pick<World, 'jetStream'>): number =>
+  recordLimitOf(world, recordBytesMax + tableGrowthBytesMax);
 
 export class RecordTooLargeError extends IsochronError {
   constructor(name: string, bytes: number, limit = recordBytesMax) {
@@ -199,10 +215,11 @@ export const encodeWithSizeLimit = (value: unknown, name: string, bytesMax: numb
 
 /** @throws RecordTooLargeError */
 export const encodeRecord = (record: KeyedRecord | RecordSnapshot, limit = recordBytesMax): Uint8Array => {
-  const { key, entries, senders, version, done } = record;
+  const { key, entries, senders, version, done, remnant } = record;
   const stored: Partial<Record<keyof KeyedRecord, unknown>> = { key, entries, senders };
   if (version !== undefined) stored.version = version;
   if (done !== undefined) stored.done = done;
+  if (remnant !== undefined) stored.remnant = remnant;
   const data = encodePlain(stored, 0, shortLivedSlabs);
   if (data.length > limit) throw new RecordTooLargeError(key, data.length, limit);
   return data;
@@ -211,6 +228,11 @@ export const encodeRecord = (record: KeyedRecord | RecordSnapshot, limit = recor
 /** @throws if the bytes are not a record */
 export const decodeRecord = (bytes: Uint8Array): KeyedRecord =>
   recordSchema.parse(decodeCborKeepingBigints(bytes)) as KeyedRecord;
+
+/** Whether an encoded record holds no actor. The search for the field's name saves decoding most records. */
+export const isRemnant = (data: Uint8Array): boolean =>
+  Buffer.from(data.buffer, data.byteOffset, data.length).includes('remnant') &&
+  tryDecodeRecord(data)?.remnant !== undefined;
 
 export const tryDecodeRecord = (data: Uint8Array): KeyedRecord | undefined => {
   try {
@@ -221,8 +243,8 @@ export const tryDecodeRecord = (data: Uint8Array): KeyedRecord | undefined => {
   }
 };
 
-/** The state that the supervised child shows while it cannot read some stored states. `unreadableStatusPattern` parses it. */
-export const unreadableStatusText = (count: number, reason: string): string => `events for ${count} wait: ${reason}`;
+/** The state that a supervised child shows while some of its actors are stuck. `unreadableStatusPattern` parses it. */
+export const waitingStatusText = (count: number, reason: string): string => `events for ${count} wait: ${reason}`;
 export const unreadableStatusPattern = /events for \d+ wait: /;
 
 /** This process cannot resume from an actor's stored state, which therefore stays unchanged. */

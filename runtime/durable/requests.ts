@@ -92,8 +92,8 @@ const readCurrentView = async (
   isRequired: boolean,
 ): Promise<MachineView | undefined> => {
   try {
-    const view = await actors.reading.peek(token);
-    if (view !== undefined || !isRequired) return view;
+    // If the actor has been deleted since, its owner must not be asked, because that would start it again.
+    return await actors.reading.peek(token);
   } catch {
     // The stored state is unavailable. An optional view is omitted, and a required view is requested from the owner.
     if (!isRequired) return undefined;

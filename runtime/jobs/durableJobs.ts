@@ -15,6 +15,7 @@ import type { View } from '../core/machine/view.ts';
 import { assign, setup } from '../core/machine/xstate.ts';
 import type { KeyedActors } from '../core/messaging/keyedActors.ts';
 import { restartableTag } from '../durable/activation/deadLetters.ts';
+import { lateEventsMeta } from '../durable/evolution/eventHandlers.ts';
 import { keyed } from '../durable/keyed/keyed.ts';
 import { encodeWithSizeLimit, recordBytesMax, tokenOf } from '../durable/record.ts';
 import type { ChildDefinition } from '../supervisor/tree.ts';
@@ -45,6 +46,7 @@ const jobMachine = setup({
   actions: { isFirst: action(), begin: action<AttemptCounts>(), release: action<string | undefined>() },
 }).createMachine({
   context: {},
+  meta: lateEventsMeta,
   initial: 'unknown',
   states: {
     unknown: {
@@ -112,8 +114,8 @@ export const defineDurableJobs = (
         restore: { idempotent: ['work'] },
         effects: ({ clock, random, self, store }, key = '') => {
           const attempts = new JobAttempts({ clock, store, key, ...pool });
-          /** Stores a dead letter before the failure is committed, so that the job can be resent even after a crash. */
-          const storeDeadLetter = async (input: unknown, error: unknown): Promise<void> => {
+          /** The failure is not committed without its dead letter, so the job can be resent even after a crash. */
+          const addDeadLetter = (input: unknown, error: unknown): void => {
             const id = randomId(random);
             const deadLetter = {
               id,
@@ -121,7 +123,7 @@ export const defineDurableJobs = (
               reason: 'failed',
               error: errorText(error),
             } as const;
-            await pool.actors()?.letters.add(tokenOf(name, key), key, [deadLetter]);
+            pool.actors()?.addDeadLetter?.(tokenOf(name, key), deadLetter);
           };
           const work = async (input: unknown, signal: AbortSignal): Promise<unknown> => {
             let nextProgressMs = 0;
@@ -138,7 +140,7 @@ export const defineDurableJobs = (
               encodeWithSizeLimit(result, 'result', valueBytesMax);
               return result;
             } catch (error) {
-              if (!signal.aborted) await storeDeadLetter(input, error);
+              if (!signal.aborted) addDeadLetter(input, error);
               throw error;
             }
           };

@@ -14,6 +14,7 @@ import { type AttributionTarget, runAttributedTo } from '../core/instance/attrib
 import { Instance } from '../core/instance/instance.ts';
 import type { CompletionPolicy, PersistedState } from '../core/machine/persistedState.ts';
 import type { MachineView } from '../core/machine/view.ts';
+import type { DeadLetterSource } from '../core/messaging/deadLetterQueue.ts';
 import {
   defaultMailbox,
   Mailbox,
@@ -113,6 +114,8 @@ export class Child implements MailboxHost, DirectoryEntry {
   completionPolicy: CompletionPolicy = 'repeat';
   /** The final state of a durable actor that stays finished. */
   finalView: MachineView | undefined;
+  /** The dead letters of a singleton that has finished. */
+  finalDeadLetters: DeadLetterSource | undefined;
   /** The number of the current or last incarnation, or 0 before the first start. */
   incarnation = 0;
   /** The number of messages to this child that became dead letters. */
@@ -235,6 +238,7 @@ export class Child implements MailboxHost, DirectoryEntry {
   #takeCompletionPolicy(): CompletionPolicy {
     const { completionPolicy } = this;
     this.finalView = undefined;
+    this.finalDeadLetters = undefined;
     if (completionPolicy === 'reset') this.completionPolicy = 'keep';
     return (this.baseDefinition.options.restart ?? 'permanent') === 'permanent' ? 'repeat' : completionPolicy;
   }
@@ -245,6 +249,7 @@ export class Child implements MailboxHost, DirectoryEntry {
     const actor = this.destination.definition;
     if (actor?.durable === undefined) return;
     this.finalView = unit?.finalView ?? this.directory.durable?.finalViewOf(this.id, actor);
+    if ((options.restart ?? 'permanent') !== 'permanent') this.finalDeadLetters = unit?.deadLetters;
     if (options.restart === undefined) this.#world.log.warn('workflow_repeats', { unit: this.id });
   }
 

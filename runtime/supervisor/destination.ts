@@ -6,7 +6,7 @@ import type { AnyEventObject } from 'xstate';
 import type { AnyDefinition } from '../core/definition/define.ts';
 import { UnitNotFoundError, UnitStateError } from '../core/errors.ts';
 import type { MachineView } from '../core/machine/view.ts';
-import type { DeadLetterSource } from '../core/messaging/deadLetterQueue.ts';
+import { type DeadLetterSource, toLateLetter } from '../core/messaging/deadLetterQueue.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import type { Mailbox, SendResult } from '../core/messaging/mailbox.ts';
 import type { StoredEvent } from '../core/messaging/recipient.ts';
@@ -53,6 +53,7 @@ export interface DestinationChild {
   readonly current: { readonly unit: ChildHandle | undefined } | undefined;
   readonly lastExit: ExitReason | undefined;
   readonly finalView: MachineView | undefined;
+  readonly finalDeadLetters: DeadLetterSource | undefined;
   readonly startsInMs: number | undefined;
   /** Calls `onSettled` once the child is up, or will not start. */
   wait(onSettled: () => void): void;
@@ -89,7 +90,7 @@ export class ChildDestination implements Destination {
   }
 
   get deadLetters(): DeadLetterSource | undefined {
-    return this.unit?.deadLetters ?? this.unit?.byKey;
+    return this.unit?.deadLetters ?? this.unit?.byKey ?? this.child.finalDeadLetters;
   }
 
   send(event: AnyEventObject): SendResult {
@@ -106,9 +107,7 @@ export class ChildDestination implements Destination {
 
   async sendFromOutbox(events: readonly StoredEvent[]): Promise<readonly (boolean | undefined)[]> {
     const { child, unit } = this;
-    // An actor that failed or was stopped may start again, so its events must be retried. An actor that has reached its
-    // final state does not start again.
-    if (child.current === undefined && child.lastExit?.type !== 'normal') return [];
+    if (child.current === undefined) return this.#refuseIfFinished(events);
     if (unit?.receive === undefined) throw new UnitNotFoundError(child.id);
     const outcomes: (boolean | undefined)[] = [];
     for (const event of events) {
@@ -118,6 +117,16 @@ export class ChildDestination implements Destination {
       outcomes.push(outcome);
     }
     return outcomes;
+  }
+
+  /** Events for a singleton that has finished become dead letters. Any other may start again, so its events wait. */
+  async #refuseIfFinished(events: readonly StoredEvent[]): Promise<readonly boolean[]> {
+    const { child } = this;
+    if (child.finalDeadLetters === undefined) return [];
+    const name = child.id.slice(child.id.indexOf('/') + 1);
+    await child.finalDeadLetters.letters.addOrThrow(name, name, events.map(toLateLetter));
+    for (const { event } of events) child.undelivered(event, 'stopped');
+    return events.map(() => false);
   }
 
   snapshot(): MachineView | Promise<MachineView> {

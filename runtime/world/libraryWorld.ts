@@ -2,6 +2,7 @@
  * Creates the World (the environment injected into actors: clock, randomness, bus, store, log and metrics) for
  * applications that use the runtime without a cluster, in real or virtual time.
  */
+
 import type { Bus } from '../../bus/bus.ts';
 import { BusOptionError } from '../../bus/errors.ts';
 import { MemoryHub } from '../../bus/memory.ts';
@@ -11,6 +12,7 @@ import { tracedBus } from '../../bus/traced.ts';
 import { generateKexKey, generateNkey } from '../../protocol/identity/identity.ts';
 import type { JetStreamAccess, JetStreamOptions, StreamOptions } from '../../storage/jetstream/connection.ts';
 import { createMemoryStore, type MemoryStore } from '../../storage/memory/store.ts';
+import { checkStoreIsRestored } from '../../storage/restoreMarker.ts';
 import type { Store } from '../../storage/store.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { createClock } from '../clock/clock.ts';
@@ -110,6 +112,7 @@ export const openWorld = async (options: LibraryWorldOptions): Promise<WorldHand
           onMigrationPostponed: ({ message }) =>
             effectiveLog.warn('storage_failed', { unit: name, operation: 'migrate', error: message }),
         });
+  checkStoreIsRestored(openedStore, store ?? ':memory:');
   const hub = new MemoryHub({ clock });
   const connect = async (): Promise<Bus> =>
     nats === undefined

@@ -23,6 +23,8 @@ import {
 import { Shards } from './ownership/shards.ts';
 import { forcedDeletion } from './space/forcedDeletion.ts';
 
+export { checkIsRestored } from './restoreMarkers.ts';
+
 export interface SharedStorageOptions {
   readonly broker: Broker;
   readonly address: ActorAddress;
@@ -32,6 +34,8 @@ export interface SharedStorageOptions {
   readonly history?: Retention | undefined;
   /** The shard count of a new definition. */
   readonly shards?: number | undefined;
+  /** The result of `checkIsRestored`. */
+  readonly restoreGeneration?: number;
 }
 
 const openTimeoutMs = 20_000;
@@ -40,6 +44,7 @@ const openTimeoutMs = 20_000;
 export const createSharedActorStorage = async ({
   history,
   shards,
+  restoreGeneration,
   ...settings
 }: SharedStorageOptions): Promise<ActorStorage> => {
   const { broker, clock, observer } = settings;
@@ -50,7 +55,7 @@ export const createSharedActorStorage = async ({
     observer.shardCountDiffers?.(shardCountOf(address), shards);
   if (layout === 'stream-per-shard')
     return {
-      deadLetters: new SharedDeadLetterLog(broker, lettersOf(address), clock),
+      deadLetters: new SharedDeadLetterLog(broker, lettersOf(address), clock, restoreGeneration),
       history: new SharedHistoryLog(broker, historyOf(address), clock, history),
       deleteFreeingSpace: forcedDeletion(options, (token) => ({
         stream: shardStream(address, shardOf(token, address)),
@@ -61,7 +66,7 @@ export const createSharedActorStorage = async ({
   const historyMs = history?.updates ? history.maxAgeMs : undefined;
   const unlimitedRetention = history && { maxAgeMs: Number.POSITIVE_INFINITY, updates: false };
   return {
-    deadLetters: new SharedDeadLetterLog(broker, commitLogNames.describeDeadLetterStream(address), clock),
+    deadLetters: new SharedDeadLetterLog(broker, commitLogNames.describeDeadLetterStream(address), clock, restoreGeneration),
     history: new PurgingHistoryLog(broker, commitLogNames.historyOf(address), clock, unlimitedRetention),
     deleteFreeingSpace: forcedDeletion(options, (token) => {
       const { records, record } = commitLogNames.shardNames(address, shardOf(token, address));
@@ -82,6 +87,7 @@ export const singletonDeadLetters = async (
   broker: Broker,
   address: ActorAddress,
   clock: Clock,
+  restoreGeneration?: number,
 ): Promise<DeadLetterLog> => {
   const registry = new LayoutRegistry(broker, address, clock);
   const isInCommitLog = usesCommitLog(await retry(() => registry.state(), { clock, withinMs: openTimeoutMs }));
@@ -89,5 +95,6 @@ export const singletonDeadLetters = async (
     broker,
     isInCommitLog ? commitLogNames.describeDeadLetterStream(address) : lettersOf(address),
     clock,
+    restoreGeneration,
   );
 };

@@ -41,11 +41,14 @@ export class SharedDeadLetterLog implements DeadLetterLog {
   /** Whether the stream also holds the dead letters of other definitions. */
   readonly #isShared: boolean;
   readonly #prefix: string;
+  readonly #idSuffix: string;
   readonly #stream: Stream;
   /** The stream is created with the first dead letter, because most definitions never have one. */
   #streamCreation: Promise<void> | undefined;
 
-  constructor(broker: Broker, { config, prefix }: MessageLocation, clock: Clock) {
+  /** @param restoreGeneration see `restoreMarkers.ts` */
+  constructor(broker: Broker, { config, prefix }: MessageLocation, clock: Clock, restoreGeneration = 0) {
+    this.#idSuffix = restoreGeneration === 0 ? '' : ` ${restoreGeneration}`;
     this.#clock = clock;
     this.#broker = broker;
     this.#config = config;
@@ -62,7 +65,7 @@ export class SharedDeadLetterLog implements DeadLetterLog {
       const subject = this.#prefix + token;
       for (const { id, data } of letters) {
         await this.#evictOldest(subject, data.length);
-        await this.#stream.append({ subject, data }, { id: `${this.#isShared ? subject : token} ${id}` });
+        await this.#stream.append({ subject, data }, { id: `${this.#isShared ? subject : token} ${id}${this.#idSuffix}` });
       }
     } catch (error) {
       // An operator may have deleted the stream, so let the next call create it again.

@@ -14,7 +14,7 @@ import { commitLogDefinitions } from '../commitLog/registry.ts';
 import { retry } from '../retry.ts';
 import { Bucket } from './bucket.ts';
 import { setCommitsPaused } from './commitHold.ts';
-import { type ActorAddress, actorsBucket, heartbeatSubject, parseStreamName } from './layout.ts';
+import { type ActorAddress, actorsBucket, heartbeatSubject, parseStreamName, shardCountOf } from './layout.ts';
 import { findDataLosses } from './losses.ts';
 import { subscribeToCombinedHeartbeats } from './ownership/combinedHeartbeats.ts';
 import { inParallel, readMessages } from './readAll.ts';
@@ -29,6 +29,8 @@ export interface ReadItemsOptions {
   readonly cut?: { readonly onMissed: () => void } | undefined;
   /** Temporary storage for the copied records. Default: memory. */
   readonly spool?: Spool;
+  /** Selects definitions by their qualified name. Default: all. */
+  readonly includes?: (actor: string) => boolean;
 }
 
 /** The passes before commits are paused: one copies everything, and one catches up with the changes made meanwhile. */
@@ -56,7 +58,7 @@ const copyStates = async (
   broker: Broker,
   cluster: string,
   clock: Clock,
-  { cut, spool = (data) => () => data }: ReadItemsOptions,
+  { cut, spool = (data) => () => data, includes = () => true }: ReadItemsOptions,
 ): Promise<readonly StateCopy[]> => {
   const copies = new Map<string, StateCopy>();
   const createContext = (name: string, storedShardCount?: number) => ({
@@ -81,7 +83,7 @@ const copyStates = async (
       if (stream.startsWith(inboxPrefix))
         addIfAbsent(stream, () => createSingletonCopy(createContext(stream.slice(inboxPrefix.length))));
     }
-    return [...copies.values()];
+    return [...copies.values()].filter(({ address }) => includes(address.name));
   };
   let heldCopies: readonly StateCopy[] = [];
   let heldSinceMs: number | undefined;
@@ -127,7 +129,8 @@ export async function* readSharedStates(
   clock: Clock,
   options: ReadItemsOptions = {},
 ): AsyncGenerator<StoredItem> {
-  const [loss] = await readWithRetries(clock, () => findDataLosses({ broker, cluster, clock }));
+  const losses = await readWithRetries(clock, () => findDataLosses({ broker, cluster, clock }));
+  const loss = losses.find(({ actor }) => options.includes?.(actor) !== false);
   if (loss !== undefined) throw loss.error;
   for (const copy of await copyStates(broker, cluster, clock, options)) yield* copy.items();
 }
@@ -142,6 +145,7 @@ export async function* readSharedItems(
   yield* readSharedStates(broker, cluster, clock, options);
   // Dead letters and history segments are read last, so they include all that the states refer to.
   const read = async (kind: StoredItem['kind'], actor: string, stream: string, filter?: string) => {
+    if (options.includes?.(actor) === false) return [];
     const messages = await readWithRetries(clock, () =>
       readMessages(broker.stream(stream), { clock, filter }).catch(undefinedIfMissing),
     );
@@ -164,6 +168,16 @@ export async function* readSharedItems(
     const history = commitLogNames.historyOf({ cluster, name });
     yield* await read('letter', name, letters.config.name, `${letters.prefix}>`);
     yield* await read('past', name, history.config.name, `${history.prefix}>`);
+  }
+}
+
+/** Yields the shard count of each definition in the commit log. */
+export async function* readShardCounts(broker: Broker, cluster: string, clock: Clock): AsyncGenerator<StoredItem> {
+  for (const [actor, storedShardCount] of await readWithRetries(clock, () =>
+    commitLogDefinitions(broker, cluster, clock),
+  )) {
+    const count = shardCountOf({ storedShardCount });
+    yield { kind: 'shards', actor, name: String(count), data: new Uint8Array() };
   }
 }
 

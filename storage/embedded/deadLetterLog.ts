@@ -21,6 +21,16 @@ type LogTotals = {
   readonly ids?: readonly string[];
 };
 
+const totalsPrefix = 'letters.';
+
+/** Forgets which dead letters have been stored. After a restore, the same events may rightly fail again. */
+export const clearDeadLetterIds = (store: Store): void => {
+  for (const key of store.keys(totalsPrefix)) {
+    const totals = store.get(key) as LogTotals | undefined;
+    if (totals?.ids !== undefined) store.put(key, { ...totals, ids: [] });
+  }
+};
+
 export class LocalDeadLetterLog implements DeadLetterLog {
   readonly #store: Store;
   readonly #prefix: string;
@@ -31,7 +41,7 @@ export class LocalDeadLetterLog implements DeadLetterLog {
   constructor(store: Store, name: string) {
     this.#store = store;
     this.#prefix = `${deadLetterPrefix}${name}.`;
-    this.#totalsKey = `letters.${name}`;
+    this.#totalsKey = totalsPrefix + name;
   }
 
   async add(token: string, letters: readonly NewDeadLetter[]): Promise<void> {

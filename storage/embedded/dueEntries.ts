@@ -11,7 +11,7 @@ import { getOr, readEntries, readKeyBatches } from './storeAccess.ts';
 const lookAheadMs = 2 * dueScanIntervalMs;
 
 /** The entry `clock.keyed.<actor>` holds the latest time at which a due time was written, give or take the tolerance. */
-export const clockMarkPrefix = 'clock.keyed.';
+const clockMarkPrefix = 'clock.keyed.';
 const clockToleranceMs = 10_000;
 const keysPerWrite = 1_000;
 

@@ -4,11 +4,16 @@
  */
 import { decodeEntry, encodeEntry } from '../entries.ts';
 import type { Store, StoreValue } from '../store.ts';
+import { writeAll } from './storeAccess.ts';
 
 type Entries = Readonly<Record<string, Uint8Array>>;
 
 /** A backup from NATS does not know the name of the process, so it is restored under an empty process name. */
-const unknownProcessName = '';
+export const unknownProcessName = '';
+/** If a singleton has records under several process names, `holder.singleton.<name>` names the one in use. */
+const singletonHolderPrefix = 'holder.singleton.';
+/** Stands in for a state that cannot be read, so that the actor's `unreadable` policy still applies to it. */
+export const damagedState = { damaged: null };
 
 /** @param id `<process>/<name>` */
 export const singletonNameOf = (id: string): string => id.slice(id.indexOf('/') + 1);
@@ -30,18 +35,46 @@ export class LocalSingletonStore {
     this.#name = singletonNameOf(id);
   }
 
-  /** Reads the record, after adopting one that was restored from a backup without a process name. */
-  read(): Entries {
-    this.#storedEntries = this.#read(this.#id);
-    const restoredId = `${unknownProcessName}/${this.#name}`;
-    const restoredEntries = this.#id === restoredId ? {} : this.#read(restoredId);
-    if (Object.keys(restoredEntries).length === 0) return this.#storedEntries;
-    this.write(restoredEntries);
-    for (const key of this.#listKeys(restoredId)) this.#store.delete(key);
-    return restoredEntries;
+  /**
+   * Takes over a record that was restored without a process name, or that was stored before the system was renamed.
+   * Returns the names of the other processes if it is unclear whose record is meant.
+   * @throws StoreError
+   */
+  adopt(): readonly string[] {
+    const ownName = this.#id.slice(0, -this.#name.length - 1);
+    const holderKey = singletonHolderPrefix + this.#name;
+    const names = this.#listProcessNames();
+    const otherNames = names.filter((name) => name !== ownName);
+    if (otherNames.length === 0) return [];
+    const holder = this.#store.get(holderKey);
+    const formerName = names.length === 1 ? names[0] : names.find((name) => name === holder);
+    const sourceName = [unknownProcessName, ownName, formerName].find((name) => names.some((other) => other === name));
+    const entries: Record<string, StoreValue> = names.length > 1 && holder !== ownName ? { [holderKey]: ownName } : {};
+    const obsoleteKeys: string[] = [];
+    if (sourceName !== undefined && sourceName !== ownName) {
+      const sourceId = `${sourceName}/${this.#name}`;
+      for (const key of this.#listKeys(sourceId))
+        entries[`actor.${this.#id}${key.slice(`actor.${sourceId}`.length)}`] = this.#store.get(key) ?? damagedState;
+      obsoleteKeys.push(...this.#listKeys(sourceId), ...this.#listKeys(this.#id).filter((key) => !(key in entries)));
+    }
+    if (Object.keys(entries).length > 0) writeAll(this.#store, entries, obsoleteKeys);
+    return sourceName === undefined ? otherNames : [];
   }
 
-  /** Writes the changed entries in one transaction, and then deletes those that are gone. @throws StoreError */
+  #listProcessNames(): readonly string[] {
+    const names = this.#store.keys('actor.').flatMap((key) => {
+      const name = key.slice('actor.'.length, key.indexOf('/'));
+      return isOwnKey(`${name}/${this.#name}`, key) ? [name] : [];
+    });
+    return [...new Set(names)];
+  }
+
+  read(): Entries {
+    this.#storedEntries = this.#read(this.#id);
+    return this.#storedEntries;
+  }
+
+  /** Writes the changed entries and deletes those that are gone, in one transaction. @throws StoreError */
   write(entries: Entries): void {
     const changedEntries: Record<string, StoreValue> = {};
     for (const [key, entry] of Object.entries(entries)) {
@@ -49,8 +82,10 @@ export class LocalSingletonStore {
       if (value !== undefined) changedEntries[this.#localKey(key)] = value;
     }
     this.isFailing = true;
-    if (Object.keys(changedEntries).length > 0) this.#store.putAll(changedEntries);
-    for (const key of Object.keys(this.#storedEntries)) if (!(key in entries)) this.#store.delete(this.#localKey(key));
+    const deletedKeys = Object.keys(this.#storedEntries)
+      .filter((key) => !(key in entries))
+      .map((key) => this.#localKey(key));
+    if (Object.keys(changedEntries).length + deletedKeys.length > 0) writeAll(this.#store, changedEntries, deletedKeys);
     this.isFailing = false;
     this.#storedEntries = entries;
   }

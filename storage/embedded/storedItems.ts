@@ -2,13 +2,15 @@
 import { encodeCbor } from '../../bus/codec.ts';
 import type { SingletonItem, StoredItem } from '../actorStorage.ts';
 import { unreadableRecord } from '../distributed/layout.ts';
-import { encodeEntry } from '../entries.ts';
+import { encodeEntry, encodeValidEntry } from '../entries.ts';
+import { restoreMarkerKey } from '../restoreMarker.ts';
 import type { Store } from '../store.ts';
 import { duePrefix } from '../store.ts';
 import { pageToken, splitKeepingTokenIntact } from '../tokens.ts';
 import { deadLetterPrefix } from './deadLetterLog.ts';
 import { historyPrefix } from './historyLog.ts';
 import { recordPrefix, toStoreKey } from './partition.ts';
+import { damagedState } from './singletonStore.ts';
 import { getOr } from './storeAccess.ts';
 
 type ReadableStore = Pick<Store, 'get' | 'getOr' | 'keys'>;
@@ -41,7 +43,23 @@ export function* readLocalStates(store: ReadableStore): Generator<StoredItem> {
   yield* readSingletonItems(store);
 }
 
-const damagedState = { damaged: null };
+/** The keys that hold actors, which other kinds of items cover, and the runtime's bookkeeping about them. */
+const runtimeKeyPattern =
+  /^(?:keyed|keyed-due|pg|past|past-swept|letter|letters|clock\.keyed|holder\.(?:keyed|singleton))\.|^actor\.[^/]*\/[^.]/;
+
+/** Returns the keys that actors have written to `world.store` outside their records. */
+export const listApplicationKeys = (store: ReadableStore): readonly string[] =>
+  store.keys('').filter((key) => !runtimeKeyPattern.test(key) && key !== restoreMarkerKey);
+
+export function* readApplicationEntries(store: ReadableStore): Generator<StoredItem> {
+  yield { kind: 'store', actor: '', name: '', data: new Uint8Array() };
+  for (const name of listApplicationKeys(store)) {
+    const value = store.get(name);
+    const item = { kind: 'entry', actor: '', name } as const;
+    if (value === undefined) yield { ...item, data: new Uint8Array(), damage: 'this entry of the store is damaged' };
+    else yield { ...item, data: encodeValidEntry(name, name, value, Number.POSITIVE_INFINITY) };
+  }
+}
 
 /** Yields the states of singletons, and those of plain durable actors, which are stored under the same kind of key. */
 function* readSingletonItems(store: ReadableStore): Generator<StoredItem> {
@@ -58,7 +76,8 @@ function* readSingletonItems(store: ReadableStore): Generator<StoredItem> {
     entriesById.set(id, { ...entriesById.get(id), [portableKey]: encodeEntry(id, portableKey, value) });
   }
   for (const [id, entries] of entriesById) {
-    const [name = '', actor = ''] = id.split('/');
+    const name = id.slice(0, id.indexOf('/'));
+    const actor = id.slice(name.length + 1);
     yield {
       kind: 'singleton',
       actor,

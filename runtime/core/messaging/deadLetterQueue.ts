@@ -4,6 +4,7 @@
  */
 import type { AnyEventObject } from 'xstate';
 import type { DeadLetterReason } from '../../system/deadLetters.ts';
+import type { StoredEvent } from './recipient.ts';
 
 /**
  * True if the event was handled, false if the current state ignores it, and otherwise the reason why it is a dead
@@ -24,7 +25,16 @@ export interface StoredDeadLetter {
   readonly error?: string | undefined;
   /** Whether the event came from the actor's own task or timer. Such an event skips schema validation when resent. */
   readonly isInternal?: boolean | undefined;
+  /** @internal Identifies the event, which may have been stored twice around a crash or a restore. */
+  readonly eventId?: string | undefined;
 }
+
+/** Returns the dead letter of an outbox event whose receiver has finished. */
+export const toLateLetter = ({ event, origin }: StoredEvent): FailedEvent => ({
+  id: `${origin.from}.${origin.number}`,
+  event,
+  reason: 'stopped',
+});
 
 export interface DeadLettersPage {
   /** The number of dead letters for the requested key, or for all keys. */
@@ -48,6 +58,8 @@ export interface FailedEvent extends Pick<StoredDeadLetter, 'event' | 'reason' |
 }
 
 export interface StoredDeadLetters {
+  /** @internal Stores the dead letters of outbox events. @throws if they are not stored */
+  addOrThrow(token: string, key: string, letters: readonly FailedEvent[]): Promise<void>;
   add(token: string, key: string, letters: readonly FailedEvent[]): Promise<void>;
   list(token?: string, query?: DeadLettersQuery): Promise<DeadLettersPage>;
   find(number: number): Promise<StoredDeadLetter | undefined>;

@@ -5,7 +5,7 @@ import type { Liveness } from '../../../storage/actorStorage.ts';
 import type { Observer } from '../../world/runtimeWorld.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import type { MachineView, Projection } from '../machine/view.ts';
-import type { EventOutcome, StoredDeadLetters } from './deadLetterQueue.ts';
+import type { EventOutcome, FailedEvent, StoredDeadLetters } from './deadLetterQueue.ts';
 import type { StoredEvent } from './recipient.ts';
 
 /**
@@ -34,6 +34,8 @@ export interface KeyedActors {
    * whether the event arrived.
    */
   bring(token: string, key: string, stored: StoredEvent): Promise<boolean | undefined>;
+  /** @internal Adds a dead letter to the next commit of an actor that is running in this process. */
+  addDeadLetter?(token: string, letter: FailedEvent): void;
   /** Returns an actor's current state, activating the actor if necessary. */
   lookAt(token: string, key: string): Promise<MachineView>;
   /** Deletes an actor's state. Resolves with false if it had none. */

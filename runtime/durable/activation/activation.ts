@@ -18,20 +18,22 @@ import type { AnyDefinition } from '../../core/definition/define.ts';
 import { crashFields, UnitStateError } from '../../core/errors.ts';
 import type { EventOutcome, FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
-import type { ActorRouter, EventOrigin } from '../../core/messaging/recipient.ts';
+import type { ActorRouter } from '../../core/messaging/recipient.ts';
 import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import type { World } from '../../world/world.ts';
-import { deadLetterResultIfIgnored } from '../evolution/eventHandlers.ts';
+import { deadLetterResultIfIgnored, dropsLateEvents } from '../evolution/eventHandlers.ts';
 import { type RecordSnapshot, RecordTooLargeError } from '../record.ts';
 import type { ActorRecord, PendingRecord, RecordOptions } from './actorRecord.ts';
 import { type Awaitable, andThen, forEachSequentially } from './awaitable.ts';
 import { type Batch, eventIdOf } from './batch.ts';
-import type { DeadLetterStore } from './deadLetters.ts';
-import { encodeOutcomes, isRequest, isResentDeadLetter, isResentInternalEvent } from './outcomes.ts';
+import { type DeadLetterStore, isStoredReason } from './deadLetters.ts';
+import { DelayedCommit, isRefusedWrite } from './delayedCommit.ts';
+import { isRequest, isResentDeadLetter, isResentInternalEvent } from './outcomes.ts';
 import { type PoisonMessageIsolator, recordedCrashesMax } from './quarantine.ts';
 import type { SenderSweep } from './senderSweep.ts';
 import { commitWaiterOf, runTask, settleTask, type Task } from './task.ts';
 import type { TimeSlices } from './timeSlices.ts';
+import type { WaitMonitor } from './waitMonitor.ts';
 
 /** The result of dispatching one event. If the actor threw, `error` holds the error message. */
 export type DispatchResult = {
@@ -69,6 +71,7 @@ export interface ActivationHost {
   /** Runs suspected poison messages in isolation. */
   readonly probation: PoisonMessageIsolator;
   readonly senderSweep: SenderSweep;
+  readonly waits: WaitMonitor;
   /** Keeps many busy actors from blocking the event loop. A singleton is only one actor, and needs none. */
   readonly timeSlices?: TimeSlices;
   /** Tells the supervisor that an event was not handled. */
@@ -91,6 +94,8 @@ export interface ActivationOptions<R extends Runner> {
   readonly write: (pending: PendingRecord<RecordSnapshot>, details: CommitDetails) => Awaitable<void>;
   /** Called when loading or committing has failed, and the activation has therefore ended. */
   readonly onFailure: (error: unknown) => void;
+  /** Called when the store has refused a commit, which will be repeated. */
+  readonly onDelayed: (error: unknown) => void;
 }
 
 export interface HandleOptions<R, T> {
@@ -104,6 +109,8 @@ export class Activation<R extends Runner> {
   runner: R | undefined;
   readonly #options: ActivationOptions<R>;
   readonly #tasks: Task<R>[] = [];
+  /** The tasks that share the commit in progress. */
+  #round: readonly Task<R>[] = [];
   #phase: 'idle' | 'busy' | 'ended' = 'idle';
   /** Set while the activation is paused because its ownership is in doubt. Resolves when it resumes or ends. */
   #pauseEnded: Deferred<void> | undefined;
@@ -114,6 +121,8 @@ export class Activation<R extends Runner> {
   #hasCompletedBatch = false;
   /** Releases the process-wide lock under which suspected poison messages run one at a time (see `PoisonMessageIsolator`). */
   #releaseSuspectLock: (() => void) | undefined;
+  #delayedCommit: DelayedCommit | undefined;
+  #isDraining = false;
 
   constructor(options: ActivationOptions<R>) {
     this.#options = options;
@@ -125,12 +134,23 @@ export class Activation<R extends Runner> {
 
   /** Whether everything that the actor has done is committed. */
   get isSettled(): boolean {
-    return this.#phase === 'idle' && this.#pauseEnded === undefined && this.runner?.record.isChanged !== true;
+    return (
+      this.#phase === 'idle' &&
+      this.#pauseEnded === undefined &&
+      this.runner?.record.isChanged !== true &&
+      this.runner?.record.letters.firstAttempt === undefined
+    );
+  }
+
+  /** Whether the state in memory is waiting for a store that has refused it. */
+  get isCommitDelayed(): boolean {
+    return this.#delayedCommit !== undefined;
   }
 
   /** Returns the options that connect a record to this activation. */
   recordOptions(key: string): RecordOptions {
-    const { id, host, ownership } = this.#options;
+    const { id, token, host, ownership } = this.#options;
+    const { router, waits, senderSweep, deadLetters } = host;
     const { clock, fence } = ownership;
     const { random, tracing } = host.world;
     const maySend = (): boolean => !this.hasEnded && ownership.isHeld;
@@ -145,17 +165,25 @@ export class Activation<R extends Runner> {
       key,
       ownership,
       onChange,
-      outbox: { clock, random, tracing, router: host.router, maySend, fence },
+      senderSweep,
+      outbox: { clock, random, tracing, router, maySend, fence, waits },
+      letters: { clock, waits, onChange, store: (letters) => deadLetters.store(token, letters) },
     };
   }
 
   /** Runs a function between two dispatches, and resolves with its result once everything up to then is committed. */
-  execute<T>(run: (runner: R) => Awaitable<T>, waiter?: (result: T) => CommitWaiter): Promise<T> {
-    return new Promise<T>((resolve, reject) => this.#enqueue({ run, resolve, reject, waiter } as Task<R>));
+  execute<T>(run: (runner: R) => Awaitable<T>): Promise<T> {
+    return new Promise<T>((resolve, reject) => this.#enqueue({ run, resolve, reject } as Task<R>));
+  }
+
+  /** Resolves once everything up to now is committed. Unlike `execute`, it waits for a store that is full. */
+  whenCommitted(): Promise<unknown> {
+    return new Promise((resolve, reject) => this.#enqueue({ run: () => undefined, resolve, reject, source: 'actor' }));
   }
 
   #enqueue(task: Task<R>): void {
     if (this.hasEnded) task.reject(this.#actorMovedError);
+    else if (this.#delayedCommit !== undefined && task.source !== 'actor') task.reject(this.#delayedCommit.error);
     else this.#tasks.push(task);
     this.flush();
   }
@@ -174,13 +202,14 @@ export class Activation<R extends Runner> {
         else
           resolve(this.#deadLetterOversizedBatch(batch, error).then((outcomes) => reply(outcomes, undefined, error)));
       };
-      this.#enqueue({ run, resolve, reject: fail, waiter } as Task<R>);
+      const source = batch.origins === undefined ? 'caller' : 'outbox';
+      this.#enqueue({ run, resolve, reject: fail, waiter, source } as Task<R>);
     });
   }
 
   /** Turns the events into dead letters. A retry would make the record too large again, and repeat their effects. */
   async #deadLetterOversizedBatch(batch: Batch, error: RecordTooLargeError): Promise<readonly EventOutcome[]> {
-    const { host, id } = this.#options;
+    const { host, id, token } = this.#options;
     host.world.log.error('actor_crashed', { unit: id, ...crashFields(error) });
     const reason = 'crashed' as const;
     const deadLetters = batch.events.map((event, index) => ({
@@ -190,13 +219,14 @@ export class Activation<R extends Runner> {
       error: error.message,
     }));
     for (const { event } of deadLetters) host.reportUndelivered(event, reason);
-    if (!isResentDeadLetter(batch.sender)) await this.#storeDeadLetters(deadLetters);
+    const key = this.runner?.record.key ?? token;
+    if (batch.origins !== undefined) await host.deadLetters.addOrThrow(token, key, deadLetters);
+    else if (!isResentDeadLetter(batch.sender)) await host.deadLetters.add(token, key, deadLetters);
     return deadLetters.map(() => reason);
   }
 
   async #loop(): Promise<void> {
     this.#phase = 'busy';
-    let round: readonly Task<R>[] = [];
     try {
       while (!this.hasEnded && (this.#tasks.length > 0 || this.runner?.record.isChanged === true)) {
         if (this.runner === undefined) {
@@ -208,13 +238,15 @@ export class Activation<R extends Runner> {
         if (slice !== undefined) await slice;
         if (this.hasEnded) break;
         const tasksInCommit = this.#tasks[0]?.needsOwnCommit ? 1 : this.#tasks.length;
-        round = this.#tasks.splice(0, tasksInCommit);
+        const round = this.#tasks.splice(0, tasksInCommit);
+        this.#round = round;
         const { runner } = this;
         try {
           const running = this.#runRound(runner, round);
           if (running instanceof Promise) await running;
-          // The activation may be paused again while it waits, and must not commit during a pause.
-          for (let pause = this.#whenActive(); pause instanceof Promise; pause = this.#whenActive()) await pause;
+          // The activation may be paused, or get another dead letter, while it waits.
+          for (let wait = this.#whenCommittable(runner); wait instanceof Promise; wait = this.#whenCommittable(runner))
+            await wait;
           const pendingWrite = this.#beginCommit(runner, round);
           if (pendingWrite instanceof Promise) await pendingWrite;
           if (pendingWrite !== false) runner.record.onCommitted();
@@ -225,11 +257,11 @@ export class Activation<R extends Runner> {
           await undefined;
           this.#retrySeparately(round, error);
         }
-        round = [];
+        this.#round = [];
         this.#releaseSuspectLockIfHeld();
       }
     } catch (error) {
-      for (const { reject } of round) reject(error);
+      for (const { reject } of this.#round) reject(error);
       // An activation that ended while it waited for the lock has acquired it since, and `abort` would not release it.
       this.#releaseSuspectLockIfHeld();
       // The queued tasks did not cause the record to be too large, so give them the default error, which makes their
@@ -243,7 +275,12 @@ export class Activation<R extends Runner> {
   #attachRunner(runner: R): void {
     this.runner = runner;
     if (this.hasEnded) this.#discard(runner);
-    else if (runner.record.unreadableReason === undefined) runner.record.outbox.flush();
+    else runner.record.flush();
+  }
+
+  /** Waits while the activation is paused, and until its dead letters are stored or are part of the record. */
+  #whenCommittable({ record }: R): Awaitable<void> {
+    return this.#whenActive() ?? record.letters.firstAttempt;
   }
 
   /** Runs the tasks that share a commit, in order. Their callers get the results only after that commit. */
@@ -263,26 +300,63 @@ export class Activation<R extends Runner> {
   #beginCommit(runner: R, round: readonly Task<R>[]): Awaitable<void> | false {
     const { record } = runner;
     if (!record.isChanged) return false;
-    const { dueMs } = runner;
-    const pending = record.beginCommit(dueMs !== undefined);
+    const pending = record.beginCommit(runner.dueMs !== undefined);
     if (pending === undefined) return false;
-    const details = { dueMs: pending.record && effectiveDueMs(record, dueMs), waiter: commitWaiterOf(round) };
+    const details = { dueMs: pending.record && this.dueMsOf(runner), waiter: commitWaiterOf(round) };
+    const written = this.#write(record, pending, details);
+    // A deletion is not repeated here, because its caller may first have to free space.
+    if (!(written instanceof Promise) || pending.erases || pending.record === undefined) return written;
+    const writeAgain = () => andThen(this.#whenActive(), () => this.#write(record, pending, { dueMs: details.dueMs }));
+    return written.catch((error: unknown) => this.#delayCommit(error, writeAgain));
+  }
+
+  #write(record: ActorRecord, pending: PendingRecord<RecordSnapshot>, details: CommitDetails): Awaitable<void> {
     try {
       return this.#options.write(pending, details);
     } catch (error) {
       // If the record is too large, drop its history steps and write it again. The state takes priority over the
       // history.
       if (!(error instanceof RecordTooLargeError) || record.history?.discardSteps() !== true) throw error;
-      return this.#options.write({ ...pending, record: record.snapshot() }, details);
+      return this.#options.write(Object.assign(pending, { record: record.snapshot() }), details);
+    }
+  }
+
+  async #delayCommit(error: unknown, write: () => Awaitable<void>): Promise<void> {
+    const round = this.#round;
+    const { host, ownership, onDelayed } = this.#options;
+    if (!isRefusedWrite(error) || this.hasEnded || this.#isDraining) throw error;
+    onDelayed(error);
+    this.#delayedCommit = new DelayedCommit(error, ownership.clock, host.waits);
+    for (const task of round) if (task.source !== 'actor') task.reject(error);
+    for (const task of this.#tasks.splice(0)) this.#enqueue(task);
+    try {
+      await this.#delayedCommit.run(round, write);
+    } finally {
+      this.#delayedCommit = undefined;
     }
   }
 
   #handleBatch(runner: R, batch: Batch): Awaitable<readonly EventOutcome[]> {
-    const pendingLoad = isRequest(batch.sender) ? runner.record.requests.load() : undefined;
+    const { record } = runner;
+    const { sender, sequence } = batch;
+    const pendingLoad = isRequest(sender) ? record.requests.load() : undefined;
     if (pendingLoad !== undefined)
       return pendingLoad.then(() => this.#whenActive()).then(() => this.#handleBatch(runner, batch));
-    const storedOutcomes = runner.record.findOutcomes(batch.sender, batch.number);
-    if (storedOutcomes !== undefined) return storedOutcomes;
+    if (sequence !== undefined && !record.batches.isInOrder(sequence))
+      throw new UnitStateError(this.#options.id, 'has not received the previous request yet');
+    const storedOutcomes = record.findOutcomes(batch);
+    if (storedOutcomes !== undefined) {
+      const isReused = batch.fingerprint !== undefined && record.isRequestIdReused(sender, batch.fingerprint);
+      if (sequence !== undefined)
+        record.batches.addRequest(
+          sequence,
+          isReused ? 'invalid' : (storedOutcomes[0] ?? false),
+          record.findResults(batch)[0]?.reply,
+        );
+      return storedOutcomes;
+    }
+    if (batch.origins !== undefined && record.letters.isFull)
+      throw new UnitStateError(this.#options.id, 'cannot store its dead letters');
     const { tracing } = this.#options.host.world;
     const { traces } = batch;
     // The loop inherits the trace context of whichever sender started it. Switch to this batch's context, so that
@@ -308,7 +382,7 @@ export class Activation<R extends Runner> {
   #dispatchAll(runner: R, batch: Batch): Awaitable<readonly EventOutcome[]> {
     const { host, ownership } = this.#options;
     const { record } = runner;
-    const { sender, number, events, origins = [], settled = [], fences = {} } = batch;
+    const { sender, sequence, events, origins = [], settled = [], fences = {} } = batch;
     const deduplication = origins.length === 0 ? undefined : record.origins;
     deduplication?.checkFences(fences);
     const isNew = deduplication?.checkWhichAreNew(origins) ?? [];
@@ -335,11 +409,10 @@ export class Activation<R extends Runner> {
         outcomes[index] = outcome;
         if (results !== undefined && result !== undefined) results[index] = result;
         // A boolean outcome means handled or ignored, and a string is the reason for a dead letter.
-        if (typeof outcome !== 'string') return undefined;
+        if (typeof outcome !== 'string') return;
         host.reportUndelivered(event, outcome);
-        deadLetters.push({ event, id, reason: outcome, error, isInternal: isResentInternalEvent(id) });
-        if (outcome !== 'invalid' || deduplication === undefined) return undefined;
-        return this.#storeDeadLettersOrFailBatch(record, deadLetters.splice(0), origins.slice(0, index));
+        if (isStoredReason(outcome) || (batch.origins !== undefined && !dropsLateEvents(host.definition.machine)))
+          deadLetters.push({ event, id, reason: outcome, error, isInternal: isResentInternalEvent(id) });
       });
     });
     return andThen(allDispatched, () => {
@@ -349,28 +422,16 @@ export class Activation<R extends Runner> {
         settled.concat(host.senderSweep.takeSettled(this.#options.id, deduplication)),
         fences,
       );
+      if (sequence !== undefined) record.batches.addRequest(sequence, outcomes[0] ?? false, results?.[0]?.reply);
+      if (deadLetters.length > 0) record.keepEvidenceOf(batch);
       // Do not record a resent dead letter that failed again, or the next resend would be dropped as a duplicate.
       if (isResentDeadLetter(sender) && outcomes[0] !== true) return outcomes;
-      const handled = { number, atMs: ownership.clock.now(), ...encodeOutcomes(outcomes) };
-      record.recordBatch(sender, handled, results, batch.fingerprint);
-      return deadLetters.length === 0 ? outcomes : this.#storeDeadLetters(deadLetters).then(() => outcomes);
+      record.recordBatch(batch, outcomes, results);
+      if (deadLetters.length === 0) return outcomes;
+      if (batch.origins !== undefined || !record.letters.isFull) this.#addDeadLetters(record, deadLetters);
+      else host.deadLetters.reportDropped(deadLetters.length, 'too many dead letters of this actor are waiting');
+      return outcomes;
     });
-  }
-
-  /**
-   * Stores dead letters in the middle of a batch. An outbox event that is invalid here may be valid for another version
-   * of the machine, so it must not be lost. If its dead letter cannot be stored, the batch fails, and the sender's
-   * retry continues from that event.
-   */
-  async #storeDeadLettersOrFailBatch(
-    record: ActorRecord,
-    deadLetters: readonly FailedEvent[],
-    handled: readonly EventOrigin[],
-  ): Promise<void> {
-    const { host, token } = this.#options;
-    record.origins.recordHandled(handled);
-    await host.deadLetters.addOrThrow(token, record.key, deadLetters);
-    await this.#whenActive();
   }
 
   /**
@@ -420,13 +481,25 @@ export class Activation<R extends Runner> {
   }
 
   /**
+   * Returns when the actor must next be activated: at once if it has events to deliver, and otherwise for its machine
+   * or to delete its remnant.
+   */
+  dueMsOf({ record, dueMs }: R): number | undefined {
+    if (record.unreadableReason !== undefined) return undefined;
+    if (record.hasUndelivered) return 0;
+    if (dueMs !== undefined || !record.isRemnant || record.crashMarks.hasSuspects) return dueMs;
+    return this.#options.ownership.clock.now() + record.evidenceNeededForMs;
+  }
+
+  /**
    * Takes a snapshot of the record. Call it between batches, when the state and the deduplication tables are
    * consistent.
    */
-  checkpoint({ record, dueMs }: R): Checkpoint {
+  checkpoint(runner: R): Checkpoint {
+    const { record } = runner;
     return {
-      snapshot: { ...record.snapshot(), senders: new Map(record.senders) },
-      dueMs: effectiveDueMs(record, dueMs),
+      snapshot: { ...record.snapshot(), senders: new Map(record.batches.senders) },
+      dueMs: this.dueMsOf(runner),
     };
   }
 
@@ -440,7 +513,9 @@ export class Activation<R extends Runner> {
       // Include pending page deletions. If the actor was just deleted, the pages of its request table would otherwise
       // be orphaned.
       const pages = record.requests.takePageChanges();
-      await this.#options.write({ record: record.withCrashMarks(snapshot), erases: false, pages }, { dueMs });
+      const pending = { record: record.withCrashMarks(snapshot), erases: false, pages };
+      const write = () => this.#options.write(pending, { dueMs });
+      await Promise.resolve(write()).catch((error: unknown) => this.#delayCommit(error, () => andThen(this.#whenActive(), write)));
       await this.#whenActive();
     } catch (error) {
       if (this.hasEnded) throw error;
@@ -462,14 +537,14 @@ export class Activation<R extends Runner> {
   }
 
   /** Stores a dead letter for something that the actor did by itself, such as a task or a timer that failed. */
-  addDeadLetter(letter: FailedEvent): void {
+  addDeadLetter(record: ActorRecord, letter: FailedEvent): void {
     this.#options.host.reportUndelivered(letter.event, letter.reason);
-    void this.#storeDeadLetters([{ ...letter, isInternal: letter.reason !== 'invalid' }]);
+    if (isStoredReason(letter.reason))
+      this.#addDeadLetters(record, [{ ...letter, isInternal: letter.reason !== 'invalid' }]);
   }
 
-  #storeDeadLetters(deadLetters: readonly FailedEvent[]): Promise<void> {
-    const { host, token } = this.#options;
-    return host.deadLetters.add(token, this.runner?.record.key ?? token, deadLetters);
+  #addDeadLetters(record: ActorRecord, letters: readonly FailedEvent[]): void {
+    record.letters.add(this.#options.host.deadLetters.encode(record.key, letters));
   }
 
   /** Starts nothing new while ownership is in doubt. Running tasks continue, and their results wait. */
@@ -480,7 +555,7 @@ export class Activation<R extends Runner> {
 
   resume(): void {
     this.runner?.resume?.();
-    if (this.runner?.record.unreadableReason === undefined) this.runner?.record.outbox.flush();
+    this.runner?.record.flush();
     this.#pauseEnded?.resolve();
     this.#pauseEnded = undefined;
   }
@@ -494,8 +569,10 @@ export class Activation<R extends Runner> {
   /** Commits everything, and then ends the activation. */
   async drain(): Promise<void> {
     this.runner?.record.crashMarks.removeOwnCrashMarks();
+    this.#isDraining = true;
+    this.#delayedCommit?.cancel();
     // The rejection can be ignored: the failure has been reported through `onFailure`, and has ended the activation.
-    while (!this.hasEnded && !this.isSettled) await this.execute(() => undefined).catch(() => undefined);
+    while (!this.hasEnded && !this.isSettled) await this.whenCommitted().catch(() => undefined);
     this.passivate();
   }
 
@@ -503,7 +580,7 @@ export class Activation<R extends Runner> {
   passivate(): void {
     if (!this.#end()) return;
     this.runner?.stop();
-    this.runner?.record.outbox.close();
+    this.runner?.record.close();
   }
 
   /** Ends the activation at once and discards what is not committed, because another process may run the actor. */
@@ -515,6 +592,7 @@ export class Activation<R extends Runner> {
   #end(): boolean {
     if (this.hasEnded) return false;
     this.#phase = 'ended';
+    this.#delayedCommit?.cancel();
     this.#pauseEnded?.resolve();
     this.#releaseSuspectLockIfHeld();
     return true;
@@ -522,7 +600,7 @@ export class Activation<R extends Runner> {
 
   #discard(runner: R): void {
     runner.kill();
-    runner.record.outbox.close();
+    runner.record.close();
   }
 
   #releaseSuspectLockIfHeld(): void {
@@ -540,10 +618,3 @@ export interface Checkpoint {
   readonly snapshot: RecordSnapshot;
   readonly dueMs: number | undefined;
 }
-
-/**
- * Returns when the actor must next be activated. With undelivered outbox events, that is immediately, so that they get
- * sent.
- */
-export const effectiveDueMs = (record: ActorRecord, machineDueMs: number | undefined): number | undefined =>
-  record.outbox.isEmpty ? machineDueMs : 0;

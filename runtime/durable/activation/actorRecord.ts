@@ -2,8 +2,9 @@
  * The in-memory form of an activated actor's record. The machine's state, the outbox, the deduplication tables and the
  * newest history steps are committed in one write, which is what makes event handling exactly-once.
  *
- * There are three kinds of deduplication: `senders` recognises retried batches, `origins` recognises events from other
- * actors' outboxes, and `requests` recognises requests with an id.
+ * There are three kinds of deduplication: `batches` recognises retried batches, `origins` recognises events from other
+ * actors' outboxes, and `requests` recognises requests with an id. The first two detect the runtime's own retries, so
+ * they outlive a deleted actor in a record called its *remnant*, until no retry can arrive any more.
  */
 import type { AnyEventObject } from 'xstate';
 import type { Ownership, PageChanges } from '../../../storage/actorStorage.ts';
@@ -12,16 +13,20 @@ import { shortLivedSlabs } from '../../../storage/slabs.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
-import type { HandledBatch, KeyedRecord, RecordSnapshot } from '../record.ts';
+import type { KeyedRecord, RecordSnapshot } from '../record.ts';
 import { ActorStore, recordKeyOf } from './actorStore.ts';
+import type { Batch } from './batch.ts';
 import { DeduplicationTable } from './deduplication.ts';
 import { EmittedEventLog, emittedEventsKeySuffix } from './emittedEvents.ts';
 import { type ActorHistory, historySuffix } from './history.ts';
 import { Outbox, type OutboxOptions } from './outbox.ts';
-import { decodeOutcomes, expiredReply, isRequest } from './outcomes.ts';
+import { isRequest } from './outcomes.ts';
 import { CrashMarks, crashMarksSuffix } from './quarantine.ts';
+import { RecentBatches, type SenderStatus } from './recentBatches.ts';
 import { RequestTable } from './requests/requestTable.ts';
 import { type PageStorage, StoredRequests } from './requests/storedRequests.ts';
+import { evidenceClockOf } from './retryWindow.ts';
+import { UnstoredLetters, type UnstoredLettersOptions, unstoredLettersSuffix } from './unstoredLetters.ts';
 
 export interface RecordOptions {
   /** The actor's id: `<process>/<name>`, followed by `/<token>` for a keyed actor. */
@@ -29,7 +34,14 @@ export interface RecordOptions {
   readonly key: string;
   readonly ownership: Ownership;
   readonly onChange: () => void;
-  readonly outbox: Omit<OutboxOptions, 'onChange'>;
+  readonly outbox: Omit<OutboxOptions, 'onChange' | 'checkSpace'>;
+  readonly letters: UnstoredLettersOptions;
+  /** Tells how long a deleted actor must keep its deduplication table (senderSweep.ts). */
+  readonly senderSweep: { neededForMs(table: DeduplicationTable, ageMs: number): number };
+  /** By default, every sender counts as remote. */
+  readonly senderStatusOf?: (sender: string) => SenderStatus;
+  /** The size limit that each event is checked against. It is needed if several events can share a commit. */
+  readonly bytesMax?: number;
   /** Separate storage for a request table that outgrows the record. Singletons receive too few requests to need it. */
   readonly pages?: PageStorage;
   readonly entryBytesMax?: number | undefined;
@@ -54,26 +66,20 @@ export interface PendingRecord<RecordType = KeyedRecord> {
 export const outboxSuffix = '.outbox';
 /** The key suffix of the table that deduplicates events from other actors' outboxes. */
 export const deduplicationKeySuffix = '.heard';
-/**
- * The size limit for the stored replies of one batch. It is low, because a request without an id needs its stored reply
- * only if it is retried across a failover.
- */
-const batchRepliesBytesMax = 4_000;
 
-/** How long a sender's last batch is remembered for deduplication. A sender retries for only a few seconds. */
-const senderLifetimeMs = 300_000;
-/** This many recent senders are remembered regardless of their age, because the owners' clocks may differ. */
-const retainedSendersMin = 16;
+const isTable = (suffix: string): boolean =>
+  suffix !== outboxSuffix && suffix !== historySuffix && suffix !== unstoredLettersSuffix;
+const remoteStatus = (): SenderStatus => 'remote';
 
 export class ActorRecord {
   readonly key: string;
   readonly store: ActorStore;
   readonly crashMarks: CrashMarks;
   readonly outbox: Outbox;
+  readonly letters: UnstoredLetters;
+  readonly batches: RecentBatches;
   readonly requests: StoredRequests;
   readonly history: ActorHistory | undefined;
-  /** The last batch of each sender, with the most recent sender last. */
-  senders: Map<string, HandledBatch>;
   /** Whether the actor exists. Merely reading an actor leaves no record behind. */
   exists: boolean;
   /** Why this process cannot use the stored state. Such a record is never written. */
@@ -81,34 +87,51 @@ export class ActorRecord {
   /** A counter that increases whenever a keyed actor saves a new state. */
   version: number;
   readonly #options: RecordOptions;
-  /** The results of the batches in `senders` that this process has handled. */
-  #results: Map<string, readonly EventResult[]> | undefined;
+  /** The newest record of this activation, whose space the outbox shares. */
+  readonly #current: { record: ActorRecord };
   #emittedLog: EmittedEventLog | undefined;
   #finalState: KeyedRecord['done'];
   #deduplicationTable: DeduplicationTable | undefined;
   #isChanged = false;
   #isStored: boolean;
-  #erasesOldVersions = false;
+  #erasesOldVersions: boolean;
+  /** Whether a batch has had an effect that a retry must not repeat, although the actor may not exist. */
+  #hasEvidence: boolean;
+  /** The size of the deduplication tables and the emitted events at the last commit. */
+  #tableBytes = 0;
 
   /** @param predecessor the record of a deleted actor, whose outbox and deduplication tables live on */
   constructor(options: RecordOptions, stored: KeyedRecord | undefined, predecessor?: ActorRecord) {
-    const { id, onChange, entryBytesMax, settledOriginsMax, isPermanent = false } = options;
+    const { id, onChange, bytesMax, entryBytesMax, settledOriginsMax, isPermanent = false } = options;
     this.#options = options;
     this.#isStored = stored !== undefined;
     this.key = stored?.key ?? options.key;
     this.#finalState = stored?.done;
     this.version = predecessor?.version ?? stored?.version ?? 0;
-    this.senders = predecessor?.senders ?? new Map(Object.entries(stored?.senders ?? {}));
-    if (predecessor !== undefined) this.#results = predecessor.#results;
+    this.#current = predecessor === undefined ? { record: this } : predecessor.#current;
+    this.#current.record = this;
+    this.#erasesOldVersions = stored?.remnant?.erases === true;
+    this.#hasEvidence = stored !== undefined;
+    this.batches =
+      predecessor?.batches ??
+      new RecentBatches(
+        stored?.senders ?? {},
+        evidenceClockOf(options.ownership),
+        options.senderStatusOf ?? remoteStatus,
+      );
     const entries = new Map(Object.entries(stored?.entries ?? {}));
     const takeEntry = (suffix: string): StoreValue | undefined => {
       if (entries.size === 0) return undefined;
       const key = recordKeyOf(id) + suffix;
       const entry = entries.get(key);
       entries.delete(key);
+      if (isTable(suffix)) this.#tableBytes += entry?.length ?? 0;
       return entry && decodeEntry(key, entry, () => {});
     };
-    this.outbox = predecessor?.outbox ?? new Outbox({ onChange, ...options.outbox }, takeEntry(outboxSuffix));
+    const checkSpace = (bytes: number): void => this.#current.record.store.checkSpace(bytes);
+    this.outbox =
+      predecessor?.outbox ?? new Outbox({ onChange, checkSpace, ...options.outbox }, takeEntry(outboxSuffix));
+    this.letters = predecessor?.letters ?? new UnstoredLetters(options.letters, takeEntry(unstoredLettersSuffix));
     const origins = takeEntry(deduplicationKeySuffix);
     const emitted = takeEntry(emittedEventsKeySuffix);
     if (predecessor !== undefined) this.#deduplicationTable = predecessor.#deduplicationTable;
@@ -117,7 +140,9 @@ export class ActorRecord {
     if (predecessor !== undefined) this.#emittedLog = predecessor.#emittedLog;
     else if (emitted !== undefined) this.#emittedLog = new EmittedEventLog(options.ownership.clock, emitted);
     this.history = options.openHistory?.(takeEntry(historySuffix));
-    this.store = new ActorStore(id, entries, () => this.#markChanged(), entryBytesMax);
+    const otherBytes = (): number => this.outbox.bytes + this.#tableBytes + this.requests.pagedBytes;
+    const space = bytesMax === undefined ? undefined : { key: this.key, bytesMax, otherBytes };
+    this.store = new ActorStore(id, entries, () => this.#markChanged(), entryBytesMax, space);
     this.crashMarks = new CrashMarks(this.store, this.stateKey, options.ownership);
     const hasActorData = [...entries.keys()].some((key) => !key.endsWith(crashMarksSuffix));
     this.exists = isPermanent || this.#finalState !== undefined || hasActorData;
@@ -147,24 +172,49 @@ export class ActorRecord {
 
   get isChanged(): boolean {
     const hasHistoryChanged = this.exists && this.history?.isChanged === true;
-    return (this.#isChanged || this.outbox.isChanged || hasHistoryChanged) && this.unreadableReason === undefined;
+    const isChanged = this.#isChanged || this.outbox.isChanged || this.letters.isChanged || hasHistoryChanged;
+    return isChanged && this.unreadableReason === undefined;
+  }
+
+  /** Whether the record has outbox events or dead letters to pass on. */
+  get hasUndelivered(): boolean {
+    return !this.outbox.isEmpty || !this.letters.isEmpty;
+  }
+
+  /** Whether a record is stored although the actor does not exist. */
+  get isRemnant(): boolean {
+    return !this.exists && this.#isStored;
+  }
+
+  /** How long the deduplication tables must be kept if the actor does not exist. Ask again after that time. */
+  get evidenceNeededForMs(): number {
+    if (!this.#hasEvidence) return 0;
+    const { batches } = this;
+    const origins = this.#deduplicationTable;
+    return batches.neededForMs || (origins ? this.#options.senderSweep.neededForMs(origins, batches.minimumAgeMs) : 0);
+  }
+
+  /** Makes the next commit delete a remnant that is no longer needed. */
+  deleteRemnant(): void {
+    this.#hasEvidence = false;
+    this.#markChanged();
   }
 
   /** Returns the outcomes of a batch that has already been handled. */
-  findOutcomes(sender: string, number: number): readonly EventOutcome[] | undefined {
-    const lastBatch = this.senders.get(sender);
-    if (lastBatch !== undefined && lastBatch.number >= number) return decodeOutcomes(lastBatch);
-    const outcome = isRequest(sender) ? this.requests.table?.outcomeOf(sender) : undefined;
+  findOutcomes({ sender, number, sequence }: Batch): readonly EventOutcome[] | undefined {
+    const outcomes = this.batches.findOutcomes(sender, number);
+    if (outcomes !== undefined || !isRequest(sender)) return outcomes;
+    const outcome = this.requests.table?.outcomeOf(sender) ?? (sequence && this.batches.findRequest(sequence)?.outcome);
     return outcome === undefined ? undefined : [outcome];
   }
 
-  /** Returns the results of the last batch of a sender, as far as they are still known. */
-  findResults(sender: string): readonly EventResult[] {
-    const lastBatch = this.senders.get(sender);
-    const cachedResults = this.#results?.get(sender);
+  /** Returns the results of a handled batch, as far as they are still known. */
+  findResults({ sender, sequence }: Batch): readonly EventResult[] {
+    const cachedResults = this.batches.findCachedResults(sender);
     if (cachedResults !== undefined) return cachedResults;
-    if (isRequest(sender)) return [{ reply: this.requests.table?.detailsOf(sender).reply }];
-    return lastBatch?.answer.map((_, index) => ({ reply: lastBatch.replies?.[index] })) ?? [];
+    if (!isRequest(sender)) return this.batches.findStoredResults(sender);
+    const { reply } = this.requests.table?.detailsOf(sender) ?? {};
+    return [{ reply: reply?.length ? reply : ((sequence && this.batches.findRequest(sequence)?.reply) ?? reply) }];
   }
 
   /** Whether this request id was already used for an event with a different fingerprint. */
@@ -191,43 +241,40 @@ export class ActorRecord {
     this.#emittedLog?.discardDispatch();
   }
 
-  recordBatch(
-    sender: string,
-    handledBatch: HandledBatch,
-    results?: readonly EventResult[],
-    fingerprint?: number,
-  ): void {
-    const batch = results === undefined || isRequest(sender) ? handledBatch : withReplies(handledBatch, results);
-    if (isRequest(sender)) this.#evictLastRequest();
-    // Deleting and re-inserting moves the sender to the end of the map. Skip the deletion in the common case of a
-    // single sender, where it would only reallocate the map.
-    if (this.senders.size > 1) this.senders.delete(sender);
-    if (results === undefined) this.#results?.delete(sender);
-    else {
-      this.#results ??= new Map();
-      this.#results.set(sender, results);
-    }
-    this.senders.set(sender, batch);
-    if (this.#options.isPermanent || batch.answer.includes(true)) {
+  recordBatch(batch: Batch, outcomes: readonly EventOutcome[], results?: readonly EventResult[]): void {
+    const { sender, number, fingerprint } = batch;
+    this.batches.add(sender, number, outcomes, results);
+    if (this.#options.isPermanent || outcomes.includes(true)) {
       this.exists = true;
       this.#isChanged = true;
     }
     if (!isRequest(sender)) return;
     this.requests.table ??= new RequestTable();
-    this.requests.table.add(sender, decodeOutcomes(batch)[0] ?? false, { fingerprint, reply: results?.[0]?.reply });
+    this.requests.table.add(sender, outcomes[0] ?? false, { fingerprint, reply: results?.[0]?.reply });
     // Commit even a refused request, so that its retry gets the same outcome.
     if (this.exists) this.#isChanged = true;
+  }
+
+  /** Commits the deduplication tables although the state is unchanged, unless the batch cannot be retried. */
+  keepEvidenceOf({ sender, sequence, origins }: Pick<Batch, 'sender' | 'sequence' | 'origins'>): void {
+    const { senderStatusOf = remoteStatus } = this.#options;
+    if (origins === undefined && senderStatusOf(sequence?.sender ?? sender) !== 'remote') return;
+    this.#hasEvidence = true;
+    this.#isChanged = true;
   }
 
   /** Returns the record of a new actor with the same key. Events that the deleted one has sent are still delivered. */
   createSuccessor(erases: boolean): ActorRecord {
     this.history?.deleteSegments();
     this.requests.clear();
+    this.batches.onActorDeleted(erases);
+    if (erases) this.letters.clear();
     const successor = new ActorRecord({ ...this.#options, key: this.key }, undefined, this);
     // On a broker, an erasure always writes a tombstone. The record may look absent only because `forcedDeletion.ts`
     // removed it without writing a tombstone.
     successor.#isStored = this.#isStored || (erases && this.#options.ownership.fence !== undefined);
     successor.#isChanged = true;
+    successor.#hasEvidence = this.#hasEvidence || this.exists;
     const hasDataToErase = this.#isStored || !this.outbox.isEmpty;
     successor.#erasesOldVersions = (erases && hasDataToErase) || this.#erasesOldVersions;
     return successor;
@@ -238,25 +285,24 @@ export class ActorRecord {
    * @param hasDueTime whether the machine has a timer or a task that must outlive this activation
    */
   beginCommit(hasDueTime: boolean): PendingRecord<RecordSnapshot> | undefined {
-    const { outbox, history, senders } = this;
+    const { outbox, history } = this;
     this.#isChanged = false;
+    this.letters.isChanged = false;
     outbox.beginCommit();
     if (history !== undefined) history.isChanged = false;
     // An actor with outgoing events must be stored too, or it would start from scratch and send them again.
     this.exists ||= this.#finalState !== undefined || hasDueTime || (!outbox.isEmpty && this.store.has(this.stateKey));
     const wasStored = this.#isStored;
     const erases = this.#erasesOldVersions;
-    this.#isStored = this.exists || !outbox.isEmpty;
-    // A deleted actor's record remains until its outbox has drained, so keep erasing old versions until then.
-    this.#erasesOldVersions &&= this.#isStored && !this.exists;
+    // The crash marks count even if the actor does not exist yet, because its very first event may be a poison message.
+    this.#isStored = this.exists || this.hasUndelivered || this.crashMarks.hasSuspects || this.evidenceNeededForMs > 0;
+    // A remnant contains the key, so its own deletion must be erased too.
+    this.#erasesOldVersions &&= this.isRemnant;
     if (this.exists) this.requests.updatePages();
     const pages = this.requests.takePageChanges();
-    // Store the crash marks even if the actor does not exist yet, because its very first event may be a poison message.
-    if (!this.#isStored && this.crashMarks.hasSuspects)
-      return { record: this.withCrashMarks({ key: this.key, entries: new Map(), senders: new Map() }), erases, pages };
     if (!this.#isStored) return wasStored || pages !== undefined ? { record: undefined, erases, pages } : undefined;
-    if (senders.size > retainedSendersMin) this.#evictOldSenders();
-    return { record: this.snapshot(), erases, pages };
+    this.batches.evictOldSenders();
+    return { record: this.exists ? this.snapshot() : this.#snapshotOfRemnant(), erases, pages };
   }
 
   /** Completes a commit, and releases the outbox events that it made durable. */
@@ -265,26 +311,61 @@ export class ActorRecord {
     void this.history?.onCommitted();
   }
 
+  /** Delivers the committed outbox events and dead letters. */
+  flush(): void {
+    if (this.unreadableReason !== undefined) return;
+    this.outbox.flush();
+    this.letters.flush();
+  }
+
+  /** Stops delivering, because the activation has ended. */
+  close(): void {
+    this.outbox.close();
+    this.letters.close();
+  }
+
   /**
    * Returns the record for writing. The result shares `senders` with this object, so it must be encoded or copied
    * before the next batch.
    */
   snapshot(): RecordSnapshot {
-    const { id } = this.#options;
     const entries = this.store.encodeEntries();
+    const addEntry = this.#addDeliveryEntries(entries);
+    addEntry(historySuffix, this.history?.serialize());
+    this.requests.serialize(addEntry);
+    addEntry(emittedEventsKeySuffix, this.#emittedLog?.serialize());
+    return { key: this.key, entries, senders: this.batches.senders, done: this.#finalState, version: this.version };
+  }
+
+  #snapshotOfRemnant(): RecordSnapshot {
+    const entries = new Map<string, Uint8Array>();
+    this.#addDeliveryEntries(entries);
+    const remnant = { erases: this.#erasesOldVersions };
+    return this.withCrashMarks({
+      key: this.key,
+      entries,
+      senders: this.batches.senders,
+      version: this.version,
+      remnant,
+    });
+  }
+
+  /** Adds the entries that outlive the actor, and returns the function that adds an entry. */
+  #addDeliveryEntries(entries: Map<string, Uint8Array>): (suffix: string, value: StoreValue | undefined) => void {
+    const { id } = this.#options;
     const addEntry = (suffix: string, value: StoreValue | undefined): void => {
       if (value === undefined) return;
       const key = recordKeyOf(id) + suffix;
       // The size limit applies to the whole record, and is checked when that is written.
-      entries.set(key, encodeValidEntry(id, key, value, Number.POSITIVE_INFINITY, shortLivedSlabs));
+      const entry = encodeValidEntry(id, key, value, Number.POSITIVE_INFINITY, shortLivedSlabs);
+      entries.set(key, entry);
+      if (isTable(suffix)) this.#tableBytes += entry.length;
     };
+    this.#tableBytes = 0;
     addEntry(outboxSuffix, this.outbox.serialize());
+    addEntry(unstoredLettersSuffix, this.letters.serialize());
     addEntry(deduplicationKeySuffix, this.#deduplicationTable?.serialize());
-    addEntry(historySuffix, this.history?.serialize());
-    this.requests.serialize(addEntry);
-    addEntry(emittedEventsKeySuffix, this.#emittedLog?.serialize());
-    const { key, senders, version } = this;
-    return { key, entries, senders, done: this.#finalState, version };
+    return addEntry;
   }
 
   /**
@@ -296,45 +377,8 @@ export class ActorRecord {
     return { ...snapshot, entries: new Map([...snapshot.entries, ...marks]) };
   }
 
-  /**
-   * Removes the previous request from `senders`. The request table deduplicates requests, so `senders` needs only the
-   * newest request, for its timestamp and its results.
-   */
-  #evictLastRequest(): void {
-    for (const sender of this.senders.keys()) {
-      if (!isRequest(sender)) continue;
-      if (this.senders.size > 1) this.#evictSender(sender);
-      else {
-        // Deleting from a long-lived map reallocates it in V8's old generation, which costs more than a new map.
-        this.senders = new Map();
-        this.#results = undefined;
-      }
-    }
-  }
-
-  #evictOldSenders(): void {
-    const oldestMs = this.#options.ownership.clock.now() - senderLifetimeMs;
-    for (const [sender, { atMs }] of this.senders)
-      if (this.senders.size > retainedSendersMin && atMs < oldestMs) this.#evictSender(sender);
-  }
-
-  #evictSender(sender: string): void {
-    if (this.senders.delete(sender)) this.#results?.delete(sender);
-  }
-
   #markChanged(): void {
     this.#isChanged = true;
     this.#options.onChange();
   }
 }
-
-const withReplies = (batch: HandledBatch, results: readonly EventResult[]): HandledBatch => {
-  const replies: Record<string, Uint8Array> = {};
-  let bytes = 0;
-  for (const [index, { reply }] of results.entries()) {
-    if (reply === undefined) continue;
-    bytes += reply.length;
-    replies[index] = bytes > batchRepliesBytesMax ? expiredReply : reply;
-  }
-  return bytes === 0 ? batch : { ...batch, replies };
-};

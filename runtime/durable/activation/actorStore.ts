@@ -18,10 +18,19 @@ import {
 import { StoreError } from '../../../storage/errors.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { StateEntry } from '../evolution/matchStored.ts';
+import { RecordTooLargeError } from '../record.ts';
 import type { StagingStore } from '../state/durable.ts';
 
-/** An encoded entry, or a value that has not been serialised yet. */
-type Entry = Uint8Array | { readonly staged: StoreValue };
+/** An encoded entry, or a value that has not been serialised yet with an upper bound of its size. */
+type Entry = Uint8Array | { readonly staged: StoreValue; readonly length: number };
+
+/** The space that the entries share with the other parts of their record. */
+export interface RecordSpace {
+  readonly key: string;
+  readonly bytesMax: number;
+  /** Returns the size of the other parts, such as the outbox. */
+  readonly otherBytes: () => number;
+}
 
 /**
  * Returns the key of an actor's state within its record. It omits the process name with which the id begins, so that
@@ -38,6 +47,7 @@ export class ActorStore implements StagingStore {
   readonly #entries: Map<string, Entry>;
   readonly #onWrite: () => void;
   readonly #bytesMax: number;
+  readonly #space: RecordSpace | undefined;
   #hasUncommittedState = false;
   /**
    * False once a state has failed the fast path for plain data, for example because it holds a `Date`. Later states
@@ -47,13 +57,20 @@ export class ActorStore implements StagingStore {
   #isOpen = true;
 
   /** @param entries the encoded entries of the record, which this store takes over */
-  constructor(id: string, entries: Map<string, Uint8Array>, onWrite: () => void, bytesMax = valueBytesMax) {
+  constructor(
+    id: string,
+    entries: Map<string, Uint8Array>,
+    onWrite: () => void,
+    bytesMax = valueBytesMax,
+    space?: RecordSpace,
+  ) {
     this.stateKey = `actor.${id}`;
     this.#id = id;
     this.#recordKey = recordKeyOf(id);
     this.#entries = entries;
     this.#onWrite = onWrite;
     this.#bytesMax = bytesMax;
+    this.#space = space;
   }
 
   get encodedState(): Uint8Array | undefined {
@@ -73,7 +90,7 @@ export class ActorStore implements StagingStore {
 
   put(key: string, value: StoreValue): void {
     const name = this.#toValidatedRecordKey(key);
-    this.#entries.set(name, encodeEntry(this.#id, name, value, this.#bytesMax));
+    this.#set(name, encodeEntry(this.#id, name, value, this.#bytesMax));
     this.#onWrite();
   }
 
@@ -85,8 +102,8 @@ export class ActorStore implements StagingStore {
     const encoded = encodeEntryIfPlain(name, entry, this.#bytesMax);
     this.#canUseFastEncoding = encoded !== undefined;
     if (encoded === undefined) return false;
+    this.#set(name, encoded);
     this.#hasUncommittedState = true;
-    this.#entries.set(name, encoded);
     this.#onWrite();
     return true;
   }
@@ -94,10 +111,12 @@ export class ActorStore implements StagingStore {
   stage(key: string, value: StoreValue, bytesMax: number): void {
     const name = this.#toValidatedRecordKey(key);
     // A value that may be too large is serialised at once, so that the error reaches the event that caused it.
-    const isSurelyWithinLimit = bytesMax <= this.#bytesMax && Number.isFinite(bytesMax);
-    this.#entries.set(
+    const isSurelyWithinLimit = bytesMax <= this.#bytesMax && this.#excessBytes(bytesMax, name) <= 0;
+    this.#set(
       name,
-      isSurelyWithinLimit ? { staged: value } : encodeValidEntry(this.#id, name, value, this.#bytesMax),
+      isSurelyWithinLimit
+        ? { staged: value, length: bytesMax }
+        : encodeValidEntry(this.#id, name, value, this.#bytesMax),
     );
     this.#onWrite();
   }
@@ -107,6 +126,9 @@ export class ActorStore implements StagingStore {
       const name = this.#toValidatedRecordKey(key);
       return [name, encodeEntry(this.#id, name, value, this.#bytesMax)] as const;
     });
+    this.checkSpace(
+      entries.reduce((sum, [name, { length }]) => sum + length - (this.#encodeEntry(name)?.length ?? 0), 0),
+    );
     for (const [name, entry] of entries) this.#entries.set(name, entry);
     this.#onWrite();
   }
@@ -127,6 +149,34 @@ export class ActorStore implements StagingStore {
 
   close(): void {
     this.#isOpen = false;
+  }
+
+  #set(name: string, entry: Entry): void {
+    // An entry may always shrink, so that an actor whose record is full can make space.
+    if (this.#excessBytes(entry.length, name) > 0 && entry.length > (this.#encodeEntry(name)?.length ?? 0))
+      this.checkSpace(entry.length, name);
+    this.#entries.set(name, entry);
+  }
+
+  /**
+   * Checks that the record can grow. This fails the event that is to blame, whereas a commit that is too large would
+   * undo other events too.
+   * @param replacedName the entry that the new bytes replace
+   * @throws RecordTooLargeError
+   */
+  checkSpace(bytes: number, replacedName?: string): void {
+    if (this.#space === undefined || bytes <= 0 || this.#excessBytes(bytes, replacedName) <= 0) return;
+    for (const name of this.#entries.keys()) this.#encodeEntry(name);
+    const { key, bytesMax } = this.#space;
+    const excessBytes = this.#excessBytes(bytes, replacedName);
+    if (excessBytes > 0) throw new RecordTooLargeError(key, bytesMax + excessBytes, bytesMax);
+  }
+
+  #excessBytes(addedBytes: number, replacedName: string | undefined): number {
+    if (this.#space === undefined) return 0;
+    let bytes = addedBytes + this.#space.otherBytes();
+    for (const [name, { length }] of this.#entries) if (name !== replacedName) bytes += name.length + length;
+    return bytes - this.#space.bytesMax;
   }
 
   /** Returns the encoded entries by their keys in the record. */

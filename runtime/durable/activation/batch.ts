@@ -4,6 +4,19 @@ import type { EventOrigin } from '../../core/messaging/recipient.ts';
 import type { Fences } from './deduplication.ts';
 import { stripUnknownScopeMarker } from './requestScopes.ts';
 
+/**
+ * The position of a request with an id among the batches of the process that sends it. Several such requests are in
+ * flight together, and form a group with consecutive numbers.
+ */
+export interface RequestSequence {
+  readonly sender: string;
+  /** The number of the group's first request. */
+  readonly first: number;
+  readonly number: number;
+  /** The number of the request that must have been handled before this one. */
+  readonly after?: number | undefined;
+}
+
 /** Events of one sender, in order. This is a wire format between releases, so its fields must stay compatible. */
 export interface Batch {
   readonly sender: string;
@@ -12,6 +25,8 @@ export interface Batch {
   /** The number of the first event among all events of the sender. Releases up to 0.3 omit it. */
   readonly first?: number | undefined;
   readonly events: readonly AnyEventObject[];
+  /** Set for a request with an id. Releases up to 0.6 omit and ignore it. */
+  readonly sequence?: RequestSequence | undefined;
   /**
    * Whether this is a retry after a timeout. The first attempt may have crashed the receiver, so the events are treated
    * as possible poison messages.

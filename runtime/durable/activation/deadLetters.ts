@@ -2,8 +2,9 @@
  * The stored dead letters of one definition: events on which a keyed actor, a singleton or a durable job failed. They
  * are stored in full until they are resent or removed. `storage/README.md` describes the format.
  *
- * Only events that reached their actor are stored. The sender of any other event knows that it was not delivered and
- * may retry, so resending a dead letter would apply it twice.
+ * A caller's event is stored only if it reached its actor. Otherwise the caller knows that it was not delivered and may
+ * retry, so resending a dead letter would apply it twice. An event from an outbox or an inbox has no such caller, and is
+ * stored whatever the reason.
  *
  * Trade-off: at the limit the oldest dead letters are discarded, because a failed event must not block later ones.
  */
@@ -12,7 +13,7 @@ import type { AnyEventObject } from 'xstate';
 import { z } from 'zod';
 import { decodeCborKeepingBigints, encodeCbor } from '../../../bus/codec.ts';
 import { errorText } from '../../../protocol/errors.ts';
-import type { DeadLetterLog } from '../../../storage/actorStorage.ts';
+import type { DeadLetterLog, NewDeadLetter } from '../../../storage/actorStorage.ts';
 import { isBrokerFailure } from '../../../storage/broker.ts';
 import { retry } from '../../../storage/retry.ts';
 import { UnitStateError } from '../../core/errors.ts';
@@ -26,13 +27,13 @@ import type {
 import { toBoundedPlainData } from '../../observability/plain.ts';
 import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import type { World } from '../../world/world.ts';
-import { recordLimitOf } from '../record.ts';
+import { recordBytesMax } from '../record.ts';
 import { decodeValue, encodeValue, isStorable } from '../state/values.ts';
 
 /** Tags a final state from which a resent dead letter restarts the actor, as it does for a failed job. */
 export const restartableTag = 'mayBeginAnew';
 
-const persistedDeadLetterReasons: ReadonlySet<DeadLetterReason> = new Set([
+const reasonsOfReceivedEvents: ReadonlySet<DeadLetterReason> = new Set([
   'crashed',
   'hung',
   'deadly',
@@ -40,12 +41,17 @@ const persistedDeadLetterReasons: ReadonlySet<DeadLetterReason> = new Set([
   'failed',
   'overflow',
 ]);
+/** Whether an event that has a caller gets a stored dead letter. */
+export const isStoredReason = (reason: DeadLetterReason): boolean => reasonsOfReceivedEvents.has(reason);
+
 const internalTypePattern = /^(?:xstate|invoke)\./;
 const defaultLimit = 100;
 /** The size limit for one page of listed dead letters, which must fit into one NATS message. */
 const pageBytesMax = 900_000;
 const errorLengthMax = 2_000;
 const summaryBytesMax = 16_384;
+/** The space in a message for everything except the event. */
+const envelopeBytesMax = 8_192;
 /**
  * The timeout for storing a dead letter, during which the actor is blocked. A stalled server usually recovers sooner.
  */
@@ -58,6 +64,7 @@ const deadLetterSchema = z.object({
   reason: z.string(),
   error: z.string().optional(),
   isInternal: z.boolean().optional(),
+  eventId: z.string().optional(),
 });
 
 /** Whether to retry a failed write. A full store would stay full for longer than an actor should wait. */
@@ -85,45 +92,47 @@ export class DeadLetterStore implements StoredDeadLetters {
     if (count !== undefined) this.#world.metrics.gauge('dead_letters_kept', count, { actor: this.#actor });
   }
 
-  /**
-   * Resolves when the dead letters are stored. A lasting failure is only logged, so that it does not block the actor.
-   */
+  /** Stores the dead letters of events whose caller learns the outcome. A lasting failure is only logged. */
   async add(token: string, key: string, letters: readonly FailedEvent[]): Promise<void> {
-    await this.#tryAdd(token, key, letters);
+    await this.store(token, this.encode(key, letters)).catch((error: unknown) =>
+      this.reportDropped(letters.length, errorText(error)),
+    );
   }
 
   /** Like `add`, for events whose sender will deliver them again. @throws if the dead letters are not stored */
   async addOrThrow(token: string, key: string, letters: readonly FailedEvent[]): Promise<void> {
-    // Throw a generic, retryable error. The storage's own error could make the sender discard the event as unsendable.
-    if (!(await this.#tryAdd(token, key, letters))) throw new UnitStateError(this.#actor, 'cannot store a dead letter');
+    await this.store(token, this.encode(key, letters)).catch((error: unknown) => {
+      // Throw a generic, retryable error. The storage's own error could make the sender give up the event as unsendable.
+      throw new UnitStateError(this.#actor, `cannot store a dead letter: ${errorText(error)}`);
+    });
   }
 
-  async #tryAdd(token: string, key: string, letters: readonly FailedEvent[]): Promise<boolean> {
-    const { clock, log } = this.#world;
-    const deadLettersToStore = letters.filter(({ reason }) => persistedDeadLetterReasons.has(reason));
-    if (deadLettersToStore.length === 0) return true;
-    const limit = recordLimitOf(this.#world);
-    const encodedDeadLetters = deadLettersToStore.map(({ id, event, reason, error, isInternal = false }) => {
-      const errorField = error === undefined ? {} : { error: error.slice(0, errorLengthMax) };
-      return {
-        id,
-        data: encodeCbor({
-          atMs: clock.now(),
-          key,
-          event: encodeEvent(event, limit),
-          reason,
-          isInternal,
-          ...errorField,
-        }),
-      };
-    });
-    try {
-      await retry(() => this.#storage.add(token, encodedDeadLetters), { clock, withinMs: storeTimeoutMs, isTransient });
-      return true;
-    } catch (error) {
-      log.warn('letters_not_kept', { actor: this.#actor, count: deadLettersToStore.length, error: errorText(error) });
-      return false;
-    }
+  reportDropped(count: number, error: string): void {
+    this.#world.log.warn('letters_not_kept', { actor: this.#actor, count, error });
+  }
+
+  encode(key: string, letters: readonly FailedEvent[]): readonly NewDeadLetter[] {
+    const { clock, jetStream } = this.#world;
+    const limit = Math.min(recordBytesMax, (jetStream?.maxPayload ?? Number.POSITIVE_INFINITY) - envelopeBytesMax);
+    return letters.map(({ id, event, reason, error, isInternal = false }) => ({
+      id,
+      data: encodeCbor({
+        atMs: clock.now(),
+        key,
+        event: encodeEvent(event, limit),
+        reason,
+        isInternal,
+        // The id of a timer or a task may recur, and so does not identify one event.
+        ...(!isInternal && { eventId: id }),
+        ...(error !== undefined && { error: error.slice(0, errorLengthMax) }),
+      }),
+    }));
+  }
+
+  /** @throws if the dead letters are not stored */
+  async store(token: string, letters: readonly NewDeadLetter[]): Promise<void> {
+    const options = { clock: this.#world.clock, withinMs: storeTimeoutMs, isTransient };
+    if (letters.length > 0) await retry(() => this.#storage.add(token, letters), options);
   }
 
   async list(token?: string, { after = 0, limit = defaultLimit }: DeadLettersQuery = {}): Promise<DeadLettersPage> {
@@ -181,10 +190,12 @@ const decodeDeadLetter = ({
   const {
     event,
     isInternal: storedIsInternal,
+    eventId,
     ...letter
   } = deadLetterSchema.parse(decodeCborKeepingBigints(data)) as Omit<StoredDeadLetter, 'number'>;
   // Releases up to 0.5 did not store `isInternal`, so infer it from the event type. An invalid event always came from
   // outside, whatever its type.
   const isInternal = storedIsInternal ?? (letter.reason !== 'invalid' && internalTypePattern.test(event.type));
-  return { number, ...letter, ...(isInternal && { isInternal }), event: decodeValue(event) as AnyEventObject };
+  const decoded = { number, ...letter, ...(isInternal && { isInternal }), event: decodeValue(event) as AnyEventObject };
+  return Object.defineProperty(decoded, 'eventId', { value: eventId });
 };

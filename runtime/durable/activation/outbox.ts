@@ -7,6 +7,9 @@
  * which only senders pay for. Release 0.3 preserves the entry but does not send its events. A paused
  * former owner may send an event late, but its batch has a stale fencing token and is rejected.
  *
+ * An event stays in the outbox until its receiver reports an outcome, however long that takes, and even if this version
+ * of the application does not define the receiver.
+ *
  * Trade-off: an event sent by an invoked task leaves at once, because the task awaits the outcome itself and may run
  * again.
  */
@@ -15,6 +18,7 @@ import type { AnyEventObject } from 'xstate';
 import { randomId } from '../../../protocol/bytes.ts';
 import type { FencingToken } from '../../../storage/actorStorage.ts';
 import type { StoreValue } from '../../../storage/store.ts';
+import { backoffMs } from '../../../timing/backoff.ts';
 import { delay } from '../../../timing/waiting.ts';
 import { errorCode } from '../../core/errors.ts';
 import {
@@ -29,6 +33,7 @@ import { currentCarrier } from '../../observability/traceCarrier.ts';
 import type { World } from '../../world/world.ts';
 import { idPartOf } from '../record.ts';
 import { valueFromBytes, valueToBytes } from '../state/valueBytes.ts';
+import type { Wait, WaitMonitor } from './waitMonitor.ts';
 
 export interface OutboxOptions extends Pick<World, 'clock' | 'random' | 'tracing'> {
   readonly router: ActorRouter;
@@ -37,11 +42,15 @@ export interface OutboxOptions extends Pick<World, 'clock' | 'random' | 'tracing
   readonly fence: FencingToken | undefined;
   /** Called when the outbox has changed and must be committed. */
   readonly onChange: () => void;
+  readonly waits: WaitMonitor;
+  /** @throws RecordTooLargeError if the record has no space for this many more bytes */
+  readonly checkSpace: (bytes: number) => void;
 }
 
-const retryMs = 500;
-/** After this time, an event to a receiver that this process does not know becomes a dead letter. */
-const unknownReceiverTimeoutMs = 20_000;
+/** The delay before a delivery is repeated. It grows for a receiver that stays away. */
+const retryBackoff = { minMs: 500, maxMs: 5_000, factor: 1.2 };
+/** The size of a stored entry without its event and its receiver. */
+const entryOverheadBytes = 40;
 /** A larger event would not fit into a message, so it bypasses the outbox and fails at once. */
 const eventBytesMax = 900_000;
 
@@ -53,8 +62,8 @@ export class Outbox {
   #currentDispatchEntries: OutboxEntry[] = [];
   /** The entries that the commit in progress adds to the stored outbox or removes from it. */
   #committingEntries: readonly OutboxEntry[] = [];
-  /** The receivers to which a delivery is in progress. */
-  #busyReceivers: Set<string> | undefined;
+  /** The deliveries in progress, by their receiver. */
+  #deliveries: Map<string, Wait> | undefined;
   /**
    * A random sender id for this activation. Continuing under a stored id would be unsafe: a power cut may have rolled
    * its sequence number back, and receivers would drop the new events as duplicates.
@@ -63,6 +72,8 @@ export class Outbox {
   #lastSequence = 0;
   /** Whether the outbox has changed since the last commit began. */
   isChanged = false;
+  /** The approximate stored size of the undelivered entries. */
+  bytes = 0;
   #isClosed = false;
 
   /** @param stored a value that `serialize` returned */
@@ -149,7 +160,10 @@ export class Outbox {
     );
   }
 
-  /** Queues an event, and resolves with whether it was handled. Returns undefined if it is unstorable or too large. */
+  /**
+   * Queues an event, and resolves with whether it was handled. Returns undefined if it is unstorable or too large.
+   * @throws RecordTooLargeError if the outbox has filled the record
+   */
   #add(
     to: string,
     event: AnyEventObject,
@@ -157,6 +171,7 @@ export class Outbox {
   ): Promise<boolean> | undefined {
     const data = tryEncodeEvent(event);
     if (data === undefined) return undefined;
+    this.#options.checkSpace(storedBytesOf(to, data));
     this.#senderId ??= randomId(this.#options.random);
     const stored = [to, this.#senderId, ++this.#lastSequence, data] as const;
     const trace = currentCarrier(this.#options.tracing);
@@ -208,39 +223,44 @@ export class Outbox {
   /** Delivers all committed entries, in order for each receiver. */
   flush(): void {
     for (const { to, phase } of this.#entries)
-      if (phase === 'stored' && !this.#busyReceivers?.has(to)) void this.#deliverAll(to);
+      if (phase === 'stored' && !this.#deliveries?.has(to)) void this.#deliverAll(to);
   }
 
   async #deliverAll(to: string): Promise<void> {
-    const { clock, router } = this.#options;
-    this.#busyReceivers ??= new Set();
-    this.#busyReceivers.add(to);
-    let receiverSeenMs = clock.elapsed();
-    for (;;) {
+    const { clock, router, waits } = this.#options;
+    const [receiver] = to.split('/');
+    const silenceReason = `'${receiver}' is not accepting outbox events`;
+    const wait = waits.begin(silenceReason);
+    this.#deliveries ??= new Map();
+    this.#deliveries.set(to, wait);
+    for (let failures = 0; ; ) {
       const entries = this.#entries.filter((entry) => entry.to === to && entry.phase === 'stored');
       if (entries.length === 0 || !this.mayLeave) break;
       const outcomes = await router.bring?.(to, entries).catch((error: unknown) => errorCode(error));
-      if (outcomes !== 'NOT_FOUND') receiverSeenMs = clock.elapsed();
-      const isReceiverUnknown = clock.elapsed() >= receiverSeenMs + unknownReceiverTimeoutMs;
-      for (const [i, entry] of entries.entries()) {
-        const reportedOutcome = Array.isArray(outcomes) ? outcomes[i] : undefined;
-        const outcome = isReceiverUnknown ? false : reportedOutcome;
-        // Hand the event to the ordinary router, which turns an event for an unknown receiver into a dead letter.
-        if (isReceiverUnknown) void router.send(router.idOf(to), entry.event);
-        if (outcome !== undefined) entry.settle(outcome);
+      wait.reason =
+        outcomes === 'NOT_FOUND' ? `this process does not define the receiver '${receiver}'` : silenceReason;
+      for (const [i, outcome] of Array.isArray(outcomes) ? outcomes.entries() : [])
+        if (outcome !== undefined) entries[i]?.settle(outcome);
+      if (entries.some(({ phase }) => phase === 'delivered')) {
+        this.#markChanged();
+        wait.sinceMs = clock.elapsed();
+        failures = 0;
       }
-      if (entries.some(({ phase }) => phase === 'delivered')) this.#markChanged();
-      if (entries.some(({ phase }) => phase === 'stored')) await delay(clock, retryMs);
+      if (entries.some(({ phase }) => phase === 'stored')) await delay(clock, backoffMs(failures++, retryBackoff));
     }
-    this.#busyReceivers.delete(to);
+    this.#deliveries.delete(to);
+    waits.end(wait);
   }
 
   /** Stops delivering, because the activation has ended. The next activation delivers the committed entries. */
   close(): void {
     this.#isClosed = true;
+    for (const wait of this.#deliveries?.values() ?? []) this.#options.waits.end(wait);
     for (const entry of this.#entries) if (entry.phase === 'stored') entry.resolve(true);
   }
 }
+
+const storedBytesOf = (to: string, data: Uint8Array): number => entryOverheadBytes + to.length + data.length;
 
 /** The receiver, the sender id, the sequence number, the CBOR-encoded event and, with tracing, its `traceparent`. */
 type StoredEntry = readonly [to: string, from: string, number: number, data: Uint8Array, ...trace: string[]];
@@ -260,7 +280,8 @@ class OutboxEntry implements StoredEvent {
   resolve: (isHandled: boolean) => void = () => {};
 
   constructor(outbox: Outbox, stored: StoredEntry, phase: DeliveryPhase) {
-    const [to, from, number] = stored;
+    const [to, from, number, data] = stored;
+    outbox.bytes += storedBytesOf(to, data);
     this.to = to;
     this.origin = { from, number, isSettled: false };
     this.stored = stored;
@@ -289,6 +310,7 @@ class OutboxEntry implements StoredEvent {
   }
 
   settle(isHandled: boolean): void {
+    this.#outbox.bytes -= storedBytesOf(this.to, this.stored[3]);
     this.phase = 'delivered';
     this.resolve(isHandled);
   }

@@ -55,8 +55,8 @@ const internalEventSuffix = '!!';
  * Returns the sender id for resending a dead letter. The id also carries `StoredDeadLetter.isInternal`, because it is
  * the only part of a resent event that a caller cannot forge.
  */
-export const deadLetterSenderId = ({ number, atMs, isInternal }: StoredDeadLetter): string =>
-  syntheticSenderId('letter', `${number}/${atMs}`) + (isInternal === true ? internalEventSuffix : '');
+export const deadLetterSenderId = ({ number, atMs, isInternal, eventId }: StoredDeadLetter): string =>
+  syntheticSenderId('letter', eventId ?? `${number}/${atMs}`) + (isInternal === true ? internalEventSuffix : '');
 
 /** Whether an event is the resent dead letter of a timer or task. `eventId` must begin with the sender id. */
 export const isResentInternalEvent = (eventId: string): boolean =>

@@ -16,6 +16,11 @@ export interface Task<Runner> {
    * cause.
    */
   readonly needsOwnCommit?: boolean;
+  /**
+   * Who is waiting for the task, which decides what happens if the store is full (delayedCommit.ts). A `caller` retries
+   * its batch for a limited time, an `outbox` for ever, and the `actor` itself cannot retry.
+   */
+  readonly source?: 'caller' | 'outbox' | 'actor';
   /** What `run` has returned or thrown. */
   result?: unknown;
   hasFailed?: boolean;

@@ -4,6 +4,9 @@
  * Format: JSON lines. The header `{format: 'isochron-actors', version: 2, madeAtMs}` is followed by one line `{kind,
  * actor, name, data, dueMs}` for each item, with `data` in base64, and by the trailer `{end: <number of items>}`. The
  * format is the same for SQLite and NATS, so a backup of one can be restored into the other.
+ *
+ * Shard counts and the entries of `world.store` follow in an appendix. The trailer then has `continues: true`, and the
+ * appendix ends with a trailer of its own. Releases up to 0.6 stop at the first trailer, and can restore the rest.
  */
 import { createReadStream } from 'node:fs';
 import { open, rename, rm } from 'node:fs/promises';
@@ -12,6 +15,7 @@ import { z } from 'zod';
 import { fromBase64, toBase64 } from '../../../protocol/bytes.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { StoredItem } from '../../../storage/actorStorage.ts';
+import { isRemnant } from '../record.ts';
 
 const format = 'isochron-actors';
 /** Version 2 adds the kind `singleton`. */
@@ -19,9 +23,11 @@ const version = 2;
 /** Lines are buffered up to this many characters. */
 const writeBufferChars = 1_000_000;
 
+const appendixKinds = ['shards', 'store', 'entry'] as const;
+
 const headerSchema = z.object({ format: z.literal(format), version: z.int(), madeAtMs: z.number() });
 const itemSchema = z.object({
-  kind: z.enum(['record', 'past', 'letter', 'singleton']),
+  kind: z.enum(['record', 'past', 'letter', 'singleton', ...appendixKinds]),
   actor: z.string(),
   name: z.string(),
   data: z.string(),
@@ -31,7 +37,7 @@ const itemSchema = z.object({
     .nullish()
     .transform((dueMs) => dueMs ?? undefined),
 });
-const trailerSchema = z.object({ end: z.int() });
+const trailerSchema = z.object({ end: z.int(), continues: z.boolean().optional() });
 
 /** The file is not a backup of actors, or it is damaged or truncated. */
 class BackupInvalidError extends IsochronError {
@@ -40,8 +46,9 @@ class BackupInvalidError extends IsochronError {
   }
 }
 
-/** Whether the item is an actor's state, as opposed to its history or a dead letter. */
-export const isActorState = ({ kind }: StoredItem): boolean => kind === 'record' || kind === 'singleton';
+/** Whether the item is an actor's state, as opposed to its history, a dead letter or the remnant of a deleted actor. */
+export const isActorState = ({ kind, data }: StoredItem): boolean =>
+  (kind === 'record' && !isRemnant(data)) || kind === 'singleton';
 
 /** Writes a backup and replaces the file atomically. Returns the number of actors in it. */
 export const writeActorBackup = async (
@@ -55,9 +62,14 @@ export const writeActorBackup = async (
   let text = `${JSON.stringify({ format, version, madeAtMs })}\n`;
   let itemCount = 0;
   let actorCount = 0;
+  let isInAppendix = false;
   try {
     for await (const item of items) {
       if (item.damage !== undefined) onDamage?.(item);
+      if (!isInAppendix && appendixKinds.some((kind) => kind === item.kind)) {
+        text += `${JSON.stringify({ end: itemCount, continues: true })}\n`;
+        isInAppendix = true;
+      }
       itemCount++;
       if (isActorState(item)) actorCount++;
       text += `${JSON.stringify({ ...item, data: toBase64(item.data) })}\n`;
@@ -94,7 +106,7 @@ export const isBackup = async (file: string): Promise<boolean> => {
 /** @throws BackupInvalidError at the first damaged line, or at the end if the file is truncated */
 export async function* readBackup(file: string): AsyncGenerator<StoredItem> {
   let lineNumber = 0;
-  let declaredItemCount = -1;
+  let itemCount = 0;
   for await (const line of createInterface({ input: createReadStream(file), crlfDelay: Number.POSITIVE_INFINITY })) {
     const value = tryParseJson(line);
     lineNumber++;
@@ -107,16 +119,16 @@ export async function* readBackup(file: string): AsyncGenerator<StoredItem> {
     }
     const trailer = trailerSchema.safeParse(value).data;
     if (trailer !== undefined) {
-      declaredItemCount = trailer.end;
-      break;
+      if (trailer.end !== itemCount) break;
+      if (trailer.continues) continue;
+      return;
     }
     const { data } = itemSchema.safeParse(value);
     if (data === undefined) throw new BackupInvalidError(file, lineNumber, 'this line is damaged');
+    itemCount++;
     yield { ...data, data: fromBase64(data.data) };
   }
-  // Every line except the header and the trailer is an item.
-  if (declaredItemCount !== lineNumber - 2)
-    throw new BackupInvalidError(file, lineNumber, 'the rest of the file is missing');
+  throw new BackupInvalidError(file, lineNumber, 'the rest of the file is missing');
 }
 
 const tryParseJson = (line: string): unknown => {

@@ -15,6 +15,7 @@ import { matchRecord, type NamedDefinition } from '../keyed/queries/storedActor.
 import { decodeRecord, keyOf } from '../record.ts';
 import { finishedKey } from '../state/finished.ts';
 import { decodeState } from '../state/values.ts';
+import { isActorState } from './backup.ts';
 
 export interface IncompatibleActors {
   /** The reason why these actors do not match the definition. */
@@ -104,7 +105,7 @@ export const checkStoredActors = async (
   const unknownNames = new Set<string>();
   for await (const item of items) {
     const { kind, actor, name } = item;
-    if (kind !== 'record' && kind !== 'singleton') continue;
+    if (!isActorState(item)) continue;
     const definitionName = withoutNamespace(actor);
     const definition = definitionsByName.get(definitionName);
     const services = resultsByName.get(definitionName);

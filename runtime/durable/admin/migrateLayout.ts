@@ -7,7 +7,7 @@ import { namespaceOf, withoutNamespace } from '../../../storage/distributed/layo
 import { findRunningActors } from '../../../storage/distributed/storedItems.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import type { Random } from '../../world/world.ts';
-import { ActorsRunningError } from './restoreRecords.ts';
+import { ActorsRunningError } from './restore/target.ts';
 import { clusterOf, openServer, type ServerOptions } from './stores.ts';
 
 export interface MigrateOptions {

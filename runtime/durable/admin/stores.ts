@@ -6,8 +6,9 @@ import { existsSync } from 'node:fs';
 import { standaloneClusterName } from '../../../bus/findProcesses.ts';
 import type { StoredItem } from '../../../storage/actorStorage.ts';
 import type { Broker } from '../../../storage/broker.ts';
-import { type ReadItemsOptions, readSharedItems } from '../../../storage/distributed/storedItems.ts';
-import { readLocalItems } from '../../../storage/embedded/storedItems.ts';
+import { RestoreMarkers } from '../../../storage/distributed/restoreMarkers.ts';
+import { type ReadItemsOptions, readShardCounts, readSharedItems } from '../../../storage/distributed/storedItems.ts';
+import { readApplicationEntries, readLocalItems } from '../../../storage/embedded/storedItems.ts';
 import { JetStreamBroker, openBroker } from '../../../storage/jetstream/broker.ts';
 import {
   connectJetStream,
@@ -15,7 +16,9 @@ import {
   SharedJetStream,
   type StreamOptions,
 } from '../../../storage/jetstream/connection.ts';
+import { checkStoreIsRestored, RestoreUnfinishedError } from '../../../storage/restoreMarker.ts';
 import { openStoreCopy } from '../../../storage/sqlite/copyStore.ts';
+import type { Store } from '../../../storage/store.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { createClock } from '../../clock/clock.ts';
 import { withInlinePages } from '../activation/requests/inlinePages.ts';
@@ -49,6 +52,28 @@ export const openServer = async (
   return { broker: await openBroker(jetStream, clock), close: () => jetStream.close() };
 };
 
+/** Yields the content of a backup of a server. @throws StorageLostError, RestoreUnfinishedError */
+export async function* readServerItems(
+  broker: Broker,
+  cluster: string,
+  clock: Clock,
+  options: ReadItemsOptions = {},
+): AsyncGenerator<StoredItem> {
+  const checkRestores = async (): Promise<void> => {
+    if ((await new RestoreMarkers(broker, cluster).find()).length > 0) throw new RestoreUnfinishedError('this server');
+  };
+  await checkRestores();
+  yield* withInlinePages(readSharedItems(broker, cluster, clock, options));
+  await checkRestores();
+  yield* readShardCounts(broker, cluster, clock);
+}
+
+/** Yields the content of a backup of a database. */
+export async function* readDatabaseItems(store: Pick<Store, 'get' | 'getOr' | 'keys'>): AsyncGenerator<StoredItem> {
+  yield* withInlinePages(readLocalItems(store));
+  yield* readApplicationEntries(store);
+}
+
 /** @param location the server URL, or the path of a database or a backup */
 export const openItemSource = async (
   location: string,
@@ -62,7 +87,7 @@ export const openItemSource = async (
     async function* items(): AsyncGenerator<StoredItem> {
       const { spool, close } = openFileSpool();
       try {
-        yield* withInlinePages(readSharedItems(broker, clusterOf(login), clock, { cut, spool }));
+        yield* readServerItems(broker, clusterOf(login), clock, { cut, spool });
       } finally {
         close();
       }
@@ -71,5 +96,6 @@ export const openItemSource = async (
   }
   if (existsSync(location) && (await isBackup(location))) return { items: () => readBackup(location), close: () => {} };
   const store = openStoreCopy(location);
-  return { items: () => withInlinePages(readLocalItems(store)), close: () => store.close() };
+  checkStoreIsRestored(store, location);
+  return { items: () => readDatabaseItems(store), close: () => store.close() };
 };

@@ -32,6 +32,11 @@ export const handlersSignatureOf = (machine: AnyStateMachine, type: string): str
   return byType.get(type) ?? byType.get('*') ?? '';
 };
 
+/** In a machine's `meta`, this says that an event for a finished actor is a harmless duplicate, as it is for a job. */
+export const lateEventsMeta = { dropsLateEvents: true } as const;
+
+export const dropsLateEvents = ({ config }: AnyStateMachine): boolean => config.meta === lateEventsMeta;
+
 /** Returns the result that makes an ignored event a dead letter, or undefined if it may be dropped. */
 export const deadLetterResultIfIgnored = (machine: AnyStateMachine, batch: Batch, index: number) => {
   // An event that is not from an outbox needs no dead letter, because its sender is told that it was refused.

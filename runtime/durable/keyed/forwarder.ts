@@ -42,12 +42,12 @@ const slowRoundTripMs = 500;
 const blockedActorsMax = 64;
 const noReply = new Uint8Array();
 
-/**
- * The time that a request has spent queued for a busy but responsive owner. It does not count towards the request's
- * timeout.
- */
-export interface QueueTime {
+/** What all attempts of one request share. */
+export interface Attempts {
+  /** The time that they have spent queued for a busy but responsive owner, which does not count towards the timeout. */
   queuedMs: number;
+  /** Called just before an attempt leaves. Returns false if the receiver might no longer recognise it as a retry. */
+  admit(): boolean;
 }
 
 /** Where the requests for one partition go. */
@@ -61,7 +61,7 @@ interface Route {
 interface ForwardedRequest {
   readonly route: Route;
   readonly queuedAtMs: number;
-  readonly queueing: QueueTime | undefined;
+  readonly attempts: Attempts | undefined;
   readonly token: string;
   readonly data: Uint8Array;
   readonly resolve: (reply: Uint8Array) => void;
@@ -86,13 +86,13 @@ export class Forwarder {
   }
 
   /** Sends a request to the actor's owner and resolves with the reply, like `Placement.forward`. */
-  forward(token: string, data: Uint8Array, queueing?: QueueTime): Promise<Uint8Array> {
+  forward(token: string, data: Uint8Array, attempts?: Attempts): Promise<Uint8Array> {
     const partition = this.#options.placement.partitionOf(token);
     const route = this.#routes.get(partition) ?? { dedicated: this.#createDestination() };
     this.#routes.set(partition, route);
     const queuedAtMs = this.#options.clock.elapsed();
     return new Promise((resolve, reject) =>
-      (route.shared?.destination ?? route.dedicated).add({ token, route, data, queuedAtMs, queueing, resolve, reject }),
+      (route.shared?.destination ?? route.dedicated).add({ token, route, data, queuedAtMs, attempts, resolve, reject }),
     );
   }
 
@@ -139,8 +139,18 @@ class Destination {
     this.#isScheduled = true;
     atEndOfTurn(this.#options.clock, () => {
       this.#isScheduled = false;
-      while (this.#queue.size > 0 && this.#inFlight < this.#congestionWindow) void this.#send(this.#takeNextBundle());
+      while (this.#queue.size > 0 && this.#inFlight < this.#congestionWindow) {
+        const [first, ...others] = this.#takeNextBundle().filter((request) => this.#admit(request));
+        if (first !== undefined) void this.#send([first, ...others]);
+      }
     });
+  }
+
+  /** Fails a request that has been held up for too long, for example because this process was paused. */
+  #admit(request: ForwardedRequest): boolean {
+    if (request.attempts?.admit() !== false) return true;
+    request.reject(new UnitStateError(this.#options.id, 'did not reply while the request could be retried'));
+    return false;
   }
 
   #takeNextBundle(): readonly [ForwardedRequest, ...ForwardedRequest[]] {
@@ -184,6 +194,7 @@ class Destination {
   /** Settles the request, and resolves with its error, if any. */
   async #sendUnbundled(request: ForwardedRequest): Promise<unknown> {
     const { token, data, resolve } = request;
+    if (!this.#admit(request)) return undefined;
     const lastReplyMs = this.#lastReplyMs;
     try {
       resolve(await this.#options.placement.forward(token, data));
@@ -238,12 +249,12 @@ class Destination {
    * @param lastReplyMs when the destination last replied before the request left the queue
    */
   #fail(
-    { route, queuedAtMs, queueing, reject }: ForwardedRequest,
+    { route, queuedAtMs, attempts, reject }: ForwardedRequest,
     error: unknown,
     lastReplyMs = this.#lastReplyMs,
   ): void {
     route.shared = undefined;
-    if (queueing !== undefined) queueing.queuedMs += Math.max(0, lastReplyMs - queuedAtMs);
+    if (attempts !== undefined) attempts.queuedMs += Math.max(0, lastReplyMs - queuedAtMs);
     reject(error);
   }
 

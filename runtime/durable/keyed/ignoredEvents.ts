@@ -1,17 +1,21 @@
 /**
- * Keeps an outbox event from being lost when its receiver runs another version of the machine and ignores it. The
- * receiver normally detects this (evolution/eventHandlers.ts), but releases up to 0.5 do not, so the sender checks too.
+ * Stores the dead letters of outbox events where their receiver does not. An event may be too large for the server, or
+ * its receiver may run another version of the machine and ignore it. The receiver normally detects the second case
+ * (evolution/eventHandlers.ts), but releases up to 0.5 do not, so the sender checks too.
  */
 import type { AnyEventObject } from 'xstate';
+import { errorText } from '../../../protocol/errors.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import { eventIdOf } from '../activation/batch.ts';
 import type { DeadLetterStore } from '../activation/deadLetters.ts';
 import { handlersSignatureOf, versionMismatchMessage } from '../evolution/eventHandlers.ts';
 import { decodeValue } from '../state/values.ts';
+import { isUnsendable } from './batchAttempts.ts';
 import type { DeliverBatch } from './router.ts';
+import type { BatchResult } from './rpc.ts';
 
 /**
- * Wraps `deliver` to store a dead letter for each event that another version ignores. If storing fails, the batch is
+ * Wraps `deliver` to store a dead letter for each such event. If storing fails, the batch is
  * retried.
  */
 export const withDeadLettersForIgnoredEvents =
@@ -19,16 +23,27 @@ export const withDeadLettersForIgnoredEvents =
     deliver: DeliverBatch,
     receiver: { readonly letters: DeadLetterStore; readonly definition: AnyDefinition },
   ): DeliverBatch =>
-  async (batch, queueing) => {
+  async (batch, attempts) => {
+    const deadLetterOf = (index: number, reason: 'invalid' | 'unsendable', error: string) => {
+      const event = decodeValue(batch.events[index]) as AnyEventObject;
+      return { event, id: eventIdOf(batch, index), reason, error };
+    };
     const expectedSignatures = batch.events.map(({ type }) => handlersSignatureOf(receiver.definition.machine, type));
-    const result = await deliver({ handlers: expectedSignatures, ...batch }, queueing);
+    let result: BatchResult;
+    try {
+      result = await deliver({ handlers: expectedSignatures, ...batch }, attempts);
+    } catch (error) {
+      if (!isUnsendable(error) || batch.events.length > 1) throw error;
+      await receiver.letters.addOrThrow(batch.token, batch.key, [deadLetterOf(0, 'unsendable', errorText(error))]);
+      throw error;
+    }
     const { answers: outcomes, handlers = [] } = result;
     if (!outcomes.includes(false)) return result;
-    const deadLetters = batch.events.flatMap((encodedEvent, index) => {
-      if (outcomes[index] !== false || handlers[index] === expectedSignatures[index]) return [];
-      const event = decodeValue(encodedEvent) as AnyEventObject;
-      return { event, id: eventIdOf(batch, index), reason: 'invalid' as const, error: versionMismatchMessage };
-    });
+    const deadLetters = outcomes.flatMap((outcome, index) =>
+      outcome === false && handlers[index] !== expectedSignatures[index]
+        ? deadLetterOf(index, 'invalid', versionMismatchMessage)
+        : [],
+    );
     await receiver.letters.addOrThrow(batch.token, batch.key, deadLetters);
     return result;
   };

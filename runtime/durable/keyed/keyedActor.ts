@@ -16,16 +16,18 @@ import { UnitStateError } from '../../core/errors.ts';
 import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import { warnOnce } from '../../options/warnings.ts';
-import { Activation, type CommitDetails, effectiveDueMs } from '../activation/activation.ts';
+import { Activation, type CommitDetails } from '../activation/activation.ts';
 import { ActorRecord, type PendingRecord } from '../activation/actorRecord.ts';
 import { andThen } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
 import type { ActorHistory } from '../activation/history.ts';
 import { isRequest } from '../activation/outcomes.ts';
+import type { SenderStatus } from '../activation/recentBatches.ts';
 import type { LostDataKind } from '../activation/requests/requestTable.ts';
 import { type PageStorage, pageLossReasons } from '../activation/requests/storedRequests.ts';
 import { handlersSignatureOf } from '../evolution/eventHandlers.ts';
 import {
+  commitLimitOf,
   encodeRecord,
   type RecordSnapshot,
   recordBytesMax,
@@ -38,8 +40,10 @@ import type { DrainableActor } from './draining.ts';
 import { preloadMs } from './dueTimes.ts';
 import { KeyedMachine, type MachineHost } from './keyedMachine.ts';
 import { encodeError } from './pendingReply.ts';
-import { describeNewerVersion } from './queries/storedActor.ts';
+import { initialViewOf } from './queries/initialView.ts';
+import { describeNewerVersion, storedView } from './queries/storedActor.ts';
 import type { RecordLoader } from './recordLoader.ts';
+import { encodeView } from './remoteViews.ts';
 import type { BatchResult } from './rpc.ts';
 
 export interface KeyedHost extends MachineHost {
@@ -48,6 +52,7 @@ export interface KeyedHost extends MachineHost {
   readonly idleMs: number;
   /** How long a partition that has to move waits for running tasks. */
   readonly tasksMs: number;
+  readonly senderStatusOf: (sender: string, token: string) => SenderStatus;
   readonly reportInterrupted: (id: string) => void;
   /** Opens an actor's history from its stored entry. Undefined if the definition keeps no history. */
   readonly openHistory:
@@ -74,6 +79,7 @@ export class KeyedActor implements DrainableActor {
   readonly #host: KeyedHost;
   readonly #id: string;
   readonly #key: string;
+  readonly #loader: RecordLoader;
   /** The due time of the committed record. */
   #committedDueMs: number | undefined;
   #committedVersion: number | undefined;
@@ -95,6 +101,7 @@ export class KeyedActor implements DrainableActor {
     this.#host = host;
     this.#id = `${host.id}/${token}`;
     this.#key = key;
+    this.#loader = loader;
     this.#idleTimer = new Timeout(partition.clock);
     this.#committedDueMs = dueMs;
     this.#lastUsedMs = partition.clock.elapsed();
@@ -109,6 +116,7 @@ export class KeyedActor implements DrainableActor {
         host.reportFailure(this.#id, error);
         this.abort();
       },
+      onDelayed: (error) => host.reportFailure(this.#id, error),
     });
     this.#checkIdleAfter(host.idleMs);
   }
@@ -154,14 +162,37 @@ export class KeyedActor implements DrainableActor {
         return { answers: outcomes, results: outcomes.map(() => ({ reply: encodeError(error) })) };
       if (fingerprint !== undefined && machine.record.isRequestIdReused(sender, fingerprint))
         return { answers: outcomes, isReused: true };
-      return { answers: outcomes, results: lastBatchResults(machine, sender) };
+      return { answers: outcomes, results: this.#resultsOf(machine, batch, outcomes) };
     };
     return this.activation.handle(batch, { reply, waiter });
+  }
+
+  /**
+   * Returns the results of a handled batch. A failover or a deletion loses the state snapshots (views) in those results.
+   * If no batch has run since, the current state is used as the last event's view.
+   */
+  #resultsOf(machine: KeyedMachine, batch: Batch, outcomes: readonly EventOutcome[]): readonly EventResult[] {
+    const { record } = machine;
+    const { definition, world } = this.#host;
+    const results = record.findResults(batch);
+    const lastResult = results.at(-1);
+    if (lastResult === undefined || lastResult.view !== undefined) return results;
+    if (!record.exists) {
+      // The actor has been deleted since. Starting its machine to get a view could create it again.
+      const initialView = outcomes.includes(true) ? initialViewOf(definition, record.key, world) : undefined;
+      const view = initialView && encodeView(initialView, definition, record.version);
+      return results.map((result, index) => (outcomes[index] === true ? { ...result, view } : result));
+    }
+    const isCurrent = !isRequest(batch.sender) && [...record.batches.senders.keys()].at(-1) === batch.sender;
+    return isCurrent && outcomes.at(-1) === true
+      ? results.with(-1, { ...lastResult, view: machine.encodedView() })
+      : results;
   }
 
   /** Starts the machine if necessary, and returns its committed state in the wire encoding. */
   readView(): Promise<unknown> {
     this.#markUsed();
+    if (this.activation.isCommitDelayed) return this.#readStoredView();
     return this.activation.execute((machine) => {
       const isUnknownKey = !machine.record.exists && !machine.isRunningTask;
       return andThen(machine.prepare(), () => {
@@ -176,11 +207,24 @@ export class KeyedActor implements DrainableActor {
     });
   }
 
-  /** Called before the due time: it starts the machine for its timers and tasks, or deletes a final state that has expired. */
+  async #readStoredView(): Promise<unknown> {
+    const { definition } = this.#host;
+    const { data } = (await this.#loader.load(this.token, () => {})) ?? {};
+    const record = data && tryDecodeRecord(data);
+    const view = record && storedView(definition, this.token, record);
+    if (view === undefined) throw new UnitStateError(this.#id, 'cannot store its first state');
+    return encodeView(view, definition, record?.version ?? 0);
+  }
+
+  /**
+   * Called before the due time: it starts the machine for its timers and tasks, or deletes a final state or a remnant
+   * that has expired.
+   */
   async wake(): Promise<void> {
     this.#markUsed();
     const wakeUp = this.activation.execute((machine) => {
       const untilMs = machine.record.finalState && machine.dueMs;
+      if (machine.record.isRemnant && !machine.needsStart) this.#expireRemnant(machine.record);
       // Routine expiry skips the secure erasure, which writes megabytes.
       if (untilMs !== undefined && untilMs <= this.partition.clock.now()) machine.delete({ erases: false });
       else if (untilMs !== undefined) this.#scheduleStart(Math.max(0, untilMs - this.partition.clock.now()));
@@ -190,16 +234,31 @@ export class KeyedActor implements DrainableActor {
     await wakeUp.catch(() => undefined);
   }
 
-  /** Deletes everything that is stored of the actor, and returns false if there was nothing. */
-  async delete(): Promise<boolean> {
+  #expireRemnant(record: ActorRecord): void {
+    if (record.hasUndelivered || record.crashMarks.hasSuspects) return;
+    const neededForMs = record.evidenceNeededForMs;
+    if (neededForMs === 0) record.deleteRemnant();
+    else this.#scheduleStart(neededForMs);
+  }
+
+  /**
+   * Deletes the actor, and returns false if it did not exist.
+   * @param sender identifies the call, so that its retry does not delete a new actor with the same key
+   */
+  async delete(sender: string | undefined): Promise<boolean> {
     this.#markUsed();
     let history: ActorHistory | undefined;
     const existed = await this.activation.execute(async (machine) => {
+      const earlierOutcomes = sender === undefined ? undefined : machine.record.batches.findOutcomes(sender, 1);
+      if (earlierOutcomes !== undefined) return earlierOutcomes[0] === true;
       const storedSlots = await machine.record.requests.findStoredSlots();
       const { exists } = machine.record;
       history = machine.record.history;
       machine.delete({ erases: true });
       machine.record.requests.deletePages(storedSlots);
+      if (sender === undefined) return exists;
+      machine.record.batches.add(sender, 1, [exists]);
+      machine.record.keepEvidenceOf({ sender });
       return exists;
     });
     // On a server, do not wait for the history's deletion, which can take longer than a remote caller's timeout.
@@ -217,11 +276,13 @@ export class KeyedActor implements DrainableActor {
     const loadResult = await loader.load(token, checkActive).catch((error: unknown) => this.#throwReadError(error));
     const { data, aheadMs = 0 } = loadResult ?? {};
     const storedRecord = data && tryDecodeRecord(data);
-    this.#committedVersion = storedRecord?.version;
+    this.#committedVersion = storedRecord?.remnant === undefined ? storedRecord?.version : undefined;
     const { openHistory, definition } = host;
     const options = {
       pages: this.#createPageStorage(loader, checkActive),
       entryBytesMax: recordLimitOf(host.world),
+      bytesMax: recordLimitOf(host.world),
+      senderStatusOf: (sender: string) => host.senderStatusOf(sender, token),
       openHistory: openHistory && ((stored: StoreValue | undefined) => openHistory(token, partition, stored)),
       ...activation.recordOptions(this.#key),
     };
@@ -249,14 +310,14 @@ export class KeyedActor implements DrainableActor {
       record.unreadableReason ??= machine.stored.mismatchReason;
     if (record.unreadableReason !== undefined) host.reportUnreadable(this.#id, record.unreadableReason);
     machine.stored.applyRetention(host.keepMs);
-    this.#committedDueMs = this.#dueMsOf(machine);
+    this.#committedDueMs = activation.dueMsOf(machine);
     // The previous owner may still be running a task. Starting now would report that task as interrupted, and the
     // machine might run it twice.
     if (partition.mayPreviousOwnerBeRunning && machine.stored.hasNonIdempotentTasks)
       throw new UnitStateError(this.#id, 'waits: its work may still run in a process that is not responding');
     if (partition.followsCrash) machine.planRecovery();
     // The activation has replaced the actor's scheduled wake-up, and a duplicate or refused batch starts no machine.
-    if (machine.needsStart) this.#scheduleStart(0);
+    if (machine.needsStart || record.isRemnant) this.#scheduleStart(0);
     return machine;
   }
 
@@ -303,21 +364,20 @@ export class KeyedActor implements DrainableActor {
 
   #write({ record, erases, pages }: PendingRecord<RecordSnapshot>, { dueMs, waiter }: CommitDetails): Promise<void> {
     const pagedBytes = this.activation.runner?.record.requests.pagedBytes ?? 0;
-    const data = record && encodeRecord(record, recordLimitOf(this.#host.world) - pagedBytes);
+    const data = record && encodeRecord(record, commitLimitOf(this.#host.world) - pagedBytes);
     this.#markUsed();
     // A failed write may still be stored, so the earlier of the two due times counts until the outcome is known.
     if (dueMs !== undefined) this.#committedDueMs = Math.min(dueMs, this.#committedDueMs ?? dueMs);
     const [committed] = this.partition.commit([{ token: this.token, data, pages, dueMs, erases, waiter }]);
     return (committed as Promise<void>).then(() => {
       this.#committedDueMs = dueMs;
-      if (record?.version !== this.#committedVersion)
-        this.#host.onChanged?.(this.token, record?.key ?? this.#key, data);
-      this.#committedVersion = record?.version;
+      const isActor = record !== undefined && record.remnant === undefined;
+      const version = isActor ? record.version : undefined;
+      if (version !== this.#committedVersion)
+        this.#host.onChanged?.(this.token, record?.key ?? this.#key, isActor ? data : undefined);
+      this.#committedVersion = version;
+      if (!isActor && dueMs) this.#scheduleStart(Math.max(0, dueMs - this.partition.clock.now()));
     });
-  }
-
-  #dueMsOf({ record, dueMs }: KeyedMachine): number | undefined {
-    return record.unreadableReason === undefined ? effectiveDueMs(record, dueMs) : undefined;
   }
 
   #markUsed(): void {
@@ -347,7 +407,7 @@ export class KeyedActor implements DrainableActor {
       this.#checkIdleAfter(Math.max(remainingMs, msUntilNextTimer + idleMs));
     else if (remainingMs > 0 || !isSettled || machine?.isIdle === false)
       this.#checkIdleAfter(Math.max(remainingMs, idleMs / 4, 1));
-    else if (machine?.record.outbox.isEmpty === false && machine.record.unreadableReason === undefined) {
+    else if (machine?.record.hasUndelivered === true && machine.record.unreadableReason === undefined) {
       // An actor with undelivered outbox events stays active, possibly for days. Stop its machine unless a timer needs
       // it.
       if (machine.dueMs === undefined) machine.stop();
@@ -355,7 +415,9 @@ export class KeyedActor implements DrainableActor {
       this.#checkIdleAfter(idleMs);
     } else {
       this.activation.passivate();
-      this.#onEnded(nextTimerAtMs === undefined ? machine && this.#dueMsOf(machine) : nextTimerAtMs - preloadMs);
+      this.#onEnded(
+        nextTimerAtMs === undefined ? machine && this.activation.dueMsOf(machine) : nextTimerAtMs - preloadMs,
+      );
     }
   }
 
@@ -378,16 +440,3 @@ export class KeyedActor implements DrainableActor {
     this.#host.onEnded(this, dueMs);
   }
 }
-
-/**
- * Returns the results of a sender's last batch. A failover loses the state snapshots (views) in those results. If no
- * batch has run since, the current state is used as the last event's view.
- */
-const lastBatchResults = (machine: KeyedMachine, sender: string): readonly EventResult[] => {
-  const { record } = machine;
-  const results = record.findResults(sender);
-  const lastResult = results.at(-1);
-  if (lastResult === undefined || lastResult.view !== undefined || isRequest(sender)) return results;
-  const isCurrent = [...record.senders.keys()].at(-1) === sender && record.senders.get(sender)?.answer.at(-1) === true;
-  return isCurrent ? results.with(-1, { ...lastResult, view: machine.encodedView() }) : results;
-};

@@ -389,7 +389,7 @@ export class KeyedMachine implements Runner, ChildHooks {
 
   #addDeadLetter(event: AnyEventObject, error: string | undefined): void {
     const { host, activation } = this.#options;
-    activation.addDeadLetter({ event, id: randomId(host.world.random), reason: 'crashed', error });
+    activation.addDeadLetter(this.record, { event, id: randomId(host.world.random), reason: 'crashed', error });
   }
 
   /**
@@ -433,7 +433,7 @@ export class KeyedMachine implements Runner, ChildHooks {
     this.#taskAwaitingKeyCommit = task;
     // Yield first, so that the commit does not begin in the middle of a dispatch, such as one that a timer started.
     await Promise.resolve();
-    await activation.execute(() => undefined);
+    await activation.whenCommitted();
     this.#taskAwaitingKeyCommit = undefined;
     return key;
   }

@@ -47,7 +47,7 @@ const openSharedStorage = async <T>(broker: Broker, settings: StorageSettings, u
   const { world, monitor, isWanted, join } = user;
   const { clock, random, bus } = world;
   const { historyMs } = settings;
-  const { createSharedActorStorage } = await import('../../../storage/distributed/actorStorage.ts');
+  const { checkIsRestored, createSharedActorStorage } = await import('../../../storage/distributed/actorStorage.ts');
   const retryOnTimeout = <R>(open: () => Promise<R>): Promise<R> =>
     retry(open, {
       clock,
@@ -56,9 +56,10 @@ const openSharedStorage = async <T>(broker: Broker, settings: StorageSettings, u
       isTransient: (error) => isBrokerFailure(error, 'timeout'),
     });
   const address = { cluster: bus.cluster, name: await retryOnTimeout(() => resolveName(broker, settings, user)) };
+  const restoreGeneration = await retryOnTimeout(() => checkIsRestored(broker, address));
   const history = historyMs === undefined ? undefined : { maxAgeMs: historyMs, updates: true };
   const options = { broker, address, clock, random, history, shards: settings.shards, observer: monitor };
-  const storage = await retryOnTimeout(() => createSharedActorStorage(options));
+  const storage = await retryOnTimeout(() => createSharedActorStorage({ ...options, restoreGeneration }));
   return retryOnTimeout(() => join(storage));
 };
 

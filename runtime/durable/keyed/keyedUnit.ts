@@ -10,7 +10,7 @@ import type { AnyDefinition } from '../../core/definition/define.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
 import { isInWatchedDispatch } from '../../core/instance/watchedDispatch.ts';
 import type { MachineView, Projection } from '../../core/machine/view.ts';
-import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
+import type { EventOutcome, FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
 import type { CallOptions, CallResult, KeyedActors } from '../../core/messaging/keyedActors.ts';
 import type { StoredEvent } from '../../core/messaging/recipient.ts';
 import { createChangePublisher, serveKeyed } from '../../gateway/nats.ts';
@@ -25,14 +25,17 @@ import { missedEventsReason } from '../activation/emittedEvents.ts';
 import { ActorHistory, type SanitizeHistory } from '../activation/history.ts';
 import { fingerprintOf } from '../activation/outcomes.ts';
 import { getPoisonMessageIsolator } from '../activation/quarantine.ts';
+import type { SenderStatus } from '../activation/recentBatches.ts';
 import { localScope } from '../activation/requestScopes.ts';
 import { SenderSweep } from '../activation/senderSweep.ts';
 import { TimeSlices } from '../activation/timeSlices.ts';
+import { WaitMonitor } from '../activation/waitMonitor.ts';
 import { hasBroker, StorageMonitor } from '../openStorage.ts';
-import { encodeWithSizeLimit, recordBytesMax, unreadableStatusText } from '../record.ts';
+import { encodeWithSizeLimit, recordBytesMax, waitingStatusText } from '../record.ts';
 import { decodeValue, encodeValue } from '../state/values.ts';
+import { BatchAttempts } from './batchAttempts.ts';
 import { interruptedReason, stalledClockTimeoutMs } from './draining.ts';
-import { Forwarder, type QueueTime } from './forwarder.ts';
+import { type Attempts, Forwarder } from './forwarder.ts';
 import { HangWatchdog } from './hangWatch.ts';
 import { withDeadLettersForIgnoredEvents } from './ignoredEvents.ts';
 import { openKeyedStorage } from './keyedStorage.ts';
@@ -89,6 +92,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   readonly #failureLog: BurstLog;
   readonly #hangWatch: HangWatchdog;
   readonly #watchers: Watchers;
+  readonly #waits: WaitMonitor;
   readonly #router: KeyedRouter;
   /** Outbox events have a router of their own, because they may wait for days and must not delay other events. */
   readonly #outboxRouter: KeyedRouter;
@@ -103,6 +107,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   #stopServing: (() => void) | undefined;
   #exitReason: ExitReason | undefined;
   #hasExited = false;
+  #deletionCount = 0;
 
   constructor(settings: KeyedSettings, context: ProgramContext, hooks: ChildHooks) {
     const { clock, random, log } = context.world;
@@ -115,6 +120,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     this.#monitor = new StorageMonitor(context.world, context.id, settings.definition.name);
     this.#failureLog = createBurstLog(log, clock, failureLogWindowMs);
     this.#hangWatch = new HangWatchdog(context.id);
+    this.#waits = new WaitMonitor(context.world, context.id, settings.definition.name);
     this.#watchers = new Watchers({
       definition: settings.definition,
       reporter: this.#monitor,
@@ -123,7 +129,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     });
     const undelivered = (event: AnyEventObject, reason: DeadLetterReason) =>
       hooks.undelivered?.(decodeValue(event) as AnyEventObject, reason);
-    const deliver: DeliverBatch = (batch, queueing) => this.#route(batch, queueing) as Promise<BatchResult>;
+    const deliver: DeliverBatch = (batch, attempts) => this.#route(batch, attempts) as Promise<BatchResult>;
     this.#router = new KeyedRouter(randomId(random), clock, deliver, undelivered, settings.capacity);
     this.#outboxRouter = new KeyedRouter(
       randomId(random),
@@ -152,7 +158,11 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     const { world, reach: router } = this.#context;
     const { definition, historyMs, sanitize, runsHere, subject } = this.#settings;
     const deadLetters = new DeadLetterStore(storage.deadLetters, world, definition.name);
-    this.#cleanups.push(() => deadLetters.close());
+    const senderSweep = new SenderSweep(world, this.id);
+    this.#cleanups.push(
+      () => deadLetters.close(),
+      () => senderSweep.close(),
+    );
     const history = { definition, sanitize, random: world.random, segments: storage.history };
     const actors = new LocalActors(
       {
@@ -163,7 +173,9 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
         router,
         deadLetters,
         probation: getPoisonMessageIsolator(world.clock),
-        senderSweep: new SenderSweep(world),
+        senderSweep,
+        senderStatusOf: (sender, token) => this.#senderStatusOf(sender, token),
+        waits: this.#waits,
         timeSlices: new TimeSlices(world.clock),
         hangWatch: this.#hangWatch,
         openHistory:
@@ -196,6 +208,13 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
       deadLetters,
       reading: new StoredActorReader(definition, placement.records, storage.history),
     };
+  }
+
+  #senderStatusOf(sender: string, token: string): SenderStatus {
+    const router = [this.#router, this.#outboxRouter].find(({ id }) => id === sender);
+    if (router !== undefined) return router.hasPendingEvents(token) ? 'pending' : 'done';
+    // The senders to a local store end with their process, and this process's own deletions receive their result.
+    return hasBroker(this.#context.world) && !sender.startsWith(this.#router.id) ? 'remote' : 'done';
   }
 
   #onStarted(resources: OpenResources): void {
@@ -244,8 +263,8 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     const state =
       unreadableReasons[0] === undefined
         ? text
-        : `${text}; ${unreadableStatusText(unreadableReasons.length, unreadableReasons[0])}`;
-    return { state, mailbox: 0, isolation: 'inline', pid: null };
+        : `${text}; ${waitingStatusText(unreadableReasons.length, unreadableReasons[0])}`;
+    return { state: this.#waits.describe(state), mailbox: 0, isolation: 'inline', pid: null };
   }
 
   send(token: string, key: string, event: AnyEventObject): Promise<boolean> {
@@ -291,11 +310,18 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
 
   /** Deletes an actor and its dead letters, and resolves with whether the actor existed. */
   async forget(token: string, key: string): Promise<boolean> {
-    const deletion = () => this.#route({ do: 'forget', token, key });
+    const { clock } = this.#context.world;
+    const request = { do: 'forget', token, key, sender: `${this.#router.id}-${++this.#deletionCount}` } as const;
+    const attempts = new BatchAttempts(clock, clock.elapsed());
+    const deletion = () => this.#route(request, attempts);
     const attempt = () => this.#resources.storage.deleteFreeingSpace?.(token, deletion) ?? deletion();
     const existed = (await this.#retry(attempt)) as boolean;
     await this.#retry(() => this.letters.forget(token));
     return existed;
+  }
+
+  addDeadLetter(token: string, letter: FailedEvent): void {
+    this.#resources.actors.addDeadLetter(token, letter);
   }
 
   finishBeforeStop(wait: Promise<unknown>): void {
@@ -344,11 +370,14 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
    * Serves a request locally if this process owns its key, and otherwise forwards it.
    * @throws synchronously if the storage is not open
    */
-  #route(request: Request, queueing?: QueueTime): Promise<unknown> {
+  #route(request: Request, attempts?: Attempts): Promise<unknown> {
     const { actors, placement } = this.#resources;
     const partition = placement.owned(request.token);
-    if (partition !== undefined) return actors.serve(partition, request);
-    return forwardRequest(this.#resources, `${this.id}/${request.token}`, request, queueing);
+    if (partition === undefined)
+      return forwardRequest(this.#resources, `${this.id}/${request.token}`, request, attempts);
+    if (attempts?.admit() === false)
+      throw new UnitStateError(this.id, 'did not reply while the request could be retried');
+    return actors.serve(partition, request);
   }
 
   #reportUnreadable(unit: string, reason: string): void {

@@ -9,7 +9,9 @@ import { dueScanIntervalMs } from '../../../storage/actorStorage.ts';
 import { type FailureReporter, retry } from '../../../storage/retry.ts';
 import { Timeout } from '../../../timing/timeout.ts';
 import { UnitStateError } from '../../core/errors.ts';
+import type { FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
 import { Fifo } from '../../core/messaging/fifo.ts';
+import { evidenceClockOf } from '../activation/retryWindow.ts';
 import { keyOf } from '../record.ts';
 import { type BundledRequestHandler, decodeBundle, serveBundle } from './bundles.ts';
 import { createTaskStartPredicate, TaskDrainer } from './draining.ts';
@@ -63,6 +65,13 @@ export class LocalActors implements PlacementListener {
     return [...this.#partitions.values()].flatMap(({ active }) => [...active.values()]);
   }
 
+  /** Adds a dead letter to the next commit of an actor that is running here. */
+  addDeadLetter(token: string, letter: FailedEvent): void {
+    const actors = [...this.#partitions.values()].map(({ active }) => active.get(token));
+    const record = actors.find((actor) => actor !== undefined)?.activation.runner?.record;
+    record?.letters.add(this.#host.deadLetters.encode(record.key, [letter]));
+  }
+
   /** Serves a request for an actor of an owned partition. @throws synchronously if the partition is being released */
   serve(partition: Partition, request: Request, waiter?: WaiterFactory): Promise<unknown> {
     if (
@@ -79,10 +88,13 @@ export class LocalActors implements PlacementListener {
   }
 
   #run(partition: Partition, request: Request, waiter?: WaiterFactory): Promise<unknown> {
+    const active = this.#partitions.get(partition)?.active.get(request.token);
+    // A deletion must not wait behind a state for which the store has no space.
+    if (request.do === 'forget' && active?.activation.isCommitDelayed) active.abort();
     const actor = this.#activate(partition, request.token, request.key);
     if (actor === undefined) throw new UnitStateError(this.#host.id, 'is not running this actor');
     if (request.do === 'handle') return actor.handle(request, waiter);
-    if (request.do === 'forget') return actor.delete();
+    if (request.do === 'forget') return actor.delete(request.sender);
     return actor.readView();
   }
 
@@ -134,6 +146,8 @@ export class LocalActors implements PlacementListener {
 
   acquired(partition: Partition): void {
     this.#retentionSweep?.scheduleScan();
+    // The clock vouches for the age of evidence only from its first use.
+    evidenceClockOf(partition);
     const dueTimes = new DueTimes(partition.clock, (token) => {
       this.#wakeQueue.put({ partition, token });
       if (this.#runningWakeCount < concurrentWakesMax) void this.#drainWakeQueue();

@@ -51,7 +51,12 @@ export const planRecovery = <R extends Runner>(options: RecoveryOptions<R>): Rec
     const reason = isHung ? 'hung' : 'deadly';
     const error = event.type.startsWith(taskEventPrefix) ? 'every process that ran this task has died' : undefined;
     activation.reportQuarantined(runner.record, event, reason);
-    activation.addDeadLetter({ event, id: `${id}.${event.type}.${Math.round(stored.dueMs ?? 0)}`, reason, error });
+    activation.addDeadLetter(runner.record, {
+      event,
+      id: `${id}.${event.type}.${Math.round(stored.dueMs ?? 0)}`,
+      reason,
+      error,
+    });
     stored.skipDueEvent(event);
     crashMarks.remove(event);
     // Clear the hang report, or a later activation of this actor would quarantine an unrelated timer or task.
@@ -112,7 +117,7 @@ export class Recovery<R extends Runner> {
     crashMarks.remove(this.#event);
     // Wait until the crash mark's removal is committed. Ignore a rejection, because the next trial group must start
     // even if this activation has ended.
-    await activation.execute(() => undefined).catch(() => undefined);
+    await activation.whenCommitted().catch(() => undefined);
     this.cancel();
   }
 

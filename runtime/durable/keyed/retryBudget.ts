@@ -24,15 +24,18 @@ export class RetryBudget {
     this.#startedAtMs = startedAtMs;
   }
 
+  /** @param queuedMs time that does not count towards the timeout */
+  hasExpired(queuedMs = 0): boolean {
+    return this.#clock.elapsed() >= this.#startedAtMs + queuedMs + eventTimeoutMs;
+  }
+
   /** Whether another attempt may succeed. @param queuedMs time that does not count towards the timeout */
   allowsRetry(error: unknown, queuedMs = 0): boolean {
     const nowMs = this.#clock.elapsed();
     if (!(error instanceof UnreadableRecordError)) this.#unreadableSinceMs = undefined;
     else if (error.isTemporary) this.#unreadableSinceMs ??= nowMs;
     else return false;
-    const eventDeadlineMs = this.#startedAtMs + queuedMs + eventTimeoutMs;
-    const unreadableDeadlineMs = (this.#unreadableSinceMs ?? nowMs) + unreadableTimeoutMs;
-    return nowMs < Math.min(eventDeadlineMs, unreadableDeadlineMs);
+    return !this.hasExpired(queuedMs) && nowMs < (this.#unreadableSinceMs ?? nowMs) + unreadableTimeoutMs;
   }
 }
 

@@ -1,7 +1,8 @@
 /**
  * Sends events to keyed actors, wherever they run. Only one batch for each actor is in flight, and it is retried until
  * it is acknowledged (stop-and-wait). Events therefore arrive in order, and the actor can recognise a retry by its
- * number.
+ * number. Requests with an id are separate messages, so each names its predecessor, and after a failure all unanswered
+ * ones are resent in order (go-back-N).
  *
  * Terms: a *token* is an actor's escaped key. A *call* is an event whose sender wants a reply or the resulting state. A
  * `StoredEvent` comes from another actor's outbox, and is identified by its *origin* (activation/deduplication.ts). The
@@ -9,7 +10,7 @@
  */
 
 import type { AnyEventObject } from 'xstate';
-import { AskTimeoutError, PayloadTooLargeError } from '../../../bus/errors.ts';
+import { AskTimeoutError } from '../../../bus/errors.ts';
 import { isBrokerFailure } from '../../../storage/broker.ts';
 import { retryDelayMs } from '../../../storage/retry.ts';
 import type { Clock } from '../../../timing/clock.ts';
@@ -20,22 +21,18 @@ import type { EventOrigin, StoredEvent } from '../../core/messaging/recipient.ts
 import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import type { Batch } from '../activation/batch.ts';
 import { type Fences, StaleFenceError } from '../activation/deduplication.ts';
-import { RecordTooLargeError, UnreadableRecordError } from '../record.ts';
 import { AdmissionControl } from './admission.ts';
-import type { QueueTime } from './forwarder.ts';
-import { RetryBudget } from './retryBudget.ts';
+import { BatchAttempts, type DeliveryFailure, isUnsendable } from './batchAttempts.ts';
+import type { Attempts } from './forwarder.ts';
 import type { BatchRequest, BatchResult } from './rpc.ts';
 
 /**
  * Delivers a batch to the actor's owner.
  * @throws if the batch is not known to have been handled
  */
-export type DeliverBatch = (request: BatchRequest, queueing: QueueTime) => Promise<BatchResult>;
+export type DeliverBatch = (request: BatchRequest, attempts: Attempts) => Promise<BatchResult>;
 
-/**
- * Why a batch has no outcome: it timed out, no process can read the actor's state, or it does not fit into a message.
- */
-type DeliveryFailure = 'away' | 'unreadable' | 'unsendable';
+type MutableBatch = { -readonly [Field in keyof BatchRequest]: BatchRequest[Field] };
 
 interface QueuedEvent {
   readonly event: AnyEventObject;
@@ -92,7 +89,8 @@ const fastRetryActorsMax = 32;
 const trackedReceiversMax = 10_000;
 
 export class KeyedRouter {
-  readonly #id: string;
+  /** The sender id of this router's batches. */
+  readonly id: string;
   readonly #clock: Clock;
   readonly #deliver: DeliverBatch;
   /** Called for an event that got no outcome, or that did not fit into the queue. */
@@ -124,7 +122,7 @@ export class KeyedRouter {
     capacity?: number,
   ) {
     this.#admission = new AdmissionControl(clock, capacity);
-    this.#id = id;
+    this.id = id;
     this.#clock = clock;
     this.#deliver = deliver;
     this.#onUndelivered = undelivered;
@@ -133,6 +131,10 @@ export class KeyedRouter {
   /** The number of events that have been accepted and have no outcome yet. */
   get pendingCount(): number {
     return this.#admission.pendingCount;
+  }
+
+  hasPendingEvents(token: string): boolean {
+    return this.#queues.has(token);
   }
 
   /**
@@ -193,14 +195,11 @@ export class KeyedRouter {
     while (queue.first !== undefined) {
       const startedAtMs = this.#clock.elapsed();
       const queued = takeBatch(queue);
-      if (queued[0].request !== undefined) {
-        // Each request is a batch of its own, and all of them share the actor's next commit.
-        const deliveries = queued.map((queuedEvent) => this.#sendBatch(token, key, [queuedEvent], 1, startedAtMs));
-        for (const delivery of deliveries) await delivery;
-        continue;
-      }
+      const first = this.#eventNumber;
       this.#eventNumber += queued.length;
-      const failure = await this.#sendBatch(token, key, queued, this.#eventNumber - queued.length, startedAtMs);
+      const failure = await (queued[0].request === undefined
+        ? this.#sendBatch(token, key, queued, first, startedAtMs)
+        : this.#sendRequests(token, key, queued, startedAtMs));
       if (failure !== 'away' && failure !== 'unreadable') continue;
       // Also fail the events that were queued before this batch was sent, because they have already waited for a full
       // timeout.
@@ -225,6 +224,11 @@ export class KeyedRouter {
     if (drained !== undefined && drained !== earlierDrain && --drained.remainingCount === 0) drained.resolve();
   }
 
+  #succeed(queued: QueuedEvent, result: BatchResult, index: number): void {
+    queued.call?.onResult(result, index);
+    this.#settle(queued, result.answers[index] ?? false);
+  }
+
   #fail(queued: QueuedEvent, reason: DeliveryFailure): void {
     if (queued.stored === undefined || reason === 'unsendable') this.#onUndelivered(queued.event, reason);
     this.#settle(queued, reason);
@@ -241,14 +245,11 @@ export class KeyedRouter {
     const batch = this.#createBatch(token, key, queued, first);
     const stored =
       queued[0]?.stored === undefined ? noStoredEvents : queued.flatMap((queuedEvent) => queuedEvent.stored ?? []);
-    const result = await this.#sendWithRetries(batch, stored, startedAtMs);
+    const result = await this.#sendWithRetries(batch, new BatchAttempts(this.#clock, startedAtMs, stored));
     this.#releaseFirstBatchSlot(token);
     if (typeof result !== 'string') {
       if (stored.length > 0) this.#recordAcknowledged(token, stored, batch.settled ?? []);
-      queued.forEach((queuedEvent, index) => {
-        queuedEvent.call?.onResult(result, index);
-        this.#settle(queuedEvent, result.answers[index] ?? false);
-      });
+      for (const [index, queuedEvent] of queued.entries()) this.#succeed(queuedEvent, result, index);
       return undefined;
     }
     if (result === 'unsendable' && queued.length > 1) {
@@ -265,17 +266,55 @@ export class KeyedRouter {
     return resendableEvents.length > 0 ? this.#sendBatch(token, key, resendableEvents, first) : result;
   }
 
+  /** Sends requests with ids. Each is a batch of its own, and all of them share the actor's next commit. */
+  async #sendRequests(
+    token: string,
+    key: string,
+    queued: readonly QueuedEvent[],
+    startedAtMs: number,
+  ): Promise<DeliveryFailure | undefined> {
+    const attempts = new BatchAttempts(this.#clock, startedAtMs);
+    const first = this.#batchNumber + 1;
+    const unanswered = new Map(queued.map((queuedEvent) => [++this.#batchNumber, queuedEvent]));
+    const errors: unknown[] = [];
+    const send = async (queuedEvent: QueuedEvent, number: number, after: number | undefined): Promise<void> => {
+      const batch = this.#createBatch(token, key, [queuedEvent], 1);
+      batch.sequence = { sender: this.id, first, number, after };
+      if (attempts.hasTimedOut) batch.isRepeated = true;
+      try {
+        this.#succeed(queuedEvent, await this.#deliver(batch, attempts), 0);
+      } catch (error) {
+        if (!isUnsendable(error)) return void errors.push(error);
+        this.#fail(queuedEvent, 'unsendable');
+      }
+      unanswered.delete(number);
+    };
+    while (unanswered.size > 0 && !this.#isClosed && attempts.failure === undefined) {
+      const requests = [...unanswered];
+      const deliveries = requests.map(([number, queuedEvent], i) => send(queuedEvent, number, requests[i - 1]?.[0]));
+      for (const delivery of deliveries) await delivery;
+      // The last request may have been refused only because an earlier one timed out.
+      const error = errors.find((candidate) => candidate instanceof AskTimeoutError) ?? errors[0];
+      if (errors.splice(0).length > 0) await this.#backOffAfter(error, token, attempts);
+    }
+    this.#releaseFirstBatchSlot(token);
+    if (unanswered.size === 0) return undefined;
+    const failure = attempts.failure ?? 'away';
+    for (const queuedEvent of unanswered.values()) this.#fail(queuedEvent, failure);
+    return failure;
+  }
+
   /**
    * Builds a batch. This is a hot path, so optional fields are assigned, which is several times faster than spreading
    * them.
    */
-  #createBatch(token: string, key: string, queued: readonly QueuedEvent[], first: number): BatchRequest {
+  #createBatch(token: string, key: string, queued: readonly QueuedEvent[], first: number): MutableBatch {
     const { request, call, stored } = queued[0] as QueuedEvent;
-    const batch: { -readonly [Field in keyof BatchRequest]: BatchRequest[Field] } = {
+    const batch: MutableBatch = {
       do: 'handle',
       token,
       key,
-      sender: request ?? this.#id,
+      sender: request ?? this.id,
       number: request === undefined ? ++this.#batchNumber : 1,
       first,
       events: queued.map(({ event }) => event),
@@ -314,40 +353,32 @@ export class KeyedRouter {
       this.#acknowledgedOrigins.delete(this.#acknowledgedOrigins.keys().next().value ?? '');
   }
 
-  async #sendWithRetries(
-    batch: BatchRequest,
-    stored: readonly StoredEvent[],
-    startedAtMs: number,
-  ): Promise<BatchResult | DeliveryFailure> {
-    let budget: RetryBudget | undefined;
-    let request = batch;
-    const queueing = { queuedMs: 0 };
-    // Stop retrying once a sending actor has moved, because its new owner may already have sent these events and later
-    // ones.
-    for (let attempt = 0; !this.#isClosed && stored.every(({ mayLeave }) => mayLeave); attempt++) {
+  async #sendWithRetries(batch: MutableBatch, attempts: BatchAttempts): Promise<BatchResult | DeliveryFailure> {
+    const { stored } = attempts;
+    while (!this.#isClosed && attempts.failure === undefined) {
+      // An earlier attempt may still be queued, so leave its batch unchanged.
+      const attempt = attempts.failureCount === 0 ? batch : { ...batch };
+      if (attempts.hasTimedOut) attempt.isRepeated = true;
+      if (stored.length > 0) attempt.fences = fencesOf(stored);
       try {
-        return await this.#deliver(stored.length === 0 ? request : { ...request, fences: fencesOf(stored) }, queueing);
+        return await this.#deliver(attempt, attempts);
       } catch (error) {
         if (error instanceof StaleFenceError) await renewFences(stored, error.fences);
-        if (
-          error instanceof PayloadTooLargeError ||
-          error instanceof RecordTooLargeError ||
-          isBrokerFailure(error, 'rejected')
-        )
-          return 'unsendable';
-        budget ??= new RetryBudget(this.#clock, startedAtMs);
-        const isWithinBudget = budget.allowsRetry(error, queueing.queuedMs);
-        if (!isWithinBudget && stored.length === 0)
-          return error instanceof UnreadableRecordError ? 'unreadable' : 'away';
-        // After a timeout, the batch may have killed the owner, so flag the retry as a possible poison message.
-        if (error instanceof AskTimeoutError) request = { ...batch, isRepeated: true };
-        // Free the slot asynchronously. If deliveries fail synchronously, starting the next actor here would recurse
-        // through all waiting actors.
-        this.#clock.soon(() => this.#releaseFirstBatchSlot(batch.token));
-        await this.#backOff(isWithinBudget ? this.#retryDelayMs(error, attempt) : slowRetryMs);
+        if (isUnsendable(error)) return 'unsendable';
+        await this.#backOffAfter(error, batch.token, attempts);
       }
     }
-    return 'away';
+    return attempts.failure ?? 'away';
+  }
+
+  /** Records a failed attempt, and waits if another one will follow. */
+  async #backOffAfter(error: unknown, token: string, attempts: BatchAttempts): Promise<void> {
+    attempts.noteFailure(error);
+    if (attempts.failure !== undefined || this.#isClosed) return;
+    // Free the slot asynchronously. If deliveries fail synchronously, starting the next actor here would recurse
+    // through all waiting actors.
+    this.#clock.soon(() => this.#releaseFirstBatchSlot(token));
+    await this.#backOff(attempts.isOverdue ? slowRetryMs : this.#retryDelayMs(error, attempts.failureCount - 1));
   }
 
   /**

@@ -16,7 +16,7 @@ import type { Batch } from '../activation/batch.ts';
 import { type Fences, StaleFenceError } from '../activation/deduplication.ts';
 import { decodeOutcomes, type EncodedOutcomes, encodeOutcomes } from '../activation/outcomes.ts';
 import { RecordTooLargeError, recordBytesMax, UnreadableRecordError } from '../record.ts';
-import type { Forwarder, QueueTime } from './forwarder.ts';
+import type { Attempts, Forwarder } from './forwarder.ts';
 
 /** The result of a batch. */
 export interface BatchResult {
@@ -38,7 +38,10 @@ interface Address {
   readonly key: string;
 }
 export type BatchRequest = Address & Batch & { readonly do: 'handle' };
-export type Request = BatchRequest | (Address & { readonly do: 'look' | 'forget' });
+/** `sender` identifies one call of `forget`. Releases up to 0.6 omit and ignore it. */
+export type Request =
+  | BatchRequest
+  | (Address & { readonly do: 'look' | 'forget'; readonly sender?: string | undefined });
 
 const addressFields = { token: z.string(), key: z.string() };
 const originsSchema = z.array(z.object({ from: z.string(), number: z.number() })).optional();
@@ -50,6 +53,7 @@ const requestSchema = z.discriminatedUnion('do', [
     number: z.number(),
     // A custom check is faster than `looseObject`, which would copy each event.
     events: z.array(z.custom<AnyEventObject>((event) => typeof (event as AnyEventObject | null)?.type === 'string')),
+    sequence: z.object({ sender: z.string(), first: z.int(), number: z.int(), after: z.int().optional() }).optional(),
     isRepeated: z.boolean().optional(),
     isDivisible: z.boolean().optional(),
     first: z.number().optional(),
@@ -63,7 +67,7 @@ const requestSchema = z.discriminatedUnion('do', [
     input: z.unknown().optional(),
     traces: z.array(z.string()).optional(),
   }),
-  z.object({ do: z.enum(['look', 'forget']), ...addressFields }),
+  z.object({ do: z.enum(['look', 'forget']), ...addressFields, sender: z.string().optional() }),
 ]);
 
 /** The capabilities of the caller. Release 0.3 omits these fields. */
@@ -112,10 +116,10 @@ export const forwardRequest = async (
   { placement, forwarder }: { readonly placement: Placement; readonly forwarder: Forwarder },
   id: string,
   request: Request,
-  queueing?: QueueTime,
+  attempts?: Attempts,
 ): Promise<unknown> => {
   const data = encodePlain({ takesReasons: true, hearer: placement.processId, ...request });
-  const reply = decodeCborKeepingBigints(await forwarder.forward(request.token, data, queueing)) as Reply;
+  const reply = decodeCborKeepingBigints(await forwarder.forward(request.token, data, attempts)) as Reply;
   if ('waits' in reply) throw new UnreadableRecordError(id, reply.waits, { isTemporary: true });
   if ('startFailure' in reply) throw new MachineStartError(id, reply.startFailure);
   if ('bytes' in reply) throw new RecordTooLargeError(request.key, reply.bytes);

@@ -89,9 +89,9 @@ export class StoredMachine {
 
   /** Makes a final state expire according to the current `keepMs`. */
   applyRetention(keepMs: number | undefined): void {
-    const { finalState, senders } = this.#record;
+    const { finalState, batches } = this.#record;
     if (finalState === undefined) return;
-    const lastEventMs = Math.max(0, ...Array.from(senders.values(), ({ atMs }) => atMs));
+    const lastEventMs = Math.max(0, ...Array.from(batches.senders.values(), ({ atMs }) => atMs));
     const retention = retentionOf(finalState, keepMs, this.#clock.now(), lastEventMs);
     if (retention.untilMs !== finalState.untilMs) this.#record.finalState = { ...finalState, ...retention };
   }

@@ -30,6 +30,19 @@ export const parseOrigins = (id: string): readonly EventOrigin[] => {
   return number === undefined ? [] : [{ from, number: Number(number) }];
 };
 
+/** Stands for a missing signature if more parts follow. */
+const noSignature = '-';
+
+/** Parses the optional third part of an inbox event's id, which is the signature of the states that handle it. */
+export const parseHandlers = (id: string): readonly string[] =>
+  id.split('.').slice(2, 3).filter((signature) => signature !== noSignature);
+
+/** Adds the restore generation (`storage/distributed/restoreMarkers.ts`) to an id as its fourth part. */
+export const withRestoreGeneration = (id: string, generation: number): string => {
+  const [from, number, signature = noSignature] = id.split('.');
+  return generation === 0 ? id : [from, number, signature, generation].join('.');
+};
+
 /** An entry's checksum covers its key, so renaming it means encoding it again. */
 const withRenamedEntry = (entries: KeyedRecord['entries'], from: string, to: string): KeyedRecord['entries'] => {
   const { [from]: entry, ...otherEntries } = entries;

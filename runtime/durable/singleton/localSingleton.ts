@@ -12,7 +12,7 @@ import { retry } from '../../../storage/retry.ts';
 import type { Store } from '../../../storage/store.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import type { MachineView } from '../../core/machine/view.ts';
-import type { DeadLetterSource, EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
+import { type DeadLetterSource, type EventOutcome, toLateLetter } from '../../core/messaging/deadLetterQueue.ts';
 import type { StoredEvent } from '../../core/messaging/recipient.ts';
 import type { ChildHandle, ChildView } from '../../supervisor/tree.ts';
 import type { Observer } from '../../world/runtimeWorld.ts';
@@ -58,6 +58,8 @@ export class LocalSingleton implements ChildHandle {
     this.id = id;
     this.#settings = settings;
     this.#store = new LocalSingletonStore(store, id);
+    const candidates = this.#store.adopt();
+    if (candidates.length > 0) world.log.warn('singleton_state_ambiguous', { unit: id, names: candidates.join(', ') });
     this.#monitor = new StorageMonitor(world, id, definition.name);
     this.#sender = randomId(random);
     const processId = processIds.get(store) ?? this.#sender;
@@ -108,9 +110,9 @@ export class LocalSingleton implements ChildHandle {
   }
 
   view(): ChildView {
-    return (
-      this.machine?.view() ?? { state: 'starting', mailbox: 0, isolation: this.#settings.limits.isolation, pid: null }
-    );
+    const { isolation } = this.#settings.limits;
+    const view = this.machine?.view() ?? { state: 'starting', mailbox: 0, isolation, pid: null };
+    return { ...view, state: this.#actor.waits.describe(view.state) };
   }
 
   look(): MachineView | Promise<MachineView> {
@@ -160,8 +162,11 @@ export class LocalSingleton implements ChildHandle {
     return true;
   }
 
-  async receive({ event, origin, traceparent = '' }: StoredEvent): Promise<boolean | undefined> {
+  async receive(stored: StoredEvent): Promise<boolean | undefined> {
+    const { event, origin, traceparent = '' } = stored;
     if (this.#actor.hasFinished && this.#settings.context.completion !== 'repeat') {
+      const name = singletonNameOf(this.id);
+      await this.deadLetters.letters.addOrThrow(name, name, [toLateLetter(stored)]);
       this.#settings.hooks.undelivered?.(event, 'stopped');
       return false;
     }

@@ -8,6 +8,7 @@
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
 import type { Broker } from '../../../storage/broker.ts';
+import { isBrokerFailure } from '../../../storage/broker.ts';
 import type { SingletonRecord } from '../../../storage/distributed/singleton/singletonRecord.ts';
 import type {
   InboxEvent,
@@ -17,6 +18,7 @@ import type {
 import { singletonNameOf } from '../../../storage/embedded/singletonStore.ts';
 import { checksumBytes, decodeEntry, entryFromCbor } from '../../../storage/entries.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
+import { retry } from '../../../storage/retry.ts';
 import { deferred } from '../../../timing/promises.ts';
 import { deadline } from '../../../timing/waiting.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
@@ -34,6 +36,7 @@ import { DeadLetterStore } from '../activation/deadLetters.ts';
 import { EmittedEventCursor, emittedEventsKeySuffix, missedEventsReason } from '../activation/emittedEvents.ts';
 import { handlersSignatureOf } from '../evolution/eventHandlers.ts';
 import { HangWatchdog } from '../keyed/hangWatch.ts';
+import { eventTimeoutMs } from '../keyed/retryBudget.ts';
 import { StorageMonitor, withBroker } from '../openStorage.ts';
 import { type KeyedRecord, recordLimitOf } from '../record.ts';
 import { readFinalView } from '../state/finished.ts';
@@ -43,7 +46,9 @@ import {
   eventKey,
   formatOrigin,
   inboxSender,
+  parseHandlers,
   parseOrigins,
+  withRestoreGeneration,
   singletonBytesMax,
   toActorRecord,
   toSingletonRecord,
@@ -71,6 +76,7 @@ interface OpenedStorage {
   readonly store: SingletonStore;
   readonly letters: DeadLetterStore;
   readonly eventBytesMax: number;
+  readonly restoreGeneration: number;
 }
 
 export class SharedSingleton implements ChildHandle {
@@ -137,11 +143,13 @@ export class SharedSingleton implements ChildHandle {
   async #open(broker: Broker): Promise<OpenedStorage> {
     const { world } = this.#context;
     const { clock, random, identity, bus, service } = world;
-    const [{ SingletonStore }, { resolveSingletonName }, { singletonDeadLetters }] = await Promise.all([
-      import('../../../storage/distributed/singleton/singletonStore.ts'),
-      import('../../../storage/distributed/namespaces.ts'),
-      import('../../../storage/distributed/actorStorage.ts'),
-    ]);
+    const [{ SingletonStore }, { resolveSingletonName }, { checkIsRestored, singletonDeadLetters }] = await Promise.all(
+      [
+        import('../../../storage/distributed/singleton/singletonStore.ts'),
+        import('../../../storage/distributed/namespaces.ts'),
+        import('../../../storage/distributed/actorStorage.ts'),
+      ],
+    );
     const { cluster } = bus;
     const name = await resolveSingletonName({
       broker,
@@ -150,7 +158,12 @@ export class SharedSingleton implements ChildHandle {
       name: this.#name,
       namespace: service?.namespace,
     });
-    const log = await singletonDeadLetters(broker, { cluster, name }, clock);
+    const restoreGeneration = await retry(() => checkIsRestored(broker, { cluster, name }), {
+      clock,
+      withinMs: eventTimeoutMs,
+      isTransient: (error) => isBrokerFailure(error, 'timeout', 'unavailable'),
+    });
+    const log = await singletonDeadLetters(broker, { cluster, name }, clock, restoreGeneration);
     const store = await SingletonStore.open({
       broker,
       address: { cluster, name },
@@ -165,7 +178,7 @@ export class SharedSingleton implements ChildHandle {
     });
     this.#startHangWatch(store);
     const letters = new DeadLetterStore(log, world, this.#settings.definition.name);
-    return { store, letters, eventBytesMax: broker.maxPayload - headerBytes };
+    return { store, letters, restoreGeneration, eventBytesMax: broker.maxPayload - headerBytes };
   }
 
   /**
@@ -182,7 +195,12 @@ export class SharedSingleton implements ChildHandle {
   view(): ChildView {
     const holderText = `runs in ${this.#storage?.store.holder ?? 'no process'}`;
     const state = this.#isRunning ? (this.#actor?.machine?.view().state ?? 'starting') : holderText;
-    return { state, mailbox: 0, isolation: this.#settings.limits.isolation, pid: null };
+    return {
+      state: this.#actor?.waits.describe(state) ?? state,
+      mailbox: 0,
+      isolation: this.#settings.limits.isolation,
+      pid: null,
+    };
   }
 
   /** Activates the actor whenever this process holds the lease, until the actor exits. */
@@ -261,7 +279,7 @@ export class SharedSingleton implements ChildHandle {
       number: seq,
       events: event ? [event] : [],
       origins: parseOrigins(id),
-      handlers: id.split('.').slice(2),
+      handlers: parseHandlers(id),
       settled: settled.flatMap(parseOrigins),
       traces: [traceparent],
     });
@@ -328,6 +346,10 @@ export class SharedSingleton implements ChildHandle {
         if (!this.#receivedOrigins.has(unsentOrigin.from)) this.#receivedOrigins.set(unsentOrigin.from, unsentOrigin);
     // The sender's outbox retries for as long as the inbox is full, unreachable or lost.
     if (outcome === 'away' || outcome === 'overflow' || outcome === 'unreadable') return undefined;
+    if (typeof outcome === 'string')
+      await this.#storage?.letters.addOrThrow(this.#name, this.#name, [
+        { id: formatOrigin(origin), event, reason: outcome },
+      ]);
     return this.#reportOutcome(event, outcome);
   }
 
@@ -383,7 +405,8 @@ export class SharedSingleton implements ChildHandle {
     if (storage === undefined) return 'away';
     const data = this.#encode(event, storage.eventBytesMax);
     if (data === undefined) return 'unsendable';
-    const append = storage.store.enqueue(data, id, traceparent, settled);
+    const messageId = id && withRestoreGeneration(id, storage.restoreGeneration);
+    const append = storage.store.enqueue(data, messageId, traceparent, settled);
     this.#pendingAppends.add(append);
     const outcome = await append;
     this.#pendingAppends.delete(append);

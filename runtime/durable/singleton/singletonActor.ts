@@ -8,6 +8,7 @@
 import type { AnyEventObject } from 'xstate';
 import type { Bus } from '../../../bus/bus.ts';
 import { randomId } from '../../../protocol/bytes.ts';
+import { errorText } from '../../../protocol/errors.ts';
 import type { Ownership } from '../../../storage/actorStorage.ts';
 import { singletonNameOf } from '../../../storage/embedded/singletonStore.ts';
 import type { Store } from '../../../storage/store.ts';
@@ -32,6 +33,7 @@ import type { DeadLetterStore } from '../activation/deadLetters.ts';
 import { isResentInternalEvent } from '../activation/outcomes.ts';
 import { getPoisonMessageIsolator } from '../activation/quarantine.ts';
 import { SenderSweep } from '../activation/senderSweep.ts';
+import { WaitMonitor } from '../activation/waitMonitor.ts';
 import { interruptedReason, stalledClockTimeoutMs } from '../keyed/draining.ts';
 import type { HangWatchdog } from '../keyed/hangWatch.ts';
 import { type KeyedRecord, RecordTooLargeError, toKeyedRecord } from '../record.ts';
@@ -80,6 +82,7 @@ const outboxPollMs = 50;
 
 export class SingletonActor implements Runner, ChildHooks {
   readonly record: ActorRecord;
+  readonly waits: WaitMonitor;
   /** The machine is always running, so nothing has to wake it. */
   readonly dueMs = undefined;
   /** Resolves with the machine's exit reason, or with undefined if this process has lost ownership. */
@@ -108,7 +111,9 @@ export class SingletonActor implements Runner, ChildHooks {
     const { id, world, reach: router } = context;
     const reportUndelivered = (event: AnyEventObject, reason: DeadLetterReason): void =>
       hooks.undelivered?.(event, reason);
+    this.waits = new WaitMonitor(world, id, definition.name);
     const host = {
+      waits: this.waits,
       world,
       router,
       deadLetters,
@@ -116,7 +121,7 @@ export class SingletonActor implements Runner, ChildHooks {
       definition,
       name: definition.name,
       probation: getPoisonMessageIsolator(world.clock),
-      senderSweep: new SenderSweep(world),
+      senderSweep: new SenderSweep(world, id),
     };
     const onFailure = (error: unknown): void =>
       this.#ended.resolve(error instanceof RecordTooLargeError ? toExitReason(error) : undefined);
@@ -131,6 +136,7 @@ export class SingletonActor implements Runner, ChildHooks {
       ownership,
       write: ({ record, erases }) => write({ record: record && toKeyedRecord(record), erases }),
       onFailure,
+      onDelayed: (error) => world.log.warn('actor_not_stored', { unit: id, reason: errorText(error) }),
       load: () => this,
     });
     const recordOptions = {
@@ -174,7 +180,7 @@ export class SingletonActor implements Runner, ChildHooks {
   /** Resolves once everything that the machine has done is committed, which may include its final state. */
   async #waitForCommit(): Promise<void> {
     try {
-      await this.#activation.execute(() => undefined);
+      await this.#activation.whenCommitted();
     } catch (error) {
       if ((await this.ended)?.type !== 'normal') throw error;
     }
@@ -350,7 +356,7 @@ export class SingletonActor implements Runner, ChildHooks {
     if (cause === undefined && this.#currentDispatch !== undefined) this.#currentDispatch.refusal = reason;
     else {
       const id = randomId(this.#options.context.world.random);
-      this.#activation.addDeadLetter({ event, id, reason, error: cause });
+      this.#activation.addDeadLetter(this.record, { event, id, reason, error: cause });
     }
   }
 
@@ -380,7 +386,7 @@ export class SingletonActor implements Runner, ChildHooks {
     const { clock } = this.#options.ownership;
     // Wait for the outbox to drain, because no later activation will deliver the last events of a finished workflow.
     const isPermanentlyFinished = reason.type === 'normal' && this.#options.context.completion !== 'repeat';
-    while (isPermanentlyFinished && !this.record.outbox.isEmpty && !this.#isStopping && !activation.hasEnded)
+    while (isPermanentlyFinished && this.record.hasUndelivered && !this.#isStopping && !activation.hasEnded)
       await delay(clock, outboxPollMs);
     const wasAborted = activation.hasEnded;
     await activation.drain();

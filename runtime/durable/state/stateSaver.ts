@@ -5,7 +5,7 @@
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
-import { DefinitionError } from '../../core/errors.ts';
+import { DefinitionError, errorCode } from '../../core/errors.ts';
 import type { Engine } from '../../core/machine/engine.ts';
 import type { PersistedState } from '../../core/machine/persistedState.ts';
 import type { ActorPath } from './actorRefs.ts';
@@ -148,7 +148,7 @@ export class StateSaver {
         for (const child of omittedChildren) this.#reportOmitted(child, firstError);
         return;
       } catch (error) {
-        if (!(error instanceof DefinitionError)) throw error;
+        if (!(error instanceof DefinitionError) && errorCode(error) !== 'RECORD_TOO_LARGE') throw error;
         firstError ??= error;
         this.#unstorableError = error;
       }

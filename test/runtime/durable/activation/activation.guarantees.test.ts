@@ -11,6 +11,7 @@ import { syntheticSenderId } from '../../../../runtime/durable/activation/outcom
 import { PoisonMessageIsolator } from '../../../../runtime/durable/activation/quarantine.ts';
 import { RequestTable } from '../../../../runtime/durable/activation/requests/requestTable.ts';
 import { SenderSweep } from '../../../../runtime/durable/activation/senderSweep.ts';
+import { WaitMonitor } from '../../../../runtime/durable/activation/waitMonitor.ts';
 import type { KeyedRecord } from '../../../../runtime/durable/record.ts';
 import { toKeyedRecord } from '../../../../runtime/durable/record.ts';
 import type { Ownership } from '../../../../storage/actorStorage.ts';
@@ -59,7 +60,7 @@ const activate = (disk: Disk, overrides: Partial<Ownership> = {}, timerDueMs?: n
       return events.map(() => receiver.isUp || undefined);
     },
   };
-  const deadLetters = { add: async () => {} } as unknown as DeadLetterStore;
+  const deadLetters = { encode: () => [] } as unknown as DeadLetterStore;
   const isolator = new PoisonMessageIsolator(clock);
   const activation: Activation<Runner> = new Activation({
     host: {
@@ -68,7 +69,8 @@ const activate = (disk: Disk, overrides: Partial<Ownership> = {}, timerDueMs?: n
       definition: anyDefinition(counter),
       router: reach,
       deadLetters,
-      senderSweep: new SenderSweep(world),
+      senderSweep: new SenderSweep(world, 'node/order'),
+      waits: new WaitMonitor(world, 'node/order', 'order'),
       probation: isolator,
       reportUndelivered: () => {},
     },
@@ -82,6 +84,7 @@ const activate = (disk: Disk, overrides: Partial<Ownership> = {}, timerDueMs?: n
       Object.assign(disk, { record: stored, dueMs });
     },
     onFailure: () => {},
+    onDelayed: () => {},
   });
   /** Returns an object that receives the outcome or the error when the batch is answered. */
   const send = async (type: string, batch: Partial<Batch> = {}) => {
@@ -159,8 +162,8 @@ describe('the outbox', () => {
     await first.send('pay');
     await first.clock.advance(30_000);
     first.ownership.isHeld = false;
-    await first.clock.advance(1_000);
-    expect(first.receiver.attempts).toEqual(Array(61).fill('pay 1'));
+    await first.clock.advance(10_000);
+    expect(first.receiver.attempts).toEqual(Array(15).fill('pay 1'));
     expect(disk.dueMs, 'the next owner must activate the actor at once').toBe(0);
     for (const attempts of [['pay 1'], []]) {
       const next = activate(disk);

@@ -3,6 +3,7 @@ import { expect, test, vi } from 'vitest';
 import { IsochronError } from '../../../../protocol/errors.ts';
 import { type ActorRouter, nullRouter } from '../../../../runtime/core/messaging/recipient.ts';
 import { Outbox } from '../../../../runtime/durable/activation/outbox.ts';
+import { WaitMonitor } from '../../../../runtime/durable/activation/waitMonitor.ts';
 import { testWorld } from '../../../support/runtime/runtime.ts';
 
 const setUp = (overrides: Partial<ActorRouter> = {}) => {
@@ -25,7 +26,9 @@ const setUp = (overrides: Partial<ActorRouter> = {}) => {
     },
     ...overrides,
   };
-  const outbox = new Outbox({ ...world, router, maySend: () => true, fence: undefined, onChange: () => {} }, undefined);
+  const waits = new WaitMonitor(world, 'node/order', 'order');
+  const hooks = { maySend: () => true, onChange: () => {}, checkSpace: () => {} };
+  const outbox = new Outbox({ ...world, ...hooks, router, waits, fence: undefined }, undefined);
   const commit = async (meanwhile = () => {}): Promise<void> => {
     outbox.acceptDispatch();
     outbox.beginCommit();
@@ -68,18 +71,13 @@ test('a closed outbox sends nothing, and leaves its events to the next owner', a
   expect([sent, outbox.isEmpty]).toEqual([[], false]);
 });
 
-test.each([
-  ['NOT_FOUND', true],
-  ['UNAVAILABLE', false],
-])('after 20 s of %s, an event becomes a dead letter: %s', async (code, isDeadLetter) => {
+test.each(['NOT_FOUND', 'UNAVAILABLE'])('an event stays in the outbox after ten minutes of %s', async (code) => {
   const { clock, outbox, sent, commit } = setUp({
     bring: () => Promise.reject(new IsochronError(code, 500, 'failed')),
   });
   await commit();
-  await clock.advance(19_999);
-  expect(outbox.isEmpty).toBe(false);
-  await clock.advance(1);
-  expect([outbox.isEmpty, sent]).toEqual([isDeadLetter, isDeadLetter ? ['first directly'] : []]);
+  await clock.advance(600_000);
+  expect([outbox.isEmpty, sent]).toEqual([false, []]);
 });
 
 test('each receiver gets only its own events, and an event is settled once its delivery is committed', async () => {

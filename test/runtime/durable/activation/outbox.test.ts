@@ -5,6 +5,7 @@ import { AskTimeoutError } from '../../../../bus/errors.ts';
 import { anyDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
 import { action, task } from '../../../../runtime/core/definition/placeholder.ts';
 import { PoisonMessageIsolator } from '../../../../runtime/durable/activation/quarantine.ts';
+import { WaitMonitor } from '../../../../runtime/durable/activation/waitMonitor.ts';
 import { HangWatchdog } from '../../../../runtime/durable/keyed/hangWatch.ts';
 import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
 import type { KeyedHost } from '../../../../runtime/durable/keyed/keyedActor.ts';
@@ -233,7 +234,7 @@ test('outbox events wait while their receiver is stopped, and the timers of the 
   await run.clock.advance(61_000);
   expect((await soon(system.actor(guest, 'a').snapshot())).value).toBe('gone');
   await soon(system.restartChild('stock'));
-  await run.clock.advance(1_000);
+  await run.clock.advance(5_000);
   expect(await got()).toEqual([1, 1]);
 });
 
@@ -307,6 +308,8 @@ test('an event sent on reaching the final state survives a crash later in the sa
       probation: new PoisonMessageIsolator(world.clock),
       hangWatch: new HangWatchdog('node/guest'),
       deadLetters: { add: async () => {} },
+      waits: new WaitMonitor(world, 'node/guest', 'guest'),
+      senderStatusOf: () => 'done',
       reportUndelivered: () => {},
     };
     const reporter = { failed: () => {}, succeeded: () => {} };

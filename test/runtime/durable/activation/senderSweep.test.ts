@@ -29,7 +29,7 @@ test.each(storageKinds)('a sweep of %s keeps the senders in outboxes and inboxes
   const gone = Array.from({ length: newSendersPerSweep }, (_, index) => `gone-${index}`);
   const table = new DeduplicationTable(undefined);
   table.recordHandled([...needed, ...gone, 'active'].map((from) => ({ from, number: 1 })));
-  const sweep = new SenderSweep({ ...world, ...(isShared && { broker: connect() }) });
+  const sweep = new SenderSweep({ ...world, ...(isShared && { broker: connect() }) }, 'node/order');
   while (table.size > newSendersPerSweep) {
     table.recordHandled([{ from: 'active', number: 2 }], sweep.takeSettled('auditor', table));
     await clock.advance(100);

@@ -185,7 +185,7 @@ describe.each(Object.entries(storages))('in %s', (_, storage) => {
     const restore = (...more: readonly string[]) => cli.call('restore', file, to, ...more);
     expect((await restore()).stderr).toBe('');
     expect(await restore()).toMatchObject({ code: 1, stderr: expect.stringContaining('already has a state') });
-    expect((await restore('--replace')).code).toBe(0);
+    expect((await restore('--replace', '--delete-extra')).code).toBe(0);
     const there = await createSystem({ tree, ...(isServer ? { store: to } : { nats: { servers: to } }) });
     expect((await there.keys(order)).actors.map(({ key }) => key)).toEqual(['a', 'b 7']);
     await there.actor(order, 'a').send({ type: 'add', customer: 'Ben', amount: 1 });

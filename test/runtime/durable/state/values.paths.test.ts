@@ -182,7 +182,7 @@ describe.each(storageKinds)('on %s', (kind) => {
     for (const levels of [28, 20_000])
       expect((await grow(levels, 1)).error?.message).toContain('nested more than 28 levels deep');
     expect((await grow(0, 1_100_000)).error?.message).toMatch(/bytes exceed/);
-    expect((await grow(0, 999_850)).error?.message).toMatch(/bytes exceed/);
+    expect((await grow(0, 999_990)).error?.message).toMatch(/bytes exceed/);
     expect((await grow(27, 1)).outcome).toBe('handled');
   });
 });

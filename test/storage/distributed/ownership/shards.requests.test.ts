@@ -12,6 +12,7 @@ import { createVirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
 import type { Partition, RecordChange } from '../../../../storage/actorStorage.ts';
 import { LayoutRegistry } from '../../../../storage/commitLog/registry.ts';
 import { Shards, type ShardsOptions } from '../../../../storage/distributed/ownership/shards.ts';
+import { RestoreMarkers } from '../../../../storage/distributed/restoreMarkers.ts';
 import { delay } from '../../../../timing/waiting.ts';
 import { MemoryBroker } from '../../../support/broker/broker.ts';
 import { MemoryBrokerServer } from '../../../support/broker/brokerServer.ts';
@@ -32,6 +33,7 @@ const hold = async (write: Write, definition: AnyDefinition = counter, more: Par
   const broker = new MemoryBroker(new MemoryBrokerServer(run.clock, random), run.clock);
   const joining = vi.spyOn(Shards, 'join').mockResolvedValue({ processId: 'me', owned: () => undefined } as never);
   vi.spyOn(LayoutRegistry.prototype, 'resolve').mockResolvedValueOnce({ layout: 'commit-log' });
+  vi.spyOn(RestoreMarkers.prototype, 'read').mockResolvedValueOnce({ markers: [], revision: 0 });
   const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [keyed(definition)] });
   await createSystem({ tree, world: { ...run.world, broker }, attributeErrors: false });
   const [{ listener }] = joining.mock.calls[0] as [ShardsOptions];

@@ -124,6 +124,8 @@ describe.each(storageKinds)('on %s', { tags: 'slow' }, (kind) => {
       ['', '.answers', '.replies'].map((suffix) => `actor.counter/a${suffix}`),
     );
     const { counts, crash, process } = await startCounter('a local store');
+    // The first process has the same random seed as the source, and would be mistaken for it.
+    await crash();
     process().store.put('keyed.counter.a', data);
     expect(await counts([1, 101])).toEqual([1, 101]);
     await crash();

@@ -1,0 +1,65 @@
+/**
+ * Repeats a commit that the store has refused, for example because it is full. Discarding the state instead would make
+ * every retry of an event run its handler again.
+ *
+ * Meanwhile the actor refuses batches, and their senders retry. Once the commit has succeeded, a retry gets the stored
+ * outcome. If only callers are waiting, the state is discarded after they have given up, which frees its memory.
+ */
+import { errorText } from '../../../protocol/errors.ts';
+import { isBrokerFailure } from '../../../storage/broker.ts';
+import { isStoreError } from '../../../storage/errors.ts';
+import { backoffMs } from '../../../timing/backoff.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { deferred } from '../../../timing/promises.ts';
+import { settlesWithin } from '../../../timing/waiting.ts';
+import { eventTimeoutMs } from '../keyed/retryBudget.ts';
+import type { Awaitable } from './awaitable.ts';
+import type { Task } from './task.ts';
+import type { WaitMonitor } from './waitMonitor.ts';
+
+const retryBackoff = { minMs: 50, maxMs: 2_000 };
+
+/** Whether the same write may succeed later. If this process has lost the record instead, its activation is aborted. */
+export const isRefusedWrite = (error: unknown): boolean =>
+  isBrokerFailure(error, 'full', 'timeout', 'unavailable') || isStoreError(error, 'STORE_FULL') || isStoreError(error, 'STORE_FAILED');
+
+export class DelayedCommit {
+  /** The store's last error. */
+  error: unknown;
+  readonly #clock: Clock;
+  readonly #waits: WaitMonitor;
+  readonly #cancelled = deferred<void>();
+
+  constructor(error: unknown, clock: Clock, waits: WaitMonitor) {
+    this.error = error;
+    this.#clock = clock;
+    this.#waits = waits;
+  }
+
+  /** @throws the store's error if the commit is given up */
+  async run<R>(round: readonly Task<R>[], write: () => Awaitable<void>): Promise<void> {
+    const clock = this.#clock;
+    const has = (source: Task<R>['source']): boolean => round.some((task) => task.source === source);
+    const endMs = has('caller') && !has('outbox') ? clock.elapsed() + eventTimeoutMs : Number.POSITIVE_INFINITY;
+    const wait = this.#waits.begin(`a state cannot be stored: ${errorText(this.error)}`);
+    try {
+      for (let failures = 0; ; failures++) {
+        const delayMs = Math.max(0, Math.min(backoffMs(failures, retryBackoff), endMs - clock.elapsed()));
+        if ((await settlesWithin(clock, delayMs, this.#cancelled.promise)) || clock.elapsed() >= endMs)
+          throw this.error;
+        try {
+          return await write();
+        } catch (error) {
+          if (!isRefusedWrite(error)) throw error;
+          this.error = error;
+        }
+      }
+    } finally {
+      this.#waits.end(wait);
+    }
+  }
+
+  cancel(): void {
+    this.#cancelled.resolve();
+  }
+}

@@ -1,0 +1,175 @@
+/**
+ * The last batch of each sender, by which an actor recognises a retry. `retryWindow.ts` says how long it is kept.
+ *
+ * A request with an id counts as a sender of its own, and is found in the request table. That table forgets old ids and
+ * is deleted with the actor, so the request is also recorded here under the process that sent it (`Batch.sequence`).
+ */
+import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
+import type { EventResult } from '../../core/messaging/keyedActors.ts';
+import type { HandledBatch } from '../record.ts';
+import type { RequestSequence } from './batch.ts';
+import { decodeOutcomes, encodeOutcomes, expiredReply, isRequest } from './outcomes.ts';
+import { type EvidenceClock, evidenceLifetimeMs } from './retryWindow.ts';
+
+/**
+ * What this process knows about a sender. A `remote` sender may not have received its reply. A sender in this process is
+ * `pending` while it awaits an outcome from the actor. A sender that is `done` will not retry.
+ */
+export type SenderStatus = 'remote' | 'pending' | 'done';
+
+/** The size limit for the stored replies of one batch. It is low, because they are needed only if a reply was lost. */
+const batchRepliesBytesMax = 4_000;
+/** A living actor remembers this many recent senders regardless of their age. */
+const retainedSendersMin = 16;
+/** A living actor keeps further senders for this long, because releases up to 0.6 may retry after the retry window. */
+const senderLifetimeMs = 300_000;
+/** Owners that never live long enough to vouch for an entry's age still drop it after this time. */
+const senderLifetimeMaxMs = 86_400_000;
+
+export class RecentBatches {
+  /** The last batch of each sender, with the most recent sender last. */
+  senders: Map<string, HandledBatch>;
+  readonly #clock: EvidenceClock;
+  readonly #statusOf: (sender: string) => SenderStatus;
+  /** The results of the batches that this process has handled. */
+  #results: Map<string, readonly EventResult[]> | undefined;
+
+  constructor(
+    stored: Readonly<Record<string, HandledBatch>>,
+    clock: EvidenceClock,
+    statusOf: (sender: string) => SenderStatus,
+  ) {
+    this.senders = new Map(Object.entries(stored));
+    this.#clock = clock;
+    this.#statusOf = statusOf;
+  }
+
+  /** Returns the outcomes of a batch that has already been handled. */
+  findOutcomes(sender: string, number: number): readonly EventOutcome[] | undefined {
+    const lastBatch = this.senders.get(sender);
+    return lastBatch !== undefined && lastBatch.number >= number ? decodeOutcomes(lastBatch) : undefined;
+  }
+
+  /** Returns the results of a sender's last batch, if this process has handled it. */
+  findCachedResults(sender: string): readonly EventResult[] | undefined {
+    return this.#results?.get(sender);
+  }
+
+  findStoredResults(sender: string): readonly EventResult[] {
+    const lastBatch = this.senders.get(sender);
+    return lastBatch?.answer.map((_, index) => ({ reply: lastBatch.replies?.[index] })) ?? [];
+  }
+
+  /** Finds a request that its process has sent before. One that later requests have overtaken must not run any more. */
+  findRequest({
+    sender,
+    number,
+  }: RequestSequence): { outcome: EventOutcome; reply?: Uint8Array | undefined } | undefined {
+    const lastBatch = this.senders.get(sender);
+    if (lastBatch === undefined || lastBatch.number < number) return undefined;
+    const index = lastBatch.answer.length - 1 - (lastBatch.number - number);
+    return { outcome: decodeOutcomes(lastBatch)[index] ?? 'away', reply: lastBatch.replies?.[index] };
+  }
+
+  /** Whether the request that must precede this one has been handled. */
+  isInOrder({ sender, after }: RequestSequence): boolean {
+    return after === undefined || (this.senders.get(sender)?.number ?? 0) >= after;
+  }
+
+  add(sender: string, number: number, outcomes: readonly EventOutcome[], results?: readonly EventResult[]): void {
+    const batch = { number, atMs: this.#clock.now(), ...encodeOutcomes(outcomes) };
+    if (isRequest(sender)) this.#removeRequests();
+    this.#set(sender, results === undefined || isRequest(sender) ? batch : withReplies(batch, results));
+    if (results === undefined) return;
+    this.#results ??= new Map();
+    this.#results.set(sender, results);
+  }
+
+  /** Appends a request's outcome to those of its group, which are stored like the outcomes of one batch. */
+  addRequest({ sender, first, number }: RequestSequence, outcome: EventOutcome, reply: Uint8Array | undefined): void {
+    const lastBatch = this.senders.get(sender);
+    if (lastBatch !== undefined && lastBatch.number >= number) return;
+    const group = lastBatch !== undefined && lastBatch.number >= first ? lastBatch : undefined;
+    const outcomes = group === undefined ? [] : [...decodeOutcomes(group)];
+    while (first + outcomes.length < number) outcomes.push('away');
+    outcomes.push(outcome);
+    const batch = { number, atMs: this.#clock.now(), ...encodeOutcomes(outcomes) };
+    const replies = reply === undefined ? group?.replies : withReply(group?.replies, number - first, reply);
+    this.#set(sender, replies === undefined ? batch : Object.assign(batch, { replies }));
+  }
+
+  #set(sender: string, batch: HandledBatch): void {
+    // Deleting and re-inserting moves the sender to the end of the map. Skip the deletion in the common case of a
+    // single sender, where it would only reallocate the map.
+    if (this.senders.size > 1) this.senders.delete(sender);
+    this.#results?.delete(sender);
+    this.senders.set(sender, batch);
+  }
+
+  /** Only the newest request needs an entry of its own, for its results. */
+  #removeRequests(): void {
+    for (const sender of this.senders.keys()) if (isRequest(sender)) this.#remove(sender);
+  }
+
+  #remove(sender: string): void {
+    this.senders.delete(sender);
+    this.#results?.delete(sender);
+  }
+
+  /**
+   * Drops everything of a deleted actor that a retry does not need. Its request ids are free for new calls.
+   * @param erases whether the replies, which may contain the actor's data, must go too
+   */
+  onActorDeleted(erases: boolean): void {
+    this.#removeRequests();
+    this.#results = undefined;
+    for (const [sender, batch] of erases ? this.senders : []) {
+      if (batch.replies === undefined) continue;
+      const replies = Object.fromEntries(Object.keys(batch.replies).map((index) => [index, expiredReply]));
+      this.senders.set(sender, { ...batch, replies });
+    }
+  }
+
+  evictOldSenders(): void {
+    for (const [sender, { atMs }] of this.senders) {
+      if (this.senders.size <= retainedSendersMin) return;
+      const isExpired =
+        this.#clock.minimumAgeMs(atMs) > senderLifetimeMs || atMs < this.#clock.now() - senderLifetimeMaxMs;
+      if (isExpired || this.#statusOf(sender) === 'done') this.#remove(sender);
+    }
+  }
+
+  /** How much longer a retry may arrive. */
+  get neededForMs(): number {
+    let longestMs = 0;
+    for (const [sender, { atMs }] of this.senders) longestMs = Math.max(longestMs, this.#neededForMs(sender, atMs));
+    return longestMs;
+  }
+
+  #neededForMs(sender: string, atMs: number): number {
+    if (this.#statusOf(sender) === 'done') return 0;
+    return Math.max(0, evidenceLifetimeMs - this.#clock.minimumAgeMs(atMs));
+  }
+
+  /** A lower bound for the time since the last batch. */
+  get minimumAgeMs(): number {
+    const ages = Array.from(this.senders.values(), ({ atMs }) => this.#clock.minimumAgeMs(atMs));
+    return Math.min(this.#clock.minimumAgeMs(0), ...ages);
+  }
+}
+
+const withReply = (replies: HandledBatch['replies'], index: number, reply: Uint8Array): HandledBatch['replies'] => {
+  const bytes = Object.values(replies ?? {}).reduce((sum, { length }) => sum + length, reply.length);
+  return { ...replies, [index]: bytes > batchRepliesBytesMax ? expiredReply : reply };
+};
+
+const withReplies = (batch: HandledBatch, results: readonly EventResult[]): HandledBatch => {
+  const replies: Record<string, Uint8Array> = {};
+  let bytes = 0;
+  for (const [index, { reply }] of results.entries()) {
+    if (reply === undefined) continue;
+    bytes += reply.length;
+    replies[index] = bytes > batchRepliesBytesMax ? expiredReply : reply;
+  }
+  return bytes === 0 ? batch : { ...batch, replies };
+};

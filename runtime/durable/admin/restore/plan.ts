@@ -1,0 +1,84 @@
+/** Compares a backup with the target of a restore, and refuses what the operator has not asked for. */
+import { compareBytes } from '../../../../protocol/bytes.ts';
+import { IsochronError } from '../../../../protocol/errors.ts';
+import { unknownProcessName } from '../../../../storage/embedded/singletonStore.ts';
+import { keyOf } from '../../record.ts';
+import { DefinitionSummary, type Summary } from './summary.ts';
+import type { RestoreTarget } from './target.ts';
+
+const keysShownMax = 20;
+
+export const formatKeys = (keys: readonly string[]): string =>
+  keys.slice(0, keysShownMax).join(', ') +
+  (keys.length > keysShownMax ? ` and ${keys.length - keysShownMax} more` : '');
+
+class ActorsExistError extends IsochronError {
+  constructor(place: string, keys: readonly string[]) {
+    super('STATES_THERE', 409, `${place} already has a state for ${keys.length} of these keys: ${formatKeys(keys)}`, {
+      details: { place, count: keys.length },
+    });
+  }
+}
+
+class ExtraActorsError extends IsochronError {
+  constructor(place: string, keys: readonly string[]) {
+    super(
+      'EXTRA_ACTORS',
+      409,
+      `returning ${place} to the backup would delete the actors that the backup lacks: ${formatKeys(keys)}. Add --delete-extra to delete them`,
+      { details: { place, count: keys.length } },
+    );
+  }
+}
+
+/** A singleton from a server has no process name, and matches the record of any process. */
+const isSameSingleton = (processName: string, others: DefinitionSummary['singletons']): boolean =>
+  others.has(processName) || others.has(unknownProcessName) || (processName === unknownProcessName && others.size > 0);
+
+export class Comparison {
+  /** What the target had before this run. */
+  readonly stored: Summary;
+  readonly #backup: Summary;
+  /** The backup's definitions, by their names in the target. */
+  readonly #definitions = new Map<string, DefinitionSummary>();
+
+  constructor(backup: Summary, stored: Summary, target: Pick<RestoreTarget, 'nameOf'>) {
+    this.stored = stored;
+    this.#backup = backup;
+    for (const [actor, definition] of backup.definitions)
+      if (definition.records.size + definition.singletons.size > 0)
+        this.#definitions.set(target.nameOf(actor), definition);
+  }
+
+  /** Returns what the backup has of a definition in the target. */
+  backupOf(actor: string): DefinitionSummary {
+    return this.#definitions.get(actor) ?? new DefinitionSummary();
+  }
+
+  /** @throws if the target has any of the backup's actors, or another value for one of its entries */
+  checkAbsent(place: string): void {
+    const keys: string[] = [];
+    for (const [actor, { records, singletons }] of this.#definitions) {
+      const stored = this.stored.get(actor);
+      for (const [token, isActor] of records) if (isActor && stored.records.get(token)) keys.push(keyOf(token));
+      if ([...singletons.keys()].some((name) => isSameSingleton(name, stored.singletons))) keys.push(actor);
+    }
+    for (const [key, entry] of this.#backup.entries ?? [])
+      if (compareBytes(this.stored.entries?.get(key) ?? entry, entry) !== 0) keys.push(key);
+    if (keys.length > 0) throw new ActorsExistError(place, keys);
+  }
+
+  /** @throws if the target has actors that the backup lacks */
+  checkNoExtraActors(place: string): void {
+    const keys: string[] = [];
+    for (const [actor, { records, singletons }] of this.stored.definitions) {
+      const backup = this.backupOf(actor);
+      for (const [token, isActor] of records)
+        if (isActor && !backup.records.get(token)) keys.push(`${actor} '${keyOf(token)}'`);
+      for (const name of singletons.keys())
+        if (!isSameSingleton(name, backup.singletons))
+          keys.push(name === unknownProcessName ? actor : `${name}/${actor}`);
+    }
+    if (keys.length > 0) throw new ExtraActorsError(place, keys);
+  }
+}

@@ -1,0 +1,279 @@
+/** A NATS server as the target of a restore. Only the backup's namespaces are read and changed. */
+import type { ActorStorage, SingletonItem, StoredItem } from '../../../../storage/actorStorage.ts';
+import { type Broker, BrokerError, undefinedIfMissing } from '../../../../storage/broker.ts';
+import * as commitLogNames from '../../../../storage/commitLog/names.ts';
+import { LayoutRegistry, readyState, registeredStates, usesCommitLog } from '../../../../storage/commitLog/registry.ts';
+import { reshard } from '../../../../storage/commitLog/resharding.ts';
+import { createSharedActorStorage } from '../../../../storage/distributed/actorStorage.ts';
+import { Bucket } from '../../../../storage/distributed/bucket.ts';
+import * as layout from '../../../../storage/distributed/layout.ts';
+import { findDataLosses } from '../../../../storage/distributed/losses.ts';
+import { RestoreMarkers } from '../../../../storage/distributed/restoreMarkers.ts';
+import { stateKey } from '../../../../storage/distributed/singleton/singletonRecord.ts';
+import { SingletonStore } from '../../../../storage/distributed/singleton/singletonStore.ts';
+import { tombstoneHeader } from '../../../../storage/distributed/space/tombstones.ts';
+import type { Spool } from '../../../../storage/distributed/stateCopies.ts';
+import { findRunningActors, readSharedItems } from '../../../../storage/distributed/storedItems.ts';
+import type { RestoreMarker } from '../../../../storage/restoreMarker.ts';
+import { isRemnant } from '../../record.ts';
+import { singletonBytesMax, toSingletonRecord } from '../../singleton/compat.ts';
+import { prepareSingletonRestore, type SingletonRestoreData } from '../restoredInbox.ts';
+import { clusterOf, openServer } from '../stores.ts';
+import { Summary } from './summary.ts';
+import {
+  ActorsRunningError,
+  ignore,
+  noopStorageObserver,
+  type RestoreSettings,
+  type RestoreTarget,
+  UnsuitableTargetError,
+  waitForOwnership,
+} from './target.ts';
+
+/**
+ * Effectively unlimited, because an inbox may still be full of old events that the restore skips. The next process that
+ * runs the singleton sets the real capacity.
+ */
+const inboxCapacity = 1_000_000_000;
+/** A provisional history retention of one year. The first process that runs the actors sets its own `historyMs`. */
+const history = { maxAgeMs: 365 * 86_400_000, updates: false };
+/** The space in a message for its headers and for the framing of a record. */
+const framingBytes = 1_500;
+const noData = new Uint8Array();
+
+/** A survey needs the data of a record only to recognise a remnant. */
+const spool: Spool = (data) => {
+  const copy = isRemnant(data) ? Uint8Array.from(data) : noData;
+  return () => copy;
+};
+
+const bytesOf = (entries: SingletonItem['entries']): number =>
+  Object.entries(entries).reduce((sum, [key, { length }]) => sum + key.length + length, 0);
+
+export class ServerTarget implements RestoreTarget {
+  readonly close: () => void;
+  readonly #broker: Broker;
+  readonly #settings: RestoreSettings;
+  readonly #backup: Summary;
+  readonly #cluster: string;
+  readonly #markers: RestoreMarkers;
+  readonly #addresses = new Map<string, layout.ActorAddress & { readonly usesCommitLog: boolean }>();
+
+  private constructor(broker: Broker, close: () => void, settings: RestoreSettings, backup: Summary) {
+    this.close = close;
+    this.#broker = broker;
+    this.#settings = settings;
+    this.#backup = backup;
+    this.#cluster = clusterOf(settings.login);
+    this.#markers = new RestoreMarkers(broker, this.#cluster);
+  }
+
+  static async open(settings: RestoreSettings, backup: Summary): Promise<ServerTarget> {
+    const { broker, close } = settings.broker
+      ? { broker: settings.broker, close: ignore }
+      : await openServer(settings.place, settings.login, 'restore', settings.clock);
+    return new ServerTarget(broker, close, settings, backup);
+  }
+
+  nameOf(actor: string): string {
+    return actor;
+  }
+
+  #addressOf(name: string): layout.ActorAddress {
+    return { cluster: this.#cluster, name };
+  }
+
+  readonly #isInScope = (actor: string): boolean => this.#backup.namespaces.includes(layout.namespaceOf(actor));
+
+  async check(): Promise<void> {
+    const { place, clock, replaces } = this.#settings;
+    const { maxPayload } = this.#broker;
+    for (const [actor, { singletons, itemBytesMax }] of this.#backup.definitions) {
+      if (singletons.size > 1)
+        throw new UnsuitableTargetError(
+          place,
+          `it has states of '${actor}' under several system names (${[...singletons.keys()].join(', ')}), and a server holds only one`,
+        );
+      const singletonBytes = Math.max(0, ...[...singletons.values()].map(bytesOf));
+      const bytes = Math.max(itemBytesMax, singletonBytes);
+      if (bytes + framingBytes > maxPayload || singletonBytes > singletonBytesMax)
+        throw new UnsuitableTargetError(
+          place,
+          `'${actor}' has a record of ${bytes} bytes, which does not fit into a message (max_payload is ${maxPayload})`,
+        );
+    }
+    const otherActors = replaces ? [...(await registeredStates(this.#broker, this.#cluster)).keys()] : [];
+    const actors = new Set([...this.#backup.definitions.keys(), ...otherActors.filter(this.#isInScope)]);
+    const addresses = [...actors].map((name) => this.#addressOf(name));
+    const [runningActor] = await findRunningActors(this.#broker, addresses, clock);
+    if (runningActor !== undefined) throw new ActorsRunningError(place, runningActor);
+  }
+
+  readMarkers(): Promise<readonly RestoreMarker[]> {
+    return this.#markers.find(this.#backup.namespaces);
+  }
+
+  writeMarker(marker: RestoreMarker | undefined): Promise<void> {
+    return this.#markers.set(this.#backup.namespaces, marker);
+  }
+
+  async #findLosses(accepts: boolean) {
+    const options = { broker: this.#broker, cluster: this.#cluster, clock: this.#settings.clock };
+    const isRestored = (actor: string): boolean =>
+      this.#settings.replaces ? this.#isInScope(actor) : this.#backup.definitions.has(actor);
+    const losses = (await findDataLosses(options)).filter(({ actor }) => isRestored(actor));
+    const actors = [...this.#backup.definitions.keys(), ...losses.map(({ actor }) => actor)];
+    if (accepts && losses.length > 0) await findDataLosses({ ...options, actors, accepts });
+    return losses;
+  }
+
+  async findLosses(): Promise<RestoreMarker['lostSources']> {
+    const losses = await this.#findLosses(false);
+    if (losses.length === 0) return undefined;
+    const streams = await this.#broker.streamNames();
+    const sourcesOf = async (actor: string): Promise<string[]> => [
+      ...losses.filter((loss) => loss.actor === actor).map(({ error }) => error.source),
+      // The streams of dead letters and history have no watermarks, but they are never deleted on purpose.
+      ...Object.values(await this.#sideStreamsOf(actor)).filter((stream) => !streams.includes(stream)),
+    ];
+    const lostSources: Record<string, string[]> = {};
+    for (const actor of this.#backup.definitions.keys()) lostSources[actor] = await sourcesOf(actor);
+    return lostSources;
+  }
+
+  async #resolve(actor: string) {
+    const known = this.#addresses.get(actor);
+    if (known !== undefined) return known;
+    const registry = new LayoutRegistry(this.#broker, this.#addressOf(actor), this.#settings.clock);
+    const address = {
+      ...this.#addressOf(actor),
+      shardCount: this.#broker.shardCount,
+      storedShardCount: await registry.storedShardCount(),
+      usesCommitLog: usesCommitLog(await registry.state()),
+    };
+    if (address.usesCommitLog) this.#addresses.set(actor, address);
+    return address;
+  }
+
+  async #sideStreamsOf(actor: string): Promise<{ readonly letter: string; readonly past: string }> {
+    const address = this.#addressOf(actor);
+    const state = await new LayoutRegistry(this.#broker, address, this.#settings.clock).state();
+    const [letters, past] = usesCommitLog(state)
+      ? [commitLogNames.describeDeadLetterStream(address), commitLogNames.historyOf(address)]
+      : [layout.lettersOf(address), layout.historyOf(address)];
+    return { letter: letters.config.name, past: past.config.name };
+  }
+
+  async prepare({ shardCounts }: RestoreMarker): Promise<void> {
+    const { clock, random } = this.#settings;
+    const broker = this.#broker;
+    await this.#findLosses(true);
+    for (const [actor, shardCount] of Object.entries(shardCounts)) {
+      const address = this.#addressOf(actor);
+      const state = await new LayoutRegistry(broker, address, clock).state();
+      const isUnchanged = state === readyState(undefined) && shardCount === layout.hashSlotCount;
+      if (usesCommitLog(state) && !isUnchanged) await reshard({ broker, address, clock, random }, shardCount);
+    }
+  }
+
+  survey(): Promise<Summary> {
+    const { replaces, clock } = this.#settings;
+    const includes = replaces ? this.#isInScope : (actor: string) => this.#backup.definitions.has(actor);
+    return Summary.of(readSharedItems(this.#broker, this.#cluster, clock, { spool, includes }));
+  }
+
+  async wasLost({ kind, actor, name: token }: StoredItem, sources: readonly string[]): Promise<boolean> {
+    if (sources.length === 0) return false;
+    if (kind === 'letter' || kind === 'past') return sources.includes((await this.#sideStreamsOf(actor))[kind]);
+    if (kind === 'singleton') {
+      const bucket = new Bucket(this.#broker, layout.actorsBucket(this.#cluster));
+      const sideStreams = Object.values(await this.#sideStreamsOf(actor));
+      const state = await bucket.get(stateKey(this.#addressOf(actor))).catch(undefinedIfMissing);
+      return state?.value === undefined && sources.some((source) => !sideStreams.includes(source));
+    }
+    const address = await this.#resolve(actor);
+    const shard = layout.shardOf(token, address);
+    const names = commitLogNames.shardNames(address, shard);
+    const [stream, subject] = address.usesCommitLog
+      ? [names.records.name, names.record(token)]
+      : [layout.shardStream(address, shard), layout.recordSubject(address, token)];
+    const shardSources = address.usesCommitLog
+      ? [stream, names.logs.name, names.logSource, names.checkpointSource]
+      : [stream];
+    if (!shardSources.some((source) => sources.includes(source))) return false;
+    const message = await this.#broker.stream(stream).last(subject).catch(undefinedIfMissing);
+    return message?.header(tombstoneHeader) === undefined;
+  }
+
+  openStorage(actor: string): Promise<ActorStorage> {
+    const { clock, random } = this.#settings;
+    return createSharedActorStorage({
+      broker: this.#broker,
+      address: this.#addressOf(actor),
+      clock,
+      random,
+      history,
+      shards: this.#backup.get(actor).shardCount,
+      observer: noopStorageObserver,
+    });
+  }
+
+  /** In a database, all singletons share the entries of `world.store`. On a server, each gets a copy if it fits. */
+  writeSingleton(item: StoredItem, restoreId: string): Promise<void> {
+    const { entries, inbox } = prepareSingletonRestore(item, restoreId, { hasInbox: true });
+    const sharedEntries = [...(this.#backup.entries ?? [])].filter(([, { length }]) => length > 0);
+    const allEntries = { ...Object.fromEntries(sharedEntries), ...entries };
+    const fits = bytesOf(allEntries) < Math.min(singletonBytesMax, this.#broker.maxPayload) / 2;
+    if (!fits && sharedEntries.length > 0)
+      this.#settings.onWarning?.(
+        `the entries of world.store are too large for the singleton '${item.actor}', and were left out`,
+      );
+    return this.#replaceSingleton(item.actor, { entries: fits ? allEntries : entries, inbox });
+  }
+
+  deleteSingleton(actor: string): Promise<void> {
+    return this.#replaceSingleton(actor, { entries: {}, inbox: [] });
+  }
+
+  async #replaceSingleton(actor: string, { entries, inbox }: SingletonRestoreData): Promise<void> {
+    const { clock, random } = this.#settings;
+    const store = await SingletonStore.open({
+      broker: this.#broker,
+      address: this.#addressOf(actor),
+      processName: 'restore',
+      capacity: inboxCapacity,
+      clock,
+      random,
+      observer: noopStorageObserver,
+      onAcquired: ignore,
+      onLost: ignore,
+      onCommitted: ignore,
+    });
+    try {
+      await waitForOwnership(this.#settings, actor, () => store.isHeld || undefined);
+      const claim = await store.claim('replace');
+      const name = layout.withoutNamespace(actor);
+      await claim.commit({
+        ...toSingletonRecord(name, { key: name, senders: {}, entries }),
+        // The backup has its own copy of the queued events, so those in the inbox are skipped.
+        handled: await store.lastQueued(),
+      });
+      for (const { id, data } of inbox) {
+        const outcome = await store.enqueue(data, id);
+        if (typeof outcome === 'string')
+          throw new BrokerError(
+            'unavailable',
+            `a queued event of '${actor}' was not restored (${outcome}): repeat the restore`,
+          );
+      }
+    } finally {
+      await store.close();
+    }
+  }
+
+  writeEntries(): void {
+    const count = this.#backup.entries?.size ?? 0;
+    if (count > 0 && ![...this.#backup.definitions.values()].some(({ singletons }) => singletons.size > 0))
+      this.#settings.onWarning?.(`${count} entries of world.store were left out, because they belong to a database`);
+  }
+}

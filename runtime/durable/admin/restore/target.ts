@@ -1,0 +1,84 @@
+/** The operations of a restore that differ between a SQLite database and a NATS server. */
+import { IsochronError } from '../../../../protocol/errors.ts';
+import type { ActorStorage, StorageObserver, StoredItem } from '../../../../storage/actorStorage.ts';
+import type { Broker } from '../../../../storage/broker.ts';
+import type { RestoreMarker } from '../../../../storage/restoreMarker.ts';
+import type { Store } from '../../../../storage/store.ts';
+import type { Clock } from '../../../../timing/clock.ts';
+import { pollUntil } from '../../../../timing/waiting.ts';
+import type { Random } from '../../../world/world.ts';
+import type { ServerOptions } from '../stores.ts';
+import type { Summary } from './summary.ts';
+
+export interface RestoreSettings {
+  /** The server URL, or the path of a database. */
+  readonly place: string;
+  readonly login?: ServerOptions | undefined;
+  /** An open broker or store to use instead of `place`. */
+  readonly broker?: Broker;
+  readonly store?: Store;
+  /** Whether the target returns to the backup, although it has actors. */
+  readonly replaces: boolean;
+  /** Whether that may delete the actors that the backup lacks. */
+  readonly deletesExtra?: boolean | undefined;
+  readonly onWarning?: (text: string) => void;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+export interface RestoreTarget {
+  /** Returns the name under which this target stores a definition of the backup. */
+  nameOf(actor: string): string;
+  /** @throws UnsuitableTargetError, ActorsRunningError */
+  check(): Promise<void>;
+  /** Returns the unfinished restores that overlap this one. */
+  readMarkers(): Promise<readonly RestoreMarker[]>;
+  writeMarker(marker: RestoreMarker | undefined): Promise<void>;
+  /** Returns the streams and subjects of each definition that have lost data, or undefined if there are none. */
+  findLosses(): Promise<RestoreMarker['lostSources']>;
+  /** Makes the streams that have lost data writable again, and sets the shard counts. */
+  prepare(marker: RestoreMarker): Promise<void>;
+  /** Reads what the target has in the backup's namespaces. */
+  survey(): Promise<Summary>;
+  /** Whether an item's place is one of the lost sources, and shows no trace of a later state or deletion. */
+  wasLost(item: StoredItem, sources: readonly string[]): Promise<boolean>;
+  openStorage(actor: string): ActorStorage | Promise<ActorStorage>;
+  writeSingleton(item: StoredItem, restoreId: string): Promise<void>;
+  deleteSingleton(actor: string, processName: string): Promise<void>;
+  /** Writes the backup's entries of `world.store`. If `replaces`, it deletes all others. */
+  writeEntries(replaces: boolean): void;
+  close(): void;
+}
+
+export class ActorsRunningError extends IsochronError {
+  constructor(place: string, actor: string) {
+    super('PROGRAMS_RUN', 409, `processes at ${place} are running '${actor}': stop them first`, { details: { actor } });
+  }
+}
+
+export class UnsuitableTargetError extends IsochronError {
+  constructor(place: string, reason: string) {
+    super('RESTORE_UNSUITABLE', 422, `${place} cannot hold this backup: ${reason}`, { details: { place } });
+  }
+}
+
+export const ignore = (): void => {};
+/** Storage failures need no logging here, because any that outlast their retries are thrown to the caller. */
+export const noopStorageObserver: StorageObserver = { failed: ignore, succeeded: ignore, ownershipChanged: ignore };
+
+const pollMs = 50;
+/**
+ * How long to wait for ownership of a partition or a lease. Acquiring it takes seconds, unless a running application
+ * holds it.
+ */
+const claimTimeoutMs = 60_000;
+
+export const waitForOwnership = async <T>(
+  { clock, place }: RestoreSettings,
+  actor: string,
+  find: () => T | undefined,
+): Promise<T> => {
+  const result = await pollUntil<T>(clock, find, { intervalMs: pollMs, timeoutMs: claimTimeoutMs });
+  if (result === undefined) throw new ActorsRunningError(place, actor);
+  return result;
+};

@@ -1,0 +1,145 @@
+/** Changes the target of a restore. Every step can be repeated, so an interrupted restore simply runs again. */
+import { randomId } from '../../../../protocol/bytes.ts';
+import type {
+  ActorStorage,
+  PageChanges,
+  Partition,
+  Placement,
+  PlacementListener,
+  StoredItem,
+} from '../../../../storage/actorStorage.ts';
+import { inParallel } from '../../../../storage/distributed/readAll.ts';
+import { canHavePages, pageToken } from '../../../../storage/tokens.ts';
+import { mayReferToPages, pageSlots } from '../../activation/requests/storedRequests.ts';
+import { tryDecodeRecord } from '../../record.ts';
+import type { Comparison } from './plan.ts';
+import { hashOf } from './summary.ts';
+import { ignore, type RestoreSettings, type RestoreTarget, waitForOwnership } from './target.ts';
+
+const batchSize = 500;
+const concurrentRemovals = 16;
+
+/** The restore owns partitions like any other process, but activates no actor. */
+const noopPlacementListener: PlacementListener = {
+  acquired: ignore,
+  releasing: async () => {},
+  lost: ignore,
+  paused: ignore,
+  resumed: ignore,
+  requested: (_partition, _request, respond) => respond(),
+};
+
+/**
+ * Returns deletions for the request table pages of the record that is being replaced. The restored record does not
+ * refer to those pages, so they would otherwise outlive the actor.
+ */
+const findPageDeletions = async (partition: Partition, token: string): Promise<PageChanges | undefined> => {
+  const oldRecord = canHavePages(partition, token) ? await partition.get(token) : undefined;
+  if (oldRecord === undefined) return undefined;
+  // Only an intact record can prove that it has no pages. For a damaged record, probe every slot.
+  if (!mayReferToPages(oldRecord.data) && tryDecodeRecord(oldRecord.data) !== undefined) return undefined;
+  const deletions = new Map<number, undefined>();
+  for (const slot of pageSlots)
+    if ((await partition.get(pageToken(token, slot))) !== undefined) deletions.set(slot, undefined);
+  return deletions.size > 0 ? deletions : undefined;
+};
+
+interface RecordWrite extends Pick<StoredItem, 'actor' | 'name' | 'dueMs'> {
+  readonly data: Uint8Array | undefined;
+}
+
+const memoized =
+  <T>(create: (actor: string) => Promise<T>, cache: Map<string, Promise<T>>) =>
+  (actor: string): Promise<T> => {
+    const result = cache.get(actor) ?? create(actor);
+    cache.set(actor, result);
+    return result;
+  };
+
+export class RestoreWriter {
+  readonly #target: RestoreTarget;
+  readonly #settings: RestoreSettings;
+  readonly #comparison: Comparison;
+  readonly #placements = new Map<string, Promise<Placement>>();
+  readonly #storageOf: (actor: string) => Promise<ActorStorage>;
+  readonly #placementOf: (actor: string) => Promise<Placement>;
+  #pendingRecords: RecordWrite[] = [];
+
+  constructor(target: RestoreTarget, settings: RestoreSettings, comparison: Comparison) {
+    this.#target = target;
+    this.#settings = settings;
+    this.#comparison = comparison;
+    this.#storageOf = memoized(async (actor) => target.openStorage(actor), new Map());
+    const joinOptions = { ownsPartitions: true, version: 1, listener: noopPlacementListener };
+    this.#placementOf = memoized(async (actor) => (await this.#storageOf(actor)).join(joinOptions), this.#placements);
+  }
+
+  /** Opens definitions together, because acquiring the partitions of each takes seconds. */
+  async open(actors: readonly string[]): Promise<void> {
+    const hasRecords = (actor: string): boolean => this.#comparison.backupOf(actor).records.size > 0;
+    await Promise.all(actors.map((actor) => (hasRecords(actor) ? this.#placementOf(actor) : this.#storageOf(actor))));
+  }
+
+  /** Deletes what the backup will not overwrite: further actors, and all dead letters and history. */
+  async deleteExtra(): Promise<void> {
+    for (const [actor, { records, singletons, letters, histories }] of this.#comparison.stored.definitions) {
+      const backup = this.#comparison.backupOf(actor);
+      for (const name of singletons.keys())
+        if (!backup.singletons.has(name)) await this.#target.deleteSingleton(actor, name);
+      for (const name of records.keys())
+        if (!backup.records.has(name)) await this.#writeRecord({ actor, name, data: undefined });
+      for (const token of letters.keys()) await (await this.#storageOf(actor)).deadLetters.removeAll(token);
+      letters.clear();
+      await this.#removeHistories(actor, [...histories]);
+    }
+  }
+
+  /** Removes the history of the actors that are about to get the backup's. */
+  async clearHistories(actor: string, tokens: ReadonlySet<string>): Promise<void> {
+    const { histories } = this.#comparison.stored.get(actor);
+    await this.#removeHistories(
+      actor,
+      [...histories].filter((token) => tokens.has(token)),
+    );
+  }
+
+  #removeHistories(actor: string, tokens: readonly string[]): Promise<void> {
+    return inParallel(tokens, concurrentRemovals, async (token) =>
+      (await this.#storageOf(actor)).history.removeAll(token),
+    );
+  }
+
+  async write(item: StoredItem): Promise<void> {
+    const { kind, name, data } = item;
+    const actor = this.#target.nameOf(item.actor);
+    const id = randomId(this.#settings.random);
+    if (kind === 'record') await this.#writeRecord({ ...item, actor });
+    else if (kind === 'singleton') await this.#target.writeSingleton(item, id);
+    else if (kind === 'past') await (await this.#storageOf(actor)).history.add(name, data);
+    else if (kind === 'letter' && !this.#comparison.stored.get(actor).letters.get(name)?.has(hashOf(data)))
+      await (await this.#storageOf(actor)).deadLetters.add(name, [{ id, data }]);
+  }
+
+  async #writeRecord(record: RecordWrite): Promise<void> {
+    if (this.#pendingRecords.push(record) >= batchSize) await this.flush();
+  }
+
+  async flush(): Promise<void> {
+    await Promise.all(this.#pendingRecords.splice(0).map((record) => this.#commit(record)));
+  }
+
+  async #commit({ actor, name: token, data, dueMs }: RecordWrite): Promise<void> {
+    const placement = await this.#placementOf(actor);
+    const partition = await waitForOwnership(this.#settings, actor, () => placement.owned(token));
+    const isStored = this.#comparison.stored.get(actor).records.has(token);
+    const pages = isStored ? await findPageDeletions(partition, token) : undefined;
+    await Promise.all(partition.commit([{ token, data, pages, dueMs }]));
+  }
+
+  async close(): Promise<void> {
+    // A definition that could not be opened has already failed the restore.
+    await Promise.all(
+      [...this.#placements.values()].map((joined) => joined.then((placement) => placement.close(), ignore)),
+    );
+  }
+}
