@@ -73,10 +73,13 @@ const restoreActors = async (context: Context, file: string, args: Arguments<'re
   const { place: storeLocation, login } = await chooseStore(await resolveStoreLocation(context, to), file);
   const server = login && { ...login, maxBytes: args.maxBytes };
   const replacesExisting = args.replace;
+  if (args.deleteExtra && !replacesExisting) throw new UsageError('--delete-extra requires --replace');
   const actors = await restoreItems(() => readBackup(file), {
     place: storeLocation,
     login: server,
     replaces: replacesExisting,
+    deletesExtra: args.deleteExtra,
+    onWarning: (text) => output.warn(text),
     clock,
     random,
   }).catch(throwWithLoginAdvice);
