@@ -1,6 +1,9 @@
 /**
  * Runs a generated machine twice: on plain XState without interruption, and on Isochron with a restart after every
  * step. Both runs must show the same states, contexts, output, side effects and running work.
+ *
+ * The last step is a downtime across the pending deadlines, which an event follows at once. It comes last because the
+ * timers that it starts are no longer aligned.
  */
 import { expect, vi } from 'vitest';
 import { type AnyEventObject, createActor } from 'xstate';
@@ -55,8 +58,10 @@ export interface Runner {
   readonly emitted: unknown[];
   advance(ms: number): Promise<unknown>;
   send(event: AnyEventObject): void;
-  /** The next two methods take the same virtual time in both runners, so that their timers stay aligned. */
+  /** The next three methods take the same virtual time in both runners, so that their timers stay aligned. */
   restart(): Promise<void>;
+  /** Stays down for a tick, and sends the event before any timer of the new process can run. */
+  sendAfterDowntime(event: AnyEventObject): Promise<void>;
   view(): Promise<{ status: string; value: unknown; context: unknown; output?: unknown }>;
 }
 
@@ -79,6 +84,10 @@ export const plainRunner = (seed: number, revise?: Revise): Runner & { readonly 
     advance: (ms) => clock.advance(ms),
     send: (event) => running.send(event),
     restart: async () => void (await clock.advance(2 * phaseMs)),
+    sendAfterDowntime: async (event) => {
+      await clock.advance(phaseMs + tickMs);
+      running.send(event);
+    },
     view: () => clock.advance(phaseMs).then(() => running.getSnapshot()),
   };
 };
@@ -134,6 +143,12 @@ export const isochronRunner = async (
       await open();
       await clock.advance(phaseMs);
     },
+    sendAfterDowntime: async (event) => {
+      await settled(system.stop());
+      await clock.advance(tickMs);
+      await open();
+      void ref().send(event);
+    },
     view: () => settled(ref().snapshot()),
   };
   /** Starts a release after `stop`, in two phases. Returns the error if its actor does not resume. */
@@ -159,15 +174,20 @@ export const takeStep = async (runner: Runner, step: Step): Promise<void> => {
   await runner.advance(phaseMs);
 };
 
-const observe = async (runner: Runner, step: Step, hasEmits: boolean) => {
+type ComparedStep = Step | { readonly afterDowntime: AnyEventObject };
+
+const observe = async (runner: Runner, step: ComparedStep, hasEmits: boolean) => {
   const { work, effects } = runner.outside;
-  await takeStep(runner, step);
+  const isDowntime = 'afterDowntime' in step;
+  if (isDowntime) await runner.sendAfterDowntime(step.afterDowntime).then(() => runner.advance(phaseMs));
+  else await takeStep(runner, step);
   await runner.restart();
   const { status, value, context, output } = await runner.view();
   return {
     state: comparable({ status, value, context, output }),
     effects: effects.splice(0),
-    emitted: hasEmits ? runner.emitted.splice(0) : [],
+    // Overdue timers fire during the start, before a listener exists.
+    emitted: hasEmits && !isDowntime ? runner.emitted.splice(0) : [],
     work: status === 'active' ? [...work.keys()].sort() : [],
     status,
   };
@@ -191,7 +211,8 @@ export const compareWithXState = async (seed: number, store?: Store): Promise<nu
   const { runner, stop } = await isochronRunner(seed, kind, store);
   let count = 0;
   // A keyed actor is stored from its first handled event on, and every machine handles `up`.
-  for (const step of [{ type: 'up' }, ...stepsOf(seed)]) {
+  const afterDowntime = { type: eventTypes[seed % eventTypes.length] ?? '' };
+  for (const step of [{ type: 'up' }, ...stepsOf(seed), { afterDowntime }]) {
     // Keyed actors do not deliver emitted events.
     const expected = await observe(plain, step, kind !== 'keyed');
     if (expected.status === 'error') break;

@@ -16,7 +16,7 @@ import { delay } from '../../../../timing/waiting.ts';
 export const watchedKey = 'ada';
 export const accountKeys = [watchedKey, 'bob', 'cy', 'dee', 'eve'];
 const closedMs = 500;
-const holdMs = 3_000;
+export const holdMs = 3_000;
 const statementMs = 400;
 export const keepMs = 365 * 86_400_000;
 
@@ -24,7 +24,10 @@ export const keepMs = 365 * 86_400_000;
 export type AccountEvent =
   | { readonly type: 'deposit' | 'credit'; readonly id: string; readonly amount: number }
   | { readonly type: 'transfer'; readonly id: string; readonly amount: number; readonly to: string }
-  | { readonly type: 'hold' | 'report' | 'notify' | 'close'; readonly id: string };
+  | { readonly type: 'hold' | 'confirm' | 'report' | 'notify' | 'close' | 'reject'; readonly id: string }
+  | { readonly type: 'bounce'; readonly id: string; readonly to: string };
+
+export const rejectionMessage = 'rejected on purpose';
 
 export interface Account {
   readonly balance: number;
@@ -72,65 +75,86 @@ interface Payment {
 /** Replies are padded, so that after a few requests they are moved from the actor's record to separate pages. */
 const position = ({ context }: { readonly context: Account }): string => String(context.entries).padEnd(130);
 
-export const account = defineActor({
-  name: 'account',
-  durable: { version: 1, index: ['entries'] },
-  machine: setup({
-    types: { context: {} as Account, events: {} as AccountEvent },
-    actions: {
-      book: assign(({ context: { balance, journal, payees }, event }) => ({
-        journal: [...journal, event.id],
-        entries: journal.length + 1,
-        balance: balance + ('amount' in event ? (event.type === 'transfer' ? -1 : 1) * event.amount : 0),
-        payees: event.type === 'transfer' ? [...payees, event.to] : payees,
-      })),
-      startTimer: assign(({ context }) => ({ timersStarted: context.timersStarted + 1 })),
-      fireTimer: assign(({ context }) => ({ timersFired: context.timersFired + 1 })),
-      pay: action<Payment>(),
-      report: action<string>(),
-      notify: action<string>(),
-    },
-  }).createMachine({
-    context: emptyAccount,
-    initial: 'open',
-    on: {
-      deposit: { actions: 'book' },
-      credit: { actions: 'book' },
-      hold: { actions: 'book' },
-      close: '.closed',
-      notify: { actions: { type: 'notify', params: ({ event }) => event.id } },
-      report: { actions: ['book', { type: 'report', params: ({ event }) => event.id }] },
-      transfer: {
-        actions: [
-          'book',
-          {
-            type: 'pay',
-            params: ({ context, event: { to, amount } }) => ({ to, amount, number: context.payees.length }),
-          },
-        ],
+const reject = ({ id }: { readonly id: string }, onHandled: (id: string) => void): never => {
+  onHandled(id);
+  throw new Error(rejectionMessage);
+};
+
+/** @param onHandled called whenever the handler of an outbox event runs */
+const defineAccount = (onHandled: (id: string) => void) =>
+  defineActor({
+    name: 'account',
+    durable: { version: 1, index: ['entries'] },
+    machine: setup({
+      types: { context: {} as Account, events: {} as AccountEvent },
+      actions: {
+        book: assign(({ context: { balance, journal, payees }, event }) => ({
+          journal: [...journal, event.id],
+          entries: journal.length + 1,
+          balance: balance + ('amount' in event ? (event.type === 'transfer' ? -1 : 1) * event.amount : 0),
+          payees: event.type === 'transfer' ? [...payees, event.to] : payees,
+        })),
+        startTimer: assign(({ context }) => ({ timersStarted: context.timersStarted + 1 })),
+        fireTimer: assign(({ context }) => ({ timersFired: context.timersFired + 1 })),
+        pay: action<Payment>(),
+        report: action<string>(),
+        notify: action<string>(),
+        bounce: action<{ readonly to: string; readonly id: string }>(),
+        reject: assign(({ event }) => reject(event, onHandled)),
+        noteHandled: ({ event }) => onHandled(event.id),
       },
-    },
-    states: {
-      open: { on: { hold: { target: 'held', actions: ['book', 'startTimer'] } } },
-      closed: { type: 'final' },
-      held: { after: { [holdMs]: { target: 'open', actions: 'fireTimer' } } },
-    },
-  }),
-  replies: { deposit: position, transfer: position, hold: position, report: position },
-  effects: (world, key = '') => ({
-    pay: ({ to, amount, number }: Payment): void => {
-      const id = creditId(key, number);
-      void world.actor({ name: 'account' } as AnyDefinition, to).send({ type: 'credit', id, amount });
-      void world.actor(auditor).send({ type: 'audit', id });
-    },
-    notify: (id: string): void => void world.actor(auditor).send({ type: 'audit', id }),
-    // The simulation reads the result from the stored job, and this wait fails whenever the process stops.
-    report: (id: string): void => void world.pool(statement).run(id, { id }).catch(String),
-  }),
-});
+    }).createMachine({
+      context: emptyAccount,
+      initial: 'open',
+      on: {
+        deposit: { actions: 'book' },
+        credit: { actions: ['book', 'noteHandled'] },
+        bounce: { actions: ['book', { type: 'bounce', params: ({ event: { to, id } }) => ({ to, id }) }] },
+        reject: { actions: 'reject' },
+        hold: { actions: 'book' },
+        close: '.closed',
+        notify: { actions: { type: 'notify', params: ({ event }) => event.id } },
+        report: { actions: ['book', { type: 'report', params: ({ event }) => event.id }] },
+        transfer: {
+          actions: [
+            'book',
+            {
+              type: 'pay',
+              params: ({ context, event: { to, amount } }) => ({ to, amount, number: context.payees.length }),
+            },
+          ],
+        },
+      },
+      states: {
+        open: { on: { hold: { target: 'held', actions: ['book', 'startTimer'] } } },
+        closed: { type: 'final' },
+        held: { on: { confirm: { actions: 'book' } }, after: { [holdMs]: { target: 'open', actions: 'fireTimer' } } },
+      },
+    }),
+    replies: { deposit: position, transfer: position, hold: position, report: position, bounce: position },
+    effects: (world, key = '') => ({
+      pay: ({ to, amount, number }: Payment): void => {
+        const id = creditId(key, number);
+        void world.actor({ name: 'account' } as AnyDefinition, to).send({ type: 'credit', id, amount });
+        void world.actor(auditor).send({ type: 'audit', id });
+      },
+      bounce: ({ to, id }: { readonly to: string; readonly id: string }): void =>
+        void world.actor({ name: 'account' } as AnyDefinition, to).send({ type: 'reject', id }),
+      notify: (id: string): void => void world.actor(auditor).send({ type: 'audit', id }),
+      // The simulation reads the result from the stored job, and this wait fails whenever the process stops.
+      report: (id: string): void => void world.pool(statement).run(id, { id }).catch(String),
+    }),
+  });
+
+export const account = defineAccount(() => {});
 
 /** @param onRun called when a job's code has run to its end. It returns the job's result. */
-export const bankTree = (clock: Clock, idleMs: number, onRun: (id: string) => string) => {
+export const bankTree = (
+  clock: Clock,
+  idleMs: number,
+  onRun: (id: string) => string,
+  onHandled: (id: string) => void,
+) => {
   const run = (id: string): Promise<string> => delay(clock, statementMs).then(() => onRun(id));
   return defineSupervisor({
     name: 'bank',
@@ -138,7 +162,7 @@ export const bankTree = (clock: Clock, idleMs: number, onRun: (id: string) => st
     children: [
       singleton(auditor),
       jobs(defineJob({ name: statement.name, run }), { isolation: 'inline', keepMs }),
-      keyed(account, { idleMs, keepMs: closedMs }),
+      keyed(defineAccount(onHandled), { idleMs, keepMs: closedMs }),
     ],
   });
 };

@@ -2,7 +2,7 @@
 
 import type { ActorSystem } from '../../../../runtime/system/actorSystem.ts';
 import { delay } from '../../../../timing/waiting.ts';
-import { type AccountEvent, account, accountKeys, auditor, statement } from './bank.ts';
+import { type AccountEvent, account, accountKeys, auditor, holdMs, statement } from './bank.ts';
 import { deletions } from './deletions.ts';
 import type { BankProcess, Environment, Incarnation } from './process.ts';
 
@@ -21,12 +21,17 @@ export interface Sent {
 const snapshotStalenessMs = 1_500;
 const requestTimeoutMs = 3_000;
 const retryMs = 250;
+/** Covers the error of an owner's estimate of the server's time. */
+const deadlineToleranceMs = 1_500;
+const lostReplyMs = 2_000;
 
 export class Clients {
   readonly sent = new Map<string, Sent>();
   /** Every result that a caller has received, by job id. */
   readonly jobResults = new Map<string, Set<string>>();
   readonly forgotten: string[] = [];
+  /** The accounts that accepted a confirmation after their hold had run out. */
+  readonly lateConfirmations: string[] = [];
   /** The number of operations that are still being retried. */
   pending = 0;
   readonly #environment: Environment;
@@ -57,6 +62,8 @@ export class Clients {
       () => this.#sendBurst(),
       () => this.#read(),
       () => this.#read(),
+      () =>
+        this.pick([this.#orderedRequests, this.#confirmLate, this.#confirmLate, this.#forgetDuringRetry]).call(this),
       () => (this.#environment.random.fraction() < 0.3 ? this.#runJob() : this.#read()),
     ];
     void this.pick(operations)();
@@ -106,6 +113,7 @@ export class Clients {
     const amount = 1 + Math.floor(100 * this.#environment.random.fraction());
     const transfer = { type: 'transfer', id, amount, to: this.pick(accountKeys) } as const;
     const other = this.#environment.random.fraction() < 0.3 ? 'report' : 'hold';
+    if (this.#environment.random.fraction() < 0.06) return { type: 'bounce', id, to: transfer.to };
     return this.pick<AccountEvent>([{ type: 'deposit', id, amount }, transfer, transfer, { type: other, id }]);
   }
 
@@ -139,6 +147,72 @@ export class Clients {
     // Some clients repeat a request that has not failed, as a proxy or an impatient user does.
     const isRepeated = this.#environment.random.fraction() < 0.2;
     await Promise.all(Array.from({ length: isRepeated ? 2 : 1 }, () => this.#untilDone(attempt)));
+  }
+
+  /** Makes a few requests with ids from one process, which must keep their order, and never retries them. */
+  async #orderedRequests(): Promise<void> {
+    const to = this.pick(accountKeys);
+    await this.#inProcess(async (system, where) => {
+      const requests = Array.from({ length: 6 }, async () => {
+        const event = this.#newEvent(`ordered:${where.name}:${++this.#count}`);
+        const sent = this.#record({ to, event });
+        const { outcome } = await system.actor(account, to).request(event, { id: event.id });
+        if (outcome === 'handled' && !where.hasEnded) this.#acknowledged(sent);
+      });
+      this.#sending.push(where);
+      await Promise.all(requests).finally(() => this.#sending.splice(this.#sending.indexOf(where), 1));
+    });
+  }
+
+  /** Loses the reply to one call, and deletes its actor before the retry. A second effect would reach the auditor. */
+  async #forgetDuringRetry(): Promise<void> {
+    const { clock, baseline, random } = this.#environment;
+    const key = `v${++this.#count}`;
+    const id = `voucher:${key}:1`;
+    const sender = this.pick(this.#processes);
+    const { current } = sender;
+    const actor = current.system?.actor(account, key);
+    if (actor === undefined) return;
+    this.#record({ to: auditor.name, event: { type: 'audit', id } });
+    const event = { type: 'notify', id } as const;
+    const hasId = random.fraction() < 0.5;
+    current.clock.whenAwake(() => void Promise.allSettled([hasId ? actor.request(event, { id }) : actor.send(event)]));
+    this.pending++;
+    await delay(clock, 2 * baseline.latencyMs * random.fraction());
+    sender.link = 'down';
+    await delay(clock, lostReplyMs / 4);
+    const deletion = this.#untilDone((system) => deletions.forget(system, key));
+    await delay(clock, lostReplyMs);
+    sender.link = 'majority';
+    await deletion;
+    this.pending--;
+  }
+
+  /** Confirms a new account's hold once early, which must succeed, and once after its deadline, which must not. */
+  async #confirmLate(): Promise<void> {
+    const { clock, server, violated } = this.#environment;
+    const key = `h${++this.#count}`;
+    const serverOffsetMs = server.now() - clock.elapsed();
+    const hasServerClockJumped = () => Math.abs(server.now() - clock.elapsed() - serverOffsetMs) > 1;
+    const request = async (type: 'hold' | 'confirm', id: string): Promise<string> => {
+      let outcome = '';
+      await this.#untilDone(async (system) => {
+        const result = await system.actor(account, key).request({ type, id }, { id });
+        outcome = result.outcome;
+        return result.outcome !== 'failed' || result.reason === 'deadly';
+      });
+      return outcome;
+    };
+    this.pending++;
+    const earliestDeadlineMs = clock.elapsed() + holdMs - deadlineToleranceMs;
+    const isHeld = (await request('hold', 'hold')) === 'handled';
+    const latestDeadlineMs = clock.elapsed() + holdMs + deadlineToleranceMs;
+    const isExpired = (await request('confirm', 'early')) === 'ignored';
+    if (isHeld && isExpired && clock.elapsed() < earliestDeadlineMs && !hasServerClockJumped())
+      violated(`the hold of ${key} ran out early`);
+    await delay(clock, Math.max(0, latestDeadlineMs - clock.elapsed()));
+    if ((await request('confirm', 'late')) === 'handled' && !hasServerClockJumped()) this.lateConfirmations.push(key);
+    this.pending--;
   }
 
   /** Sends a few events to one actor without waiting in between, and never retries them. */

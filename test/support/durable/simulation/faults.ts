@@ -110,6 +110,14 @@ const delayedCheckpoint: Fault = (target, forMs, { server, clock }) => {
   clock.after(forMs, unsubscribe);
 };
 
+/** The streams of dead letters have no leader. */
+const deadLettersUnavailable: Fault = (_target, forMs, { server, clock }) => {
+  for (const name of [...server.streams.keys()].filter((stream) => stream.includes('letters'))) {
+    server.leaderless.add(name);
+    clock.after(forMs, () => server.leaderless.delete(name));
+  }
+};
+
 const freeBytesMax = 8_000;
 
 /**
@@ -193,6 +201,7 @@ export const faults: Readonly<Record<string, Fault>> = {
   deposedLeader,
   deletedStream: onStream(savedMarks, () => undefined),
   rolledBackStream: onStream(fullyMarked, (log, mark) => log.copyUpTo(Math.floor(mark / 2))),
+  deadLettersUnavailable,
   fullStore: onServer('isFull', () => true),
   accountLimit: storageLimit('accountBytesMax'),
   serverLimit: storageLimit('serverBytesMax'),

@@ -1,4 +1,6 @@
 /** Reads the state of the simulated bank. */
+
+import { isRemnant } from '../../../../runtime/durable/record.ts';
 import type { ActorSystem } from '../../../../runtime/system/actorSystem.ts';
 import { decodeEntry } from '../../../../storage/commitLog/logEntry.ts';
 import { toBucketEntry } from '../../../../storage/distributed/bucket.ts';
@@ -7,21 +9,32 @@ import { decodeSingleton } from '../../../../storage/distributed/singleton/singl
 import type { MemoryBrokerServer } from '../../broker/brokerServer.ts';
 import { account, accountKeys, auditor, emptyAccount, keepMs } from './bank.ts';
 
-/** Returns the stored due times by actor. Commit logs are newer than records, so they are read last. */
-const dueTimesOn = (server: MemoryBrokerServer): ReadonlyMap<string, number> => {
+interface StoredVersion {
+  readonly data: Uint8Array | null;
+  readonly dueMs: number;
+}
+
+/** Returns the stored records by actor. Commit logs are newer than records, so they are read last. */
+const recordsOn = (server: MemoryBrokerServer): readonly (readonly [string, StoredVersion])[] => {
   const messages = [...server.streams.values()].flatMap((log) => log.replicated(0, 1));
-  const due = new Map<string, number>();
+  const records = new Map<string, StoredVersion>();
   for (const message of messages) {
     const [actor, , of, token] = message.subject.split('.').slice(-4);
-    if (of === 'of') due.set(`${actor}/${token}`, Number(message.header(dueHeader)));
+    if (of === 'of') records.set(`${actor}/${token}`, { data: message.data, dueMs: Number(message.header(dueHeader)) });
   }
-  for (const { subject, data } of messages) {
-    const [, actor] = /\.log-\d\.(\w+)\.\d+$/.exec(subject) ?? [];
+  for (const message of messages) {
+    const [, actor] = /\.log-\d\.(\w+)\.\d+$/.exec(message.subject) ?? [];
     if (actor !== undefined)
-      for (const [token, , dueMs] of decodeEntry(data).changes) due.set(`${actor}/${token}`, dueMs ?? Number.NaN);
+      for (const [token, data, dueMs] of decodeEntry(message.data).changes)
+        records.set(`${actor}/${token}`, { data, dueMs: dueMs ?? Number.NaN });
   }
-  return due;
+  return [...records];
 };
+
+const holdsRemnant = ({ data }: StoredVersion): boolean => data !== null && isRemnant(data);
+
+export const findRemnant = (server: MemoryBrokerServer): string | undefined =>
+  recordsOn(server).find(([, record]) => holdsRemnant(record))?.[0];
 
 export const auditorRecordOn = (server: MemoryBrokerServer) => {
   const record = server.log('KV_isochron-local-actors').last('$KV.isochron-local-actors.auditor.state');
@@ -30,8 +43,9 @@ export const auditorRecordOn = (server: MemoryBrokerServer) => {
 
 /** This looks at the server directly, because a call to an actor would activate it and hide a lost wake-up. */
 export const findPendingWork = (server: MemoryBrokerServer): string | undefined => {
-  // A finished job is due only when its result expires, which is much later.
-  const [due] = [...dueTimesOn(server)].find(([, dueMs]) => dueMs < keepMs) ?? [];
+  // A finished job is due only when its result expires and a remnant when it is obsolete, which is much later.
+  const isDue = (record: StoredVersion) => record.dueMs === 0 || (record.dueMs < keepMs && !holdsRemnant(record));
+  const [due] = recordsOn(server).find(([, record]) => isDue(record)) ?? [];
   if (due !== undefined) return `${due} has a timer, a task or an outbox event that is due`;
   const queued = server.streams.get('isochron-local-actor-auditor')?.state().lastSeq;
   return auditorRecordOn(server)?.handled === queued ? undefined : "the auditor's inbox is not empty";
@@ -44,7 +58,9 @@ export const readAccounts = async (system: ActorSystem) => {
 
 export const readFinalState = async (system: ActorSystem) => {
   const accounts = await readAccounts(system);
-  const pages = await Promise.all([account, auditor].map((actor) => system.deadLettersOf(actor).list()));
+  const pages = await Promise.all(
+    [account, auditor].map((actor) => system.deadLettersOf(actor).list({ limit: 1_000 })),
+  );
   const letters = pages.flatMap((page) => page.letters);
   const quarantined = new Set(letters.map(({ key, event }) => `${key} ${event.id ?? 'timer'}`));
   return { accounts, letters, quarantined, audited: (await system.actor(auditor).snapshot()).context.journal };

@@ -13,7 +13,7 @@ export interface FinalState {
   readonly accounts: ReadonlyMap<string, Account>;
   readonly audited: readonly string[];
   readonly sent: ReadonlyMap<string, Sent>;
-  /** Events that were quarantined because several processes died while handling them, as `<receiver> <id>`. */
+  /** The events that have a dead letter, as `<receiver> <id>`. */
   readonly quarantined: ReadonlySet<string>;
 }
 
@@ -48,6 +48,8 @@ export function* finalStateViolations({ accounts, audited, sent, quarantined }: 
     // A singleton acknowledges an event when it is in the inbox, so it may still be quarantined afterwards.
     const isLost = to === auditor.name ? isMissing(to, id) : !isApplied(to, id);
     if (acknowledgedMs !== undefined && isLost) yield `${to} lost the acknowledged event ${id}`;
+    if (event.type === 'bounce' && isApplied(to, id) && !quarantined.has(`${event.to} ${id}`))
+      yield `the failed outbox event ${id} has no dead letter`;
     if (event.type === 'deposit' && isApplied(to, id)) money += event.amount;
   }
   const credits = new Set<string>();

@@ -8,7 +8,7 @@ import type { Log } from '../../../../runtime/world/world.ts';
 import type { MemoryBroker } from '../../broker/broker.ts';
 import type { BrokerFaults, LinkState } from '../../broker/brokerServer.ts';
 import type { memoryNetwork } from '../memoryBroker.ts';
-import { type Account, account, bankTree, watchedKey } from './bank.ts';
+import { type Account, account, bankTree, rejectionMessage, watchedKey } from './bank.ts';
 
 export interface Environment extends ReturnType<typeof memoryNetwork> {
   /** How the broker behaves between faults. */
@@ -59,13 +59,19 @@ export class BankProcess {
   #start(): Incarnation {
     const { clock: timeline, random, connect, idleMs, onJobRun, trace, violated } = this.#environment;
     const name = `${this.#name}-${++this.#starts}`;
-    const log = this.#logOf(name, () => incarnation.hasEnded);
+    // A handler may run again only if its uncommitted state has gone with the ownership of a shard.
+    const handledIds = new Set<string>();
+    const onHandled = (id: string): void => {
+      if (handledIds.has(id) && !incarnation.hasEnded) violated(`${name} ran the handler of ${id} twice`);
+      handledIds.add(id);
+    };
+    const log = this.#logOf(name, () => incarnation.hasEnded, handledIds);
     const { world } = createVirtualWorld({ name: this.#name, seed: random.fork(name).seed, clock: timeline, log });
     const clock = world.clock as NodeClock;
     const broker = connect(clock);
     broker.link = this.#link;
     const incarnation: Incarnation = { name, clock, broker, hasEnded: false };
-    const tree = bankTree(clock, idleMs, onJobRun);
+    const tree = bankTree(clock, idleMs, onJobRun, onHandled);
     createSystem({ tree, world: { ...world, broker }, attributeErrors: false, metered: false }).then(
       (system) => {
         trace(name, 'is up');
@@ -84,13 +90,15 @@ export class BankProcess {
     return incarnation;
   }
 
-  #logOf(name: string, hasEnded: () => boolean): Log {
+  #logOf(name: string, hasEnded: () => boolean, handledIds: Set<string>): Log {
     const { trace, violated, onTakeover } = this.#environment;
     const write = (event: string, fields: object = {}): void => {
       if (hasEnded()) return;
       trace(name, event, fields);
       if ('change' in fields && fields.change === 'acquired') for (const call of onTakeover.splice(0)) call();
-      if (event === 'actor_crashed') violated(`an actor crashed in ${name}: ${JSON.stringify(fields)}`);
+      if ('change' in fields && fields.change === 'acquired') handledIds.clear();
+      const crash = event === 'actor_crashed' ? JSON.stringify(fields) : undefined;
+      if (crash?.includes(rejectionMessage) === false) violated(`an actor crashed in ${name}: ${crash}`);
     };
     return { ...silentLog, info: write, warn: write, error: write };
   }

@@ -4,6 +4,9 @@
  *
  * - Safety: every acknowledged event is applied exactly once, each sender's events stay in order, money is conserved,
  *   a job has one result, a deleted account stays deleted, and all of this also holds for a restored backup.
+ * - The five invariants of `docs/guarantees.md`: one call has one effect even if its actor is deleted meanwhile, a
+ *   failed outbox event leaves a dead letter, a deadline beats later events, an interrupted restore blocks starts and
+ *   then returns to the backup, and a process runs a handler once.
  * - Liveness: within `recoveryMs` of the last fault, every retried request has completed, every timer has fired, every
  *   outbox has drained, and every read in every process is current.
  */
@@ -17,6 +20,8 @@ import { decodeEntry } from '../../../../storage/entries.ts';
 import { retry } from '../../../../storage/retry.ts';
 import { shardCounts } from '../../../../storage/shardCounts.ts';
 import { delay } from '../../../../timing/waiting.ts';
+// The runtime loads this lazily, which takes real time.
+import '../../../../runtime/durable/admin/pendingSenders.ts';
 import { registerAsRelease05 } from '../layouts.ts';
 import { memoryNetwork } from '../memoryBroker.ts';
 import { type Backup, checkRestore, takeBackup } from './backups.ts';
@@ -24,7 +29,7 @@ import { account, auditor, statement, watchedKey } from './bank.ts';
 import { Clients, entriesByKey } from './clients.ts';
 import { doomedKeys, findRevived, openDoomed } from './deletions.ts';
 import { faults } from './faults.ts';
-import { auditorRecordOn, findPendingWork, readAccounts, readFinalState } from './inspection.ts';
+import { auditorRecordOn, findPendingWork, findRemnant, readAccounts, readFinalState } from './inspection.ts';
 import { checkpointViolations, dueIndexViolations, finalStateViolations } from './invariants.ts';
 import { BankProcess, type Environment } from './process.ts';
 
@@ -56,6 +61,9 @@ const backupShare = 1 / 3;
  */
 const outage = { everySeeds: 23, senders: 100, phaseMs: 2_000, forMs: 125_000 };
 
+/** Some runs continue until the remnants of deleted actors must be gone. */
+const remnants = { everySeeds: 19, withinMs: 300_000 };
+
 export interface SimulationResult {
   readonly violations: readonly string[];
   readonly acknowledged: number;
@@ -72,6 +80,7 @@ class Simulation {
   readonly #clients: Clients;
   readonly #endsWithOutage: boolean;
   readonly #endsWithResharding: boolean;
+  readonly #outlivesRemnants: boolean;
   #backup: Backup | undefined;
 
   constructor(seed: number, onTrace: ((line: string) => void) | undefined) {
@@ -91,6 +100,7 @@ class Simulation {
       violated: (message) => this.#violations.push(`at ${clock.elapsed().toFixed(0)} ms: ${message}`),
     };
     this.#endsWithOutage = seed % outage.everySeeds === 0;
+    this.#outlivesRemnants = seed % remnants.everySeeds === 0;
     network.server.fileBytes = fileBytes;
     // Every fifth seed runs on servers that cannot prove a read.
     network.server.provesReads = seed % 5 !== 0;
@@ -133,10 +143,18 @@ class Simulation {
     const recoveredMs = clock.elapsed() - healedMs;
     if (obstacle !== undefined) violated(`no recovery within ${recoveryMs} ms: ${obstacle}`);
     const quarantined = obstacle === undefined ? await settled(this.#checkFinalState()) : 0;
+    if (this.#outlivesRemnants) await this.#checkRemnantsExpire();
     await this.#shutDown();
     if (this.#backup !== undefined) await checkRestore(this.#backup, this.#environment, this.#clients);
     const acknowledged = [...this.#clients.sent.values()].filter((sent) => sent.acknowledgedMs !== undefined).length;
     return { violations: this.#violations, acknowledged, quarantined, recoveredMs };
+  }
+
+  async #checkRemnantsExpire(): Promise<void> {
+    const { clock, server, violated } = this.#environment;
+    const endMs = clock.elapsed() + remnants.withinMs;
+    while (findRemnant(server) !== undefined && clock.elapsed() < endMs) await clock.advance(10 * pollMs);
+    if (findRemnant(server) !== undefined) violated(`the remnant of ${findRemnant(server)} was never deleted`);
   }
 
   /** The processes keep running, as if the command had overlooked them, and some of its replies are lost. */
@@ -269,7 +287,10 @@ class Simulation {
     for (const { key, error } of failedJobs)
       if (!error?.includes('died in each of 3 attempts')) violated(`the job ${key} failed: ${error}`);
     const isSettledJob = (id: string): boolean => this.#jobRuns.has(id) || failedJobs.some(({ key }) => key === id);
-    for (const { key, reason } of letters) if (reason !== 'deadly') violated(`${key} has a dead letter (${reason})`);
+    for (const { key, reason, event } of letters)
+      if (reason !== 'deadly' && event.type !== 'reject') violated(`${key} has a dead letter (${reason})`);
+    for (const key of this.#clients.lateConfirmations)
+      if (!quarantined.has(`${key} timer`)) violated(`${key} handled an event before its overdue timer`);
     for (const message of finalStateViolations({ accounts, audited, sent, quarantined })) violated(message);
     for (const [key, { journal, timersStarted, timersFired }] of accounts) {
       if (timersFired !== timersStarted && !quarantined.has(`${key} timer`))
