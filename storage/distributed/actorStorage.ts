@@ -66,7 +66,12 @@ export const createSharedActorStorage = async ({
   const historyMs = history?.updates ? history.maxAgeMs : undefined;
   const unlimitedRetention = history && { maxAgeMs: Number.POSITIVE_INFINITY, updates: false };
   return {
-    deadLetters: new SharedDeadLetterLog(broker, commitLogNames.describeDeadLetterStream(address), clock, restoreGeneration),
+    deadLetters: new SharedDeadLetterLog(
+      broker,
+      commitLogNames.describeDeadLetterStream(address),
+      clock,
+      restoreGeneration,
+    ),
     history: new PurgingHistoryLog(broker, commitLogNames.historyOf(address), clock, unlimitedRetention),
     deleteFreeingSpace: forcedDeletion(options, (token) => {
       const { records, record } = commitLogNames.shardNames(address, shardOf(token, address));

@@ -65,7 +65,10 @@ export class SharedDeadLetterLog implements DeadLetterLog {
       const subject = this.#prefix + token;
       for (const { id, data } of letters) {
         await this.#evictOldest(subject, data.length);
-        await this.#stream.append({ subject, data }, { id: `${this.#isShared ? subject : token} ${id}${this.#idSuffix}` });
+        await this.#stream.append(
+          { subject, data },
+          { id: `${this.#isShared ? subject : token} ${id}${this.#idSuffix}` },
+        );
       }
     } catch (error) {
       // An operator may have deleted the stream, so let the next call create it again.

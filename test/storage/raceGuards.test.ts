@@ -55,7 +55,9 @@ test("a former owner's deletion does not remove a record that was created after 
     await stream.append({ subject, data, headers: { [indexHeader]: '7' } });
     const records = new RecordStream(stream, 1, (name) => stream.last(name));
     const removeAt = (index: number) =>
-      records.removeDeleted(new Map([[subject, { data: undefined, dueMs: undefined, entry: { ...emptyLogHead, index } }]]));
+      records.removeDeleted(
+        new Map([[subject, { data: undefined, dueMs: undefined, entry: { ...emptyLogHead, index } }]]),
+      );
     await removeAt(6);
     expect(await stream.last(subject)).toBeDefined();
     await removeAt(8);

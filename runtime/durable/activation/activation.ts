@@ -515,7 +515,9 @@ export class Activation<R extends Runner> {
       const pages = record.requests.takePageChanges();
       const pending = { record: record.withCrashMarks(snapshot), erases: false, pages };
       const write = () => this.#options.write(pending, { dueMs });
-      await Promise.resolve(write()).catch((error: unknown) => this.#delayCommit(error, () => andThen(this.#whenActive(), write)));
+      await Promise.resolve(write()).catch((error: unknown) =>
+        this.#delayCommit(error, () => andThen(this.#whenActive(), write)),
+      );
       await this.#whenActive();
     } catch (error) {
       if (this.hasEnded) throw error;

@@ -21,7 +21,9 @@ const retryBackoff = { minMs: 50, maxMs: 2_000 };
 
 /** Whether the same write may succeed later. If this process has lost the record instead, its activation is aborted. */
 export const isRefusedWrite = (error: unknown): boolean =>
-  isBrokerFailure(error, 'full', 'timeout', 'unavailable') || isStoreError(error, 'STORE_FULL') || isStoreError(error, 'STORE_FAILED');
+  isBrokerFailure(error, 'full', 'timeout', 'unavailable') ||
+  isStoreError(error, 'STORE_FULL') ||
+  isStoreError(error, 'STORE_FAILED');
 
 export class DelayedCommit {
   /** The store's last error. */

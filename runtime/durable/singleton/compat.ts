@@ -35,7 +35,10 @@ const noSignature = '-';
 
 /** Parses the optional third part of an inbox event's id, which is the signature of the states that handle it. */
 export const parseHandlers = (id: string): readonly string[] =>
-  id.split('.').slice(2, 3).filter((signature) => signature !== noSignature);
+  id
+    .split('.')
+    .slice(2, 3)
+    .filter((signature) => signature !== noSignature);
 
 /** Adds the restore generation (`storage/distributed/restoreMarkers.ts`) to an id as its fourth part. */
 export const withRestoreGeneration = (id: string, generation: number): string => {

@@ -48,10 +48,10 @@ import {
   inboxSender,
   parseHandlers,
   parseOrigins,
-  withRestoreGeneration,
   singletonBytesMax,
   toActorRecord,
   toSingletonRecord,
+  withRestoreGeneration,
 } from './compat.ts';
 import { InboxResults, withFailures } from './inboxResults.ts';
 import { SingletonActor, type SingletonSettings } from './singletonActor.ts';

@@ -10,9 +10,9 @@ import type { ActorSystem } from '../../../runtime/system/actorSystem.ts';
 import { BrokerError } from '../../../storage/broker.ts';
 import { SharedDeadLetterLog } from '../../../storage/distributed/deadLetterLog.ts';
 import { LocalDeadLetterLog } from '../../../storage/embedded/deadLetterLog.ts';
+import { numberedTokens } from '../../support/durable/brokerScenario.ts';
 import { counter } from '../../support/durable/counter.ts';
 import { createDeployment, storageKinds, takeoverMs } from '../../support/durable/deployment.ts';
-import { numberedTokens } from '../../support/durable/brokerScenario.ts';
 
 const slow = { tags: 'slow' };
 const add = { type: 'add', by: 1 } as const;
@@ -172,7 +172,10 @@ describe.each(storageKinds)('on %s', (kind) => {
     const request = async (id: string) => (await settle(system.actor(counter, 'a').request(add, { id }))).reply;
     expect([await request('1'), await request('2')]).toEqual([{ count: 1 }, { count: 2 }]);
     await settle(system.forget(counter, 'a'));
-    expect([await settle(system.peek(counter, 'a')), (await settle(system.keys(counter))).actors]).toEqual([undefined, []]);
+    expect([await settle(system.peek(counter, 'a')), (await settle(system.keys(counter))).actors]).toEqual([
+      undefined,
+      [],
+    ]);
     expect(await request('2')).toEqual({ count: 1 });
   });
 });

@@ -1,6 +1,7 @@
 /** A restore is all or nothing, and returns to the backup. */
-import { join } from 'node:path';
+
 import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { encodeCbor } from '../../../../bus/codec.ts';
 import { utf8 } from '../../../../protocol/bytes.ts';
@@ -21,14 +22,27 @@ import { joinStorage } from '../../../support/durable/storageOwner.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 
 const slow = { tags: 'slow' };
-const item = (kind: StoredItem['kind'], actor: string, name: string, data: Uint8Array = new Uint8Array()): StoredItem => ({ kind, actor, name, data });
-const record = (key: string, actor = 'order') => item('record', actor, key, encodeCbor({ key, senders: {}, entries: {} }));
+const item = (
+  kind: StoredItem['kind'],
+  actor: string,
+  name: string,
+  data: Uint8Array = new Uint8Array(),
+): StoredItem => ({ kind, actor, name, data });
+const record = (key: string, actor = 'order') =>
+  item('record', actor, key, encodeCbor({ key, senders: {}, entries: {} }));
 const entry = (key: string, value: string) => item('entry', '', key, encodeEntry(key, key, value));
 const singletonItem = (actor: string, processName = '', values: Record<string, string> = {}) => {
-  const entries = Object.entries({ [`actor.${actor}`]: 'state', ...values }).map(([key, value]) => [key, encodeEntry(key, key, value)]);
+  const entries = Object.entries({ [`actor.${actor}`]: 'state', ...values }).map(([key, value]) => [
+    key,
+    encodeEntry(key, key, value),
+  ]);
   return item('singleton', actor, processName, encodeCbor({ entries: Object.fromEntries(entries), inbox: [] }));
 };
-const withSideItems = (key: string) => [record(key), item('letter', 'order', key, utf8(key)), item('past', 'order', key, utf8(key))];
+const withSideItems = (key: string) => [
+  record(key),
+  item('letter', 'order', key, utf8(key)),
+  item('past', 'order', key, utf8(key)),
+];
 
 /** Returns a backup's reader. With `failsAt`, its second pass fails at that item. */
 const readerOf = (items: readonly StoredItem[], failsAt?: number) => {
@@ -51,15 +65,26 @@ const createTarget = (kind: 'a database' | 'a server') => {
   const { clock, random, connect, settled } = network;
   const store = createMemoryStore();
   const place = kind === 'a server' ? { place: 'nats://memory', broker: connect() } : { place: 'memory', store };
-  const read = () => settled(collect(kind === 'a server' ? readServerItems(connect(), 'local', clock) : readDatabaseItems(store)));
+  const read = () =>
+    settled(collect(kind === 'a server' ? readServerItems(connect(), 'local', clock) : readDatabaseItems(store)));
   return {
     network,
     store,
     read,
     restore: (items: readonly StoredItem[], settings: Partial<RestoreSettings> = {}, failsAt?: number) =>
-      settled(restoreItems(readerOf(items, failsAt), { ...place, replaces: false, clock: clock.clockOf(), random, ...settings })),
+      settled(
+        restoreItems(readerOf(items, failsAt), {
+          ...place,
+          replaces: false,
+          clock: clock.clockOf(),
+          random,
+          ...settings,
+        }),
+      ),
     list: async (...kinds: StoredItem['kind'][]) =>
-      (await read()).flatMap(({ kind, actor, name }) => (kinds.includes(kind) ? [`${kind} ${actor} ${name}`] : [])).sort(),
+      (await read())
+        .flatMap(({ kind, actor, name }) => (kinds.includes(kind) ? [`${kind} ${actor} ${name}`] : []))
+        .sort(),
   };
 };
 
@@ -135,7 +160,9 @@ test('the shard count returns to the backup, and other namespaces are left alone
   await restore([record('a'), record('x', 'bank=account'), item('shards', 'order', '4')]);
   expect(await list('shards')).toContain('shards order 4');
   await restore([record('a'), item('shards', 'order', '2')], { replaces: true });
-  expect(await list('shards', 'record')).toEqual(expect.arrayContaining(['shards order 2', 'record order a', 'record bank=account x']));
+  expect(await list('shards', 'record')).toEqual(
+    expect.arrayContaining(['shards order 2', 'record order a', 'record bank=account x']),
+  );
 });
 
 test('a repair restores the lost shards, and does not revive actors that were deleted in others', slow, async () => {
@@ -146,7 +173,9 @@ test('a repair restores the lost shards, and does not revive actors that were de
   const lostTokens = tokens.filter((token) => shardOf(token, { storedShardCount: 2 }) === 1);
   await restore(backup);
   const owner = await settled(joinStorage(network));
-  await settled(Promise.all(tokens.map((token) => owner.commit(token, lostTokens.includes(token) ? 'new' : undefined))));
+  await settled(
+    Promise.all(tokens.map((token) => owner.commit(token, lostTokens.includes(token) ? 'new' : undefined))),
+  );
   await clock.advance(checkpointedMs);
   await settled(owner.placement.close());
   const { logs, records } = shardNames({ cluster: 'local', name: 'order' }, 1);
