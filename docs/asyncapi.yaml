@@ -4782,6 +4782,51 @@ components:
         isSingleton:
           description: Whether the child is a singleton.
           type: boolean
+        supervision:
+          description: "For a running supervisor: its strategy and restart budget."
+          type: object
+          properties:
+            strategy:
+              type: string
+              enum:
+                - one_for_one
+                - one_for_all
+                - rest_for_one
+                - dynamic
+            budget:
+              description: The restart budget. Absent if the supervisor has no restart limit.
+              type: object
+              properties:
+                intensity:
+                  type: integer
+                  description: Maximum number of restarts within the period.
+                periodMs:
+                  type: number
+                remaining:
+                  type: integer
+                  description: Number of restarts left before the supervisor escalates.
+              required:
+                - intensity
+                - periodMs
+                - remaining
+          required:
+            - strategy
+        usage:
+          description: "For a process: its memory and CPU use, if they were requested."
+          type: object
+          properties:
+            memoryBytes:
+              type: number
+              description: Resident set size.
+            cpuMs:
+              type: number
+              description: CPU time since the process started.
+            cpuPercent:
+              description: CPU use since an earlier request, where 100 is one core. Absent if there was no recent request.
+              type: number
+          required:
+            - memoryBytes
+            - cpuMs
         children:
           type: array
           items:
@@ -5489,7 +5534,10 @@ components:
         - members
     SupervisorTreeRequest:
       type: object
-      properties: {}
+      properties:
+        usage:
+          description: Whether to measure the memory and CPU use of each process.
+          type: boolean
     HealthGetRequest:
       type: object
       properties: {}
@@ -6806,7 +6854,7 @@ components:
             required:
               - epoch
               - window
-          description: Windows that the device has measured, newest first.
+          description: Windows that the device has measured, in the order in which it prefers them.
         usable:
           type: string
           maxLength: 10924
@@ -7568,7 +7616,7 @@ components:
           type: string
           description: State of the sampler, such as `attached.measuring.armed`.
         trouble:
-          description: "`deviceLost`, `overrun`, `gap`, `tooFewFrames`, `lowSnr`, `antennaLost`."
+          description: "`deviceLost`, `overrun`, `gap`, `tooFewFrames`, `lowSnr`, `antennaLost`, `clipping`."
           type:
             - string
             - "null"
@@ -7577,6 +7625,19 @@ components:
           type:
             - string
             - "null"
+        warning:
+          description: A weakness that does not prevent measuring, such as too little bandwidth.
+          type:
+            - string
+            - "null"
+        sinkProblem:
+          description: Why this node's pilots are not being transmitted properly.
+          type:
+            - string
+            - "null"
+        peerFrames:
+          description: Number of frames that came from peers rather than from other senders.
+          type: integer
         epoch:
           anyOf:
             - type: integer
@@ -9696,6 +9757,9 @@ components:
             - fast
             - incremental
             - parallel
+        acceptLoss:
+          description: Whether a sole validator continues without the blocks that it has lost.
+          type: boolean
         by:
           description: The caller as user@host/pid, for the audit log. It is self-declared and not verified.
           type: string
