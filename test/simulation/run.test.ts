@@ -107,7 +107,7 @@ test('each side of a partition elects a leader, and one leader remains after it 
   }));
 
 test('a one-way cut does not block the opposite direction', () =>
-  during([{ type: 'oneWay', atMs: 20_000, from: ['validator-2'], to: ['device-1'], forMs: 40_000 }], {
+  during([{ type: 'oneWay', atMs: 20_000, from: ['validator-1', 'validator-2'], to: ['device-1'], forMs: 40_000 }], {
     59000: (cluster) => {
       expect(cluster.isSynchronized('device-1')).toBe(false);
       expect(cluster.network.connects('device-1', 'validator-2')).toBe(true);

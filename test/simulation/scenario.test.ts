@@ -50,13 +50,16 @@ describe.each(namedScenarios.map(({ name }) => name))('the scenario %s', (name) 
 });
 
 describe('the documented behaviour of the scenarios', () => {
-  it.each(['calm', 'wrong-clocks', 'stalls', 'full-disk'])('%s needs only one election', async (name) => {
+  it.each(['calm', 'wrong-clocks', 'stalls'])('%s needs only one election', async (name) => {
     expect((await runOf(name)).elections).toBe(1);
   });
 
-  it.each(['split', 'flapping', 'sleepy', 'traitor-head', 'storm'])('%s causes a change of leader', async (name) => {
-    expect((await runOf(name)).elections).toBeGreaterThan(1);
-  });
+  it.each(['split', 'flapping', 'sleepy', 'full-disk', 'traitor-head', 'storm'])(
+    '%s causes a change of leader',
+    async (name) => {
+      expect((await runOf(name)).elections).toBeGreaterThan(1);
+    },
+  );
 
   it('the validator with the highest rank leads first', async () => {
     const heads: string[] = [];

@@ -84,7 +84,7 @@ test('a corrupt configuration is fetched again from the leader, and its beacon s
   await untilEpoch(cluster, 9);
   const before = configOf(cluster, Node);
   // The device misses the beacon with the new configuration, and receives a corrupt copy instead.
-  const lift = cluster.network.cut([Head], [Node]);
+  const lift = cluster.network.cut(['validator-1', 'validator-2', Head], [Node]);
   await untilEpoch(cluster, 10);
   lift();
   const next = configOf(cluster, Head);

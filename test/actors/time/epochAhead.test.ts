@@ -1,8 +1,9 @@
-/** Tests a validator that led alone with a fast clock, and then follows a leader whose epoch is lower. */
+/** Tests a validator that stored a high epoch under release 0.6, and then follows a leader whose epoch is lower. */
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { clockFact, leaderFact } from '../../../actors/facts.ts';
 import { currentSnapshot } from '../../../actors/membership/currentSnapshot.ts';
+import type { EpochRecord } from '../../../machines/epoch.ts';
 import { signSnapshot } from '../../../protocol/membership/sign.ts';
 import { nextSnapshot } from '../../../protocol/membership/successor.ts';
 import { nkeySigner } from '../../../protocol/nkeys.ts';
@@ -16,12 +17,17 @@ const leader = 'validator-2';
 /** Returns a cluster in which the lower-priority validator has just synchronised with a leader that is `byMs` behind. */
 const rejoinAhead = async (byMs: number, membershipLifetimeMs?: number): Promise<SimulatedCluster> => {
   const cluster = await SimulatedCluster.create({ seed: 1, preset: 'field' });
-  cluster.setClock(fast, byMs);
   cluster.start(fast);
   await cluster.clock.advance(30_000);
   if (membershipLifetimeMs !== undefined) await expireMembership(cluster, membershipLifetimeMs);
+  const epoch = cluster.epochNow(fast) + Math.ceil(byMs / cluster.parameters.epochDurationMs);
+  const { term, seq } = cluster.store(fast).get('epoch.record') as EpochRecord;
+  cluster.store(fast).put('epoch.record', { epoch, term, seq });
   cluster.crash(fast);
-  cluster.startAll();
+  // In a cold start of both validators, the leader would begin with the later time.
+  for (const node of [leader, 'device-1']) cluster.start(node);
+  await cluster.clock.runUntil(() => cluster.isSynchronized('device-1'), 60_000, 'a leader');
+  cluster.start(fast);
   await cluster.clock.runUntil(() => cluster.isSynchronized(fast), 60_000, 'synchronisation');
   expect(cluster.facts(fast).get(clockFact)?.head).toBe(leader);
   expect(cluster.epochNow(fast)).toBeGreaterThan(cluster.epochNow(leader) + 1);

@@ -36,7 +36,8 @@ const issued = (all: readonly Member[], authority = system) => {
 
 test('a node discovers its cluster through DNS, ignores a forged membership, and joins once it is added', async () => {
   const validator = login('validator-1', 'validator');
-  const server = await startTestServer({ cluster: 'lab' }, [validator]);
+  const config = { cluster: 'lab', storeDirectory: temporaryDirectory() };
+  const server = await startTestServer(config, [validator]);
   onTestFinished(() => server.close());
   const dns = await startDnsServer({
     'TXT _dnsaddr.site.test': [`dnsaddr=/ip4/127.0.0.1/tcp/${new URL(server.url).port}`],
@@ -58,7 +59,7 @@ test('a node discovers its cluster through DNS, ignores a forged membership, and
   const add: Readonly<Record<string, () => void>> = {
     'the servers do not recognise this node yet': () => {
       const user: ServerUser = { name: member.name, role: 'device', natsKey: member.natsKey };
-      server.server.reload({ cluster: 'lab', users: [validator, user], port: Number(new URL(server.url).port) });
+      server.server.reload({ ...config, users: [validator, user], port: Number(new URL(server.url).port) });
       envelope = issued([...members, member], stranger);
     },
     'admin_proof: not signed by the system key': () => {

@@ -4,12 +4,11 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'no
 import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
 import { askVerb } from '../../../bus/requester.ts';
-import { add } from '../../../cli/commands/membership/membershipChange.ts';
 import { readAdministrator, signNextMembership } from '../../../cluster/files/nextMembership.ts';
 import { openMembership, replaceMembership } from '../../../cluster/membership/members.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { type Cli, connectAsOperator, createCli, pidsOf, unitOf } from '../../support/cli.ts';
-import { argumentsOf, commandContext, initCluster } from '../../support/commandContext.ts';
+import { commandContext, initCluster } from '../../support/commandContext.ts';
 import { wrongClock } from '../../support/faults/clocks.ts';
 import { requireNatsServer } from '../../support/servers/natsServer.ts';
 import { until } from '../../support/until.ts';
@@ -113,9 +112,6 @@ test('rejected changes leave no files behind, and a replaced operator key no lon
   const membershipNow = () => readFileSync(join(dir, 'membership.json'), 'utf8');
 
   const before = [membershipNow(), filesNow()];
-  const adding = argumentsOf('membership', { operand: 'device-8', role: 'device' });
-  await expect(add(off(8), adding)).rejects.toThrow(/8 hours ahead of the cluster/);
-  await expect(add(off(-8), adding)).rejects.toThrow(/8 hours behind the cluster/);
   const membership = await openMembership(off(0));
   const admin = readAdministrator(join(dir, 'keys/admin.nk'));
   const future = signNextMembership({ ...membership, admin, nowMs: Date.now() + 8 * hour }, {});

@@ -151,7 +151,7 @@ describe('a cluster on several machines', () => {
     expect(await storageOf('site')).toMatchObject([{ detail: expect.stringMatching(/^not checked: only validators/) }]);
     await expect
       .poll(() => storageOf('validator-1'))
-      .toMatchObject([{ status: 'ok' }, { detail: expect.stringMatching(/^not required:/) }]);
+      .toMatchObject([{ status: 'ok' }, { detail: expect.stringMatching(/^(yes|not supported by nats-server 2\.9)/) }]);
   });
 
   it.each(faults)('reports a fault of $component with its cause and fix', async ({ component, cause, fix, begin }) => {

@@ -13,7 +13,8 @@ test('a backup that is taken after a boot in 1970 is retained as the newest one'
       yield Uint8Array.of(1);
     },
   };
-  const backUp = () => saveBackup({ ...site.cluster.world('validator-1'), backups } as NodeActorWorld, tables);
+  const backUp = () =>
+    saveBackup({ ...site.cluster.world('validator-1'), backups } as unknown as NodeActorWorld, tables);
   for (let day = 0; day < 7; day++) await backUp();
   site.cutPower('validator-1');
   site.boot('validator-1');

@@ -111,7 +111,9 @@ const timeSituations: readonly Situation[] = [
         const { cluster } = stage;
         await stage.boot();
         // A validator enters holdover only if it cannot become the leader itself.
-        const lifts = [cluster.network.partition([device, follower], [leader]), preventLeadership(stage)];
+        const election = { id: `${follower}/election` };
+        await stage.ask(follower, 'supervisor.stop', election);
+        const lift = cluster.network.partition([device, follower], [leader]);
         await stage.wait(isExpired ? 36_000 : 6_000);
         const config = cluster.facts(device).get(configFact);
         await crashNow(stage);
@@ -126,7 +128,8 @@ const timeSituations: readonly Situation[] = [
             state: expect.stringMatching(isExpired ? 'idle' : 'attached'),
           });
         }
-        for (const lift of lifts) lift();
+        lift();
+        await stage.ask(follower, 'supervisor.start', election);
       },
     }),
   ),
