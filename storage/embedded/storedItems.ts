@@ -51,7 +51,15 @@ const runtimeKeyPattern =
 export const listApplicationKeys = (store: ReadableStore): readonly string[] =>
   store.keys('').filter((key) => !runtimeKeyPattern.test(key) && key !== restoreMarkerKey);
 
+/**
+ * Checks whether the store belongs to a cluster node. Its entries include the node's secret keys, its term and its
+ * revocations, which must neither leave it in a backup of actors nor return to an earlier state.
+ */
+export const isNodeStore = (store: ReadableStore): boolean =>
+  ['epoch.record', 'election.term'].some((key) => store.keys(key).includes(key));
+
 export function* readApplicationEntries(store: ReadableStore): Generator<StoredItem> {
+  if (isNodeStore(store)) return;
   yield { kind: 'store', actor: '', name: '', data: new Uint8Array() };
   for (const name of listApplicationKeys(store)) {
     const value = store.get(name);

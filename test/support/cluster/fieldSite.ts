@@ -17,7 +17,7 @@ import { type Host, makeHost } from './hosts.ts';
 
 export const fieldActors = fileURLToPath(new URL('fieldActors.mjs', import.meta.url));
 
-/** Issues `EXT4_IOC_SHUTDOWN` with `EXT4_GOING_FLAGS_NOLOGFLUSH`, for which Node has no interface. */
+/** Shuts down an ext4 file system without flushing its journal. Node has no interface for this ioctl. */
 const shutdownScript =
   'open(my $dir, "<", $ARGV[0]) or die $!; ioctl($dir, 0x8004587d, my $flags = pack("L", 2)) or die $!';
 

@@ -7,6 +7,7 @@ import { clearDeadLetterIds } from '../../../../storage/embedded/deadLetterLog.t
 import { isOwnKey, LocalSingletonStore } from '../../../../storage/embedded/singletonStore.ts';
 import { deleteAll } from '../../../../storage/embedded/storeAccess.ts';
 import {
+  isNodeStore,
   listApplicationKeys,
   readApplicationEntries,
   readLocalItems,
@@ -121,6 +122,13 @@ export class DatabaseTarget implements RestoreTarget {
     const store = this.#store;
     const { entries } = this.#backup;
     if (entries === undefined) return;
+    if (isNodeStore(store)) {
+      if (entries.size > 0)
+        this.#settings.onWarning?.(
+          `${entries.size} entries of world.store were left out, because this is a node's store`,
+        );
+      return;
+    }
     if (replaces)
       deleteAll(
         store,

@@ -148,6 +148,17 @@ test('the entries of world.store return to the backup', async () => {
   expect(['kept', 'later', 'letters.order'].map((key) => store.get(key))).toEqual(['old', undefined, 'internal']);
 });
 
+test("a node's own entries are neither saved nor rolled back", async () => {
+  const { store, read, restore } = createTarget('a database');
+  store.putAll({ 'election.term': 7, secret: 'key' });
+  expect(await read()).toEqual([]);
+  const warnings: string[] = [];
+  const backup = [record('a'), item('store', '', ''), entry('secret', 'old')];
+  await restore(backup, { replaces: true, onWarning: (warning) => warnings.push(warning) });
+  expect([store.get('election.term'), store.get('secret')]).toEqual([7, 'key']);
+  expect(warnings).toEqual([expect.stringContaining("a node's store")]);
+});
+
 test('a singleton keeps its entries of world.store on its way to a server and back', slow, async () => {
   const [server, database] = [createTarget('a server'), createTarget('a database')];
   await server.restore([singletonItem('boss', 'one'), item('store', '', ''), entry('cursor', '7')]);
