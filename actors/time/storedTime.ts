@@ -54,7 +54,7 @@ export const storeEpochRecord = (world: NodeActorWorld, record: EpochRecord, tim
 };
 
 /** Returns the earliest cluster time that is safe after a restart, given the last write and the system clock now. */
-export const resumeTime = (world: Pick<NodeActorWorld, 'config'>, lastWrite: TimeReading, wallMs: number): number => {
+const resumeTime = (world: Pick<NodeActorWorld, 'config'>, lastWrite: TimeReading, wallMs: number): number => {
   const { parameters } = world.config;
   const schedule = epochTiming(world);
   // A record is written at the start of every epoch, so the node stopped before the end of this one.

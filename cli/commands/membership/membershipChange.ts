@@ -67,7 +67,7 @@ const requireOperand = ({ action, operand }: Arguments<'membership'>, expected: 
 /** The arguments of `membership add`, whose operand is a node name or a join request. */
 type AddArguments = Arguments<'membership'> & { readonly operand: string };
 
-export const add = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
+const add = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
   const operand = requireOperand(args, 'the name of the new node, or the join request printed by isochron join');
   const membership = await openMembership(context);
   const admin = loadAdministrator(context, args, membership);

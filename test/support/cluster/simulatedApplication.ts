@@ -15,7 +15,7 @@ import { MemoryBrokerServer } from '../broker/brokerServer.ts';
 /** How often nats-server syncs by default. */
 const defaultSyncIntervalMs = 120_000;
 
-export const syncsEveryWrite = (): boolean =>
+const syncsEveryWrite = (): boolean =>
   /^ *sync_interval: always$/m.test(natsConfig({ cluster: 'sim', users: [], storeDirectory: 'jetstream' }));
 
 const meter = defineActor({
