@@ -74,7 +74,7 @@ export const requestKeyedActor = async (
   const outcome = value === undefined ? summary : { ...summary, [isHandled ? 'reply' : 'error']: value };
   if (!isHandled && summary.outcome !== 'refused') return outcome as RequestOutcome;
   if (result.view !== undefined) return withView(outcome, () => decodeView(result.view));
-  const view = await readCurrentView(actor, isHandled);
+  const view = await readCurrentView(actor, isHandled, result);
   if (view !== undefined) return withView(outcome, () => view);
   return isHandled ? { outcome: 'unknown' } : (outcome as RequestOutcome);
 };
@@ -90,10 +90,13 @@ export const decodeCallReply = ({ reply }: CallResult): unknown =>
 const readCurrentView = async (
   { actors, token, key }: KeyedActorTarget,
   isRequired: boolean,
+  { isViewLost }: CallResult,
 ): Promise<MachineView | undefined> => {
   try {
-    // If the actor has been deleted since, its owner must not be asked, because that would start it again.
-    return await actors.reading.peek(token);
+    const view = await actors.reading.peek(token);
+    // If the actor has been deleted since, its owner must not be asked, because that would start it again. An earlier
+    // release sends no view even for a first attempt, so only its owner can supply one.
+    if (view !== undefined || !isRequired || isViewLost === true) return view;
   } catch {
     // The stored state is unavailable. An optional view is omitted, and a required view is requested from the owner.
     if (!isRequired) return undefined;
