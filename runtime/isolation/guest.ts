@@ -222,6 +222,10 @@ class Guest {
   #deliver(event: AnyEventObject, isResent = false): void {
     // Node.js runs no timer between queued messages, so without this call a long backlog would count as a hang.
     board.recordProgress();
+    // Overdue timers fire before the event begins, so that the host keeps the event if one of them ends the actor.
+    if (this.#spec.isTransactional) this.#instance?.fireOverdue();
+    else this.#instance?.catchUp(event);
+    if (this.#hasExited) return;
     this.#isHandlingEvent = true;
     const isHandled = isResent ? this.#instance?.redeliver(event) : this.#instance?.deliver(event);
     if (isHandled === false && this.#spec.isTransactional && this.#isHandlingEvent)

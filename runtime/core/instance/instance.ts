@@ -236,6 +236,14 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     this.#replayDeferred();
   }
 
+  /**
+   * Fires the restored timers that must precede `event`. A caller that blames a crash on the current event calls this
+   * first, and keeps the event for the next incarnation if a timer ends this one.
+   */
+  catchUp(event: AnyEventObject): void {
+    if (this.#mustCatchUp && !isScheduled(event)) this.fireOverdue();
+  }
+
   /** Sends the scheduled events that are at least `lateMs` late, each in a dispatch of its own. */
   #sendScheduledEvents(lateMs: number): void {
     const runner = this.#scheduleRunner;
@@ -250,7 +258,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
    * the exit become dead letters.
    */
   deliver(rawEvent: AnyEventObject, activity?: AnyActorRef, listener?: DeliveryListener): boolean {
-    if (this.#mustCatchUp && !isScheduled(rawEvent)) this.fireOverdue();
+    this.catchUp(rawEvent);
     if (!this.#isOpen) return this.#reportDeadLetter(rawEvent, 'stopped');
     const event = validateEvent(this.definition, rawEvent, this.#environment.log, listener);
     if (event !== undefined)

@@ -61,6 +61,8 @@ export const checkEvent = (event: AnyEventObject): void => {
 interface EventHandler {
   /** Returns false if no active state handles the event. */
   deliver(event: AnyEventObject): unknown;
+  /** Fires the overdue timers that precede the event, which may end the incarnation. */
+  catchUp?(event: AnyEventObject): void;
   /** The number of messages that were passed to another thread or process and have not been handled yet. */
   readonly inFlight?: number;
 }
@@ -287,6 +289,12 @@ export class Mailbox {
 
   /** Returns false if the message could not be delivered or was not handled. */
   #handle(receiver: EventHandler, event: AnyEventObject, waitedMs: number, trace: TraceContext | undefined): boolean {
+    receiver.catchUp?.(event);
+    if (this.#receiver !== receiver) {
+      this.requeue([event]);
+      this.#schedule();
+      return !this.isClosed;
+    }
     const meters = this.#meters;
     const { tracing } = this.#host;
     this.#currentEvent = event;

@@ -6,6 +6,7 @@ export const reminder = {
   name: 'reminder',
   module: import.meta.url,
   durable: { version: 1 },
+  restore: { delays: { '*': 'deadline' } },
   machine: setup({ actions: { remind: action() } }).createMachine({
     context: { text: '' },
     initial: 'idle',
