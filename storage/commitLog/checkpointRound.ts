@@ -3,10 +3,12 @@
  * log is trimmed after each round, so commits never wait for the whole of a long checkpoint.
  */
 import type { StoredEntry } from './logEntry.ts';
-import { type LoggedChange, type LogTail, messageOverheadBytes } from './logTail.ts';
+import { type LoggedChange, messageOverheadBytes } from './logTail.ts';
+
+export type RecordChange = readonly [token: string, change: LoggedChange];
 
 export interface CheckpointRound {
-  readonly changes: readonly (readonly [token: string, change: LoggedChange])[];
+  readonly changes: readonly RecordChange[];
   /** The space that the changes take in the record stream. */
   readonly bytes: number;
   /** The last entry that the round covers. */
@@ -17,15 +19,15 @@ export interface CheckpointRound {
  * Returns the oldest changes up to `target`. The changes of one entry stay together, so a round can exceed its limits.
  */
 export const nextRound = (
-  tail: LogTail,
+  unsavedChanges: Iterable<RecordChange>,
   target: StoredEntry,
   recordsMax: number,
   bytesMax = Number.POSITIVE_INFINITY,
 ): CheckpointRound => {
   let lastEntry: StoredEntry | undefined;
-  const changes: [string, LoggedChange][] = [];
+  const changes: RecordChange[] = [];
   let bytes = 0;
-  for (const [token, change] of tail.changes) {
+  for (const [token, change] of unsavedChanges) {
     const { entry, data } = change;
     if (entry.index > target.index) break;
     if (entry !== lastEntry && (changes.length >= recordsMax || bytes >= bytesMax))

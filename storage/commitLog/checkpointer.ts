@@ -13,7 +13,8 @@ const retryMs = 500;
 
 /**
  * How much of the log a checkpoint covers. A busy log checkpoints only its older half, where most changes have already
- * been superseded. Records that change constantly then stay in the log and are not copied at all.
+ * been superseded. That skips records that change constantly, so a busy log also gets a complete checkpoint as often as
+ * a quiet one. Otherwise, losing the log would lose those records altogether.
  */
 export type CheckpointScope = 'all' | 'olderHalf';
 
@@ -33,6 +34,8 @@ export class Checkpointer {
   readonly #timeout: Timeout;
   #state: CheckpointerState = 'idle';
   #lastRun: Promise<void> = Promise.resolve();
+  /** When the next complete checkpoint is due. Undefined if nothing has been appended since the last one began. */
+  #completeDueMs: number | undefined;
 
   constructor(options: CheckpointerOptions) {
     this.#options = options;
@@ -45,16 +48,19 @@ export class Checkpointer {
 
   /** Starts or schedules a checkpoint, depending on the size of the log. Called after each append. */
   schedule(): void {
-    const { log, delayMs } = this.#options;
-    if (this.#state !== 'idle' && this.#state !== 'scheduled') return;
-    if (log.fill >= checkpointFillThreshold) void this.run('olderHalf');
-    else if (log.fill > 0 && this.#state === 'idle') this.#enter('scheduled', delayMs);
+    const { clock, log, delayMs } = this.#options;
+    if ((this.#state !== 'idle' && this.#state !== 'scheduled') || log.fill === 0) return;
+    this.#completeDueMs ??= clock.elapsed() + delayMs;
+    const remainingMs = Math.max(this.#completeDueMs - clock.elapsed(), 0);
+    if (log.fill >= checkpointFillThreshold) void this.run(remainingMs === 0 ? 'all' : 'olderHalf');
+    else if (this.#state === 'idle') this.#enter('scheduled', remainingMs);
   }
 
   /** Runs a checkpoint after those in progress. A failure is also passed to `onFailure`, and is retried. */
   run(extent: CheckpointScope): Promise<void> {
     const { save, onFailure } = this.#options;
     this.#enter('running');
+    if (extent === 'all') this.#completeDueMs = undefined;
     const result = this.#lastRun.then(() => save(extent));
     const thisRun = result.then(
       () => {

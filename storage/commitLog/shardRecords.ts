@@ -16,8 +16,7 @@ import { type ClockSkewCorrector, indexHeader } from '../distributed/recordTime.
 import { getBallast } from '../distributed/space/ballast.ts';
 import { streamFullError } from '../distributed/space/spaceReserve.ts';
 import type { Watermarks } from '../distributed/watermarks.ts';
-import type { CheckpointRound } from './checkpointRound.ts';
-import { nextRound } from './checkpointRound.ts';
+import { type CheckpointRound, nextRound, type RecordChange } from './checkpointRound.ts';
 import { DueIndex } from './dueIndex.ts';
 import type { LogEntry, StoredEntry } from './logEntry.ts';
 import type { LoggedChange } from './logTail.ts';
@@ -138,11 +137,17 @@ export class ShardRecords {
 
   /** Checkpoints the log up to an entry. Calls must not overlap. */
   async saveUpTo(target: StoredEntry): Promise<void> {
-    const { log, isStopped } = this.#options;
+    const { log, tail, isStopped } = this.#options;
     const fullError = this.#storeFullError;
+    // A complete checkpoint works on a copy, because a record that changes again before its round would be skipped.
+    const copy = target === log.head ? [...tail.changes] : undefined;
+    const saveNextRound = (): Promise<void> => {
+      const unsavedChanges = copy?.filter(([, { entry }]) => entry.index > log.head.savedIndex) ?? tail.changes;
+      return this.#saveRound(this.#nextRound(unsavedChanges, target));
+    };
     try {
       await this.dueIndex.load();
-      do await (fullError ? this.#saveInFullStore(target, fullError) : this.#saveRound(this.#nextRound(target)));
+      do await (fullError ? this.#saveInFullStore(target, fullError) : saveNextRound());
       while (log.head.savedIndex < target.index && !isStopped());
       this.#storeFullError = undefined;
     } catch (error) {
@@ -151,13 +156,8 @@ export class ShardRecords {
     }
   }
 
-  #nextRound(target: StoredEntry, bytesMax?: number): CheckpointRound {
-    return nextRound(
-      this.#options.tail,
-      target,
-      checkpointBatchSizePerSlot * slotsPerShard(this.#context.address),
-      bytesMax,
-    );
+  #nextRound(changes: Iterable<RecordChange>, target: StoredEntry, bytesMax?: number): CheckpointRound {
+    return nextRound(changes, target, checkpointBatchSizePerSlot * slotsPerShard(this.#context.address), bytesMax);
   }
 
   /**
@@ -170,10 +170,10 @@ export class ShardRecords {
     await this.#records.removeDeleted(
       new Map(Array.from(tail.changes, ([token, change]) => [names.record(token), change])),
     );
-    const emptyRound = this.#nextRound(target, 0);
+    const emptyRound = this.#nextRound(tail.changes, target, 0);
     if (emptyRound.upTo.index > log.head.savedIndex)
       return ballast.writeUsingReserve(() => this.#saveRound(emptyRound));
-    const round = this.#nextRound(target, lowSpaceBatchBytes);
+    const round = this.#nextRound(tail.changes, target, lowSpaceBatchBytes);
     const save = async (): Promise<void> => {
       const { bytes, maxBytes = Number.POSITIVE_INFINITY } = await this.stream.state();
       if (bytes + round.bytes + messageOverheadBytes > maxBytes) throw streamFullError(names.records.name);

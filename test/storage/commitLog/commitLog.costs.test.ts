@@ -40,6 +40,19 @@ test('a busy log is trimmed without copying the records that keep changing', () 
     expect(network.server.usedBytes).toBeLessThan(600_000);
   }));
 
+test('a record that never stops changing still gets a checkpoint', { tags: 'slow' }, () =>
+  onMemoryBroker(32, async (network) => {
+    const { commit } = await joinStorage(network);
+    const copies = recordPublished(network, 'iso.v1.local.store.*.*.*.of.*');
+    for (let elapsedMs = 0; elapsedMs < checkpointedMs; elapsedMs += 50) {
+      await commit('a', String(elapsedMs).padEnd(20_000));
+      await delay(network.clock, 50);
+    }
+    expect(copies.length).toBeGreaterThanOrEqual(1);
+    expect(copies.length).toBeLessThanOrEqual(3);
+  }),
+);
+
 test('32 busy shards take turns, and do not wait for a stalled write', () =>
   onMemoryBroker(32, async (network) => {
     const { commit, partitionOf, broker } = await joinStorage(network);
