@@ -28,7 +28,7 @@ export const createDurableExtension = (world: World): DurableExtension => ({
     const { token, key } = resolveIdPart(actors.definition.name, idPart);
     return new KeyedDestination(`${id}/${idPart}`, { actors, token, key });
   },
-  singletonDestination: (child) => (hasBroker(world) ? new InboxDestination(child) : new ChildDestination(child)),
+  singletonDestination: (child) => (hasBroker(world) ? new InboxDestination(child) : new CommitDestination(child)),
   finalViewOf: (id, definition) => readFinalView(world.store, id, definition),
 });
 
@@ -84,6 +84,43 @@ class KeyedDestination implements Destination {
   watch(observer: Observer | undefined, wantsEmitted: boolean): void {
     this.keyed.actors.watchKey(this.keyed.token, observer, wantsEmitted);
   }
+}
+
+/**
+ * The destination of a singleton on a local store. Its mailbox is in memory, so an event is acknowledged only once its
+ * effect is stored. The result is a promise unless that has happened during the call.
+ */
+class CommitDestination extends ChildDestination {
+  /** The senders that are waiting, oldest first. There can be several, because one object can be sent repeatedly. */
+  readonly #receipts = new Map<AnyEventObject, Receipt[]>();
+
+  override send(event: AnyEventObject): SendResult {
+    const receipt: Receipt = {};
+    const receipts = this.#receipts.get(event) ?? [];
+    receipts.push(receipt);
+    this.#receipts.set(event, receipts);
+    const result = super.send(event);
+    if (receipt.isSettled) return result;
+    return new Promise((resolve) => {
+      receipt.resolve = resolve;
+    });
+  }
+
+  settle(event: AnyEventObject, isCommitted: boolean): void {
+    const receipts = this.#receipts.get(event);
+    // A full mailbox rejects the event that is being sent, and keeps the earlier ones.
+    const isRejected = !isCommitted && receipts?.at(-1)?.resolve === undefined;
+    const receipt = isRejected ? receipts?.pop() : receipts?.shift();
+    if (receipt === undefined) return;
+    if (receipts?.length === 0) this.#receipts.delete(event);
+    receipt.isSettled = true;
+    receipt.resolve?.(isCommitted);
+  }
+}
+
+interface Receipt {
+  isSettled?: true;
+  resolve?: (isCommitted: boolean) => void;
 }
 
 /**

@@ -390,6 +390,11 @@ export class Child implements MailboxHost, DirectoryEntry {
     this.#world.log.warn('event_unsendable', { unit: this.id, event: type, error: errorText(error) });
   }
 
+  /** Reports the outcome of an event from the mailbox to a sender that is waiting for it. */
+  settle(event: AnyEventObject, isCommitted: boolean): void {
+    this.#singletonDestination?.settle?.(event, isCommitted);
+  }
+
   undelivered(event: AnyEventObject, reason: string, incarnation = this.incarnation): void {
     this.deadLetters++;
     this.directory.undelivered({ id: this.id, actor: this.actor, incarnation }, event, reason);
@@ -513,13 +518,21 @@ export class Incarnation implements ChildHooks, AttributionTarget {
     if (this.#isCurrent && this.child.mailbox.depth > 0) this.child.mailbox.resume();
   }
 
+  settled(event: AnyEventObject, isCommitted: boolean): void {
+    this.child.settle(event, isCommitted);
+  }
+
   ending(): void {
     if (this.#isCurrent) this.child.mailbox.detach();
   }
 
   returned(events: readonly AnyEventObject[]): void {
     if (this.#isCurrent) this.child.mailbox.requeue(events);
-    else for (const event of events) this.undelivered(event, 'stopped');
+    else
+      for (const event of events) {
+        this.undelivered(event, 'stopped');
+        this.settled(event, false);
+      }
   }
 
   kept(state: PersistedState): void {

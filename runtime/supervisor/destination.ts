@@ -22,6 +22,8 @@ export interface Destination {
   /** The target for requests, which only keyed actors accept. */
   readonly keyed?: KeyedActorTarget;
   send(event: AnyEventObject): SendResult;
+  /** Tells a waiting sender that its event's effect is stored, or that the event has become a dead letter. */
+  settle?(event: AnyEventObject, isCommitted: boolean): void;
   /**
    * Sends an event and resolves with the state that it produced, if that is known. Only keyed actors and singletons
    * need this method, because their observers cannot tell which event produced a state.

@@ -321,6 +321,8 @@ export interface ChildHooks {
   undelivered?(event: AnyEventObject, reason: string, cause?: string): void;
   /** Reports that another thread or process has handled one more event. */
   handled?(): void;
+  /** @internal Reports that the effect of an event from the mailbox is stored, or else that its dead letter is. */
+  settled?(event: AnyEventObject, isCommitted: boolean): void;
   /** Reports that the child is exiting and accepts no more events. New events are queued for the next incarnation. */
   ending?(): void;
   /** Returns unprocessed events, oldest first, so that the next incarnation receives them. Default: `undelivered`. */

@@ -165,9 +165,9 @@ const handleSend = async (
   const isAccepted = resolveDestination(tree, id, key).send(withCaller(event, undefined));
   if (key !== undefined && !(await isAccepted))
     throw new UnitStateError(id, `did not accept the event ${event.type} for the key '${key}'`);
-  // A singleton stores its events in an inbox. Wait for that write, so that a successful reply means the event is
-  // durable.
-  if (tree.child(id).current?.unit?.entrust !== undefined && !(await isAccepted))
+  // Wait until a singleton has stored the event or its effect, so that a successful reply means the event is durable.
+  const { kind, definition } = tree.child(id).baseDefinition;
+  if (kind === 'program' && definition.isSingleton && isAccepted instanceof Promise && !(await isAccepted))
     throw new UnitStateError(id, `did not accept the event ${event.type}`);
   return { done: true };
 };

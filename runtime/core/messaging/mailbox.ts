@@ -80,6 +80,8 @@ export interface MailboxHost {
   unsendable?(event: AnyEventObject, error: unknown): void;
   /** Called for each dead letter. */
   undelivered(event: AnyEventObject, reason: DeadLetterReason): void;
+  /** Called after `undelivered`, for a sender that is waiting until its event is stored. */
+  settle?(event: AnyEventObject, isCommitted: false): void;
 }
 
 interface Envelope {
@@ -163,7 +165,7 @@ export class Mailbox {
     this.#receiver = undefined;
     const currentEvent = this.#currentEvent;
     this.#currentEvent = undefined;
-    if (hasCrashed && currentEvent !== undefined) this.#host.undelivered(currentEvent, 'crashed');
+    if (hasCrashed && currentEvent !== undefined) this.#deadLetter(currentEvent, 'crashed');
   }
 
   /** Records that the message being handled has taken effect, so that a later crash does not make it a dead letter. */
@@ -175,7 +177,7 @@ export class Mailbox {
   requeue(events: readonly AnyEventObject[]): void {
     if (events.length === 0) return;
     if (this.#closedReason !== undefined) {
-      for (const event of events) this.#host.undelivered(event, this.#closedReason);
+      for (const event of events) this.#deadLetter(event, this.#closedReason);
       return;
     }
     const atMs = this.#host.clock.elapsed();
@@ -188,7 +190,7 @@ export class Mailbox {
     this.#closedReason = reason;
     this.#receiver = undefined;
     for (let envelope = this.#queue?.take(); envelope !== undefined; envelope = this.#queue?.take())
-      this.#host.undelivered(envelope.event, reason);
+      this.#deadLetter(envelope.event, reason);
     for (let sender = this.#blockedSenders?.take(); sender !== undefined; sender = this.#blockedSenders?.take())
       this.#rejectSender(sender, reason);
   }
@@ -225,7 +227,7 @@ export class Mailbox {
         return this.#deadLetter(event, 'overflow');
       case 'dropOldest': {
         const oldest = this.#queue?.take();
-        if (oldest !== undefined) this.#host.undelivered(oldest.event, 'overflow');
+        if (oldest !== undefined) this.#deadLetter(oldest.event, 'overflow');
         return this.#append(envelope);
       }
       case 'backpressure':
@@ -249,12 +251,13 @@ export class Mailbox {
   }
 
   #rejectSender({ envelope, resolveSend }: BlockedSender, reason: DeadLetterReason): void {
-    this.#host.undelivered(envelope.event, reason);
+    this.#deadLetter(envelope.event, reason);
     resolveSend(false);
   }
 
   #deadLetter(event: AnyEventObject, reason: DeadLetterReason): false {
     this.#host.undelivered(event, reason);
+    this.#host.settle?.(event, false);
     return false;
   }
 
@@ -309,7 +312,7 @@ export class Mailbox {
       // Actors report their own errors, so this only catches messages that cannot be copied to a thread or process.
       isDelivered = false;
       this.#host.unsendable?.(event, error);
-      this.#host.undelivered(event, 'unsendable');
+      this.#deadLetter(event, 'unsendable');
     }
     meters?.end(startMs);
     this.#currentEvent = undefined;

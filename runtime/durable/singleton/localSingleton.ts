@@ -142,19 +142,23 @@ export class LocalSingleton implements ChildHandle {
   /** An inline machine has handled and committed the event when this returns, unless the store is failing. */
   deliver(event: AnyEventObject): boolean {
     const actor = this.#actor;
+    const { hooks } = this.#settings;
     const pendingEvent = { event };
+    const settle = (outcome: EventOutcome): void => hooks.settled?.(event, typeof outcome === 'boolean');
     actor.lastOutcome = undefined;
     const pendingOutcome = actor.handle(this.#createBatch(event));
     if (actor.lastOutcome !== undefined && !this.#store.isFailing) {
       // A failure after the dispatch ends the activation, and is reported as its exit.
       pendingOutcome.catch(() => undefined);
+      settle(actor.lastOutcome);
       return actor.lastOutcome === true;
     }
     this.#uncommittedEvents.push(pendingEvent);
     pendingOutcome.then(
-      () => {
+      (outcome) => {
         this.#uncommittedEvents.splice(this.#uncommittedEvents.indexOf(pendingEvent), 1);
-        this.#settings.hooks.handled?.();
+        settle(outcome);
+        hooks.handled?.();
       },
       // On failure, the event stays in `#uncommittedEvents`, and is returned to the mailbox when this child exits.
       () => undefined,

@@ -1,6 +1,6 @@
 /** A singleton without NATS behaves like a plain durable actor wherever the outbox is not involved. */
 import { expect, onTestFinished, test } from 'vitest';
-import { createMachine, setup } from 'xstate';
+import { assign, createMachine, setup } from 'xstate';
 import { type AnyDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
 import { action } from '../../../../runtime/core/definition/placeholder.ts';
 import { StartDeclinedError } from '../../../../runtime/core/errors.ts';
@@ -83,4 +83,50 @@ test('a singleton in a thread handles the events that it has accepted before it 
   for (let index = 0; index < 20; index++) void system.actor(noter.name).send({ type: 'unknown' });
   await system.stop();
   expect(system.deadLetters().letters).toEqual([]);
+});
+
+const fragile = defineActor({
+  name: 'fragile',
+  durable,
+  machine: createMachine({
+    context: { count: 0 },
+    on: {
+      add: { actions: assign({ count: ({ context }) => context.count + 1 }) },
+      fail: {
+        actions: () => {
+          throw new Error('a bug');
+        },
+      },
+    },
+  }),
+});
+
+/** Returns a singleton that is waiting for its restart. */
+const openCrashed = async () => {
+  const { system, clock } = await open(singleton(fragile, { backoff: { minMs: 5_000 } }));
+  const ref = system.actor(fragile);
+  expect(ref.send({ type: 'add' })).toBe(true);
+  expect(ref.send({ type: 'fail' })).toBe(false);
+  await clock.advance(1);
+  return { system, clock, ref };
+};
+
+test('an event that waits in the mailbox is acknowledged only once its effect is stored', async () => {
+  const { clock, ref } = await openCrashed();
+  const add = { type: 'add' };
+  const results: boolean[] = [];
+  for (const event of [add, add, { type: 'fail' }])
+    void Promise.resolve(ref.send(event)).then((result) => results.push(result));
+  await clock.advance(1);
+  expect(results).toEqual([]);
+  await clock.advance(60_000);
+  expect(results).toEqual([true, true, false]);
+  expect((await ref.snapshot()).context.count).toBe(3);
+});
+
+test('a sender learns that its waiting event was not stored before the system stopped', async () => {
+  const { system, ref } = await openCrashed();
+  const result = ref.send({ type: 'add' });
+  await system.stop();
+  expect(await result).toBe(false);
 });
