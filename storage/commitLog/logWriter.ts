@@ -8,7 +8,7 @@
 import type { Clock } from '../../timing/clock.ts';
 import { atEndOfTurn } from '../../timing/waiting.ts';
 import type { RecordChange } from '../actorStorage.ts';
-import { BrokerError, type StreamState } from '../broker.ts';
+import { BrokerError, isBrokerFailure, type StreamState } from '../broker.ts';
 import type { ClockSkewCorrector } from '../distributed/recordTime.ts';
 import type { Watermark } from '../distributed/watermarks.ts';
 import type { FencedWriter } from '../distributed/writer.ts';
@@ -76,6 +76,8 @@ export class LogWriter {
   #head: StoredEntry;
   #isWriting = false;
   #tailBytesMax: number;
+  /** The error of a checkpoint that found the store full, until a later one has trimmed the log. */
+  #checkpointError: BrokerError | undefined;
 
   constructor(options: LogWriterOptions, head: StoredEntry, tail: LogTail) {
     this.#options = options;
@@ -106,8 +108,12 @@ export class LogWriter {
 
   /** Resolves with the sequence number of the entry that holds the change. @throws as `FencedWriter.write` does */
   commit(change: RecordChange): Promise<number> {
-    if (encodedBytes(change) + headerBytes <= this.#options.maxPayload) return this.#enqueue(this.#changes, change);
-    return Promise.reject(new BrokerError('rejected', "the record exceeds the server's max_payload"));
+    if (encodedBytes(change) + headerBytes > this.#options.maxPayload)
+      return Promise.reject(new BrokerError('rejected', "the record exceeds the server's max_payload"));
+    // A nearly full stream admits one commit at a time, so waiting for the next failure would hold up all the others.
+    if (this.#checkpointError !== undefined && this.#isFull && !isDeletion(change))
+      return Promise.reject(this.#checkpointError);
+    return this.#enqueue(this.#changes, change);
   }
 
   /**
@@ -121,6 +127,7 @@ export class LogWriter {
   /** Rejects the changes that are waiting for a checkpoint, because it has failed. */
   rejectBlockedCommits(error: unknown): void {
     if (!this.#isFull) return;
+    if (isBrokerFailure(error, 'full')) this.#checkpointError = error;
     for (const queued of this.#changes.splice(0)) {
       if (isDeletion(queued.value)) this.#changes.push(queued);
       else queued.reject(error);
@@ -225,6 +232,7 @@ export class LogWriter {
     const seq = await writer.write({ subject, data, headers: { ...headers, ...summaryHeaders(entry) } }, waiter);
     const timestamp = { storedMs: clock.now(), header: (name: string) => headers?.[name] };
     this.#head = { ...entry, seq, bytes: data.length, timestamp };
+    if (entry.savedIndex > head.savedIndex) this.#checkpointError = undefined;
     onAppended(this.#head);
     return seq;
   }

@@ -127,6 +127,25 @@ it('the logs never fill a stream that has a size limit', async (network) => {
   expect((await read('k0'))?.trim()).toBe('19');
 });
 
+it('once a checkpoint has found the store full, commits to a full log fail without waiting', async (network) => {
+  const { clock, server } = network;
+  server.faults.streamBytesMax = 400_000;
+  const { commit } = await joinStorage(network);
+  const tokens = neighbours.slice(0, 300);
+  const fill = async (): Promise<void> => {
+    for (const token of tokens) await commit(token, 'x'.repeat(2_000));
+  };
+  await expect(fill()).rejects.toMatchObject({ kind: 'full' });
+
+  const startMs = clock.elapsed();
+  for (const token of tokens) await expect(commit(token, 'later')).rejects.toMatchObject({ kind: 'full' });
+  expect(clock.elapsed() - startMs).toBeLessThan(1_000);
+
+  for (const token of tokens) await commit(token, undefined);
+  await delay(clock, checkpointMs);
+  await commit('a', 'fits again');
+});
+
 it("a former owner's late checkpoint neither replaces nor revives a record", async (network) => {
   const { clock, server } = network;
   const tokens = neighbours.slice(0, 4);
