@@ -157,6 +157,20 @@ tests:
               summary: "order has 3 dead letters; list them with: isochron dead-letters order --kept"
       - { eval_time: 15m, alertname: IsochronDeadLetters, exp_alerts: [] }
 
+  # The receiver of an actor's events is missing for ten minutes. A short wait in another process raises no alert.
+  - interval: 1m
+    input_series:
+      - { series: 'isochron_actors_waiting{instance="p1", actor="order"}', values: "2x10 0x10" }
+      - { series: 'isochron_actors_waiting{instance="p2", actor="order"}', values: "0x5 1x2 0x12" }
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: IsochronEventsWaiting
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: p1, actor: order }
+            exp_annotations:
+              summary: "Events of order on p1 are waiting; isochron status shows the cause"
+      - { eval_time: 15m, alertname: IsochronEventsWaiting, exp_alerts: [] }
+
   # Two boards lack the native secp256k1 module, but only one has a high delivery load.
   - interval: 1m
     input_series:

@@ -277,6 +277,13 @@ groups:
         annotations:
           summary: "{{ $labels.actor }} has {{ $value }} dead letters; list them with: isochron dead-letters {{ $labels.actor }} --kept"
 
+      - alert: IsochronEventsWaiting
+        expr: isochron_actors_waiting > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Events of {{ $labels.actor }} on {{ $labels.instance }} are waiting; isochron status shows the cause"
+
       - alert: IsochronMemory
         expr: process_resident_memory_bytes{job="isochron"} > 0.8e9
         labels: { severity: warning }
