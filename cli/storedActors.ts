@@ -1,6 +1,6 @@
 /**
- * Resolves the argument that says where durable actors are stored: a NATS server URL, a database, a backup, or the
- * directory of a cluster or a node.
+ * Resolves the argument that says where durable actors are stored: a NATS server URL, a database, a backup, or a
+ * cluster or node directory.
  */
 import { existsSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -95,7 +95,7 @@ export const resolveServerLocation = async (context: Context, text: string, data
   const { place, login } = await resolveStoreLocation(context, text);
   if (login !== undefined) return { place, login };
   throw new UsageError(
-    `specify a NATS server URL, such as nats://127.0.0.1:4222, or the directory of a cluster or a validator. ${databaseText}`,
+    `specify a NATS server URL, such as nats://127.0.0.1:4222, or a cluster or validator directory. ${databaseText}`,
   );
 };
 

@@ -15,7 +15,7 @@ const incidentMs = 2_000;
 const streakGapMaxMs = 15_000;
 /** Number of consecutive takeovers after which the connection moves. */
 const streakMax = 2;
-/** A failed operation is retried within this time. An older failure belongs to work that has been given up. */
+/** A failed operation is retried within this time. An older failure belongs to work that has been abandoned. */
 const failureAgeMaxMs = 30_000;
 
 export class StorageHealth implements StorageHealthObserver {

@@ -151,7 +151,7 @@ export const openDevice = async (location: string, options: DeviceOptions, signa
 
 /**
  * Opens a named pipe or a socket for writing, until the signal aborts.
- * @throws SourceError, also while a pipe has no reader
+ * @throws SourceError, including when a pipe has no reader
  */
 export const openOutput = async (location: string, signal: AbortSignal): Promise<Socket> => {
   const kind = streamKindOf(location);

@@ -40,7 +40,7 @@ export const run = async (context: Context, args: Arguments<'pilots'>): Promise<
   const { frameDurationMs } = plan;
   if (sender === undefined)
     context.output.warn(
-      'these pilots do not identify their sender, so a radio that hears itself will mistake them for its peer; add --node',
+      'these pilots do not identify their sender, so a radio that receives its own signal will mistake them for its peer; add --node',
     );
   context.output.result(
     {

@@ -63,7 +63,7 @@ export class LostStreams {
     await Promise.all(names.filter((name) => name !== bucket).map(discard));
   }
 
-  /** Lists the deleted streams that have been neither restored nor given up by an operator. */
+  /** Lists the deleted streams that have been neither restored nor accepted as lost by an operator. */
   findUnresolved(): Promise<readonly string[]> {
     return listMissingStreams({ broker: this.#broker, cluster: this.#cluster, clock: this.#broker.clock });
   }

@@ -109,7 +109,8 @@ const touchesBorder = ({ x, y }: Point, box: Rect | undefined): boolean => {
 export const connectsAllLinks = ({ boxes, routes }: Arrangement, links: readonly ChartLink[]): boolean =>
   links.every(({ id, start, end }) => {
     const route = routes.get(id);
-    const [first, last] = [route?.points[0], route?.points.at(-1)];
+    const first = route?.points[0];
+    const last = route?.points.at(-1);
     if (route === undefined || first === undefined || last === undefined) return false;
     const segments = segmentsOf(route);
     const { label } = route;

@@ -71,6 +71,7 @@ export const identifyStep = (
   previous: HistoryEntry | undefined,
   details?: unknown,
 ): StepIdentity => {
-  const [before, after] = [outcomeOf(previous), outcomeOf(step)];
+  const before = outcomeOf(previous);
+  const after = outcomeOf(step);
   return { key: JSON.stringify([before, step.event?.type, after, details]), isChange: before !== after };
 };

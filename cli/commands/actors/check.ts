@@ -24,7 +24,7 @@ export const run = async (context: Context, args: Arguments<'check'>): Promise<E
   const location = args.against ?? globals.nats ?? globals.dir;
   if (location === undefined)
     throw new UsageError(
-      'specify the stored actors with --against: a database file such as shop.db, a NATS server URL, or the directory of a cluster or a node',
+      'specify the stored actors with --against: a database file such as shop.db, a NATS server URL, or a cluster or node directory',
     );
   const allDefinitions = (await Promise.all(files.map(importDefinitions))).flat();
   const definitions = allDefinitions.filter(isDurable);

@@ -15,6 +15,7 @@ import {
 import { commandText } from '../../../cluster/commandText.ts';
 import { connectOperator } from '../../../cluster/connect.ts';
 import { UnknownIdError } from '../../../cluster/errors.ts';
+import { ignoreIsochronError } from '../../../protocol/errors.ts';
 import type { HistoryStep, PendingWork, TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
@@ -60,14 +61,14 @@ const fetchNodeFields = async ({ bus, nodes }: Connection, name: string, tree: T
   const role = nodes.find((node) => node.name === name)?.role ?? null;
   if (tree === undefined) return { role, activity: '' };
   // The epoch only adds detail to the activity, so a failed request is ignored.
-  const reply = await askVerb(bus, name, 'epoch.get', {}, interactiveTimeout).catch(() => undefined);
+  const reply = await askVerb(bus, name, 'epoch.get', {}, interactiveTimeout).catch(ignoreIsochronError);
   return { role, activity: nodeActivity({ name, tree, process: undefined, epoch: reply && { ...reply, atMs: 0 } }) };
 };
 
 /** Returns the node's supervision tree, or undefined if the node does not respond. */
 const fetchNodeTree = async ({ bus, nodes }: Connection, id: string): Promise<TreeNode | undefined> => {
   if (!nodes.some(({ name }) => name === id)) return undefined;
-  return askVerb(bus, id, 'supervisor.tree', { usage: true }, interactiveTimeout).catch(() => undefined);
+  return askVerb(bus, id, 'supervisor.tree', { usage: true }, interactiveTimeout).catch(ignoreIsochronError);
 };
 
 /** Returns the node's entry in the `host` tree, or the node's own root if it runs without a `host`. */

@@ -68,7 +68,7 @@ const restoreActors = async (context: Context, file: string, args: Arguments<'re
   const { to } = args;
   if (to === undefined)
     throw new UsageError(
-      'specify where to restore the actors: a database file (isochron restore FILE shop.db), a NATS server URL, or the directory of a cluster or a node',
+      'specify where to restore the actors: a database file (isochron restore FILE shop.db), a NATS server URL, or a cluster or node directory',
     );
   const { place: storeLocation, login } = await chooseStore(await resolveStoreLocation(context, to), file);
   const server = login && { ...login, maxBytes: args.maxBytes };

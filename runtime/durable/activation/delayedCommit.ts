@@ -38,7 +38,7 @@ export class DelayedCommit {
     this.#waits = waits;
   }
 
-  /** @throws the store's error if the commit is given up */
+  /** @throws the store's error if the commit is abandoned */
   async run<R>(round: readonly Task<R>[], write: () => Awaitable<void>): Promise<void> {
     const clock = this.#clock;
     const has = (source: Task<R>['source']): boolean => round.some((task) => task.source === source);

@@ -91,7 +91,8 @@ const splitChildren = ({ id, children }: Branch, { selectedId, extraPages }: Tre
 
 /** Moves a supervisor's card down to the middle of its children. */
 const centredY = ({ y, height }: Rect, children: readonly Rect[]): number => {
-  const [first, last] = [children[0], children.at(-1)];
+  const first = children[0];
+  const last = children.at(-1);
   if (first === undefined || last === undefined) return y;
   const middle = (first.y + first.height / 2 + last.y + last.height / 2) / 2;
   return Math.max(y, Math.min(middle - height / 2, y + parentOffsetMax));
