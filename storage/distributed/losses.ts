@@ -2,9 +2,10 @@
  * Lets CLI commands find deleted or rolled-back streams (`watermarks.ts`). Accepting such a loss resets the watermarks,
  * after which the applications continue without the lost data.
  */
-import type { Broker } from '../broker.ts';
-import { shardStreamConfigs } from '../commitLog/names.ts';
-import { parseStreamName } from './layout.ts';
+import { type Broker, undefinedIfMissing } from '../broker.ts';
+import { readHead } from '../commitLog/logTail.ts';
+import { isLogStream, shardNames, shardStreamConfigs } from '../commitLog/names.ts';
+import { type ActorAddress, parseStreamName } from './layout.ts';
 import { inboxStream } from './singleton/singletonRecord.ts';
 import { loadAllWatermarks, type StorageLostError, Watermarks, type WatermarksOptions } from './watermarks.ts';
 
@@ -27,25 +28,59 @@ export interface DataLossOptions extends Pick<WatermarksOptions, 'clock'> {
  * Takes the place of a definition's name in the watermarks of shared streams that were lost with their server, because
  * the definitions that used them may be unknown. No definition has this name, since it has two equals signs.
  */
-const sharedStreamsOwner = '=shared=';
+export const sharedStreamsOwner = '=shared=';
 
-export const findDataLosses = async ({
-  broker,
-  cluster,
-  clock,
-  actors,
-  accepts,
-}: DataLossOptions): Promise<readonly DataLoss[]> => {
-  const losses: DataLoss[] = [];
-  const watermarksByActor = await loadAllWatermarks(broker, cluster, clock);
-  for (const [actor, watermarks] of watermarksByActor) {
-    if (actors !== undefined && !actors.includes(actor) && actor !== sharedStreamsOwner) continue;
-    const errors = await watermarks.findLosses();
-    if (accepts) await watermarks.reset(errors.map(({ source }) => source));
-    losses.push(...errors.map((error) => ({ actor, error })));
+/** Whether a loss concerns a definition: it is the definition's own, or that of a shared stream which it uses. */
+export const affects = ({ actor, error }: DataLoss, address: ActorAddress): boolean =>
+  actor === address.name ||
+  (actor === sharedStreamsOwner && shardStreamConfigs(address).some(({ name }) => name === error.source));
+
+export const findDataLosses = async (options: DataLossOptions): Promise<readonly DataLoss[]> => {
+  const { broker, cluster, clock, actors, accepts } = options;
+  const watermarksByActor = new Map(await loadAllWatermarks(broker, cluster, clock));
+  const check = async (): Promise<readonly DataLoss[]> => {
+    const found: DataLoss[] = [];
+    for (const [actor, watermarks] of watermarksByActor)
+      if (actors === undefined || actors.includes(actor) || actor === sharedStreamsOwner)
+        found.push(...(await watermarks.findLosses()).map((error) => ({ actor, error })));
+    return found.filter((loss) => actors?.some((name) => affects(loss, { cluster, name })) ?? true);
+  };
+  if ((await check()).length === 0) return [];
+  await adoptLoggedCheckpoints(options, watermarksByActor);
+  const losses = await check();
+  if (!accepts) return losses;
+  // The shared streams come last, because applications start as soon as those may be recreated.
+  const lostActors = new Set(losses.map(({ actor }) => actor));
+  if (lostActors.delete(sharedStreamsOwner)) lostActors.add(sharedStreamsOwner);
+  for (const actor of lostActors) {
+    const sources = losses.filter((loss) => loss.actor === actor).map(({ error }) => error.source);
+    await watermarksByActor.get(actor)?.reset(sources);
   }
-  if (accepts && actors !== undefined) await resetSharedStreamWatermarks(cluster, watermarksByActor, losses);
+  if (actors !== undefined) await resetSharedStreamWatermarks(cluster, watermarksByActor, losses);
   return losses;
+};
+
+/**
+ * Raises the watermarks to the checkpoints that the commit logs name. The stored watermarks may be older or lost, and a
+ * shard's next owner would then report a further loss after the operator had accepted all known ones.
+ */
+const adoptLoggedCheckpoints = async (
+  { broker, cluster, clock }: ClusterOptions,
+  watermarksByActor: Map<string, Watermarks>,
+): Promise<void> => {
+  for (const streamName of (await broker.streamNames()).filter((name) => isLogStream(cluster, name))) {
+    const stream = broker.stream(streamName);
+    const { subjects = {} } = (await stream.state('>').catch(undefinedIfMissing)) ?? {};
+    for (const subject of Object.keys(subjects)) {
+      const [name = '', shard] = subject.split('.').slice(-2);
+      const address = { cluster, name };
+      const { log, checkpointSource } = shardNames(address, Number(shard));
+      if (log !== subject) continue;
+      const watermarks = watermarksByActor.get(name) ?? new Watermarks({ broker, address, clock });
+      watermarksByActor.set(name, watermarks);
+      watermarks.adopt(checkpointSource, (await readHead(stream, log)).checkpoint);
+    }
+  }
 };
 
 /**

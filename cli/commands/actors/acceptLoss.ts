@@ -2,7 +2,7 @@
 import { findCluster } from '../../../cluster/findCluster.ts';
 import { findNodeDir } from '../../../cluster/status/localNode.ts';
 import { clusterOf } from '../../../runtime/durable/admin/stores.ts';
-import { type DataLoss, findDataLosses } from '../../../storage/distributed/losses.ts';
+import { type DataLoss, findDataLosses, sharedStreamsOwner } from '../../../storage/distributed/losses.ts';
 import { JetStreamBroker } from '../../../storage/jetstream/broker.ts';
 import { connectJetStream } from '../../../storage/jetstream/connection.ts';
 import type { Arguments } from '../../arguments.ts';
@@ -12,7 +12,8 @@ import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { formatCount } from '../../render/text.ts';
 import { resolveServerLocation, throwWithLoginAdvice } from '../../storedActors.ts';
 
-const formatDataLoss = ({ actor, error }: DataLoss): string => `  ${actor}: ${error.summary}`;
+const formatDataLoss = ({ actor, error }: DataLoss): string =>
+  `  ${actor === sharedStreamsOwner ? 'any actor' : actor}: ${error.summary}`;
 
 export const run = async (context: Context, args: Arguments<'accept-loss'>): Promise<ExitCode | undefined> => {
   const { clock, output } = context;

@@ -2,9 +2,12 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { assign, setup } from 'xstate';
 import { defineActor } from '../../../runtime/core/definition/define.ts';
+import { restoreItems } from '../../../runtime/durable/admin/restoreRecords.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { tokenOf } from '../../../runtime/durable/record.ts';
 import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
+import { createSeededRandom } from '../../../runtime/world/random.ts';
+import type { StoredItem } from '../../../storage/actorStorage.ts';
 import { BrokerError } from '../../../storage/broker.ts';
 import { describeLogStream, guardSubject, shardNames } from '../../../storage/commitLog/names.ts';
 import { shardOf, shardStream } from '../../../storage/distributed/layout.ts';
@@ -195,6 +198,49 @@ test.each([...layouts, 'singleton'] as const)(
     expect(await send()).toBe(true);
   },
 );
+
+describe('a server is lost with the watermarks, one log stream and the record stream of the other', () => {
+  const keys = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];
+  const loseServer = async () => {
+    const deployment = deploy();
+    const { clock, connect, server, settle, start } = deployment;
+    const addToAll = async () => {
+      const process = await start([keyed(counter)]);
+      const addTo = async (key: string) =>
+        (await process.system.actor(counter, key).request(add)).view?.context.sum ?? 'refused';
+      const sums = await settle(Promise.all(keys.map(addTo)));
+      await clock.advance(noticeMs);
+      await process.stop();
+      return sums;
+    };
+    await addToAll();
+    const backup: StoredItem[] = [];
+    const backUp = async () => {
+      for await (const item of readSharedItems(connect(), 'local', clock)) backup.push(item);
+    };
+    await settle(backUp());
+    const streams = [bucket, shardNames(address, 0).records.name, shardNames(address, 1).logs.name];
+    for (const name of streams) server.streams.delete(name);
+    await settle(recordLostStreams({ broker: connect(), clock, cluster: 'local' }, streams));
+    return { ...deployment, addToAll, backup };
+  };
+
+  test('accepting the loss once lets every actor work', { tags: 'slow' }, async () => {
+    const { accept, addToAll } = await loseServer();
+    await accept();
+    expect(await addToAll()).not.toContain('refused');
+  });
+
+  test.each([false, true])('a restore repairs every actor (replaces: %s)', { tags: 'slow' }, async (replaces) => {
+    const { addToAll, backup, clock, connect, settle } = await loseServer();
+    async function* readBackup() {
+      yield* backup;
+    }
+    const target = { place: 'nats://memory', broker: connect(), clock: clock.clockOf(), random: createSeededRandom(9) };
+    await settle(restoreItems(readBackup, { ...target, replaces }));
+    expect(await addToAll()).toEqual(keys.map(() => 2));
+  });
+});
 
 describe('a singleton', () => {
   const startCounting = async (count: number) => {

@@ -7,7 +7,7 @@ import { reshard } from '../../../../storage/commitLog/resharding.ts';
 import { createSharedActorStorage } from '../../../../storage/distributed/actorStorage.ts';
 import { Bucket } from '../../../../storage/distributed/bucket.ts';
 import * as layout from '../../../../storage/distributed/layout.ts';
-import { findDataLosses } from '../../../../storage/distributed/losses.ts';
+import { affects, type DataLoss, findDataLosses, sharedStreamsOwner } from '../../../../storage/distributed/losses.ts';
 import { RestoreMarkers } from '../../../../storage/distributed/restoreMarkers.ts';
 import { stateKey } from '../../../../storage/distributed/singleton/singletonRecord.ts';
 import { SingletonStore } from '../../../../storage/distributed/singleton/singletonStore.ts';
@@ -119,10 +119,15 @@ export class ServerTarget implements RestoreTarget {
 
   async #findLosses(accepts: boolean) {
     const options = { broker: this.#broker, cluster: this.#cluster, clock: this.#settings.clock };
-    const isRestored = (actor: string): boolean =>
-      this.#settings.replaces ? this.#isInScope(actor) : this.#backup.definitions.has(actor);
-    const losses = (await findDataLosses(options)).filter(({ actor }) => isRestored(actor));
-    const actors = [...this.#backup.definitions.keys(), ...losses.map(({ actor }) => actor)];
+    const definitions = [...this.#backup.definitions.keys()];
+    const isRestored = (loss: DataLoss): boolean =>
+      definitions.some((actor) => affects(loss, this.#addressOf(actor))) ||
+      (this.#settings.replaces && loss.actor !== sharedStreamsOwner && this.#isInScope(loss.actor));
+    const losses = (await findDataLosses(options)).filter(isRestored);
+    const actors = [
+      ...definitions,
+      ...losses.map(({ actor }) => actor).filter((actor) => actor !== sharedStreamsOwner),
+    ];
     if (accepts && losses.length > 0) await findDataLosses({ ...options, actors, accepts });
     return losses;
   }
@@ -132,7 +137,7 @@ export class ServerTarget implements RestoreTarget {
     if (losses.length === 0) return undefined;
     const streams = await this.#broker.streamNames();
     const sourcesOf = async (actor: string): Promise<string[]> => [
-      ...losses.filter((loss) => loss.actor === actor).map(({ error }) => error.source),
+      ...losses.filter((loss) => affects(loss, this.#addressOf(actor))).map(({ error }) => error.source),
       // The streams of dead letters and history have no watermarks, but they are never deleted on purpose.
       ...Object.values(await this.#sideStreamsOf(actor)).filter((stream) => !streams.includes(stream)),
     ];
