@@ -19,6 +19,7 @@ import type { Clock } from '../../../timing/clock.ts';
 import { systemCodeOf } from '../../errors.ts';
 import { secretFile, writeFileAtomic } from '../../files/write.ts';
 import { findNatsServer } from '../../install/findNatsServer.ts';
+import { DiskRecovery } from './diskRecovery.ts';
 import { renderNatsConf, ServerReloader } from './serverReloader.ts';
 
 /** The startup timeout. JetStream needs several seconds to recover a full store. */
@@ -73,8 +74,18 @@ export const startNatsServer = async (options: ManagedServerOptions): Promise<Ma
   const text = typeof config === 'string' ? config : renderNatsConf(config);
   // An unchanged configuration is not rewritten, so that the server can start even on a full disk.
   if (previousContent?.toString() !== text) writeConfig(text);
-  if (typeof config !== 'string' && config.storeDirectory !== undefined) migrateLegacyStreams(config.storeDirectory);
-  const serverProcess = new WatchedProcess(binary, ['-c', configFile], options);
+  const storeDirectory = typeof config === 'string' ? undefined : config.storeDirectory;
+  if (storeDirectory !== undefined) migrateLegacyStreams(storeDirectory);
+  const diskRecovery = new DiskRecovery(options.clock, storeDirectory ?? directory, () => {
+    options.onLog?.('nats-server: restarting, because JetStream has stopped and the disk accepts writes again');
+    void serverProcess.stop();
+  });
+  const onLog = (line: string): void => {
+    diskRecovery.onLogLine(line);
+    options.onLog?.(line);
+  };
+  const serverProcess = new WatchedProcess(binary, ['-c', configFile], { ...options, onLog });
+  void serverProcess.exited.then(() => diskRecovery.stop());
   try {
     const listeningServer = await serverProcess.ready;
     const applyConfig = (newText: string): boolean => {
