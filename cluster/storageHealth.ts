@@ -17,6 +17,11 @@ const streakGapMaxMs = 15_000;
 const streakMax = 2;
 /** A failed operation is retried within this time. An older failure belongs to work that has been abandoned. */
 const failureAgeMaxMs = 30_000;
+/**
+ * Lost data is checked for again every few seconds. Its report must expire, because after a repair, the shard may go to
+ * another process, and this one then never sees a successful check.
+ */
+const lossAgeMaxMs = 10_000;
 
 export class StorageHealth implements StorageHealthObserver {
   readonly #clock: Clock;
@@ -31,6 +36,8 @@ export class StorageHealth implements StorageHealthObserver {
   }
 
   failed(childId: string, fault: StorageFault): void {
+    // A loss causes other failures, which must not hide it.
+    if (!fault.isLoss && this.faultOf(childId)?.isLoss) return;
     this.#faults.set(childId, { ...fault, atMs: this.#clock.elapsed() });
   }
 
@@ -51,6 +58,7 @@ export class StorageHealth implements StorageHealthObserver {
   /** Returns the current fault of a keyed actor definition or a singleton. */
   faultOf(childId: string): StorageFault | undefined {
     const fault = this.#faults.get(childId);
-    return fault?.isLoss === false && this.#clock.elapsed() - fault.atMs > failureAgeMaxMs ? undefined : fault;
+    const ageMaxMs = fault?.isLoss ? lossAgeMaxMs : failureAgeMaxMs;
+    return fault !== undefined && this.#clock.elapsed() - fault.atMs <= ageMaxMs ? fault : undefined;
   }
 }

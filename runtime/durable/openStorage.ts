@@ -24,7 +24,8 @@ export class StorageMonitor implements StorageObserver {
   readonly #world: Pick<World, 'log' | 'metrics' | 'storageHealth'>;
   readonly #childId: string;
   readonly #actorName: string;
-  readonly #failingOperations = new Set<string>();
+  /** The last error of each operation that has not succeeded since. */
+  readonly #failingOperations = new Map<string, unknown>();
   readonly #lostStreams = new Set<unknown>();
 
   constructor(world: Pick<World, 'log' | 'metrics' | 'storageHealth'>, unit: string, actor: string) {
@@ -37,15 +38,21 @@ export class StorageMonitor implements StorageObserver {
   failed(operation: string, error: unknown): void {
     const { log, metrics } = this.#world;
     metrics.count('storage_errors_total', { actor: this.#actorName, operation });
-    if (error instanceof IsochronError && error.code === 'STORAGE_LOST') {
+    const isLoss = error instanceof IsochronError && error.code === 'STORAGE_LOST';
+    if (isLoss) {
       const { stream } = error.details;
       if (!this.#lostStreams.has(stream))
         log.error('storage_lost', { unit: this.#childId, stream: String(stream), error: error.message });
       this.#lostStreams.add(stream);
     } else if (!this.#failingOperations.has(operation))
       log.warn('storage_failed', { unit: this.#childId, operation, error: errorText(error) });
-    this.#failingOperations.add(operation);
-    this.#world.storageHealth?.failed(this.#childId, { reason: errorText(error), isLoss: this.#lostStreams.size > 0 });
+    this.#failingOperations.set(operation, error);
+    this.#world.storageHealth?.failed(this.#childId, { reason: errorText(error), isLoss });
+  }
+
+  /** Returns why an operation is failing, if it is. */
+  failureOf(operation: string): string | undefined {
+    return this.#failingOperations.has(operation) ? errorText(this.#failingOperations.get(operation)) : undefined;
   }
 
   succeeded(operation: string): void {

@@ -17,14 +17,16 @@ test.each([
   expect(leaveServer).toHaveBeenCalledTimes(moves);
 });
 
-test('a failure that is not repeated expires, but lost data is reported until the recovery', async () => {
+test('a fault expires unless it is repeated, and no other failure hides a loss', async () => {
   const clock = createVirtualClock();
   const health = new StorageHealth(clock, () => {});
   health.failed('node/failing', { reason: 'timeout', isLoss: false });
   health.failed('node/lost', { reason: 'rolled back', isLoss: true });
-  expect(health.faultOf('node/failing')?.reason).toBe('timeout');
+  health.failed('node/lost', { reason: 'timeout', isLoss: false });
+  expect([health.faultOf('node/failing')?.reason, health.faultOf('node/lost')?.isLoss]).toEqual(['timeout', true]);
   await clock.advance(31_000);
-  expect([health.faultOf('node/failing'), health.faultOf('node/lost')?.isLoss]).toEqual([undefined, true]);
+  expect([health.faultOf('node/failing'), health.faultOf('node/lost')]).toEqual([undefined, undefined]);
+  health.failed('node/lost', { reason: 'rolled back', isLoss: true });
   health.recovered('node/lost');
   expect(health.faultOf('node/lost')).toBeUndefined();
 });

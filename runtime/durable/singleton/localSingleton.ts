@@ -2,8 +2,10 @@
  * A singleton without NATS. Its events come from the supervisor's mailbox and from outboxes, and its record is a group of
  * ordinary entries in the process's store, exactly where a plain durable actor keeps its state.
  */
+
 import type { AnyEventObject } from 'xstate';
 import { randomId } from '../../../protocol/bytes.ts';
+import { errorText } from '../../../protocol/errors.ts';
 import type { Ownership } from '../../../storage/actorStorage.ts';
 import { LocalDeadLetterLog } from '../../../storage/embedded/deadLetterLog.ts';
 import { isOwnKey, LocalSingletonStore, singletonNameOf } from '../../../storage/embedded/singletonStore.ts';
@@ -217,12 +219,14 @@ export class LocalSingleton implements ChildHandle {
     } catch (error) {
       this.#monitor.failed('write', error);
       const { clock } = this.#settings.context.world;
+      const { waits } = this.#actor;
+      const wait = waits.begin(`a state cannot be stored: ${errorText(error)}`);
       return retry(async () => write(), {
         clock,
         isWanted: () => !this.#isKilled,
         reporter: this.#monitor,
         operation: 'write',
-      });
+      }).finally(() => waits.end(wait));
     }
   }
 

@@ -5,6 +5,7 @@
  * The *origin* of an outbox event is its sender id and sequence number. A *settlement* tells the singleton that an
  * origin will never be resent, so that it can drop the deduplication entry (activation/deduplication.ts).
  */
+
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
 import type { Broker } from '../../../storage/broker.ts';
@@ -38,7 +39,7 @@ import { handlersSignatureOf } from '../evolution/eventHandlers.ts';
 import { HangWatchdog } from '../keyed/hangWatch.ts';
 import { eventTimeoutMs } from '../keyed/retryBudget.ts';
 import { StorageMonitor, withBroker } from '../openStorage.ts';
-import { type KeyedRecord, recordLimitOf } from '../record.ts';
+import { type KeyedRecord, recordLimitOf, waitingStatusText } from '../record.ts';
 import { readFinalView } from '../state/finished.ts';
 import { valueToBytes } from '../state/valueBytes.ts';
 import { decodeState, decodeValue } from '../state/values.ts';
@@ -193,14 +194,21 @@ export class SharedSingleton implements ChildHandle {
   }
 
   view(): ChildView {
-    const holderText = `runs in ${this.#storage?.store.holder ?? 'no process'}`;
-    const state = this.#isRunning ? (this.#actor?.machine?.view().state ?? 'starting') : holderText;
+    const state = this.#isRunning ? (this.#actor?.machine?.view().state ?? 'starting') : this.#describeHolder();
     return {
       state: this.#actor?.waits.describe(state) ?? state,
       mailbox: 0,
       isolation: this.#settings.limits.isolation,
       pid: null,
     };
+  }
+
+  #describeHolder(): string {
+    const holderText = `runs in ${this.#storage?.store.holder ?? 'no process'}`;
+    const failure = this.#monitor.failureOf('lease');
+    return failure === undefined
+      ? holderText
+      : `${holderText}; ${waitingStatusText(1, `its lease cannot be stored: ${failure}`)}`;
   }
 
   /** Activates the actor whenever this process holds the lease, until the actor exits. */

@@ -1,9 +1,11 @@
 /** Keyed actors and singletons whose streams are deleted or rolled back, on the in-memory broker. */
+
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { assign, setup } from 'xstate';
 import { defineActor } from '../../../runtime/core/definition/define.ts';
 import { restoreItems } from '../../../runtime/durable/admin/restoreRecords.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
+import { StorageMonitor } from '../../../runtime/durable/openStorage.ts';
 import { tokenOf } from '../../../runtime/durable/record.ts';
 import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
@@ -240,6 +242,22 @@ describe('a server is lost with the watermarks, one log stream and the record st
     await settle(restoreItems(readBackup, { ...target, replaces }));
     expect(await addToAll()).toEqual(keys.map(() => 2));
   });
+});
+
+test.each(['keyed', 'singleton'])('a loss is reported repeatedly, because health reports expire: %s', async (kind) => {
+  const { clock, server, settle, start } = deploy();
+  const { system } = await start([kind === 'keyed' ? keyed(counter) : singleton(counter)]);
+  await settle(Promise.resolve((kind === 'keyed' ? system.actor(counter, 'a') : system.actor(counter)).send(add)));
+  await clock.advance(noticeMs);
+  for (const name of server.streams.keys()) if (name !== bucket) server.streams.delete(name);
+  await clock.advance(2 * noticeMs);
+  const failed = vi.spyOn(StorageMonitor.prototype, 'failed');
+  onTestFinished(() => failed.mockRestore());
+  for (let period = 0; period < 4; period++) {
+    failed.mockClear();
+    await clock.advance(9_000);
+    expect(failed).toHaveBeenCalledWith(expect.anything(), expect.objectContaining(lost));
+  }
 });
 
 describe('a singleton', () => {
