@@ -102,6 +102,11 @@ export const maintenanceCommands = [
     options: [
       { name: 'replace', summary: 'return existing actors, their dead letters and their history to the backup' },
       { name: 'delete-extra', summary: 'with --replace, delete the actors that the backup lacks' },
+      {
+        name: 'namespace',
+        summary: "the application's namespace on NATS, for actors that have none in the backup",
+        value: text('name'),
+      },
       maxBytesOption('size limit of each new NATS stream'),
     ],
     examples: {

@@ -47,10 +47,11 @@ export const run = async (context: Context, args: Arguments<'accept-loss'>): Pro
       });
     }
     const acceptedDataLosses = dataLosses.map((dataLoss) => ({ actor: dataLoss.actor, ...dataLoss.error.details }));
+    const streamCount = new Set(dataLosses.map(({ error }) => error.details.stream)).size;
     output.result({ accepted: acceptedDataLosses }, () =>
       dataLosses.length === 0
         ? `No lost data was found${actor === undefined ? '' : ` for '${actor}'`}.`
-        : `Accepted the loss in ${formatCount(dataLosses.length, 'stream')}. Running applications resume within a few seconds.`,
+        : `Accepted the loss in ${formatCount(streamCount, 'stream')}. Running applications resume within a few seconds.`,
     );
     return undefined;
   } finally {

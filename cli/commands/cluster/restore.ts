@@ -1,4 +1,5 @@
 /** `isochron restore` restores a cluster directory or keyed actors from a file written by `isochron backup`. */
+
 import { existsSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
 import { BusDeniedError } from '../../../bus/errors.ts';
@@ -22,6 +23,8 @@ import type { Snapshot } from '../../../protocol/membership/types.ts';
 import { isBackup, readBackup } from '../../../runtime/durable/admin/backup.ts';
 import { restoreItems } from '../../../runtime/durable/admin/restoreRecords.ts';
 import { isServerUrl } from '../../../runtime/durable/admin/stores.ts';
+import type { StoredItem } from '../../../storage/actorStorage.ts';
+import { namespaceOf, qualifiedName } from '../../../storage/distributed/layout.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { askPassphrase } from '../../passphrase.ts';
@@ -70,11 +73,16 @@ const restoreActors = async (context: Context, file: string, args: Arguments<'re
     throw new UsageError(
       'specify where to restore the actors: a database file (isochron restore FILE shop.db), a NATS server URL, or a cluster or node directory',
     );
-  const { place: storeLocation, login } = await chooseStore(await resolveStoreLocation(context, to), file);
+  const location = await resolveStoreLocation(context, to);
+  const { place: storeLocation, login } = await chooseStore(location, file);
+  const isNewNodeStore = location.dir !== undefined && login === undefined && !existsSync(storeLocation);
   const server = login && { ...login, maxBytes: args.maxBytes };
   const replacesExisting = args.replace;
   if (args.deleteExtra && !replacesExisting) throw new UsageError('--delete-extra requires --replace');
-  const actors = await restoreItems(() => readBackup(file), {
+  const { namespace } = args;
+  if (namespace !== undefined && !/^[\w-]{1,32}$/.test(namespace))
+    throw new UsageError('--namespace must be at most 32 letters, digits or - _');
+  const actors = await restoreItems(() => readInNamespace(file, namespace), {
     place: storeLocation,
     login: server,
     replaces: replacesExisting,
@@ -83,11 +91,31 @@ const restoreActors = async (context: Context, file: string, args: Arguments<'re
     clock,
     random,
   }).catch(throwWithLoginAdvice);
+  if (isNewNodeStore)
+    output.warn(
+      `no node has run from ${to} yet; if the node runs on another machine, it will not see these actors, so restore them there`,
+    );
+  const needsNamespaceHint = namespace === undefined && isServerUrl(to) && (await isFromDatabase(file));
+  const hint = needsNamespaceHint
+    ? '\nThey have no namespace. If your application sets `namespace`, restore them again with --namespace.'
+    : '';
   const displayedLocation = isServerUrl(to) ? withoutCredentials(to) : to;
   output.result(
     { place: displayedLocation, actors },
-    () => `Restored ${formatCount(actors, 'actor')} to ${displayedLocation}.`,
+    () => `Restored ${formatCount(actors, 'actor')} to ${displayedLocation}.${hint}`,
   );
+};
+
+async function* readInNamespace(file: string, namespace = ''): AsyncGenerator<StoredItem> {
+  for await (const item of readBackup(file))
+    yield item.actor === '' || namespaceOf(item.actor) !== ''
+      ? item
+      : { ...item, actor: qualifiedName(namespace, item.actor) };
+}
+
+const isFromDatabase = async (file: string): Promise<boolean> => {
+  for await (const { kind } of readBackup(file)) if (kind === 'store') return true;
+  return false;
 };
 
 /**

@@ -15,7 +15,7 @@ import { isActorState } from './backup.ts';
 import { DatabaseTarget } from './restore/databaseTarget.ts';
 import { Comparison, formatKeys } from './restore/plan.ts';
 import { ServerTarget } from './restore/serverTarget.ts';
-import { Summary } from './restore/summary.ts';
+import { hashOf, Summary } from './restore/summary.ts';
 import type { RestoreSettings, RestoreTarget } from './restore/target.ts';
 import { RestoreWriter } from './restore/writer.ts';
 import { isServerUrl } from './stores.ts';
@@ -117,8 +117,13 @@ class Restore {
       }
     const repairedKeys: string[] = [];
     let count = 0;
+    let skippedLetterCount = 0;
     for await (const item of items()) {
-      if (!(await this.#isNeeded(item, marker, comparison))) continue;
+      if (!(await this.#isNeeded(item, marker, comparison))) {
+        const { letters } = comparison.stored.get(target.nameOf(item.actor));
+        if (item.kind === 'letter' && !letters.get(item.name)?.has(hashOf(item.data))) skippedLetterCount++;
+        continue;
+      }
       await writer.write(item);
       if (!isActorState(item)) continue;
       count++;
@@ -129,6 +134,10 @@ class Restore {
     if (repairedKeys.length > 0)
       this.#settings.onWarning?.(
         `these actors were in lost storage and have returned to the backup, even if they were deleted since: ${formatKeys(repairedKeys)}`,
+      );
+    if (skippedLetterCount > 0)
+      this.#settings.onWarning?.(
+        `dead letters that only the backup has were not restored (${skippedLetterCount}), because their stream is in use and they may have been resent; --replace restores them`,
       );
     return count;
   }

@@ -135,12 +135,14 @@ export class ServerTarget implements RestoreTarget {
   async findLosses(): Promise<RestoreMarker['lostSources']> {
     const losses = await this.#findLosses(false);
     if (losses.length === 0) return undefined;
-    const streams = await this.#broker.streamNames();
-    const sourcesOf = async (actor: string): Promise<string[]> => [
-      ...losses.filter((loss) => affects(loss, this.#addressOf(actor))).map(({ error }) => error.source),
-      // The streams of dead letters and history have no watermarks, but they are never deleted on purpose.
-      ...Object.values(await this.#sideStreamsOf(actor)).filter((stream) => !streams.includes(stream)),
-    ];
+    const sourcesOf = async (actor: string): Promise<string[]> => {
+      const sources = losses.filter((loss) => affects(loss, this.#addressOf(actor))).map(({ error }) => error.source);
+      // The streams of dead letters and history have no watermarks. One that was lost is missing, or has never been
+      // written to since an application recreated it.
+      for (const name of Object.values(await this.#sideStreamsOf(actor)))
+        if (!(await this.#broker.stream(name).state().catch(undefinedIfMissing))?.lastSeq) sources.push(name);
+      return sources;
+    };
     const lostSources: Record<string, string[]> = {};
     for (const actor of this.#backup.definitions.keys()) lostSources[actor] = await sourcesOf(actor);
     return lostSources;
