@@ -117,6 +117,11 @@ class Guest {
       idOf: (name) => prefix + name,
       // Only the host knows whether the second argument is a key or the name of a child.
       idOfOwn: (...args) => callHost(this.#port, { port: 'router', method: 'idOfOwn', args }) as string,
+      // Without a key, the answer matters only to an outbox, so other actors avoid the blocking call.
+      idOfDurable: (name, nameOrKey) =>
+        nameOrKey === undefined && this.#outbox === undefined
+          ? prefix + name
+          : (callHost(this.#port, { port: 'router', method: 'idOfDurable', args: [name, nameOrKey] }) as string),
       send: (to, event) => this.#calls.request((callId) => this.#send(callId, to, event)) as Promise<boolean>,
       post: (to, event) => {
         // Piggyback the acknowledgement of the current event on this message, so that the host wakes up only once.

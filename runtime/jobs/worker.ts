@@ -66,6 +66,7 @@ export class Worker implements ChildHooks {
     this.#router = {
       idOf: (name) => router.idOf(name),
       idOfOwn: (name, nameOrKey) => router.idOfOwn(name, nameOrKey),
+      ...(router.idOfDurable && { idOfDurable: router.idOfDurable.bind(router) }),
       send,
     };
   }

@@ -41,6 +41,10 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
    * The kind of each child that hosts keyed actors or a singleton, by id. Entries remain while its supervisor is down.
    */
   readonly #durableKinds = new Map<string, 'keyed' | 'singleton'>();
+  /** The names of the definitions that this system's children run, or can run as dynamic children. */
+  readonly #definitionNames = new Set<string>();
+  /** The ids of durable actors that were addressed without a key, although this system does not define them. */
+  readonly #undefinedSingletons = new Set<string>();
   /** Returns the pool that runs a job. */
   pool: PoolFinder = () => {
     throw new TypeError('pools are only available in a running system');
@@ -73,6 +77,7 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
   registerKinds(subtree: ChildDefinition): void {
     for (const child of leafChildrenOf(subtree)) {
       const id = this.idOf(childNameOf(child));
+      this.#definitionNames.add(child.definition.name);
       if (child.kind === 'program' && child.definition.hasKeys) this.#durableKinds.set(id, 'keyed');
       else if (child.kind === 'program' && child.definition.isSingleton) this.#durableKinds.set(id, 'singleton');
       else this.#durableKinds.delete(id);
@@ -86,12 +91,34 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
     return keySegment === undefined ? this.idOf(nameOrKey) : `${id}/${keySegment}`;
   }
 
+  idOfDurable(definition: string, nameOrKey?: string): string {
+    const id = this.idOf(definition);
+    if (this.durable === undefined || this.#defines(definition))
+      return nameOrKey === undefined ? id : this.idOfOwn(definition, nameOrKey);
+    if (nameOrKey !== undefined) return `${id}/${this.durable.idPartOf(definition, nameOrKey)}`;
+    this.#undefinedSingletons.add(id);
+    return id;
+  }
+
+  #defines(name: string): boolean {
+    const id = this.idOf(name);
+    return this.#definitionNames.has(name) || this.children.has(id) || this.#durableKinds.has(id);
+  }
+
   /** Resolves `<node>/<name>` or `<node>/<name>/<key>`. Returns undefined if there is currently no such actor. */
   resolve(id: string): Destination | undefined {
     const child = this.children.get(id);
     if (child !== undefined) return child.destination;
     const host = this.#findKeyedHost(id);
-    return host && this.durable?.keyedDestination(host, id.slice(findKeyOffset(id)));
+    if (host === undefined) return this.#findNamedChild(id);
+    return this.durable?.keyedDestination(host, id.slice(findKeyOffset(id)));
+  }
+
+  /** Finds a child whose name `idOfDurable` took for a key, because its definition was added to the tree later. */
+  #findNamedChild(id: string): Destination | undefined {
+    const { name, key } = parseActorId(id);
+    const destination = key === undefined ? undefined : this.children.get(this.idOf(key))?.destination;
+    return destination?.definition?.name === name ? destination : undefined;
   }
 
   /**
@@ -107,8 +134,10 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
 
   lastingPlace(id: string): string | undefined {
     const { name, key } = parseActorId(id);
-    if (key === undefined) return this.#durableKinds.get(id) === 'singleton' ? name : undefined;
-    return this.#durableKinds.get(this.idOf(name)) === 'keyed' ? `${name}/${key}` : undefined;
+    if (key !== undefined)
+      return this.#durableKinds.get(this.idOf(name)) === 'keyed' || !this.#defines(name) ? `${name}/${key}` : undefined;
+    const isUndefined = this.#undefinedSingletons.has(id) && !this.#defines(name);
+    return this.#durableKinds.get(id) === 'singleton' || isUndefined ? name : undefined;
   }
 
   async bring(address: string, events: readonly StoredEvent[]): Promise<readonly (boolean | undefined)[]> {

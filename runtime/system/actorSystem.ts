@@ -199,7 +199,7 @@ export class ActorSystem {
   actor(target: string | { readonly name: string }, name?: string): ActorRef {
     return createActorRef(
       this.#system,
-      typeof target === 'string' ? this.#toFullId(target) : this.#system.idOfActor(target.name, name),
+      typeof target === 'string' ? this.#toFullId(target) : this.#system.idOfActor(target, name),
     );
   }
 
@@ -250,8 +250,8 @@ export class ActorSystem {
     return target.actors.forget(target.token, target.key);
   }
 
-  #resolveKeyed({ name }: { readonly name: string }, key: string) {
-    const id = this.#system.idOfActor(name, key);
+  #resolveKeyed(definition: { readonly name: string }, key: string) {
+    const id = this.#system.idOfActor(definition, key);
     const target = this.#system.byKey(id);
     if (target === undefined) throw new UnitNotFoundError(id);
     return target;

@@ -86,7 +86,9 @@ class TreeActorRef<M extends AnyStateMachine> implements ActorRef<M> {
 
   async request(event: AnyEventObject, options: object = {}): Promise<never> {
     const target = this.#tree.byKey(this.id);
-    if (target === undefined) throw new UnitStateError(this.id, notKeyedMessage);
+    // An id with a key has three parts. Its keyed child is restarting, or is not in the tree.
+    const hasKey = this.id.split('/').length > 2;
+    if (target === undefined) throw new UnitStateError(this.id, hasKey ? 'is not running' : notKeyedMessage);
     // The types of the reply and the error come from the definition, and exist only for the compiler.
     return request(this.#tree, this.id, target, event, options) as Promise<never>;
   }

@@ -12,6 +12,7 @@ import type { DeadLetterSource } from '../core/messaging/deadLetterQueue.ts';
 import { FactBoard } from '../core/messaging/facts.ts';
 import type { KeyedActors, KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import { checkEvent, type SendResult } from '../core/messaging/mailbox.ts';
+import type { NamedDefinition } from '../core/messaging/recipient.ts';
 import { createDurableExtension } from '../durable/destinations.ts';
 import { IsolatedChild } from '../isolation/isolatedUnit.ts';
 import { Observers } from '../observability/observers.ts';
@@ -98,8 +99,12 @@ export class RunningTree {
   }
 
   /** Returns an actor's id from its definition's name and, optionally, its own name or key. */
-  idOfActor(definitionName: string, nameOrKey: string | undefined): string {
-    return nameOrKey === undefined ? this.idOf(definitionName) : this.directory.idOfOwn(definitionName, nameOrKey);
+  idOfActor({ name, durable }: NamedDefinition, nameOrKey: string | undefined): string {
+    const { directory } = this;
+    if (nameOrKey === undefined) return this.idOf(name);
+    // The key of an undefined keyed actor must not reach a child that happens to have that name.
+    const mayBeMistaken = durable !== undefined && directory.children.has(this.idOf(nameOrKey));
+    return mayBeMistaken ? directory.idOfDurable(name, nameOrKey) : directory.idOfOwn(name, nameOrKey);
   }
 
   resolve(id: string): Destination | undefined {

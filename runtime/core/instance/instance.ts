@@ -605,6 +605,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     try {
       if (typeof storesResult === 'function') storesResult(this.look());
       else if (storesResult === true) this.#storeResult();
+      this.#reportCancelledRetries(this.#stateSaver?.findCancelledRetries(this.#parts.engine, []) ?? []);
     } catch (error) {
       this.#stateSaver?.noteUnstorable(error);
       this.crash(error);
@@ -690,11 +691,18 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
       // The schedules are validated before the state is saved, and saved after it, so that neither is stored if the
       // other is invalid. If the process dies in between, the next start derives them from the state again.
       this.#scheduleRunner?.derive();
-      saver.dispatched(this.#parts.engine);
+      const cancelledEvents = saver.dispatched(this.#parts.engine);
       this.#scheduleRunner?.save();
+      this.#reportCancelledRetries(cancelledEvents);
     } catch (error) {
       this.crash(error);
     }
+  }
+
+  /** A failing timer does not block later events, so one of them can cancel it. Its deadline must not vanish silently. */
+  #reportCancelledRetries(events: readonly AnyEventObject[]): void {
+    for (const event of events)
+      this.#reportDeadLetter(event, 'crashed', 'the timer had failed, and a later event cancelled it before its retry');
   }
 
   #release(): Promise<unknown> | undefined {

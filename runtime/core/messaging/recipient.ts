@@ -32,12 +32,23 @@ export interface Recipient<M extends AnyStateMachine = AnyStateMachine> {
 /** Returns the pool that runs a job. Pass `name` if the pool runs under another name. */
 export type PoolFinder = <Input, Output>(job: JobDefinition<Input, Output>, name?: string) => Pool<Input, Output>;
 
+/** What addressing needs to know about a definition. */
+export interface NamedDefinition {
+  readonly name: string;
+  readonly durable?: unknown;
+}
+
 /** Routes events to the other actors in a tree. */
 export interface ActorRouter {
   /** Returns the id of the actor with this name on this node. */
   idOf(name: string): string;
   /** Returns the id of one instance of a definition: a keyed actor, or a child that was given a name of its own. */
   idOfOwn(definition: string, nameOrKey: string): string;
+  /**
+   * Returns the id of a durable definition's actor. If the system does not define it, it counts as a keyed actor or a
+   * singleton of another version. Outbox events then wait for it, and a key is not mistaken for another child's name.
+   */
+  idOfDurable?(definition: string, nameOrKey?: string): string;
   send(id: string, event: AnyEventObject): SendResult;
   /** Available to inline actors only. */
   readonly pool?: PoolFinder;
@@ -87,7 +98,12 @@ export interface StoredEvent {
 }
 
 /** The router for an instance outside any tree. Every send fails. */
-export const nullRouter: ActorRouter = { idOf: (name) => name, idOfOwn: (_, name) => name, send: () => false };
+export const nullRouter: ActorRouter = {
+  idOf: (name) => name,
+  idOfOwn: (_, name) => name,
+  idOfDurable: (definition, name = definition) => name,
+  send: () => false,
+};
 
 export const throwRequestUnavailable = (): never => {
   throw new TypeError('`request` is available to inline actors only: from a thread or process, use `send`');
@@ -152,10 +168,12 @@ const throwPoolUnavailable = (): never => {
 /** Returns the `self`, `actor` and `pool` members of an incarnation's World. */
 export const createRecipients = (sender: SendingIncarnation) => ({
   self: new ActorAddress(sender.id, sender) as Recipient,
-  actor: (target: string | { readonly name: string }, name?: string): Recipient & Requestable => {
+  actor: (target: string | NamedDefinition, name?: string): Recipient & Requestable => {
     const { reach: router } = sender;
     if (typeof target === 'string')
       return new ActorAddress(target.includes('/') ? target : router.idOf(target), sender);
+    if (target.durable !== undefined && router.idOfDurable !== undefined)
+      return new ActorAddress(router.idOfDurable(target.name, name), sender);
     return new ActorAddress(name === undefined ? router.idOf(target.name) : router.idOfOwn(target.name, name), sender);
   },
   pool: (sender.reach.pool ?? throwPoolUnavailable) as PoolFinder,

@@ -148,6 +148,7 @@ export class Outbox {
       request,
       idOf: (name) => router.idOf(name),
       idOfOwn: (name, own) => router.idOfOwn(name, own),
+      ...(router.idOfDurable && { idOfDurable: router.idOfDurable.bind(router) }),
       lastingPlace: (id) => router.lastingPlace?.(id),
       send,
       ...(router.pool && { pool }),

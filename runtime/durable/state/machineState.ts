@@ -71,6 +71,11 @@ export class MachineState {
     return this.#retries;
   }
 
+  /** Whether any task or timer may have failed. Unlike `retries`, this allocates nothing. */
+  get hasRetries(): boolean {
+    return this.#retries !== undefined;
+  }
+
   /**
    * Captures the current state. Returns `previous` if nothing has changed, and undefined if the machine has ended.
    */

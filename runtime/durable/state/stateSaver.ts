@@ -9,7 +9,7 @@ import { DefinitionError, errorCode } from '../../core/errors.ts';
 import type { Engine } from '../../core/machine/engine.ts';
 import type { PersistedState } from '../../core/machine/persistedState.ts';
 import type { ActorPath } from './actorRefs.ts';
-import { type CapturedState, differOnlyIn } from './capturedState.ts';
+import { type CapturedDelay, type CapturedState, differOnlyIn } from './capturedState.ts';
 import { type CrashRecoveryPlan, planCrashRecovery } from './crashRecovery.ts';
 import { DurableState, type DurableWorld } from './durable.ts';
 import type { StateToRestore } from './restoration.ts';
@@ -20,6 +20,7 @@ import { isStorable } from './values.ts';
 /** How much object nesting each generation of child actors adds to a stored state. */
 const nestingDepthPerChild = 3;
 const noFields: readonly string[] = [];
+const noEvents: readonly AnyEventObject[] = [];
 
 export class StateSaver {
   readonly durable: DurableState | undefined;
@@ -75,15 +76,32 @@ export class StateSaver {
     this.#world.metrics.count('restore_failures_total', { actor: this.#definition.name });
   }
 
-  /** Saves a changed state after a dispatch. @throws DefinitionError when the state cannot be stored */
-  dispatched(engine: Engine): void {
+  /**
+   * Saves a changed state after a dispatch, and returns the result of `findCancelledRetries`.
+   * @throws DefinitionError when the state cannot be stored
+   */
+  dispatched(engine: Engine): readonly AnyEventObject[] {
     const captured = engine.state.capture(this.#lastGoodState);
-    if (captured === undefined || captured === this.#lastGoodState) return;
+    if (captured === undefined || captured === this.#lastGoodState) return noEvents;
+    const cancelledEvents = this.findCancelledRetries(engine, captured.delayed);
     const { except = [] } = this.#definition.durable ?? {};
     const isAlreadyStored =
       except.length > 0 && this.#lastGoodState !== undefined && differOnlyIn(except, this.#lastGoodState, captured);
     this.#save(engine, captured, isAlreadyStored);
     this.#lastGoodState = captured;
+    return cancelledEvents;
+  }
+
+  /** Returns the events of the timers that had failed, and that the current dispatch cancelled before their retry. */
+  findCancelledRetries(engine: Engine, remainingTimers: readonly CapturedDelay[]): readonly AnyEventObject[] {
+    const timers = this.#lastGoodState?.delayed;
+    if (timers === undefined || timers.length === 0 || !engine.state.hasRetries) return noEvents;
+    const remainingEvents = new Set(remainingTimers.map(({ send }) => send.event));
+    return timers
+      .map(({ send }) => send.event)
+      .filter(
+        (event) => engine.state.retries.has(event) && !remainingEvents.has(event) && event !== engine.cause?.event,
+      );
   }
 
   /** Records the error with which the caller failed to store the final state. */

@@ -33,6 +33,27 @@ const offer = defineActor({
   }),
 });
 
+const brokenOffer = defineActor({
+  name: 'offer',
+  durable: { version: 1 },
+  restore: { delays: { '*': 'deadline' } },
+  machine: setup({
+    actions: {
+      expire: () => {
+        throw new Error('failed on purpose');
+      },
+    },
+  }).createMachine({
+    initial: 'new',
+    states: {
+      new: { on: { open: 'open' } },
+      open: { after: { [deadlineMs]: { actions: 'expire' } }, on: { accept: 'accepted', withdraw: 'withdrawn' } },
+      accepted: {},
+      withdrawn: { type: 'final' },
+    },
+  }),
+});
+
 /** The ids of the events whose handler has run in `worker`. */
 const handled: string[] = [];
 
@@ -124,6 +145,31 @@ describe.each(cases)('$host on $kind', ({ kind, key }) => {
     const { system } = await start([keyed(relay), hosted(worker)]);
     await clock.advance(2 * takeoverMs);
     expect((await settle(refOf(system, worker).snapshot())).context.ids).toEqual(['waiting']);
+  });
+
+  test('a new event waits for a receiver that this version lacks, and reaches no other actor', slow, async () => {
+    const { start, settle, clock } = createDeployment(kind);
+    // This singleton is named like the key.
+    const first = await start([keyed(relay), singleton({ ...worker, name: 'a' })]);
+    await settle(forward(first.system, 'work', 'early'));
+    await clock.advance(120_000);
+    expect((await settle(first.system.actor('a').snapshot())).context).toEqual({ ids: [] });
+    expect(first.logged('events_waiting')).toHaveLength(1);
+    await first.stop();
+    const { system } = await start([keyed(relay), hosted(worker)]);
+    await clock.advance(2 * takeoverMs);
+    expect((await settle(refOf(system, worker).snapshot())).context.ids).toEqual(['early']);
+  });
+
+  test.each(['accept', 'withdraw'])('a failing timer that `%s` cancels leaves a dead letter', slow, async (type) => {
+    const { start, settle, clock } = createDeployment(kind);
+    const { system } = await start([hosted(brokenOffer)]);
+    await settle(refOf(system, brokenOffer).send({ type: 'open' }));
+    await clock.advance(deadlineMs + 2_000);
+    await settle(refOf(system, brokenOffer).send({ type }));
+    await clock.advance(120_000);
+    const { letters } = await settle(system.deadLettersOf(brokenOffer).list());
+    expect(letters).toMatchObject([{ reason: 'crashed', error: expect.stringContaining('cancelled it') }]);
   });
 
   test('a dead letter that cannot be stored survives a crash, and its handler runs once', slow, async () => {
