@@ -90,7 +90,11 @@ export const resolveRealDir = (dir: string): string => {
  */
 const assertClusterDirectory = (dir: string): void => {
   if (existsSync(join(dir, 'member.nk')))
-    throw new FileError(dir, '', 'expected a cluster directory, found a single node directory');
+    throw new FileError(
+      dir,
+      '',
+      "expected a cluster directory, found a single node directory; this command needs the operator's key, so run it on the admin workstation",
+    );
   if (!existsSync(clusterPaths(dir).config))
     throw new FileError(dir, '', 'expected a cluster directory, found no isochron.json; create one with isochron init');
 };

@@ -287,11 +287,14 @@ const reportedSkewMsMin = 5_000;
 const thisMachineLabel = 'this machine';
 
 /** Lists the machines, including this one, whose clock differs from the majority. */
-export const findSkewedClocks = ({ nodes }: Pick<ClusterView, 'nodes'>) => {
+export const findSkewedClocks = ({ nodes, atMs }: Pick<ClusterView, 'nodes' | 'atMs'>) => {
   const nodeClocks = nodes.flatMap(({ name, aheadMs }) => (aheadMs === undefined ? [] : [{ name, aheadMs }]));
   const clocks = [{ name: thisMachineLabel, aheadMs: 0 }, ...nodeClocks];
   const isWithinSkewLimit = (a: number, b: number): boolean => Math.abs(a - b) <= reportedSkewMsMin;
-  const countAgreeing = (ms: number): number => clocks.filter(({ aheadMs }) => isWithinSkewLimit(aheadMs, ms)).length;
+  // Boards without a clock battery agree with each other after a power cut, but must not outvote a correct clock.
+  const plausibleClocks = clocks.filter(({ aheadMs }) => atMs + aheadMs >= plausibleTimeMinMs);
+  const voters = plausibleClocks.length > 0 ? plausibleClocks : clocks;
+  const countAgreeing = (ms: number): number => voters.filter(({ aheadMs }) => isWithinSkewLimit(aheadMs, ms)).length;
   const referenceOffsetMs = clocks.reduce(
     (majorityOffsetMs, { aheadMs }) =>
       countAgreeing(aheadMs) > countAgreeing(majorityOffsetMs) ? aheadMs : majorityOffsetMs,
@@ -301,6 +304,8 @@ export const findSkewedClocks = ({ nodes }: Pick<ClusterView, 'nodes'>) => {
     isWithinSkewLimit(aheadMs, referenceOffsetMs) ? [] : [{ name, offMs: aheadMs - referenceOffsetMs }],
   );
 };
+
+const plausibleTimeMinMs = Date.UTC(2020, 0);
 
 const durationUnits = [
   { unit: 'days', unitMs: 86_400_000 },

@@ -6,9 +6,9 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
+import { isRetryable } from '../../bus/hedgedRequests.ts';
 import { type Client, connectClient } from '../../client/client.ts';
 import { findFreeServerPort } from '../../cluster/host/servers/ports.ts';
-import { IsochronError } from '../../protocol/errors.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { delay } from '../../timing/waiting.ts';
@@ -80,10 +80,7 @@ const signs = (which: readonly string[]) =>
   });
 
 const callEveryMs = 200;
-/**
- * Requests that fail with a 5xx error during a restart are retried for this long. A stopping validator may also briefly
- * report an unknown method, in which case the request had no effect.
- */
+/** Requests that fail because a validator is stopping or starting are retried for this long. */
 const retryWithinMs = 10_000;
 
 /** Starts a client that requests tokens continuously. */
@@ -94,8 +91,7 @@ const startClient = async () => {
   let calls = 0;
   const callWithRetries = async (lastMs: number): Promise<void> => {
     await getToken(client).catch(async (error: unknown) => {
-      const isRetryable = error instanceof IsochronError && (error.status >= 500 || error.code === 'UNKNOWN_VERB');
-      if (!isRetryable || clock.elapsed() > lastMs) throw error;
+      if (!isRetryable(error) || clock.elapsed() > lastMs) throw error;
       await delay(clock, callEveryMs);
       await callWithRetries(lastMs);
     });
