@@ -89,6 +89,19 @@ export interface Preamble {
   readonly clipped: number;
 }
 
+/** A clean pilot reaches this fraction of the pattern match that its SNR allows. */
+const cleanMatchRatioMin = 0.95;
+
+/**
+ * Whether a preamble is one of the cluster's pilots, with no damage other than noise. This proves that the samples are
+ * decoded correctly. A mere match does not, because a pilot partly survives if I and Q are one sample apart.
+ */
+export const isCleanPilot = ({ pattern = 0, snrDb }: Preamble): boolean => {
+  // The channel estimate averages two symbols, so a pattern symbol has twice its noise.
+  const noise = 10 ** (-snrDb / 10);
+  return pattern >= cleanMatchRatioMin / Math.sqrt((1 + noise) * (1 + 2 * noise));
+};
+
 /**
  * Why no estimate was made: the signal is not a preamble (`other`), its SNR is too low (`weak`), it is truncated
  * (`cut`), or its spectrum is mirrored.

@@ -13,7 +13,8 @@ import {
   type SampleSource,
 } from '../ports.ts';
 import { SignalDiagnosis } from './diagnosis.ts';
-import type { Preamble } from './estimate.ts';
+import { isCleanPilot, type Preamble } from './estimate.ts';
+import { PipedSource } from './pipedSource.ts';
 import { usedTones } from './preamble.ts';
 import { PreambleDetector, type RejectReason } from './preambleDetector.ts';
 
@@ -92,6 +93,7 @@ class IqCsiSource implements CsiSource {
         this.#countDamage('distorted');
         continue;
       }
+      if (this.#source instanceof PipedSource && isCleanPilot(preamble)) this.#source.confirmAlignment();
       this.counts.frames += 1;
       this.#diagnosis.addPreamble(preamble);
       yield toFrame(preamble, block);

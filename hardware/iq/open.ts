@@ -34,7 +34,7 @@ const centerHzMax = 1e12;
 
 // ── Files and streams ───────────────────────────────────────────────────────
 
-const openRaw = (path: string, options: QueryOptions, clock: SourceClock): SampleSource => {
+const openRaw = (path: string, options: QueryOptions, { clock, trainingPattern }: SourceWorld): SampleSource => {
   const isStream = streamKindOf(path) !== undefined;
   const name = basename(path);
   const nameMetadata = parseFileName(name);
@@ -51,8 +51,10 @@ const openRaw = (path: string, options: QueryOptions, clock: SourceClock): Sampl
     );
   }
   if (rateHz === undefined) throw invalidOptionError('rate', `add ?rate=, in samples per second, to ${name}`);
-  if (isStream)
-    return new PipedSource({ open: (signal) => openDevice(path, { clock, baud }, signal), datatype, rateHz, centerHz });
+  if (isStream) {
+    const open = (signal: AbortSignal) => openDevice(path, { clock, baud }, signal);
+    return new PipedSource({ open, datatype, rateHz, centerHz, trainingPattern });
+  }
   const segments = [{ start: 0, streamIndex: 0, headerBytes: 0, centerHz, unixUs: nameMetadata.unixUs }];
   const recording = { datatype, rateHz, channels: 1, segments, trailingBytes: 0, sha512: undefined };
   return new RecordedSource(async () => ({ file: path, recording }));
@@ -171,7 +173,7 @@ export const openSamples = (source: string, world: SourceWorld, detectedType?: S
   if (location.startsWith('rtl_tcp:')) return openRtlTcp(location, options, world.clock);
   if (location === 'sim:') return openSimulated(options, world);
   if (location.startsWith('sim:')) throw invalidOptionError('address', `expected sim: or sim:?seed=7, got ${location}`);
-  if (streamKindOf(location) !== undefined) return openRaw(location, options, world.clock);
+  if (streamKindOf(location) !== undefined) return openRaw(location, options, world);
   const [scheme] = /^\w+:\/\//.exec(location) ?? [];
   if (scheme !== undefined)
     throw invalidOptionError('address', `${scheme} is not supported; send the samples to a named pipe or over tcp://`);
@@ -180,5 +182,5 @@ export const openSamples = (source: string, world: SourceWorld, detectedType?: S
   const fileType = options.has('type') ? undefined : (detectedType ?? fileTypeByExtension(location));
   if (fileType === 'archive') return openWithMetadata(options, () => loadArchiveMetadata(location));
   if (fileType === 'wav') return openWithMetadata(options, () => loadWavMetadata(location));
-  return openRaw(location, options, world.clock);
+  return openRaw(location, options, world);
 };

@@ -1,6 +1,7 @@
 import type { Readable } from 'node:stream';
 import { errorText } from '../../protocol/errors.ts';
 import { type SampleBlock, type SampleSource, SourceError, type Tuning } from '../ports.ts';
+import { AlignmentSearch, SampleSplitter } from './alignment.ts';
 import type { Datatype } from './datatypes.ts';
 
 interface PipedOptions {
@@ -9,6 +10,8 @@ interface PipedOptions {
   readonly datatype: Datatype;
   readonly rateHz: number;
   readonly centerHz: number;
+  /** If it is set, the cluster's pilots are used to recover lost sample boundaries. */
+  readonly trainingPattern?: Uint8Array | undefined;
 }
 
 /**
@@ -19,12 +22,20 @@ export class PipedSource implements SampleSource {
   readonly #options: PipedOptions;
   readonly #tuning: Tuning;
   readonly #closing = new AbortController();
+  readonly #search: AlignmentSearch | undefined;
   #input: Promise<Readable> | undefined;
   #position = 0;
 
   constructor(options: PipedOptions) {
     this.#options = options;
     this.#tuning = { centerHz: options.centerHz, rateHz: options.rateHz, gainDb: undefined };
+    const { datatype, rateHz, trainingPattern } = options;
+    this.#search = trainingPattern && new AlignmentSearch(datatype, rateHz, trainingPattern);
+  }
+
+  /** Reports that the latest block contained a clean pilot. Without such reports, other alignments are tried. */
+  confirmAlignment(): void {
+    this.#search?.confirm();
   }
 
   async open(signal: AbortSignal): Promise<Tuning> {
@@ -38,21 +49,23 @@ export class PipedSource implements SampleSource {
   }
 
   async *stream(signal: AbortSignal, mayReuseBuffer = false): AsyncGenerator<SampleBlock, void> {
-    const { bytesPerSample } = this.#options.datatype;
+    const splitter = new SampleSplitter(this.#options.datatype.bytesPerSample);
     const input = await this.#openInput(signal);
     const stop = (): void => this.#closing.abort();
     signal.addEventListener('abort', stop, { once: true });
     if (signal.aborted) stop();
     try {
-      let partialSample: Uint8Array = new Uint8Array();
+      let droppedBefore = 0;
       let block: SampleBlock | undefined;
       for await (const chunk of input) {
-        const bytes: Uint8Array = partialSample.length === 0 ? chunk : Buffer.concat([partialSample, chunk]);
-        const alignedBytes = bytes.length - (bytes.length % bytesPerSample);
-        partialSample = bytes.subarray(alignedBytes);
-        if (alignedBytes === 0) continue;
-        block = this.#toBlock(bytes.subarray(0, alignedBytes), mayReuseBuffer ? block?.iq : undefined);
+        const bytes = splitter.split(chunk);
+        if (bytes.length === 0) continue;
+        this.#search?.inspect(bytes);
+        block = this.#toBlock(bytes, droppedBefore, mayReuseBuffer ? block?.iq : undefined);
         yield block;
+        const skippedBytes = this.#search?.takeCorrection() ?? 0;
+        splitter.skip(skippedBytes);
+        droppedBefore = skippedBytes === 0 ? 0 : 1;
       }
     } catch (error) {
       if (!this.#closing.signal.aborted)
@@ -79,11 +92,11 @@ export class PipedSource implements SampleSource {
     }
   }
 
-  #toBlock(bytes: Uint8Array, output: Float32Array | undefined): SampleBlock {
+  #toBlock(bytes: Uint8Array, droppedBefore: number, output: Float32Array | undefined): SampleBlock {
     const iq = this.#options.datatype.decode(bytes, output);
-    const firstSample = this.#position;
-    this.#position += iq.length / 2;
+    const firstSample = this.#position + droppedBefore;
+    this.#position = firstSample + iq.length / 2;
     const { centerHz, rateHz } = this.#tuning;
-    return { iq, centerHz, rateHz, firstSample, droppedBefore: 0 };
+    return { iq, centerHz, rateHz, firstSample, droppedBefore };
   }
 }
