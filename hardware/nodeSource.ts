@@ -32,6 +32,14 @@ const explainSafely = (source: CsiSource): string => {
   }
 };
 
+const readProblemSafely = (source: CsiSource): string | undefined => {
+  try {
+    return source.problem?.toString();
+  } catch (error) {
+    return `reading the source's problem threw: ${errorText(error)}`;
+  }
+};
+
 /**
  * Converts every error of a user's source to a `SourceError`. Any other error would crash the sampler, and restart the
  * node's key and token actors with it.
@@ -42,6 +50,9 @@ const withSourceErrors = (path: string, source: CsiSource): CsiSource => {
     format: source.format,
     get counts() {
       return source.counts;
+    },
+    get problem() {
+      return readProblemSafely(source);
     },
     async *frames(signal) {
       try {

@@ -15,7 +15,7 @@ import { type ByteStream, isCapture, openCapture } from './csi/capture.ts';
 import { describeUnsupportedFile } from './csi/firstBytes.ts';
 import { openDevice, streamKindOf } from './device.ts';
 import { parseFileName } from './iq/fileName.ts';
-import { iqCsi } from './iq/iqCsi.ts';
+import { IqCsiSource } from './iq/iqCsi.ts';
 import { detectSampleFileType, openSamples, type SourceWorld } from './iq/open.ts';
 import { type CsiSource, type SampleSource, SourceError } from './ports.ts';
 import { QueryOptions, splitSourceName } from './sourceName.ts';
@@ -132,5 +132,8 @@ export const openCsi = async (
   if (samples === undefined)
     return typeof input === 'string' ? openNamedCapture(source, world, signal) : openCapture(input, signal);
   const { trainingPattern } = world;
-  return iqCsi(samples, trainingPattern === undefined ? { correlationMin } : { trainingPattern });
+  const options = trainingPattern === undefined ? { correlationMin } : { trainingPattern };
+  const { location } = splitSourceName(source);
+  const isRealTime = location.startsWith('rtl_tcp:') || streamKindOf(location) !== undefined;
+  return new IqCsiSource(samples, options, isRealTime ? world.clock : undefined);
 };

@@ -140,6 +140,8 @@ export interface CsiSource {
   readonly counts: Readonly<CaptureCounts>;
   /** Assumptions made because the metadata is incomplete. Available after the first frame. */
   readonly remarks?: readonly string[];
+  /** A current fault of the input as a whole, such as a wrong sample type or rate, if the source can tell. */
+  readonly problem?: string | undefined;
   frames(signal: AbortSignal): AsyncIterable<CsiFrame>;
   /** Explains why the latest input contains no frames, if the source can tell. */
   explainNoFrames?(): string;

@@ -11,12 +11,14 @@ import {
   frameDefaults,
   type SampleBlock,
   type SampleSource,
+  type SourceClock,
 } from '../ports.ts';
 import { SignalDiagnosis } from './diagnosis.ts';
 import { isCleanPilot, type Preamble } from './estimate.ts';
 import { PipedSource } from './pipedSource.ts';
 import { usedTones } from './preamble.ts';
 import { PreambleDetector, type RejectReason } from './preambleDetector.ts';
+import { RateCheck } from './rateCheck.ts';
 
 export interface IqCsiOptions {
   /**
@@ -42,22 +44,32 @@ export const iqCsi = (source: SampleSource, options: IqCsiOptions = {}): CsiSour
   return new IqCsiSource(source, options);
 };
 
-class IqCsiSource implements CsiSource {
+export class IqCsiSource implements CsiSource {
   readonly format = 'iq';
   readonly counts: CaptureCounts = { bytes: 0, frames: 0, others: 0, damaged: {} };
   readonly #source: SampleSource;
   readonly #detector: PreambleDetector;
   readonly #correlationMin: number;
   readonly #diagnosis = new SignalDiagnosis();
+  readonly #rateCheck: RateCheck | undefined;
 
-  constructor(source: SampleSource, { trainingPattern = new Uint8Array(), correlationMin = 0 }: IqCsiOptions) {
+  /** @param liveClock set for a source that should deliver its samples in real time */
+  constructor(source: SampleSource, options: IqCsiOptions, liveClock?: SourceClock) {
+    const { trainingPattern = new Uint8Array(), correlationMin = 0 } = options;
+    this.#rateCheck = liveClock && new RateCheck(liveClock);
     this.#source = source;
     this.#correlationMin = correlationMin;
     this.#detector = new PreambleDetector(trainingPattern, (reason) => this.#countRejection(reason));
   }
 
   get remarks(): readonly string[] {
-    return [...(this.#source.remarks ?? []), ...this.#diagnosis.remarks()];
+    const rateProblem = this.#rateCheck?.problem;
+    const rateRemarks = rateProblem === undefined ? [] : [`if this source is live, its rate is wrong: ${rateProblem}`];
+    return [...(this.#source.remarks ?? []), ...rateRemarks, ...this.#diagnosis.remarks()];
+  }
+
+  get problem(): string | undefined {
+    return this.#diagnosis.problem ?? this.#rateCheck?.problem;
   }
 
   explainNoFrames(): string {
@@ -77,6 +89,7 @@ class IqCsiSource implements CsiSource {
       }
       this.counts.bytes += bytesPerSample * (block.iq.length / 2);
       this.#diagnosis.addBlock(block);
+      this.#rateCheck?.addBlock(block);
       yield* this.#toFrames(this.#detector.push(block.iq), block);
       previousBlock = block;
     }
