@@ -90,6 +90,13 @@ export class FrameLog {
     this.#entries = this.#entries.filter(({ arrivalMs }) => arrivalMs >= timeMs);
   }
 
+  /** Returns the sender of each peer's frame that has arrived since a time, whichever window it belongs to. */
+  sendersSince(timeMs: number): readonly string[] {
+    return this.#entries.flatMap(({ arrivalMs, peerFrame }) =>
+      peerFrame && arrivalMs >= timeMs ? [peerFrame.sender] : [],
+    );
+  }
+
   /** Whether frames that the radio received before `endMs` may still be on their way. */
   isAwaitingFrames(endMs: number, nowMs: number): boolean {
     const offsetMs = this.#mapping?.offsetMs;

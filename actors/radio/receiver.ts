@@ -65,6 +65,10 @@ export class RadioReceiver {
     return counts.bytes + counts.frames + counts.others + countDamaged(counts);
   }
 
+  get problem(): string | undefined {
+    return this.#source?.problem;
+  }
+
   explainNoFrames(): string | undefined {
     return this.#source?.explainNoFrames?.();
   }

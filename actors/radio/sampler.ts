@@ -144,6 +144,7 @@ const hardwareHandlers = (world: NodeActorWorld, radio: Radio): AnswersOf<typeof
       trouble: snapshot.hasTag('trouble') ? (state.split('.').at(-1) ?? null) : null,
       reason,
       warning: reason === null ? sampling.warning : null,
+      sourceProblem: receiver.problem ?? null,
       sinkProblem: transmitter.problem,
       epoch: estimate?.epoch ?? null,
       window: estimate?.window ?? null,

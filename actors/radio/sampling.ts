@@ -19,7 +19,7 @@ import { delay } from '../../timing/waiting.ts';
 import { clusterNow, configFact, epochTiming, membersFact } from '../facts.ts';
 import { tryStore } from '../tryStore.ts';
 import type { NodeActorWorld } from '../world.ts';
-import { deliveryDelayMaxMs } from './frameLog.ts';
+import { deliveryDelayMaxMs, type LoggedFrame } from './frameLog.ts';
 import { RadioReceiver } from './receiver.ts';
 import { Senders } from './senders.ts';
 import { createSimulatedRadio, type Pilots } from './simulated.ts';
@@ -47,6 +47,16 @@ const closePollMs = 10;
 
 const unsignedPilotsWarning =
   "the pilots do not identify their sender, so this radio's own pilots would be mistaken for its peer's; use hardware.sink or pilots --node";
+
+const timingExplanation =
+  'more frames arrive at other times, so the sender has paused, or samples are late or were dropped; check the CPU load at both ends';
+
+/** Returns how often the most frequent sender occurs. */
+const countBusiestSender = (senders: readonly string[]): number => {
+  const counts = new Map<string, number>();
+  for (const sender of senders) counts.set(sender, (counts.get(sender) ?? 0) + 1);
+  return Math.max(0, ...counts.values());
+};
 
 const measurementsByEstimate = new WeakMap<Estimate, Measurements>();
 
@@ -144,7 +154,8 @@ export class SamplingSession {
     if (lateMs > endMs - startMs && !(isTimedBySource && isComplete))
       return toCapture('overrun', `the window was read ${Math.round(lateMs)} ms too late`);
     if (hasGap) return toCapture('gap', 'samples are missing within the window');
-    if (!isComplete) return toCapture('tooFewFrames', this.#describeMissingFrames(collection, monotonicStartMs));
+    if (!isComplete)
+      return toCapture('tooFewFrames', this.#describeMissingFrames(collection, frames, monotonicStartMs));
     return toCapture(null, null);
   }
 
@@ -241,13 +252,28 @@ export class SamplingSession {
   }
 
   /** @param startMs the start of the window on the monotonic clock */
-  #describeMissingFrames(collection: FrameCollection, startMs: number): string {
+  #describeMissingFrames(collection: FrameCollection, frames: readonly LoggedFrame[], startMs: number): string {
     const largestFrameCount = Math.max(0, ...collection.largestGroups().map(({ frames }) => frames.length));
     const { sampleCount } = this.#config();
-    if (largestFrameCount > 0)
-      return `received at most ${largestFrameCount} frames from any one node; ${sampleCount} are needed`;
-    const cause = this.#senders.explainIgnoredFrames(startMs) ?? this.receiver.explainNoFrames();
+    // A fault of the stream or its timing comes first, because it also decides which other frames are received.
+    const streamCause = this.receiver.problem ?? (this.#isMistimed(frames, startMs) ? timingExplanation : undefined);
+    if (largestFrameCount > 0) {
+      const shortage = `received at most ${largestFrameCount} frames from any one node; ${sampleCount} are needed`;
+      return streamCause === undefined ? shortage : `${shortage}: ${streamCause}`;
+    }
+    const cause = streamCause ?? this.#senders.explainIgnoredFrames(startMs) ?? this.receiver.explainNoFrames();
     return `no frames received from any node${cause === undefined ? `; ${sampleCount} are needed` : `: ${cause}`}`;
+  }
+
+  /** Whether a window has too few frames, although a peer's average rate around it would have been sufficient. */
+  #isMistimed(frames: readonly LoggedFrame[], startMs: number): boolean {
+    const { measurementWindowMs, sampleCount } = this.#config();
+    if (countBusiestSender(frames.map(({ sender }) => sender)) >= sampleCount) return false;
+    const sinceMs = startMs - deliveryDelayMaxMs;
+    const framesPerMs =
+      countBusiestSender(this.receiver.log.sendersSince(sinceMs)) / (this.#world.clock.elapsed() - sinceMs);
+    // An empty window is suspicious even if the stream has been interrupted for much of that time.
+    return framesPerMs * measurementWindowMs >= (frames.length === 0 ? sampleCount / 4 : sampleCount);
   }
 
   // ── Device ──

@@ -86,6 +86,10 @@ class MultiFileSource implements CsiSource {
     return [...new Set(this.#sources.flatMap(({ remarks }) => remarks ?? []))];
   }
 
+  get problem(): string | undefined {
+    return this.#sources.at(-1)?.problem;
+  }
+
   explainNoFrames(): string {
     return this.#sources.at(-1)?.explainNoFrames?.() ?? 'none of the files contains a readable frame';
   }

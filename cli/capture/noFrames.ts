@@ -29,7 +29,7 @@ const modifiedFirmwareHint = (): string =>
 /** Advice for each reason why frames were counted as damaged. */
 const adviceByErrorReason: Readonly<Record<string, (name: string) => string>> = {
   distorted: (name) =>
-    `the frames were distorted by echoes or by a second station. To see them, run: isochron capture ${shellQuote(`${name}${name.includes('?') ? '&' : '?'}correlation=0`)}`,
+    `the frames were distorted by echoes, a second station, or a wrong sample type or rate. To see them, run: isochron capture ${shellQuote(`${name}${name.includes('?') ? '&' : '?'}correlation=0`)}`,
   [amplitudesOnlyReason]: () => 'the file contains derived amplitudes or phases; use the original ESP32 log',
   [columnsMissingReason]: () =>
     "the columns do not match any known tool's output; add a header line, such as type,mac,rssi,channel,local_timestamp,len,data",
@@ -63,7 +63,7 @@ export const explainNoFrames = (request: CaptureRequest): string => {
   const { counts, format } = source;
   if (counts.frames > 0) return explainFilteredOut(request);
   const [mostFrequentReason] = Object.entries(counts.damaged).sort(([, a], [, b]) => b - a);
-  const remedy = adviceByErrorReason[mostFrequentReason?.[0] ?? '']?.(name);
+  const remedy = source.problem ?? adviceByErrorReason[mostFrequentReason?.[0] ?? '']?.(name);
   if (remedy !== undefined) return `no frame with channel data: ${remedy}`;
   if (format === 'nexmon' && counts.others > 0)
     return 'no frame with channel data: only Nexmon packets to UDP port 5500 contain it';

@@ -23,8 +23,8 @@ const statsCell = (text: (reception: RadioStats) => string) => (row: RadioRow) =
   'reception' in row ? text(row.reception) : '-';
 
 /** The reason outlasts `trouble`, which is null again while the sampler retries. */
-const faultOf = ({ reason, sinkProblem, trouble }: RadioStats): string | undefined =>
-  sinkProblem ?? reason ?? trouble ?? undefined;
+const faultOf = ({ reason, sinkProblem, sourceProblem, trouble }: RadioStats): string | undefined =>
+  sourceProblem ?? sinkProblem ?? reason ?? trouble ?? undefined;
 
 /**
  * Describes a node's radio problem. `UNKNOWN_VERB` means that the node has no radio, so no actor handles the request.

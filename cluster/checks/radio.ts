@@ -25,6 +25,7 @@ export class RadioMonitor implements Monitor {
   readonly #noFramesFault: DebouncedFault;
   readonly #unusableDataFault: DebouncedFault;
   readonly #sinkFault: DebouncedFault;
+  readonly #sourceFault: DebouncedFault;
   #lastFrameCount = 0;
   /** The latest fault. It is remembered here because the sampler's status omits it while the sampler is retrying. */
   #lastFault: string | null = null;
@@ -35,6 +36,7 @@ export class RadioMonitor implements Monitor {
     this.#node = node;
     this.#noFramesFault = new DebouncedFault(clock, noFramesGraceMs);
     this.#sinkFault = new DebouncedFault(clock, noFramesGraceMs);
+    this.#sourceFault = new DebouncedFault(clock, noFramesGraceMs);
     this.#unusableDataFault = new DebouncedFault(
       clock,
       noFramesGraceMs + faultGraceEpochs * config.parameters.epochDurationMs,
@@ -65,7 +67,8 @@ export class RadioMonitor implements Monitor {
     );
   }
 
-  #evaluate({ epoch, peerFrames: frames = 0, reason, sinkProblem, trouble: fault }: HardwareStatus): HealthCheck {
+  #evaluate(status: HardwareStatus): HealthCheck {
+    const { epoch, peerFrames: frames = 0, reason, sinkProblem, sourceProblem, trouble: fault } = status;
     this.#lastFault = reason === null ? null : (fault ?? this.#lastFault);
     const hasNoFrames =
       this.#lastFault === 'deviceLost' || (this.#lastFault === 'tooFewFrames' && frames <= this.#lastFrameCount);
@@ -74,8 +77,11 @@ export class RadioMonitor implements Monitor {
     this.#noFramesFault.observe(hasNoFrames || (this.#noFramesFault.isConfirmed && this.#lastFault === 'tooFewFrames'));
     this.#unusableDataFault.observe(reason !== null);
     this.#sinkFault.observe(typeof sinkProblem === 'string');
+    this.#sourceFault.observe(typeof sourceProblem === 'string');
     if (this.#sinkFault.isConfirmed) return problem('failed', `the radio cannot transmit: ${sinkProblem}`, radioFix);
     if (this.#noFramesFault.isConfirmed) return problem('failed', `the radio delivers nothing: ${reason}`, radioFix);
+    if (this.#sourceFault.isConfirmed)
+      return problem('warning', `the radio's source is faulty: ${sourceProblem}`, radioFix);
     if (this.#unusableDataFault.isConfirmed)
       return problem('warning', `the radio's measurements are unusable: ${reason}`, radioFix);
     if (hasNoFrames || epoch === null) return unknown(reason ?? 'no window has been measured yet');

@@ -38,6 +38,7 @@ export const hardwareStatusSchema = z.object({
     .describe('`deviceLost`, `overrun`, `gap`, `tooFewFrames`, `lowSnr`, `antennaLost`, `clipping`.'),
   reason: z.string().nullable().describe('A description of the fault reported in `trouble`.'),
   warning: z.string().nullish().describe('A weakness that does not prevent measuring, such as too little bandwidth.'),
+  sourceProblem: z.string().nullish().describe('A fault of the received samples, such as a wrong type or rate.'),
   sinkProblem: z.string().nullish().describe("Why this node's pilots are not being transmitted properly."),
   peerFrames: z.int().optional().describe('Number of frames that came from peers rather than from other senders.'),
   epoch: epochSchema.nullable().describe('Epoch of the last measured window.'),

@@ -25,12 +25,16 @@ interface Air {
   readonly senders?: readonly string[];
   readonly devices?: number;
   readonly distort?: (frame: CsiFrame) => CsiFrame;
+  readonly problem?: string;
+  /** Whether a sender's pilot at this time is lost. */
+  readonly isLost?: (sender: string, timeMs: number) => boolean;
 }
 
-const startCluster = async ({ senders = nodes, devices = 2, distort = (frame) => frame }: Air) => {
+const startCluster = async ({ senders = nodes, devices = 2, distort = (frame) => frame, problem, isLost }: Air) => {
   const open: OpenRadio = async (source, { trainingPattern = new Uint8Array() }) => {
     const node = source.slice('test:'.length);
     const links = senders.map((sender) => ({
+      sender,
       channel: createChannel({ seed: (nodes.indexOf(node) + 2) * (nodes.indexOf(sender) + 2), validatorAntennas: 1 }),
       details: { pattern: 0.99, signature: toHex(pilotSignature(trainingPattern, cluster.member(sender).mac)) },
     }));
@@ -40,14 +44,15 @@ const startCluster = async ({ senders = nodes, devices = 2, distort = (frame) =>
       for (let timeMs = Math.ceil(cluster.clock.elapsed() / pilotIntervalMs) * pilotIntervalMs; ; ) {
         await delay(cluster.clockOf(node)!, blockMs, signal);
         for (; timeMs <= cluster.clock.elapsed(); timeMs += pilotIntervalMs)
-          for (const { channel, details } of links) {
+          for (const { channel, details, sender } of links) {
+            if (isLost?.(sender, timeMs)) continue;
             counts.frames++;
             const end = node.startsWith('device') ? channel.device : channel.validator;
             yield distort({ ...end.frameAt(timeMs), sender: undefined, details });
           }
       }
     }
-    return { format: 'iq', counts, frames, close: async () => {} };
+    return { format: 'iq', counts, problem, frames, close: async () => {} };
   };
   const cluster = await SimulatedCluster.create({
     seed: 1,
@@ -93,6 +98,40 @@ test('a radio that hears only itself is unhealthy, and is not reopened', async (
   const { checks } = runMonitors([monitor], world.clock);
   await cluster.clock.advance(12_000);
   expect(checks()).toMatchObject([{ status: 'failed' }]);
+});
+
+test('a fault of the source is named instead of the frames that it has garbled', async () => {
+  const distort = (frame: CsiFrame) => ({ ...frame, details: { pattern: 0.1 } });
+  const { statusOf } = await startCluster({ senders: ['validator-2'], distort, problem: 'I and Q are swapped' });
+  expect((await statusOf('device-1')).reason).toBe('no frames received from any node: I and Q are swapped');
+});
+
+test('a fault of the source is unhealthy even while the channel is measured', async () => {
+  const { cluster, statusOf } = await startCluster({ senders: ['validator-2'], problem: 'the rate is wrong' });
+  expect(await statusOf('device-1')).toMatchObject({ reason: null, sourceProblem: 'the rate is wrong' });
+  const world = cluster.world('device-1');
+  const bus = world.bus as BusCore;
+  const monitor = new RadioMonitor({ world, system: cluster.system('device-1'), askOwn: bus.askOwn.bind(bus) });
+  const { checks } = runMonitors([monitor], world.clock);
+  await cluster.clock.advance(12_000);
+  expect(checks()).toMatchObject([{ status: 'warning' }]);
+});
+
+test("a window that misses a peer's late pilots is blamed on timing, not on the other senders", async () => {
+  let lateFromMs = Number.POSITIVE_INFINITY;
+  const { cluster, statusOf } = await startCluster({
+    senders: ['validator-2', 'device-2'],
+    isLost: (sender, timeMs) => sender === 'validator-2' && timeMs >= lateFromMs && timeMs < lateFromMs + 1_500,
+  });
+  lateFromMs = cluster.clock.elapsed();
+  const reasons = new Set<string | null>();
+  for (let probes = 0; probes < 20; probes++) {
+    await cluster.clock.advance(200);
+    reasons.add((await statusOf('device-1')).reason);
+  }
+  reasons.delete(null);
+  expect(reasons.size).toBeGreaterThan(0);
+  for (const reason of reasons) expect(reason).toContain('samples are late or were dropped');
 });
 
 test('clipped pilots are reported instead of being measured', async () => {
