@@ -7630,6 +7630,11 @@ components:
           type:
             - string
             - "null"
+        sourceProblem:
+          description: A fault of the received samples, such as a wrong type or rate.
+          type:
+            - string
+            - "null"
         sinkProblem:
           description: Why this node's pilots are not being transmitted properly.
           type:
