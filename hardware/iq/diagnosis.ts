@@ -82,7 +82,9 @@ export class SignalDiagnosis {
 
   /** Returns warnings about the frames so far. */
   remarks(): readonly string[] {
-    const remarks: string[] = [];
+    const { problem } = this;
+    // Without frames, `explainNoFrames` reports the problem.
+    const remarks = problem !== undefined && this.#frames > 0 ? [problem] : [];
     if (this.#clippedFrames > 0)
       remarks.push(
         `${this.#clippedFrames} of ${this.#frames} frames are clipped, which distorts their amplitudes and SNR; reduce the gain`,

@@ -36,8 +36,14 @@ test.each([
   ['ci8', 'cu8'],
 ] as const)('capture names the sample type when %s is read as %s', async (written, type) => {
   const bytes = encode(receive({ pilots: 3, level: 0.2 }), written);
-  const source = iqCsi(pipeOf(bytes, type, 1e6), { correlationMin: 0.7 });
+  const source = iqCsi(pipeOf(bytes, type, 1e6), { correlationMin: 0.95 });
   await collect(source.frames(never));
   const request = { name: 'rx', source, filter: undefined, sender: undefined, otherSenders: new Set<string>() };
   expect(explainNoFrames(request)).toMatch(/unsigned samples are being read as signed/);
+});
+
+test('a wrong sample type is also named if it yields some frames', async () => {
+  const source = iqCsi(pipeOf(encode(receive({ pilots: 3, level: 0.2 }), 'cu8'), 'ci8', 1e6));
+  expect(await collect(source.frames(never))).not.toEqual([]);
+  expect(source.remarks?.[0]).toMatch(/unsigned samples are being read as signed/);
 });
