@@ -36,6 +36,8 @@ export interface Variant {
   /** If this is set, a long path wraps like text, aiming for this ratio of width to height. */
   readonly wrapRatio?: number;
   readonly seed: number;
+  /** Whether to use faster algorithms, which give a less compact drawing. */
+  readonly isQuick: boolean;
 }
 
 /** Boxes that are already laid out, by id. ELK receives them as leaf nodes. */
@@ -120,7 +122,7 @@ const headerGapWithMarker = 15;
 /**
  * These options were tuned on this repository's statecharts. ELK does not inherit options, so every parent gets them.
  */
-const layeredOptions = ({ direction, wrapRatio, seed }: Variant): ElkOptions => ({
+const layeredOptions = ({ direction, wrapRatio, seed, isQuick }: Variant): ElkOptions => ({
   'elk.algorithm': 'layered',
   'elk.direction': direction,
   'elk.edgeRouting': 'ORTHOGONAL',
@@ -134,6 +136,11 @@ const layeredOptions = ({ direction, wrapRatio, seed }: Variant): ElkOptions => 
   'elk.layered.spacing.nodeNodeBetweenLayers': '13',
   'elk.layered.spacing.edgeNodeBetweenLayers': '11',
   'elk.layered.spacing.edgeEdgeBetweenLayers': '7',
+  ...(isQuick && {
+    'elk.layered.nodePlacement.strategy': 'LINEAR_SEGMENTS',
+    'elk.layered.thoroughness': '1',
+    'elk.layered.crossingMinimization.greedySwitch.type': 'OFF',
+  }),
   ...(wrapRatio !== undefined && {
     'elk.layered.wrapping.strategy': 'MULTI_EDGE',
     'elk.aspectRatio': String(wrapRatio),

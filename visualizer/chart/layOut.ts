@@ -5,6 +5,7 @@
  * inside its source state instead.
  */
 import { compactVertically } from './compact.ts';
+import { chooseEffort, type Effort } from './effort.ts';
 import { arrangeBox, type Elk, straightenEdges, type Variant } from './elk.ts';
 import {
   type Arrangement,
@@ -24,7 +25,7 @@ import {
   transposeArrangement,
 } from './geometry.ts';
 import { arrangeGrid, arrangeInRows } from './grid.ts';
-import { type Box, buildChartPlan, type ChartLink, type ChartPlan, type Direction } from './plan.ts';
+import { type Box, buildChartPlan, type ChartLink, type ChartPlan, type Direction, flattenBoxes } from './plan.ts';
 import type { Statechart } from './statechart.ts';
 
 export interface Layout {
@@ -68,19 +69,8 @@ interface LayoutOptions {
   readonly onFirstLayout?: (layout: Layout) => void;
 }
 
-/** The number of layout attempts in the first round. Correction rounds use `retryAttemptsMax`. */
-const attemptsMax = 12;
-const retryAttemptsMax = 4;
-/**
- * The budget of states and edges for all layout attempts together, so larger charts get fewer attempts. Unlike a
- * timeout, this budget makes the result independent of machine load.
- */
-const totalElementBudget = 600;
-const graphElementsMax = 500;
 /** Wrapping is tried only for graphs this sparse. For denser ones, it is slow and tangles the edges. */
 const chainLinksPerBoxMax = 1.25;
-/** The maximum number of rounds in which edges that cross text are turned into text themselves. */
-const correctionRoundsMax = 4;
 
 /** Lays out a statechart. If ELK fails or the statechart is too large, transitions are listed inside their states. */
 export const layOut = async (
@@ -89,8 +79,9 @@ export const layOut = async (
   { shape = 'landscape', signal, onFirstLayout }: LayoutOptions = {},
 ): Promise<Layout> => {
   const pane = panes[shape];
-  const undrawnEdgeIds = new Set<string>();
-  for (let correctionRound = 0; ; correctionRound += 1) {
+  const effort = chooseEffort(buildChartPlan(chart, 'DOWN'));
+  const undrawnEdgeIds = new Set(effort?.undrawnEdgeIds);
+  for (let correctionRound = 0; effort !== undefined; correctionRound += 1) {
     const arrangerFor = (direction: Direction): Arranger =>
       new Arranger(
         buildChartPlan(chart, direction, (id) => undrawnEdgeIds.has(id)),
@@ -99,12 +90,13 @@ export const layOut = async (
       );
     const arrangers = { DOWN: arrangerFor('DOWN'), RIGHT: arrangerFor('RIGHT') };
     const best = await (correctionRound === 0
-      ? findBestAttempt(arrangers, pane, attemptsMax, signal, onFirstLayout)
-      : findBestAttempt(arrangers, pane, retryAttemptsMax, signal));
+      ? findBestAttempt(arrangers, pane, effort, signal, onFirstLayout)
+      : findBestAttempt(arrangers, pane, { ...effort, attempts: effort.retryAttempts }, signal));
     if (best === undefined) break;
     const { plan, arrangement } = best;
     const overlappingEdges = edgesCrossingText(plan.root, arrangement);
-    if (overlappingEdges.length === 0 || correctionRound === correctionRoundsMax) return buildLayout(plan, arrangement);
+    if (overlappingEdges.length === 0 || correctionRound === effort.correctionRounds)
+      return buildLayout(plan, arrangement);
     for (const id of overlappingEdges) undrawnEdgeIds.add(id);
   }
   const fallbackPlan = buildChartPlan(chart, 'DOWN', () => true);
@@ -120,22 +112,23 @@ interface Attempt extends ScoredArrangement {
 const findBestAttempt = async (
   arrangers: Readonly<Record<Direction, Arranger>>,
   pane: Size,
-  attemptLimit: number,
+  { attempts, isQuick }: Effort,
   signal: AbortSignal | undefined,
   onFirstLayout?: LayoutOptions['onFirstLayout'],
 ): Promise<Attempt | undefined> => {
   const { root, links } = arrangers.DOWN.plan;
-  const elementCount = flattenBoxes(root).length + links.length;
-  if (elementCount > graphElementsMax) return undefined;
-  const attempts = Math.min(attemptLimit, Math.max(1, Math.floor(totalElementBudget / elementCount)));
   const isChain = links.length <= chainLinksPerBoxMax * flattenBoxes(root).length;
-  const firstVariants = [{}, ...(isChain ? [{ wrapRatio: pane.width / pane.height }] : [])].flatMap((wrapping) =>
-    (['DOWN', 'RIGHT'] as const).map((direction): Variant => ({ direction, seed: 1, ...wrapping })),
+  const wrappings = [{}, ...(isChain ? [{ wrapRatio: pane.width / pane.height }] : [])];
+  // A large chart gets too few attempts to try every variant, and a long chain needs wrapping most.
+  const firstVariants = (isQuick ? wrappings.toReversed() : wrappings).flatMap((wrapping) =>
+    (['DOWN', 'RIGHT'] as const).map((direction): Variant => ({ direction, seed: 1, isQuick, ...wrapping })),
   );
   const whenAborted = waitForAbort(signal);
   let best: Attempt | undefined;
-  for (let attempt = 0; attempt < attempts && !signal?.aborted; attempt += 1) {
-    const variant = firstVariants[attempt] ?? { direction: 'DOWN', ...best?.variant, seed: attempt };
+  const needsAttempt = (attempt: number): boolean =>
+    attempt < attempts || (best === undefined && attempt < firstVariants.length);
+  for (let attempt = 0; needsAttempt(attempt) && !signal?.aborted; attempt += 1) {
+    const variant = firstVariants[attempt] ?? { direction: 'DOWN', isQuick, ...best?.variant, seed: attempt };
     const arranger = arrangers[variant.direction];
     // ELK throws for some combinations of statechart and variant, and another variant usually works.
     const candidate = await Promise.race([arranger.arrange(variant).catch(() => undefined), whenAborted]);
@@ -251,8 +244,6 @@ const isSelfContained = (region: Box, links: readonly ChartLink[]): boolean => {
   const ids = new Set(flattenBoxes(region).map(({ id }) => id));
   return links.every(({ start, end }) => ids.has(start) === ids.has(end));
 };
-
-const flattenBoxes = (box: Box): readonly Box[] => [box, ...box.children.flatMap(flattenBoxes)];
 
 // ── Final positions ─────────────────────────────────────────────────────────
 

@@ -92,6 +92,8 @@ export const buildChartPlan = (
   return { name: chart.name, direction, root: buildBox(chart.root), links };
 };
 
+export const flattenBoxes = (box: Box): readonly Box[] => [box, ...box.children.flatMap(flattenBoxes)];
+
 const boxId = (path: string): string => `state ${path}`;
 const linkId = (from: string, to: string): string => `${from} → ${to}`;
 

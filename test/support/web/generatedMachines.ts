@@ -40,3 +40,20 @@ export const workflowMachine = (size: number) => ({
     ]),
   ),
 });
+
+/** A ring in which every state also has `jumps` transitions to distant states, which makes the edges long. */
+export const tangledMachine = (size: number, jumps = 1) => ({
+  id: 'tangled',
+  initial: 's0',
+  states: Object.fromEntries(
+    range(size).map((i) => [
+      `s${i}`,
+      {
+        on: Object.fromEntries([
+          ['next', `s${(i + 1) % size}`],
+          ...range(jumps).map((jump) => [`jump${i}.${jump}`, `s${(i * 7 + 3 + 11 * jump) % size}`]),
+        ]),
+      },
+    ]),
+  ),
+});

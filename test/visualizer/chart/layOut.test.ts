@@ -14,7 +14,7 @@ import { indent } from '../../../visualizer/chart/plan.ts';
 import { findSavedLayout } from '../../../visualizer/chart/savedLayouts.ts';
 import { flattenStates, readStatechart } from '../../../visualizer/chart/statechart.ts';
 import { widthOf } from '../../../visualizer/chart/text.ts';
-import { chainMachine } from '../../support/web/generatedMachines.ts';
+import { chainMachine, tangledMachine } from '../../support/web/generatedMachines.ts';
 
 const none = { labelsOnLabels: 0, labelsOnStates: 0, linesOnLabels: 0, linesOnStates: 0 };
 
@@ -173,4 +173,22 @@ test('the first layout is reported after one attempt, and cancelling prevents th
   await layOut(chart, { layout }, { signal: request.signal, onFirstLayout });
   expect(onFirstLayout.mock.calls).toMatchObject([[{ isSimple: false, links: [{ id: 'a → b' }] }]]);
   expect(layout).toHaveBeenCalledOnce();
+});
+
+test.each([
+  { size: 60, edgesMin: 120 },
+  { size: 166, edgesMin: 200 },
+])('a tangled chart of $size states is drawn in one quick attempt', async ({ size, edgesMin }) => {
+  const elk: Elk = new ElkApi.default();
+  const arrange = vi.fn((graph: ElkGraph) =>
+    JSON.stringify(graph).includes('NETWORK_SIMPLEX') ? Promise.reject(new Error('too slow')) : elk.layout(graph),
+  );
+  const layout = await layOut(readStatechart(tangledMachine(size), 'tangled'), { layout: arrange });
+  expect(arrange).toHaveBeenCalledOnce();
+  expect(layout.links.length).toBeGreaterThanOrEqual(edgesMin);
+  expect(overlapsIn(layout)).toEqual(none);
+  expect(connectsAllLinks(arrangementOf(layout), layout.links)).toBe(true);
+  // Every transition appears, on an edge or inside its state.
+  const svg = chartSvg(layout, { theme: 'light' }).replace(/<title>[^<]*/g, '');
+  expect(new Set(svg.match(/>jump\d+/g)).size).toBe(size);
 });

@@ -27,19 +27,18 @@ class ElkThread implements Elk {
 }
 
 const layoutCache = new Map<string, Layout>();
-let thread: ElkThread | undefined;
+/** A layout takes this worker for itself, and returns it when it has finished. */
+let idleThread: ElkThread | undefined;
 
 /** The worker starts after the first render, so that it is ready when a statechart is opened. */
 const startDelayMs = 500;
-const ensureThread = (): ElkThread => {
-  thread ??= new ElkThread();
-  return thread;
-};
-setTimeout(ensureThread, startDelayMs);
+setTimeout(() => {
+  idleThread ??= new ElkThread();
+}, startDelayMs);
 
 /**
- * Calls `onLayout` with the first usable layout, and again with the final one. The returned function cancels the
- * remaining attempts, so that they do not delay the next statechart.
+ * Calls `onLayout` with the first usable layout, and again with the final one. The returned function stops the
+ * layout, so that it does not delay the next statechart.
  * @param definitionKey the serialised definition; equal definitions share a layout
  */
 export const requestLayout = (
@@ -70,16 +69,12 @@ const computeLayout = async (
   cancelSignal: AbortSignal,
   onFirstLayout: (layout: Layout) => void,
 ): Promise<Layout> => {
-  const layoutWorker = ensureThread();
-  const timeout = AbortSignal.timeout(layoutTimeoutMs);
-  const layout = await layOut(chart, layoutWorker, {
-    shape,
-    signal: AbortSignal.any([cancelSignal, timeout]),
-    onFirstLayout,
-  });
-  if (timeout.aborted && thread === layoutWorker) {
-    layoutWorker.terminate();
-    thread = undefined;
-  }
+  const thread = idleThread ?? new ElkThread();
+  idleThread = undefined;
+  const signal = AbortSignal.any([cancelSignal, AbortSignal.timeout(layoutTimeoutMs)]);
+  const layout = await layOut(chart, thread, { shape, signal, onFirstLayout });
+  // ELK cannot be interrupted, so only terminating the worker stops an aborted layout.
+  if (signal.aborted || idleThread !== undefined) thread.terminate();
+  else idleThread = thread;
   return layout;
 };
