@@ -1,8 +1,8 @@
 <script lang="ts">
 /** One row of the cluster's sequence diagram: a message, folded routine messages, a silence or a state change. */
 import { countText, durationText, preciseTimeText } from '../text.ts';
-import type { MessageRow, RoutineRow } from './conversation.ts';
 import type { DiagramRow } from './lifelines.ts';
+import type { MessageRow, RoutineRow } from './rows.ts';
 
 interface Props extends DiagramRow {
   /** The position of each node's lane, and of all lanes, in pixels. */

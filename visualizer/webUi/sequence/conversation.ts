@@ -2,64 +2,22 @@
  * Turns a cluster's election messages and beacons into the rows of a sequence diagram. Routine messages are folded as they
  * arrive, so the rows of a failover are kept however long the cluster is quiet afterwards.
  *
- * All times are Unix ms on the browser's clock. A message's time is that of its arrival in the browser.
+ * All times are Unix ms on the browser's clock. Heartbeats and beacons are timed by their own timestamps, and election
+ * messages by `causalOrder.ts`.
  */
 import type { UnsignedMessage } from '../../../protocol/messages.ts';
+import { inCausalOrder } from './causalOrder.ts';
+import { ClusterClock, NodeClocks } from './clocks.ts';
+import type { ConversationRow, MessageRow, RoutineName, RoutineRow, SilenceRow, StateChange } from './rows.ts';
 
 export interface ObservedMessage {
+  /** When the browser handled the message, which may be long after it was sent. */
   readonly atMs: number;
   readonly from: string;
   /** The receiver, or undefined for a broadcast. */
   readonly to: string | undefined;
   readonly message: UnsignedMessage;
 }
-
-/** A node's change of state, from its flight recorder. */
-export interface StateChange {
-  /** Identifies the change, because the recorder is read repeatedly. */
-  readonly key: string;
-  readonly atMs: number;
-  readonly node: string;
-  readonly state: string;
-  readonly cause: string;
-  /** The node whose message caused the change, if the event names one. */
-  readonly peer: string | undefined;
-}
-
-interface RowBase {
-  readonly key: string;
-  readonly atMs: number;
-}
-export interface MessageRow extends RowBase {
-  readonly kind: 'message';
-  readonly type: UnsignedMessage['type'];
-  readonly from: string;
-  /** The receivers, or undefined for a broadcast. */
-  readonly to: readonly string[] | undefined;
-  readonly label: string;
-  readonly detail: string;
-}
-type RoutineName = 'heartbeat' | 'beacon';
-/** The routine messages of one leader, between two other rows. */
-export interface RoutineRow extends RowBase {
-  readonly kind: 'routine';
-  readonly from: string;
-  readonly untilMs: number;
-  readonly counts: Readonly<Partial<Record<RoutineName, number>>>;
-}
-interface SilenceRow extends RowBase {
-  readonly kind: 'silence';
-  readonly node: string;
-  /** The time of the last heartbeat, and of the next sign of a leader if there has been one. */
-  readonly sinceMs: number;
-  readonly untilMs: number | undefined;
-}
-export type ConversationRow =
-  | MessageRow
-  | RoutineRow
-  | SilenceRow
-  | (StateChange & { readonly kind: 'state' })
-  | (RowBase & { readonly kind: 'note'; readonly text: string });
 
 interface LastHeartbeat {
   readonly from: string;
@@ -76,18 +34,15 @@ const silentIntervals = 2;
 const recentGapsMax = 5;
 /** Between other rows, fewer routine messages than this are not worth a row. */
 const routineCountMin = 4;
-/** The largest error between a node's clock and a message's arrival time that is corrected to keep cause before effect. */
-const causalityWindowMs = 250;
-
-/** A time difference that orders two rows without showing in their timestamps. */
-const momentMs = 0.01;
-type MessageByState = Readonly<Record<string, UnsignedMessage['type']>>;
-/** The message that moves a validator into an election state, and the one that it sends on entering a state. */
-const messageBefore: MessageByState = { following: 'coordinator', waiting: 'answer' };
-const messageOnEntry: MessageByState = { electing: 'election', leading: 'coordinator' };
 
 export class Conversation {
+  readonly nodeClocks = new NodeClocks();
+  readonly #clusterClock = new ClusterClock();
+  /** The rows other than state changes, in order of arrival. */
   #rows: ConversationRow[] = [];
+  /** The state changes by key, timed by the clocks of their nodes. */
+  readonly #changes = new Map<string, StateChange>();
+  #lastTimestampedMs: number | undefined;
   #nextKey = 0;
   #lastHeartbeat: LastHeartbeat | undefined;
   /** The latest intervals between consecutive heartbeats, by the leader's own timestamps. */
@@ -102,11 +57,21 @@ export class Conversation {
       next === undefined ||
       next.kind === 'silence' ||
       Object.values(counts).reduce((sum, count) => sum + count, 0) >= routineCountMin;
-    return this.#rows.filter((row, i) => row.kind !== 'routine' || isWorthARow(row, this.#rows[i + 1]));
+    const changes = [...this.#changes.values()].map((change) => ({
+      ...change,
+      atMs: change.atMs - this.nodeClocks.aheadMsOf(change.node),
+    }));
+    const rows = inCausalOrder(this.#rows, changes);
+    return rows.filter((row, i) => row.kind !== 'routine' || isWorthARow(row, rows[i + 1]));
   }
 
-  receive(observed: ObservedMessage): void {
-    const { atMs, from, message } = observed;
+  receive(handled: ObservedMessage): void {
+    const { from, message } = handled;
+    const hasTimestamp = message.type === 'heartbeat' || message.type === 'beacon';
+    const atMs = hasTimestamp ? this.#clusterClock.sentMsOf(message.timestampMs, handled.atMs) : handled.atMs;
+    const observed = { ...handled, atMs };
+    if (hasTimestamp) this.#lastTimestampedMs = atMs;
+    if (hasTimestamp && atMs <= (this.#silence?.overdueMs ?? 0)) this.#withdrawSilence();
     this.advanceTo(atMs);
     switch (message.type) {
       case 'heartbeat':
@@ -122,8 +87,8 @@ export class Conversation {
       case 'coordinator':
         this.#endSilence(atMs);
         this.#lastHeartbeat = undefined;
-        this.#announcedTerm = message.term;
         this.#show(observed, 'announcement', `leader in term ${message.term}`);
+        this.#announcedTerm = message.term;
         break;
       case 'beacon':
         if (message.term === this.#announcedTerm && message.term > this.#lastBeaconTerm)
@@ -147,36 +112,23 @@ export class Conversation {
       node: last.from,
       sinceMs: last.atMs,
       untilMs: undefined,
+      overdueMs: last.atMs + silentIntervals * intervalMs,
     };
-    this.#insert(this.#silence);
+    this.#rows.splice(this.#rows.findLastIndex((row) => row.atMs <= atMs) + 1, 0, this.#silence);
   }
 
   /** Marks the start or an interruption of the recording. Heartbeats that are missed during it are not a silence. */
   addNote(atMs: number, text: string): void {
     this.#endSilence(atMs);
     this.#lastHeartbeat = undefined;
-    this.#insert({ kind: 'note', key: this.#newKey(), atMs, text });
+    this.#append({ kind: 'note', key: this.#newKey(), atMs, text });
   }
 
-  /** Adds a state change, after the message that caused it or else before the messages that it caused. */
+  /** Adds a state change, whose time is on its node's clock. */
   addStateChange(change: StateChange): void {
-    const { key, node, peer } = change;
-    if (this.#rows.some((row) => row.key === key)) return;
-    const nearbyMessages = this.#rows.filter(
-      (row): row is MessageRow => row.kind === 'message' && Math.abs(row.atMs - change.atMs) < causalityWindowMs,
-    );
-    const cause = nearbyMessages.findLast(({ from, type }) => from === peer && type === messageBefore[change.state]);
-    const effect = nearbyMessages.find(({ from, type }) => from === node && type === messageOnEntry[change.state]);
-    // A node's own changes stay in order, even if an earlier one was moved.
-    const previous = this.#rows.findLast(
-      (row) => row.kind === 'state' && row.node === node && row.atMs < change.atMs + causalityWindowMs,
-    );
-    const earliestMs = Math.max(change.atMs, cause?.atMs ?? 0, previous?.atMs ?? 0);
-    this.#insert({
-      ...change,
-      kind: 'state',
-      atMs: Math.min(earliestMs, (effect?.atMs ?? Number.POSITIVE_INFINITY) - momentMs),
-    });
+    this.#changes.set(change.key, change);
+    const [oldestKey = ''] = this.#changes.keys();
+    if (this.#changes.size > rowsMax) this.#changes.delete(oldestKey);
   }
 
   /** The median of the recent gaps, which a single stall does not distort. */
@@ -191,11 +143,14 @@ export class Conversation {
     const isNext = last?.from === heartbeat.from && last.term === heartbeat.term && last.seq + 1 === heartbeat.seq;
     const gapMs = isNext ? heartbeat.timestampMs - last.timestampMs : Number.NaN;
     if (gapMs > 0) this.#recentGapsMs = [...this.#recentGapsMs, gapMs].slice(-recentGapsMax);
-    if (this.#silence !== undefined && gapMs <= silentIntervals * this.#heartbeatIntervalMs) {
-      // The leader was punctual, so it was the browser that fell behind.
-      this.#rows = this.#rows.filter((row) => row !== this.#silence);
-    }
+    if (gapMs <= silentIntervals * this.#heartbeatIntervalMs) this.#withdrawSilence();
     this.#endSilence(heartbeat.atMs);
+  }
+
+  /** Removes the open silence, because it was the browser that fell behind and not the leader. */
+  #withdrawSilence(): void {
+    if (this.#silence !== undefined) this.#rows = this.#rows.filter((row) => row !== this.#silence);
+    this.#silence = undefined;
   }
 
   #endSilence(untilMs: number): void {
@@ -203,14 +158,15 @@ export class Conversation {
     this.#silence = undefined;
   }
 
-  #show({ atMs, from, to, message: { type } }: ObservedMessage, label: string, detail: string): void {
+  #show({ atMs, from, to, message }: ObservedMessage, label: string, detail: string): void {
+    const { type } = message;
     // A candidate sends its election message to each higher-priority validator, which is drawn as one arrow.
     const last = this.#rows.findLast((row): row is MessageRow => row.kind === 'message' && row.from === from);
-    const isSameSend =
-      last?.type === 'election' && type === last.type && detail === last.detail && atMs - last.atMs < causalityWindowMs;
-    if (isSameSend && to !== undefined) this.#replace(last, { ...last, to: [...(last.to ?? []), to] });
+    const isSameTerm = last?.type === 'election' && type === last.type && detail === last.detail;
+    if (isSameTerm && to !== undefined && !last.to?.includes(to))
+      this.#replace(last, { ...last, to: [...(last.to ?? []), to] });
     else
-      this.#insert({
+      this.#append({
         kind: 'message',
         key: this.#newKey(),
         atMs,
@@ -219,6 +175,8 @@ export class Conversation {
         to: to === undefined ? undefined : [to],
         label,
         detail,
+        earliestMs: this.#lastTimestampedMs ?? this.#rows[0]?.atMs ?? 0,
+        isRepeat: message.type === 'coordinator' && message.term === this.#announcedTerm,
       });
   }
 
@@ -227,12 +185,12 @@ export class Conversation {
     const openRows = this.#rows.slice(this.#rows.findLastIndex(({ kind }) => kind !== 'routine') + 1) as RoutineRow[];
     const row = openRows.findLast((candidate) => candidate.from === from);
     if (row === undefined)
-      this.#insert({ kind: 'routine', key: this.#newKey(), atMs, untilMs: atMs, from, counts: { [name]: 1 } });
+      this.#append({ kind: 'routine', key: this.#newKey(), atMs, untilMs: atMs, from, counts: { [name]: 1 } });
     else this.#replace(row, { ...row, untilMs: atMs, counts: { ...row.counts, [name]: (row.counts[name] ?? 0) + 1 } });
   }
 
-  #insert(row: ConversationRow): void {
-    this.#rows.splice(this.#rows.findLastIndex(({ atMs }) => atMs <= row.atMs) + 1, 0, row);
+  #append(row: ConversationRow): void {
+    this.#rows.push(row);
     if (this.#rows.length > rowsMax) this.#rows.shift();
   }
 

@@ -32,6 +32,7 @@ export class ConversationWatch {
 
   /** Adds the state changes in a node's flight recorder. Returns false if the node did not reply. */
   async readStates(node: NodeView, { isFirstRead }: { readonly isFirstRead: boolean }): Promise<boolean> {
+    if (node.aheadMs !== undefined) this.conversation.nodeClocks.measure(node.name, node.aheadMs);
     const request = { id: laneActorOf(node), ...(!isFirstRead && { limit: recentStepsMax }) };
     // The diagram already shows that a node is down.
     const history = await askVerb(this.#bus, node.name, 'actor.history', request).catch(ignoreIsochronError);

@@ -1,5 +1,5 @@
 /** Derives what each lifeline looks like next to each row of the cluster's sequence diagram. */
-import type { ConversationRow } from './conversation.ts';
+import type { ConversationRow } from './rows.ts';
 
 export type Lifeline = 'leader' | 'silent';
 

@@ -3,14 +3,11 @@ import type { NodeView } from '../../../cluster/status/view.ts';
 import type { HistoryStep } from '../../../protocol/supervisor/verbs.ts';
 import { activePaths } from '../../chart/activity.ts';
 import { eventText } from '../../chart/wording.ts';
-import type { StateChange } from './conversation.ts';
+import type { StateChange } from './rows.ts';
 
 /** Returns the actor whose states appear on a node's lane: a validator's role, or whether a device has the time. */
 export const laneActorOf = ({ name, role }: NodeView): string =>
   `${name}/${role === 'validator' ? 'election' : 'resync'}`;
-
-/** A smaller clock offset is within the error of its own estimate, so it is not corrected. */
-const offsetMinMs = 100;
 
 /** Only the outermost state is shown, because inner states such as `polling` would bury the story. */
 const outerStateOf = ({ snapshot }: HistoryStep): string => {
@@ -18,10 +15,7 @@ const outerStateOf = ({ snapshot }: HistoryStep): string => {
   return snapshot.status === 'stopped' ? 'stopped' : (activePaths(snapshot.value)[1] ?? '');
 };
 
-export const stateChangesOf = (
-  { name, aheadMs = 0 }: NodeView,
-  steps: readonly HistoryStep[],
-): readonly StateChange[] =>
+export const stateChangesOf = ({ name }: NodeView, steps: readonly HistoryStep[]): readonly StateChange[] =>
   steps.flatMap((step, i) => {
     const { atMs, number, event, snapshot } = step;
     const previous = steps[i - 1];
@@ -30,7 +24,7 @@ export const stateChangesOf = (
     if (previous === undefined ? event !== undefined : outerStateOf(previous) === state) return [];
     return {
       key: `${name} ${atMs} ${number}`,
-      atMs: atMs - (Math.abs(aheadMs) < offsetMinMs ? 0 : aheadMs),
+      atMs,
       node: name,
       state,
       cause: snapshot.error ?? (event === undefined ? 'started' : eventText(event)),
