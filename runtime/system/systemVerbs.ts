@@ -161,12 +161,14 @@ const handleSend = async (
 ): Promise<{ done: true }> => {
   const { operable } = describeMachine(tree, id);
   if (!operable.includes(event.type)) throw new NotOperableError(id, event.type, operable);
-  if (tree.child(id).current === undefined) throw new UnitStateError(id, 'is not running');
+  // The event may crash a temporary child, which is then no longer in the tree.
+  const { current, baseDefinition } = tree.child(id);
+  if (current === undefined) throw new UnitStateError(id, 'is not running');
   const isAccepted = resolveDestination(tree, id, key).send(withCaller(event, undefined));
   if (key !== undefined && !(await isAccepted))
     throw new UnitStateError(id, `did not accept the event ${event.type} for the key '${key}'`);
   // Wait until a singleton has stored the event or its effect, so that a successful reply means the event is durable.
-  const { kind, definition } = tree.child(id).baseDefinition;
+  const { kind, definition } = baseDefinition;
   if (kind === 'program' && definition.isSingleton && isAccepted instanceof Promise && !(await isAccepted))
     throw new UnitStateError(id, `did not accept the event ${event.type}`);
   return { done: true };
