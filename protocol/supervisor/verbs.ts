@@ -45,6 +45,16 @@ const supervisionSchema = z.object({
 });
 export type Supervision = z.infer<typeof supervisionSchema>;
 
+const detachedCrashSchema = z.object({
+  id: z.string(),
+  actor: z.string(),
+  supervisorId: z.string(),
+  position: z.int().optional().describe("The child's index in its supervisor's definition. Absent for an added child."),
+  exit: exitReasonSchema,
+  agoMs: z.number(),
+});
+export type DetachedCrash = z.infer<typeof detachedCrashSchema>;
+
 const processUsageSchema = z.object({
   memoryBytes: z.number().describe('Resident set size.'),
   cpuMs: z.number().describe('CPU time since the process started.'),
@@ -87,6 +97,10 @@ const treeNodeFieldsSchema = z.object({
   hasKeys: z.boolean().optional().describe('Whether the child is a group of keyed actors, which `actor.keys` lists.'),
   isSingleton: z.boolean().optional().describe('Whether the child is a singleton.'),
   supervision: supervisionSchema.optional().describe('For a running supervisor: its strategy and restart budget.'),
+  detachedCrashes: z
+    .array(detachedCrashSchema)
+    .optional()
+    .describe('For the root: the last 20 crashes after which the child was removed or its supervisor escalated.'),
   usage: processUsageSchema.optional().describe('For a process: its memory and CPU use, if they were requested.'),
 });
 

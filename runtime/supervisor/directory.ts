@@ -16,6 +16,7 @@ import { type Addressee, DeadLetters } from '../system/deadLetters.ts';
 import { Notices } from '../system/notices.ts';
 import type { RuntimeWorld } from '../world/runtimeWorld.ts';
 import type { Destination, DestinationChild, DurableExtension } from './destination.ts';
+import { DetachedCrashes } from './detachedCrashes.ts';
 import { type ChildDefinition, childNameOf, leafChildrenOf } from './tree.ts';
 
 /** What the directory needs from a child in order to route messages to it. */
@@ -31,6 +32,7 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
   readonly scheduler: Scheduler;
   readonly deadLetters: DeadLetters;
   readonly notices: Notices;
+  readonly detachedCrashes = new DetachedCrashes();
   /** Ids of inline actors that did not stop in time. */
   readonly unresponsive = new Set<string>();
   /** Whether dispatches and mailboxes are measured, which adds about 10 % to a small dispatch. */

@@ -46,7 +46,7 @@ import {
   subtreeNamesOf,
   supervisorRulesOf,
 } from './tree.ts';
-import { toSupervisorView, toTreeNode, transitionsBetween } from './views.ts';
+import { definitionNameOf, toSupervisorView, toTreeNode, transitionsBetween } from './views.ts';
 
 export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
   readonly id: string;
@@ -327,6 +327,8 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
       }
       case 'report':
         this.#reportChildExit(action.id, action.reason, action.next);
+        if (action.next === 'give up' || this.childState(action.id) === undefined)
+          this.#recordDetachedCrash(action.id, action.reason);
         break;
       case 'forget':
         this.#remove(action.id);
@@ -350,6 +352,21 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
     const fields = { unit: this.directory.idOf(name), reason: describeExit(reason), next: decision };
     if (isAbnormal(reason) || decision === 'give up') log.warn('unit_exited', fields);
     else log.info('unit_exited', fields);
+  }
+
+  #recordDetachedCrash(name: string, reason: ExitReason): void {
+    const child = this.#children.get(name);
+    const hasEscalated = reason.type === 'shutdown' && reason.gaveUp !== undefined;
+    if (child === undefined || !(isAbnormal(reason) || hasEscalated)) return;
+    this.directory.detachedCrashes.add({
+      id: child.id,
+      name,
+      actor: definitionNameOf(child.baseDefinition),
+      supervisorId: this.id,
+      supervisorDefinition: this.#definition,
+      reason,
+      atMs: this.world.clock.elapsed(),
+    });
   }
 
   /** Returns a child's metric label. Dynamic children share their definition's label, to bound the cardinality. */

@@ -162,7 +162,7 @@ const stoppedChildren = (supervisor: ChildDefinition, idOf: (name: string) => st
   }));
 };
 
-const definitionNameOf = ({ kind, definition }: ChildDefinition): string =>
+export const definitionNameOf = ({ kind, definition }: ChildDefinition): string =>
   kind === 'supervisor' ? 'supervisor' : definition.name;
 
 /** Summarises a child's status in one word. */

@@ -248,6 +248,7 @@ export class RunningTree {
   tree(): TreeNode {
     const { state } = this.root.view();
     const { loss: dataLoss } = this.#world.store;
+    const detachedCrashes = this.root.directory.detachedCrashes.list(this.clock.elapsed());
     return {
       id: this.root.id,
       actor: 'node',
@@ -261,6 +262,7 @@ export class RunningTree {
       pid: process.pid,
       ...(dataLoss && { checks: [{ name: 'store', ready: false, reason: dataLoss.message }] }),
       supervision: supervisionOf(this.root.state, this.clock.elapsed()),
+      ...(detachedCrashes.length > 0 && { detachedCrashes }),
       children: this.root.children(),
     };
   }

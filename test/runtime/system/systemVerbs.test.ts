@@ -5,6 +5,7 @@ import { type AnyEventObject, assign, createMachine, fromPromise } from 'xstate'
 import { defineActor } from '../../../runtime/core/definition/define.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
+import { actor } from '../../../runtime/supervisor/tree.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
 import { connectOperator } from '../../support/runtime/operator.ts';
 
@@ -88,4 +89,22 @@ test('reads neither create an actor nor activate a stored one', async () => {
 test('a singleton on a broker can be inspected', async () => {
   const { call } = await setUp();
   expect(await call('actor.snapshot', { id: 'one/sole', key: undefined })).toMatchObject({ actor: 'tenant' });
+});
+
+test('an event that crashes a temporary actor is reported as sent, and the tree reports the crash', async () => {
+  const { start, settle, clock } = createDeployment();
+  const crash = (): never => {
+    throw new Error('boom');
+  };
+  const machine = createMachine({ on: { boom: { actions: crash } } });
+  const { hub } = await start([
+    actor(defineActor({ name: 'temp', operable: ['boom'], machine }), { restart: 'temporary' }),
+  ]);
+  const bus = connectOperator(hub, clock);
+  expect(await settle(bus.ask('one', 'actor.send', { id: 'one/temp', event: { type: 'boom' } }))).toEqual({
+    done: true,
+  });
+  expect(await settle(bus.ask('one', 'supervisor.tree', {}))).toMatchObject({
+    detachedCrashes: [{ id: 'one/temp', supervisorId: 'one', exit: { type: 'error' } }],
+  });
 });

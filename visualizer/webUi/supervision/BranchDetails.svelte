@@ -47,7 +47,7 @@ const nameList = (ids: readonly string[]): string => {
 <dl>
   {#each facts as [title, text] (title)}
     <dt>{title}</dt>
-    <dd>{text}</dd>
+    <dd class="clamp" title={String(text)}>{text}</dd>
   {/each}
 </dl>
 {#if branch.supervision !== undefined}
@@ -94,10 +94,14 @@ p {
   margin-top: 6px;
 }
 
+/* The prediction stays in view when the facts above it need scrolling. */
 section {
+  position: sticky;
+  bottom: 0;
   margin-top: 12px;
   padding: 10px 12px;
   border: 1px dashed var(--accent);
   border-radius: 8px;
+  background: var(--raised);
 }
 </style>

@@ -44,7 +44,7 @@ const ancestorsOf = ({ parentId }: Pick<Branch, 'parentId'>): readonly string[] 
 const crashes = $derived(
   branches
     .filter(hasCrashed)
-    .sort((a, b) => a.uptimeMs - b.uptimeMs)
+    .sort((a, b) => (a.crashedAgoMs ?? a.uptimeMs) - (b.crashedAgoMs ?? b.uptimeMs))
     .slice(0, crashesMax),
 );
 const liveness = $derived(watch.livenessOf(id));
@@ -55,7 +55,10 @@ let predictionError = $state.raw('');
 const prediction = $derived(latestPrediction?.id === selectedId ? latestPrediction : undefined);
 $effect(() => {
   const controller = selected && subjectRow?.controller;
-  if (selected === undefined || controller === undefined) return;
+  if (selected === undefined || controller === undefined) {
+    [latestPrediction, predictionError] = [undefined, ''];
+    return;
+  }
   let isCurrent = true;
   const show = (reply: Prediction | undefined, message: string): void => {
     if (isCurrent) [latestPrediction, predictionError] = [reply, message];
@@ -72,6 +75,10 @@ const canOpen = (branchId: string): boolean =>
 const open = (branchId: string): void => {
   if (canOpen(branchId)) router.open('actors', branchId);
 };
+const outcomeOf = ({ status, uptimeMs, crashedAgoMs = 0 }: Branch): string => {
+  if (status === 'removed') return `removed ${durationSummary(crashedAgoMs)} ago`;
+  return status === 'running' ? `restarted ${durationSummary(uptimeMs)} ago` : status;
+};
 const nameOf = (branchId: string): string => branchId.slice(branchId.lastIndexOf('/') + 1);
 </script>
 
@@ -86,10 +93,11 @@ const nameOf = (branchId: string): string => branchId.slice(branchId.lastIndexOf
     {#if liveness.kind === 'down'}
       <span class="clip {liveness.isFailure ? 'bad' : 'warn'}" role="status">{liveness.text}</span>
     {:else if root !== undefined}
-      {@const supervisorCount = branches.filter(isSupervisor).length}
+      {@const present = branches.filter(({ status }) => status !== 'removed')}
+      {@const supervisorCount = present.filter(isSupervisor).length}
       <span class="dim clip">
         {countText(supervisorCount, 'supervisor')},
-        {countText(branches.length - supervisorCount, id === hostId ? 'worker' : 'actor')}
+        {countText(present.length - supervisorCount, id === hostId ? 'worker' : 'actor')}
       </span>
     {/if}
     <span class="space"></span>
@@ -156,10 +164,8 @@ const nameOf = (branchId: string): string => branchId.slice(branchId.lastIndexOf
           <li>
             <button class="quiet" onclick={() => (selectedId = crash.id)}>
               <strong>{crash.name}</strong>
-              <span class="dim"
-                >{crash.status === 'running' ? `restarted ${durationSummary(crash.uptimeMs)} ago` : crash.status}</span
-              >
-              <span class="bad reason">{exitText(crash)}</span>
+              <span class="dim">{outcomeOf(crash)}</span>
+              <span class="bad reason" class:clamp={crash.id !== selectedId}>{exitText(crash)}</span>
             </button>
           </li>
         {:else}
@@ -294,7 +300,7 @@ aside {
   overflow-wrap: anywhere;
 }
 
-.reason {
+.reason:not(.clamp) {
   display: block;
 }
 

@@ -4,7 +4,7 @@
  * a crash.
  */
 import { type ClusterView, isResponding, nodeStatusOf } from '../../../cluster/status/view.ts';
-import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
+import type { DetachedCrash, TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { usageOf } from '../tree/rows.ts';
 
 /** The id of the `isochron up` process, which supervises the local nodes and NATS servers. */
@@ -18,10 +18,12 @@ export type Incident = 'crashed' | 'restarted';
 export interface Branch extends Omit<TreeNode, 'children' | 'status'> {
   /** The last segment of the id. */
   readonly name: string;
-  /** A child's status, or `silent` for a node that does not respond. */
+  /** A child's status, `silent` for a node that does not respond, or `removed` for a child that crashed and is gone. */
   readonly status: string;
   readonly parentId: string | undefined;
   readonly incident: Incident | undefined;
+  /** Set if the last exit is a crash that removed the child or made its supervisor escalate. */
+  readonly crashedAgoMs?: number;
   readonly children: readonly Branch[];
 }
 
@@ -33,7 +35,9 @@ export const hasCrashed = ({
   lastExit,
   restarts,
   status,
-}: Pick<Branch, 'lastExit' | 'restarts' | 'status'>): boolean => {
+  crashedAgoMs,
+}: Pick<Branch, 'lastExit' | 'restarts' | 'status' | 'crashedAgoMs'>): boolean => {
+  if (crashedAgoMs !== undefined) return true;
   if (lastExit === undefined || lastExit.type === 'normal') return false;
   if (lastExit.type === 'shutdown') return (lastExit.detail ?? 'shutdown') !== 'shutdown';
   return restarts > 0 || status !== 'running';
@@ -47,21 +51,62 @@ const incidentOf = (node: TreeNode, parentIncident: Incident | undefined): Incid
   return incarnation > 1 || lastExit !== undefined || parentIncident !== undefined ? 'restarted' : undefined;
 };
 
-const toBranch = (node: TreeNode, parentId: string | undefined, parentIncident?: Incident): Branch => {
-  const incident = incidentOf(node, parentIncident);
-  const children = node.children.map((child) => toBranch(child, node.id, incident));
-  return { ...node, name: node.id.slice(node.id.lastIndexOf('/') + 1), parentId, incident, children };
+const nameOf = (id: string): string => id.slice(id.lastIndexOf('/') + 1);
+
+const withCrash = (branch: Branch, { exit, agoMs }: DetachedCrash): Branch => ({
+  ...branch,
+  lastExit: exit,
+  crashedAgoMs: agoMs,
+  incident: agoMs < incidentMs ? 'crashed' : branch.incident,
+});
+
+const removedBranch = ({ id, actor, supervisorId }: DetachedCrash): Branch => ({
+  id,
+  actor,
+  name: nameOf(id),
+  parentId: supervisorId,
+  status: 'removed',
+  state: '',
+  restarts: 0,
+  incarnation: 0,
+  mailbox: 0,
+  uptimeMs: 0,
+  isolation: 'inline',
+  pid: null,
+  incident: undefined,
+  children: [],
+});
+
+const toTree = (root: TreeNode, rootParentId: string | undefined): Branch => {
+  const crashes = (root.detachedCrashes ?? []).toSorted((a, b) => (a.position ?? 0) - (b.position ?? 0));
+  const idsOf = ({ id, children }: TreeNode): readonly string[] => [id, ...children.flatMap(idsOf)];
+  const ids = new Set(crashes.length === 0 ? [] : idsOf(root));
+  const toBranch = (node: TreeNode, parentId: string | undefined, parentIncident?: Incident): Branch => {
+    const incident = incidentOf(node, parentIncident);
+    const children = node.children.map((child) => toBranch(child, node.id, incident));
+    for (const crash of crashes)
+      if (crash.supervisorId === node.id && !ids.has(crash.id))
+        children.splice(crash.position ?? children.length, 0, withCrash(removedBranch(crash), crash));
+    const branch = { ...node, name: nameOf(node.id), parentId, incident, children };
+    // A child's own last exit is more recent than the crash of its predecessor.
+    const crash = node.lastExit === undefined ? crashes.find(({ id }) => id === node.id) : undefined;
+    return crash === undefined ? branch : withCrash(branch, crash);
+  };
+  return toBranch(root, rootParentId);
 };
 
 /** Returns the tree of the process that runs `id`. Only the host knows how a node's previous process exited. */
 export const processTreeOf = (view: ClusterView, id: string): Branch | undefined => {
   const name = id.split('/', 1)[0];
-  if (name === hostId && view.host !== undefined) return toBranch(view.host, undefined);
+  if (name === hostId && view.host !== undefined) return toTree(view.host, undefined);
   const node = view.nodes.find((candidate) => candidate.name === name);
   const root = node?.process ?? node?.tree;
   if (node === undefined || root === undefined) return undefined;
-  const { supervision, children = [] } = node.tree ?? {};
-  const branch = toBranch({ ...root, supervision, children, usage: usageOf(node) }, node.process && hostId);
+  const { supervision, detachedCrashes, children = [] } = node.tree ?? {};
+  const branch = toTree(
+    { ...root, supervision, detachedCrashes, children, usage: usageOf(node) },
+    node.process && hostId,
+  );
   return isResponding(node) ? branch : { ...branch, status: nodeStatusOf(node), state: '' };
 };
 

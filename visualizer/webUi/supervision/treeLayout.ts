@@ -75,7 +75,9 @@ const prune = (branch: Branch, matches: (branch: Branch) => boolean): Branch => 
   }),
 });
 
-const splitChildren = ({ id, children }: Branch, { selectedId, extraPages }: TreeFilter) => {
+const splitChildren = ({ id, children: allChildren }: Branch, { selectedId, extraPages }: TreeFilter) => {
+  // A removed child has a card only while its crash is recent or it is selected.
+  const children = allChildren.filter((child) => child.status !== 'removed' || urgencyOf(child, selectedId) > 0);
   const limit = firstPageSize + pageSize * (extraPages.get(id) ?? 0);
   // A summary card is not worth it for a few children.
   if (children.length <= limit + firstPageSize) return { shown: children, hidden: [] };

@@ -4,13 +4,18 @@ import type { ClusterView } from '../../../../cluster/status/view.ts';
 import type { TreeNode } from '../../../../protocol/supervisor/verbs.ts';
 import { supervisor } from '../../../../runtime/supervisor/tree.ts';
 import { rectsOverlap } from '../../../../visualizer/chart/geometry.ts';
-import { type Branch, flattenBranches, processTreeOf } from '../../../../visualizer/webUi/supervision/branches.ts';
+import {
+  type Branch,
+  flattenBranches,
+  hasCrashed,
+  processTreeOf,
+} from '../../../../visualizer/webUi/supervision/branches.ts';
 import { layOutTree, type TreeFilter } from '../../../../visualizer/webUi/supervision/treeLayout.ts';
 import { atOnce, group, Stage, supervise } from '../../../support/web/programs.ts';
 import { treeNode } from '../../../support/web/trees.ts';
 
-const rootOf = (children: readonly TreeNode[]): Branch => {
-  const tree = treeNode('node-1', { supervision: { strategy: 'one_for_one' }, children });
+const rootOf = (children: readonly TreeNode[], fields: Partial<TreeNode> = {}): Branch => {
+  const tree = treeNode('node-1', { supervision: { strategy: 'one_for_one' }, children, ...fields });
   const node = { name: 'node-1', role: undefined, process: undefined, epoch: undefined, election: undefined };
   const nodes = [{ ...node, tree, trouble: undefined }];
   const view: ClusterView = { cluster: 'lab', atMs: 0, host: undefined, hostFailure: undefined, nodes };
@@ -21,13 +26,17 @@ const startLine = () => {
   const stage = new Stage();
   const children = ['a', 'b', 'c'].map((name) => stage.program(name));
   const line = group(children, { name: 'line', strategy: 'rest_for_one', intensity: 2, periodMs: 60_000 });
-  const tree = supervise([supervisor(line, { backoff: atOnce }), stage.program('other')]);
+  const tree = supervise([
+    supervisor(line, { backoff: atOnce }),
+    stage.program('temp', {}, { restart: 'temporary' }),
+    stage.program('other'),
+  ]);
   tree.unit.start();
+  const root = () =>
+    rootOf(tree.unit.children(), { detachedCrashes: tree.unit.directory.detachedCrashes.list(tree.clock.elapsed()) });
   const incidents = () =>
-    flattenBranches(rootOf(tree.unit.children())).flatMap(({ name, incident }) =>
-      incident ? `${name} ${incident}` : [],
-    );
-  return { ...tree, stage, incidents };
+    flattenBranches(root()).flatMap(({ name, incident }) => (incident ? `${name} ${incident}` : []));
+  return { ...tree, stage, root, incidents };
 };
 
 test('a crash, the restarts that it causes and the spent budget are shown, and then fade', async () => {
@@ -44,10 +53,10 @@ test('a crash, the restarts that it causes and the spent budget are shown, and t
   expect(node('line').supervision?.budget?.remaining).toBe(2);
 });
 
-test('a supervisor that exhausts its budget is shown as crashed, and its subtree as restarted', () => {
+test('a supervisor that exhausts its budget and the child that failed are shown as crashed, and the others as restarted', () => {
   const { stage, incidents } = startLine();
   for (let crash = 0; crash < 3; crash += 1) stage.ends('c');
-  expect(incidents()).toEqual(['line crashed', 'a restarted', 'b restarted', 'c restarted']);
+  expect(incidents()).toEqual(['line crashed', 'a restarted', 'b restarted', 'c crashed']);
 });
 
 const noFilter: TreeFilter = { text: '', selectedId: undefined, extraPages: new Map() };
@@ -75,4 +84,22 @@ test.each([1_000, 340])('cards do not overlap in a pane of %i px, whatever the s
   const { cards, height } = layOutTree(root, noFilter, paneWidth);
   expect(cards.filter((a, i) => cards.slice(0, i).some((b) => rectsOverlap(a, b)))).toEqual([]);
   expect(cards.filter((card) => card.y < 0 || card.y + card.height > height)).toEqual([]);
+});
+
+test('a temporary child that crashed keeps its card for a while, and stays in the list of crashes', async () => {
+  const { stage, root, incidents, clock } = startLine();
+  stage.ends('temp');
+  expect(incidents()).toEqual(['temp crashed']);
+  expect(namesIn(root(), {}).slice(-2)).toEqual(['temp', 'other']);
+  await clock.advance(11_000);
+  expect(namesIn(root(), {})).not.toContain('temp');
+  expect(flattenBranches(root()).filter(hasCrashed)).toMatchObject([
+    { name: 'temp', status: 'removed', lastExit: { detail: 'error(CRASH): boom' }, crashedAgoMs: 11_000 },
+  ]);
+});
+
+test('a temporary child that finished leaves no trace', () => {
+  const { stage, root } = startLine();
+  stage.ends('temp', { type: 'normal' });
+  expect(root().children.map(({ name }) => name)).toEqual(['line', 'other']);
 });

@@ -1,0 +1,37 @@
+/**
+ * Remembers the crashes that a child's own entry in the tree cannot show, because the entry does not outlive the crash.
+ * A temporary child is removed, and the children of a supervisor that escalates are replaced.
+ */
+import type { DetachedCrash } from '../../protocol/supervisor/verbs.ts';
+import { describeExit, type ExitReason } from './model.ts';
+import { childNameOf, type SupervisorDefinition } from './tree.ts';
+
+interface Crash {
+  readonly id: string;
+  readonly name: string;
+  readonly actor: string;
+  readonly supervisorId: string;
+  readonly supervisorDefinition: SupervisorDefinition;
+  readonly reason: ExitReason;
+  /** Monotonic time. */
+  readonly atMs: number;
+}
+
+const crashesMax = 20;
+
+export class DetachedCrashes {
+  #crashes: readonly Crash[] = [];
+
+  add(crash: Crash): void {
+    this.#crashes = [...this.#crashes.filter(({ id }) => id !== crash.id), crash].slice(-crashesMax);
+  }
+
+  /** Lists the latest crash of each child, oldest first. `nowMs` is monotonic time. */
+  list(nowMs: number): DetachedCrash[] {
+    return this.#crashes.map(({ id, name, actor, supervisorId, supervisorDefinition, reason, atMs }) => {
+      const position = supervisorDefinition.children.findIndex((child) => childNameOf(child) === name);
+      const exit = { type: reason.type, detail: describeExit(reason) };
+      return { id, actor, supervisorId, ...(position >= 0 && { position }), exit, agoMs: Math.round(nowMs - atMs) };
+    });
+  }
+}
