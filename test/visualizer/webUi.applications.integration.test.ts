@@ -81,3 +81,25 @@ it('shows the error and the Retry button of a dead letter with a long key and ev
   await page.getByText('failed again').waitFor();
   await Promise.all([page.close(), system.stop()]);
 });
+
+it('keeps the state and the prediction visible next to a long error', async () => {
+  const machine = createMachine({
+    initial: 'idle',
+    states: { idle: { on: { jam: { actions: failWith('long message '.repeat(30)) } } } },
+  });
+  const press = defineActor({ name: 'press', machine });
+  const system = await createSystem({ name: 'mill', nats: { servers: server.url }, children: [actor(press)] });
+  system.actor(press).send({ type: 'jam' });
+  const page = await open('actors');
+  await page.setViewportSize({ width: 1_280, height: 720 });
+  const state = page.locator('td.state', { hasText: 'long message' }).getByTitle('idle', { exact: true });
+  expect((await state.boundingBox())?.width).toBeGreaterThan(20);
+  await page.getByRole('link', { name: 'mill', exact: true }).click();
+  await page.locator('[data-branch="mill/press"]').click();
+  const bottomOf = async (label: string): Promise<number> => {
+    const { y = Number.NaN, height = 0 } = (await page.getByLabel(label, { exact: true }).boundingBox()) ?? {};
+    return y + height;
+  };
+  expect(await bottomOf('If it crashed now')).toBeLessThanOrEqual(await bottomOf('Details'));
+  await Promise.all([page.close(), system.stop()]);
+});

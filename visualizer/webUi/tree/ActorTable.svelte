@@ -302,6 +302,11 @@ tr:last-child > * {
   display: flex;
   gap: 12px;
 }
+/* A problem takes the space that the state leaves. */
+.state .trouble {
+  flex: 1 1 0;
+  min-width: 40%;
+}
 .state div > :empty,
 .label {
   display: none;

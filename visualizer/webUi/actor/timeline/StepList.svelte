@@ -127,7 +127,9 @@ const hideEventType = (type: string): void => {
       <button class="quiet" tabindex="-1" aria-current={step === selected} onclick={() => onselect(step)}>
         <time>{preciseTimeText(atMs)}</time>
         {#if dropped > 0}
-          <span class="warn">{dropped} skipped</span>
+          <span class="warn" title="{dropped} earlier steps were skipped"
+            >+{dropped} <span class:unseen={count > 1}>skipped</span></span
+          >
         {/if}
         <span class={event === undefined || event.type.startsWith('xstate.') ? 'inner' : 'event'}
           >{event === undefined && step.isRecorded ? 'started' : eventText(event)}</span
@@ -235,9 +237,12 @@ time,
   font-size: 12.5px;
 }
 
+/* An event name keeps its first letters, and is the first part to get spare space. */
 .event,
 .inner {
   overflow: hidden;
+  flex: 1000000 0 8ch;
+  max-width: max-content;
   min-width: 0;
   text-overflow: ellipsis;
 }
@@ -287,7 +292,6 @@ time,
 }
 /* The new state matters most, so the other parts are truncated first. */
 .entered {
-  flex: none;
   max-width: 50%;
 }
 
