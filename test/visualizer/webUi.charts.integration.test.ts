@@ -7,7 +7,7 @@ import { allMachines } from '../../cli/allMachines.ts';
 import { createInspect } from '../../client/inspect.ts';
 import { createSharedCli } from '../support/cli.ts';
 import { openBrowser } from '../support/web/browser.ts';
-import { chainMachine, nestedMachine, workflowMachine } from '../support/web/generatedMachines.ts';
+import { chainMachine, nestedMachine, tangledMachine, workflowMachine } from '../support/web/generatedMachines.ts';
 import { measureChart } from '../support/web/measureChart.ts';
 import { expectAccessible, visit } from '../support/web/visitor.ts';
 
@@ -21,23 +21,48 @@ const mainCharts = [
 const generatedMachines = Object.fromEntries(
   [chainMachine(60), nestedMachine(8), workflowMachine(60)].map((config) => [config.id, createMachine(config)]),
 );
+const regions = Object.fromEntries(
+  Array.from({ length: 6 }, (_, i) => [`region${i}`, { ...tangledMachine(10), id: `region${i}` }]),
+);
+/** Only the last region handles `move`. */
+const parallelMachine = createMachine({
+  type: 'parallel',
+  states: { ...regions, last: { initial: 'here', states: { here: { on: { move: 'there' } }, there: {} } } },
+});
+/** These machines are opened only by tests of their own. */
+const otherMachines = {
+  parallel: parallelMachine,
+  abandoned: createMachine(tangledMachine(5)),
+  next: createMachine(chainMachine(3)),
+  wordy: createMachine({
+    initial: 'waitingForTheCustomerToConfirm',
+    states: {
+      waitingForTheCustomerToConfirm: { on: { 'order.changed': 'waitingForTheWarehouseToConfirm' } },
+      waitingForTheWarehouseToConfirm: { on: { 'order.changed': 'waitingForTheCustomerToConfirm' } },
+    },
+  }),
+  huge: createMachine(chainMachine(260)),
+};
 const machines: Readonly<Record<string, AnyStateMachine>> = { ...allMachines, ...generatedMachines };
 
 const cli = createSharedCli();
 const actors = new Map<string, AnyActor>();
 let browser: Browser;
 let page: Page;
+let url: string;
+const consoleErrors: string[] = [];
 
 beforeAll(async () => {
-  const url = String((await cli.start(['viz', '--port', '0', '--json']).line('console')).console);
+  url = String((await cli.start(['viz', '--port', '0', '--json']).line('console')).console);
   const inspect = createInspect({ url: new URL(url).origin });
-  for (const [name, machine] of Object.entries(machines)) {
+  for (const [name, machine] of Object.entries({ ...machines, ...otherMachines })) {
     // A restored actor runs no entry actions and invokes nothing, so the machines need no effects.
     const snapshot = machine.resolveState({ value: name === 'election' ? 'leading' : {}, context: {} });
     actors.set(name, createActor(machine, { id: name, snapshot, inspect }).start());
   }
   browser = await openBrowser();
   page = await visit(browser, url);
+  page.on('console', (message) => message.type() === 'error' && consoleErrors.push(message.text()));
   // A node's actors have no row of event buttons, so it is hidden to give the pane the size that it has in a cluster.
   await page.addStyleTag({ content: '[aria-label="Available events"] { display: none !important; }' });
 });
@@ -46,10 +71,14 @@ afterAll(async () => {
   await browser?.close();
 });
 
+const selectChart = async (name: string, tab = page): Promise<void> => {
+  await tab.getByRole('link', { name: 'Applications' }).click();
+  await tab.getByLabel('Filter actors').fill(`/${name}`);
+  await tab.getByRole('link', { name, exact: true }).click();
+};
+
 const openChart = async (name: string): Promise<void> => {
-  await page.getByRole('link', { name: 'Applications' }).click();
-  await page.getByLabel('Filter actors').fill(`/${name}`);
-  await page.getByRole('link', { name, exact: true }).click();
+  await selectChart(name);
   await page.locator('.main[aria-busy="false"] [data-active]').first().waitFor({ state: 'attached' });
   await page.evaluate('document.fonts.ready');
 };
@@ -96,9 +125,56 @@ it('follows the active state until the user moves the view, and again on request
 it('has an accessible legend in both themes', async () => {
   await openChart('election');
   await page.getByRole('button', { name: 'Legend' }).click();
-  await page.getByRole('img', { name: /^Legend.*initial state/ }).waitFor();
+  await page.getByRole('img', { name: /^Legend.*initial state.*until a timer fires/ }).waitFor();
   for (const colorScheme of ['light', 'dark'] as const) {
     await page.emulateMedia({ colorScheme });
     await expectAccessible(page, `legend, ${colorScheme}`);
   }
+});
+
+it('follows the region that moves', async () => {
+  const isInView = async (path: string): Promise<boolean> => {
+    const pane = await page.locator('section.window').boundingBox();
+    const state = await page.locator(`[data-state="${path}"]`).boundingBox();
+    if (pane === null || state === null) return false;
+    const [x, y] = [state.x - pane.x, state.y - pane.y];
+    return x >= 0 && y >= 0 && x + state.width <= pane.width && y + state.height <= pane.height;
+  };
+  await openChart('parallel');
+  expect(await isInView('last.there')).toBe(false);
+  actors.get('parallel')?.send({ type: 'move' });
+  await expect.poll(() => isInView('last.there')).toBe(true);
+});
+
+it('shows the notice about missing arrows outside the area of the minimap', async () => {
+  await openChart('huge');
+  const { y = Number.NaN, height = 0 } = (await page.getByText('too large to draw arrows').boundingBox()) ?? {};
+  expect((await page.locator('section.window').boundingBox())?.y).toBeGreaterThanOrEqual(Math.floor(y + height));
+});
+
+it('keeps an event name readable in a crowded row', async () => {
+  await openChart('wordy');
+  for (let step = 0; step < 20; step += 1) actors.get('wordy')?.send({ type: 'order.changed' });
+  const name = page.locator('[data-step]:has(.tag) .event').first();
+  await expect.poll(async () => (await name.boundingBox())?.width).toBeGreaterThan(50);
+});
+
+it('has drawn no shape with invalid coordinates', () => {
+  expect(consoleErrors.filter((text) => text.includes('attribute'))).toEqual([]);
+});
+
+it('stops the layout of a statechart that is left, and draws the next one', async () => {
+  const tab = await visit(browser, 'about:blank');
+  // The first worker stands for a layout that never ends.
+  const body = 'onmessage = ({ data }) => { if (data.cmd === "layout") self.isBusy = true; };';
+  await tab.route('**/elk-worker.min.js', (route) => route.fulfill({ contentType: 'text/javascript', body }), {
+    times: 1,
+  });
+  const [worker] = await Promise.all([tab.waitForEvent('worker'), tab.goto(url)]);
+  await selectChart('abandoned', tab);
+  await expect.poll(() => worker.evaluate('self.isBusy')).toBe(true);
+  await selectChart('next', tab);
+  await expect.poll(() => tab.workers().includes(worker)).toBe(false);
+  await tab.locator('.edge[data-to="step2"]').waitFor({ state: 'attached' });
+  await tab.close();
 });

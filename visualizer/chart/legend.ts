@@ -29,6 +29,11 @@ const historyMarker =
   svgElement('circle', { class: 'box', cx: 42, cy: 16, r: 12 }) +
   textSvg([textRun('H', 'state')], 42, 20.5, { class: 'mid' });
 
+const timerBadge = (time: string): string =>
+  svgElement('rect', { class: 'delay', y: 7, width: 56, height: 18, rx: 9 }) +
+  svgElement('rect', { class: 'g0', x: 1, y: 8, width: 54, height: 16, rx: 8 }) +
+  textSvg([textRun(time, 'delay')], 28, 20, { class: 'mid' });
+
 const columns: readonly (readonly (readonly [symbol: string, meaning: string])[])[] = [
   [
     [svgElement('g', { 'data-active': true }, box('active')), 'The current state'],
@@ -38,6 +43,8 @@ const columns: readonly (readonly (readonly [symbol: string, meaning: string])[]
     [historyMarker, 'A history state'],
     [svgElement('g', { class: 'any' }, anyStateMarker), 'Every state in the enclosing frame'],
     [text(textRun('do '), textRun('task', 'target')), 'Runs while the state is active'],
+    [text(textRun('↻ '), textRun('event', 'event')), 'Handled without a change of state'],
+    [timerBadge('0.7 s'), 'Time until a timer fires'],
   ],
   [
     [arrow(''), 'A transition'],
@@ -46,7 +53,8 @@ const columns: readonly (readonly (readonly [symbol: string, meaning: string])[]
     [text(textRun('event', 'event'), textRun(' [guard]')), 'An event and its condition'],
     [text(textRun('after 5 s', 'delay')), 'A timer'],
     [text(textRun('event', 'event'), textRun(' → state', 'target')), 'A transition without an arrow'],
-    [text(textRun('↻ '), textRun('event', 'event')), 'Handled without a change of state'],
+    [timerBadge('+0.5 s'), 'Time since a timer started'],
+    [timerBadge('>30 s'), 'A timer has run at least this long'],
   ],
 ];
 

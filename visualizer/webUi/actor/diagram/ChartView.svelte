@@ -10,9 +10,11 @@ import type { RunningTimer } from '../timeline/timers.ts';
 import ChartMarks from './ChartMarks.svelte';
 import ChartToolbar from './ChartToolbar.svelte';
 import { followCamera, isFullyVisible } from './camera.ts';
+import { followStates, noFollowedStates } from './followedStates.ts';
 import Minimap from './Minimap.svelte';
 import {
   activeAreas,
+  activeAtomicPaths,
   type Direction,
   findNeighbour,
   highlightedStates,
@@ -147,7 +149,11 @@ const flash = (element: Element): void => {
 
 // ── Viewport ────────────────────────────────────────────────────────────────
 
-const areasToShow = $derived(activeAreas(layout, active));
+let followed = noFollowedStates;
+const areasToShow = $derived.by(() => {
+  followed = followStates(followed, activeAtomicPaths(layout, active), performance.now());
+  return activeAreas(layout, active, followed.paths);
+});
 /** The layout and the pane size that the camera was last set for. */
 let framed: { readonly layout: Layout; readonly size: Size } | undefined;
 /** Whether the camera glides to its next position. It does so only when it follows a change of state. */
@@ -241,6 +247,9 @@ const keyHandler =
 <!-- svelte-ignore a11y_no_noninteractive_element_interactions -->
 <section class="frame" aria-label="Statechart" onkeydown={keyHandler(zoomKeys)}>
   <ChartToolbar {description} {theme} {viewport} onfollow={follow} />
+  {#if layout.isSimple}
+    <p class="notice">This statechart is too large to draw arrows, so transitions are listed inside their states.</p>
+  {/if}
   <div class="stage">
     <!-- The states in the SVG act as buttons, and their events are delegated to this element. -->
     <!-- svelte-ignore a11y_no_noninteractive_element_interactions -->
@@ -278,12 +287,10 @@ const keyHandler =
         />
       </div>
     </section>
-    {#if layout.isSimple}
-      <p class="note">This statechart is too large to draw arrows, so transitions are listed inside their states.</p>
-    {:else if isZoomedOut}
-      <p class="note hint">Zoom in to see the transitions.</p>
+    {#if isZoomedOut}
+      <p class="hint">Zoom in to see the transitions.</p>
     {/if}
-    {#if viewport.size.width > 0 && !isFullyVisible(viewport.camera, layout, viewport.size)}
+    {#if viewport.size.width > 0 && viewport.size.height > 0 && !isFullyVisible(viewport.camera, layout, viewport.size)}
       <Minimap
         {layout}
         {active}
@@ -373,24 +380,21 @@ const keyHandler =
   cursor: pointer;
 }
 
-.note {
-  position: absolute;
-  bottom: 12px;
-  left: 12px;
-  max-width: 60%;
+.notice {
   margin: 0;
-  padding: 6px 12px;
-  border: 1px solid var(--line);
-  border-radius: 6px;
+  padding: 4px 16px;
+  border-bottom: 1px solid var(--line);
   background: var(--raised);
   color: var(--dim);
 }
 
+/* The hint is centred, because the minimap takes a corner. */
 .hint {
-  bottom: 4px;
-  padding: 0;
-  border: 0;
-  background: none;
+  position: absolute;
+  inset: auto 0 4px;
+  margin: 0;
+  color: var(--dim);
+  text-align: center;
   font-size: 12px;
   pointer-events: none;
 }

@@ -34,9 +34,18 @@ export const highlightedStates = (
   return new Set(states.filter((path) => highlightedPaths.some((descendant) => isInside(descendant, path))));
 };
 
-/** Returns the areas that explain the current state: the active atomic states, and then the labels of the ways out. */
-export const activeAreas = ({ boxes, links }: Layout, active: readonly string[]): readonly Rect[] => [
-  ...boxes.filter(({ box }) => box.children.length === 0 && box.state !== undefined && active.includes(box.state.path)),
+export const activeAtomicPaths = ({ boxes }: Layout, active: readonly string[]): readonly string[] =>
+  boxes.flatMap(({ box: { state, children } }) =>
+    children.length === 0 && state !== undefined && active.includes(state.path) ? state.path : [],
+  );
+
+/** Returns the areas that explain the current state: the followed states, and then the labels of the ways out. */
+export const activeAreas = (
+  { boxes, links }: Layout,
+  active: readonly string[],
+  followedPaths: readonly string[],
+): readonly Rect[] => [
+  ...followedPaths.flatMap((path) => boxes.find(({ box }) => box.state?.path === path) ?? []),
   ...links.flatMap(({ from, route }) => (from !== '' && active.includes(from) && route.label) || []),
 ];
 
