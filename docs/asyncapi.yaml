@@ -4811,6 +4811,31 @@ components:
                 - remaining
           required:
             - strategy
+        detachedCrashes:
+          description: "For the root: the last 20 crashes after which the child was removed or its supervisor escalated."
+          type: array
+          items:
+            type: object
+            properties:
+              id:
+                type: string
+              actor:
+                type: string
+              supervisorId:
+                type: string
+              position:
+                description: The child's index in its supervisor's definition. Absent for an added child.
+                type: integer
+              exit:
+                $ref: "#/components/schemas/ExitReason"
+              agoMs:
+                type: number
+            required:
+              - id
+              - actor
+              - supervisorId
+              - exit
+              - agoMs
         usage:
           description: "For a process: its memory and CPU use, if they were requested."
           type: object
