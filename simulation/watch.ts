@@ -122,7 +122,8 @@ export class Watch {
   /** Starts or restarts a node and monitors it. */
   start(node: string): void {
     this.#cluster.start(node);
-    this.trace.follow(node);
+    // A fault can crash the node in its first write. The end of that fault starts it again.
+    if (this.#cluster.isRunning(node)) this.trace.follow(node);
   }
 
   /**
