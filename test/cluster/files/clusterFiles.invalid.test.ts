@@ -111,7 +111,7 @@ describe('an invalid file', () => {
       /choose one in .*\/nodes\//,
     );
     expect(await fileErrorOf(() => loadCluster(clusterPaths(dir).node('validator-1')))).toMatch(
-      /found a single node directory$/,
+      /found a single node directory; .* admin workstation$/,
     );
   });
 

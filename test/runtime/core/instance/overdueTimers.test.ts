@@ -33,7 +33,9 @@ test.each([
   onTestFinished(async () => void (await system.stop()));
   const ref = system.actor(offer);
   const deadLetters: unknown[] = [];
-  ref.onNotice((notice) => notice.type === 'deadLetter' && deadLetters.push(notice.event));
+  ref.onNotice((notice) => {
+    if (notice.type === 'deadLetter' && notice.event.type === 'cancel') deadLetters.push(notice.event);
+  });
 
   const crashed = new Promise((resolve) => ref.onNotice(({ type }) => type === 'ended' && resolve(type)));
   ref.send({ type: 'open' });
