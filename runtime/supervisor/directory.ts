@@ -119,7 +119,8 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
   /** Finds a child whose name `idOfDurable` took for a key, because its definition was added to the tree later. */
   #findNamedChild(id: string): Destination | undefined {
     const { name, key } = parseActorId(id);
-    const destination = key === undefined ? undefined : this.children.get(this.idOf(key))?.destination;
+    if (key === undefined || this.#durableKinds.get(this.idOf(name)) === 'keyed') return undefined;
+    const destination = this.children.get(this.idOf(key))?.destination;
     return destination?.definition?.name === name ? destination : undefined;
   }
 
