@@ -22,6 +22,7 @@ import { joinPath, parentOf } from '../messages/paths.ts';
 import type { Archive, ArchivedFile } from '../replica/disk.ts';
 import type { VersionHistory } from '../replica/history/history.ts';
 import { linkOrCopy } from './fileOperations.ts';
+import { DiskSpelling } from './spelling.ts';
 
 /** A file version that is being archived because another replica deleted or replaced it. */
 interface ArchivedVersion {
@@ -89,7 +90,8 @@ export class VersionArchive implements Archive {
     const folder = join(this.#folder, directory);
     // The directory may have been removed along with its last file.
     for (const entry of existsSync(folder) ? readdirSync(folder, { withFileTypes: true }) : []) {
-      const name = joinPath(directory, entry.name);
+      // HFS+ decomposes the names that it stores.
+      const name = joinPath(directory, entry.name.normalize('NFC'));
       if (entry.isDirectory()) yield* this.names(name);
       else if (entry.isFile() && !isSidecar(name)) yield name;
     }
@@ -165,14 +167,16 @@ export class VersionArchive implements Archive {
 
   /** Returns an unused archive name that encodes the path and time, or `fallbackName` if none can be created. */
   #archiveNameFor(path: string, atMs: number, fallbackName: string): string {
-    const folder = parentOf(path);
+    const folder = this.#storedSpellingOf(parentOf(path));
     const name = basename(path);
     const extension = extname(name);
     for (let count = 1; ; count++) {
       const time = `${formatLocalTime(atMs)}${count === 1 ? '' : `-${count}`}`;
       const timestampedName = `${name.slice(0, name.length - extension.length)}~${time}${extension}`;
       const target =
-        Buffer.byteLength(timestampedName) > nameBytesMax ? `${path}/${time}` : posix.join(folder, timestampedName);
+        Buffer.byteLength(timestampedName) > nameBytesMax
+          ? `${this.#storedSpellingOf(path)}/${time}`
+          : posix.join(folder, timestampedName);
       try {
         mkdirSync(dirname(join(this.#folder, target)), { recursive: true });
         if (lstatSync(join(this.#folder, target), { throwIfNoEntry: false }) === undefined) return target;
@@ -181,6 +185,17 @@ export class VersionArchive implements Archive {
         return fallbackName;
       }
     }
+  }
+
+  /**
+   * Returns a directory in the letter case that `names` will report. On a case-insensitive disk, `Docs` and `docs` share
+   * one directory, and a file under two names would get two history rows.
+   */
+  #storedSpellingOf(folder: string, spelling = new DiskSpelling(this.#folder)): string {
+    const collidingPath = spelling.findCollision(folder);
+    if (collidingPath === undefined) return folder;
+    const remainingNames = folder.split('/').slice(collidingPath.split('/').length);
+    return this.#storedSpellingOf([collidingPath, ...remainingNames].join('/'), spelling);
   }
 
   /**

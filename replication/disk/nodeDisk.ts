@@ -19,14 +19,13 @@ import {
   openSync,
   readdirSync,
   readlinkSync,
-  realpathSync,
   renameSync,
   rmSync,
   statSync,
   symlinkSync,
   unlinkSync,
 } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { messageOf, systemCodeOf } from '../../cluster/errors.ts';
 import { readDiskSpace } from '../../cluster/files/diskSpace.ts';
@@ -35,13 +34,14 @@ import type { Clock } from '../../timing/clock.ts';
 import { pieceBytes } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { isWithin, joinPath, parentOf, pathProblem, privateDirName } from '../messages/paths.ts';
-import type { Disk, DiskEntry, Mask, TargetFile } from '../replica/disk.ts';
+import { collisionError, type Disk, type DiskEntry, type Mask, type TargetFile } from '../replica/disk.ts';
 import type { VersionHistory } from '../replica/history/history.ts';
 import { VersionArchive } from './archive.ts';
 import { isNotFoundError, readPart, removeDirectoryIfEmpty, setMode, setTimes, tryLstat } from './fileOperations.ts';
 import { EffectiveRules } from './ignore.ts';
 import { DiskLockFiles } from './lockFiles.ts';
 import { MaskTracker, readMountPoints } from './masks.ts';
+import { DiskSpelling } from './spelling.ts';
 import { StagingArea } from './staging.ts';
 
 const ownerExecuteBit = 0o100;
@@ -79,12 +79,9 @@ export class NodeDisk implements Disk {
   readonly #rootDevice: bigint | undefined;
   rulesRevision = 0;
   readonly #masks: MaskTracker;
-  /** For each directory, the on-disk names that are not in Unicode NFC, by normalised path. */
-  readonly #onDiskNames = new Map<string, Map<string, string>>();
+  readonly #spelling: DiskSpelling;
 
   readonly isReadOnly: boolean;
-  /** Whether the file system is case-insensitive, as most are on macOS and Windows. */
-  readonly #isCaseInsensitive: boolean;
 
   readonly #fsync: (file: number) => Promise<void>;
   /** Called before a directory is listed, with its absolute path. */
@@ -96,6 +93,7 @@ export class NodeDisk implements Disk {
     { clock, history, isReadOnly = false, listMountPoints, sync = promisify(fsync) }: DiskOptions = {},
   ) {
     this.#root = root;
+    this.#spelling = new DiskSpelling(root);
     this.locks = new DiskLockFiles((path) => this.#absolutePath(path));
     this.#masks = new MaskTracker(root, (path) => this.#absolutePath(path), listMountPoints ?? readMountPoints);
     this.isReadOnly = isReadOnly;
@@ -109,7 +107,6 @@ export class NodeDisk implements Disk {
       isReadOnly,
     );
     this.#ignoreRules = new EffectiveRules(root, clock);
-    this.#isCaseInsensitive = existsSync(join(root, privateDirName.toUpperCase()));
     this.#rootDevice = tryLstat(root)?.dev;
     this.#defaultMode = 0o777 & ~process.umask();
     // Restrict `.isochron/` to its owner, because it holds the contents of private files.
@@ -119,6 +116,7 @@ export class NodeDisk implements Disk {
   refresh(): void {
     if (!existsSync(this.isReadOnly ? this.#root : this.#staging.absolutePath('')))
       throw new ReplicationError('FOLDER_AWAY', `${this.#root} does not exist, or its disk is not mounted`);
+    this.#spelling.refresh();
     const haveRulesChanged = this.#ignoreRules.reload();
     if (this.#masks.refresh() || haveRulesChanged) this.rulesRevision++;
   }
@@ -170,7 +168,7 @@ export class NodeDisk implements Disk {
       const path = joinPath(folder, normalisedName);
       if (this.isIgnored(path, entry.isDirectory())) continue;
       const problem = name.includes('\ufffd') ? 'is not valid UTF-8' : pathProblem(path);
-      const onDiskName = this.#onDiskNameOf(path);
+      const onDiskName = this.#spelling.onDiskNameOf(path);
       if (problem !== undefined) report(path, `its name ${problem}`);
       else if (names.has(normalisedName) || (name !== onDiskName && rawNames.has(onDiskName)))
         report(path, 'two files differ only in the Unicode form of their names');
@@ -179,8 +177,7 @@ export class NodeDisk implements Disk {
         if (normalisedName !== name) onDiskNames.set(path, name);
       }
     }
-    this.#onDiskNames.delete(folder);
-    if (onDiskNames.size > 0) this.#onDiskNames.set(folder, onDiskNames);
+    this.#spelling.setOnDiskNames(folder, onDiskNames);
     return [...names].sort();
   }
 
@@ -198,11 +195,11 @@ export class NodeDisk implements Disk {
     try {
       if (
         lstatSync(this.#absolutePath(path), { throwIfNoEntry: false }) === undefined &&
-        !this.#findUnicodeVariant(path)
+        !this.#spelling.findUnicodeVariant(path)
       )
         return !this.#isUnderExternalSymlink(path);
       return this.#hasOnlyDirectoryAncestors(path)
-        ? this.#hasCaseMismatch(this.#absolutePath(path))
+        ? this.findCollision(path) !== undefined
         : !this.#isUnderExternalSymlink(path);
     } catch (error) {
       return isNotFoundError(error) && !this.#isUnderExternalSymlink(path);
@@ -218,13 +215,13 @@ export class NodeDisk implements Disk {
   stat(path: string): DiskEntry | undefined {
     const stats =
       tryLstat(this.#absolutePath(path)) ??
-      (this.#findUnicodeVariant(path) ? tryLstat(this.#absolutePath(path)) : undefined);
+      (this.#spelling.findUnicodeVariant(path) ? tryLstat(this.#absolutePath(path)) : undefined);
     const absolutePath = this.#absolutePath(path);
     if (
       stats === undefined ||
       !isSyncableType(stats) ||
       !this.#hasOnlyDirectoryAncestors(path) ||
-      this.#hasCaseMismatch(absolutePath)
+      this.findCollision(path) !== undefined
     )
       return undefined;
     const kind = entryKind(stats);
@@ -291,6 +288,7 @@ export class NodeDisk implements Disk {
 
   unarchive(name: string, path: string): boolean {
     if (!moveIfAbsent(this.archive.absolutePath(name), this.#absolutePath(path))) return false;
+    this.#spelling.recordCreation(path);
     this.archive.drop(name);
     return true;
   }
@@ -330,8 +328,9 @@ export class NodeDisk implements Disk {
     );
     setTimes(source, targetFile);
     if (stamp === undefined) {
-      this.#checkCaseCollision(path);
+      this.#checkCollision(path);
       if (!moveIfAbsent(source, destination)) return undefined;
+      this.#spelling.recordCreation(path);
     } else {
       const undoArchive =
         oldHash === undefined ? undefined : this.archive.addCopy(destination, { path, stamp, hash: oldHash });
@@ -376,9 +375,10 @@ export class NodeDisk implements Disk {
   }
 
   makeFolder(path: string, isPrivate?: boolean): DiskEntry | undefined {
-    this.#checkCaseCollision(path);
+    this.#checkCollision(path);
     const absolutePath = this.#absolutePath(path);
     mkdirSync(absolutePath, { recursive: true, mode: isPrivate === true ? 0o700 : 0o777 });
+    this.#spelling.recordCreation(path);
     setMode(absolutePath, this.#withReadPermissions(statSync(absolutePath).mode, isPrivate));
     this.#dirtyDirectories.add(dirname(absolutePath));
     return this.stat(path);
@@ -400,11 +400,13 @@ export class NodeDisk implements Disk {
 
   makeLink(targetFile: TargetFile, target: string): DiskEntry | undefined {
     if (!this.#isUnchanged(targetFile)) return undefined;
+    this.#checkCollision(targetFile.path);
     const destination = this.#absolutePath(targetFile.path);
     const tempLink = join(dirname(destination), partialFileName);
     rmSync(tempLink, { force: true });
     symlinkSync(target, tempLink);
     renameSync(tempLink, destination);
+    this.#spelling.recordCreation(targetFile.path);
     this.#dirtyDirectories.add(dirname(destination));
     return this.stat(targetFile.path);
   }
@@ -421,21 +423,22 @@ export class NodeDisk implements Disk {
     return true;
   }
 
-  /** Whether the entry on disk has the same name in a different letter case. */
-  #hasCaseMismatch(absolutePath: string): boolean {
-    if (!this.#isCaseInsensitive || !existsSync(absolutePath)) return false;
-    const actualName = basename(realpathSync.native(absolutePath)).normalize('NFC');
-    const requestedName = basename(absolutePath).normalize('NFC');
-    return actualName !== requestedName && actualName.toLowerCase() === requestedName.toLowerCase();
+  findCollision(path: string): string | undefined {
+    return this.#spelling.findCollision(path);
+  }
+
+  respell(folder: string, newPath: string): void {
+    renameSync(this.#absolutePath(folder), this.#absolutePath(newPath));
+    this.#spelling.refresh();
+    // Linux ignores such a rename on some file systems.
+    this.#checkCollision(newPath);
+    this.#dirtyDirectories.add(dirname(this.#absolutePath(newPath)));
   }
 
   /** @throws ReplicationError `PATH_INVALID` */
-  #checkCaseCollision(path: string): void {
-    if (this.#hasCaseMismatch(this.#absolutePath(path)))
-      throw new ReplicationError(
-        'PATH_INVALID',
-        `${path}: this disk is case-insensitive and already has that name in a different letter case`,
-      );
+  #checkCollision(path: string): void {
+    const collidingPath = this.findCollision(path);
+    if (collidingPath !== undefined) throw collisionError(path, collidingPath);
   }
 
   #isUnchanged({ path, stamp }: TargetFile): boolean {
@@ -443,32 +446,7 @@ export class NodeDisk implements Disk {
   }
 
   #absolutePath(path: string): string {
-    if (this.#onDiskNames.size === 0 || path === '') return join(this.#root, path);
-    return join(this.#absolutePath(parentOf(path)), this.#onDiskNameOf(path));
-  }
-
-  /** Returns the on-disk spelling of a path's base name. */
-  #onDiskNameOf(path: string): string {
-    return this.#onDiskNames.get(parentOf(path))?.get(path) ?? path.slice(path.lastIndexOf('/') + 1);
-  }
-
-  /**
-   * Looks for the path in another Unicode normalisation form. The file may have been saved or renamed in that form
-   * since the last listing.
-   */
-  #findUnicodeVariant(path: string): boolean {
-    if (/^[\0-\x7f]*$/.test(path)) return false;
-    const parent = parentOf(path);
-    if (parent !== '' && tryLstat(this.#absolutePath(parent)) === undefined && !this.#findUnicodeVariant(parent))
-      return false;
-    const name = path.slice(path.lastIndexOf('/') + 1);
-    const variant = [name, name.normalize('NFD')].find(
-      (nameVariant) => tryLstat(join(this.#absolutePath(parent), nameVariant)) !== undefined,
-    );
-    if (variant === undefined) return false;
-    const names = this.#onDiskNames.get(parent) ?? new Map<string, string>();
-    this.#onDiskNames.set(parent, names.set(path, variant));
-    return true;
+    return this.#spelling.absolutePath(path);
   }
 
   /** Whether every ancestor is a directory rather than a symlink, which could lead outside the synced folder. */

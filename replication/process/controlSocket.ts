@@ -25,7 +25,7 @@ const isWindows = process.platform === 'win32';
  */
 const candidateSocketPaths = (folder: string): readonly string[] => {
   const { key } = readReplicaConfig(folder);
-  const name = `isochron-${hashOf(utf8(`${key} ${realpathSync(folder)}`)).slice(0, socketNameHashChars)}`;
+  const name = `isochron-${hashOf(utf8(`${key} ${realpathSync.native(folder)}`)).slice(0, socketNameHashChars)}`;
   if (isWindows) return [`\\\\.\\pipe\\${name}`];
   return [join(folder, privateDirName, 'socket'), join(tmpdir(), name)].filter(
     (path) => utf8(path).length <= socketPathBytesMax,

@@ -99,7 +99,13 @@ export interface Disk {
   refresh(): void;
   /** Lists a directory in Unicode NFC, omitting ignored names. Names that cannot be synced are passed to `report`. */
   list(folder: string, report: (path: string, reason: string) => void): readonly string[];
+  /** Returns undefined if the path does not exist in exactly this letter case. */
   stat(path: string): DiskEntry | undefined;
+  /**
+   * Returns the entry that prevents the creation of a path on a case-insensitive disk: the path itself or one of its
+   * ancestors, in another letter case.
+   */
+  findCollision(path: string): string | undefined;
   /**
    * Whether the path was really deleted. Returns false if it is merely hidden by a symlink or an unreadable directory.
    */
@@ -171,11 +177,22 @@ export interface Disk {
   updateMetadata(targetFile: TargetFile): DiskEntry | undefined;
   makeFolder(path: string, isPrivate?: boolean): DiskEntry | undefined;
   makeLink(targetFile: TargetFile, target: string): DiskEntry | undefined;
+  /**
+   * Changes the letter case of a directory's name.
+   * @throws ReplicationError `PATH_INVALID` if the file system ignores the rename
+   */
+  respell(folder: string, newPath: string): void;
   /** Removes a path. Returns false if it has been modified since it was last seen, or is a non-empty directory. */
   remove(path: string, stamp: string, oldHash: string | undefined): boolean;
   /** Makes all preceding changes durable. Until then, a power failure may undo them. */
   flush(): Promise<void>;
 }
+
+export const collisionError = (path: string, collidingPath: string): ReplicationError =>
+  new ReplicationError(
+    'PATH_INVALID',
+    `${path}: this disk is case-insensitive and already has ${collidingPath}; rename one of the two`,
+  );
 
 const diskFullCodes: readonly unknown[] = ['ENOSPC', 'EDQUOT', 'STORE_FULL'];
 

@@ -1,6 +1,7 @@
 import { type ChangeEvent, detectedAtMs } from '../messages/change.ts';
 import { gitWriteOrder, isGitObject, isWithin, repositoryOf } from '../messages/paths.ts';
 import { originalPathOf } from '../messages/versions.ts';
+import type { Disk } from './disk.ts';
 import { replacementWindowMs } from './outgoingQueue.ts';
 import { noLimit, paginate } from './pagination.ts';
 import type { FileRecord, ReplicaRecords } from './records.ts';
@@ -24,15 +25,17 @@ export class PendingWriteIndex {
   /** Directories that are to be replaced by files. */
   readonly #replacedDirectories: string[] = [];
 
-  constructor(records: ReplicaRecords) {
+  constructor(records: ReplicaRecords, disk: Pick<Disk, 'findCollision'>) {
     // A failed git object always counts as pending, so that refs are never written before their objects.
     const isPermanentFailure = ({ code, path }: Rejection): boolean =>
       permanentErrorPattern.test(code) && !isGitObject(path);
     const failedPaths = new Set(
       records.rejections.list(noLimit).flatMap((rejection) => (isPermanentFailure(rejection) ? [rejection.path] : [])),
     );
+    // A write that collides with another letter case may need a deletion to happen first, so it must not delay any.
+    const isWritable = (path: string): boolean => !failedPaths.has(path) && disk.findCollision(path) === undefined;
     for (const pendingRecords of paginate((after, limit) => records.pendingWrites(after, limit, 'files')))
-      for (const record of pendingRecords) if (!failedPaths.has(record.path)) this.#add(record);
+      for (const record of pendingRecords) if (isWritable(record.path)) this.#add(record);
   }
 
   #add({ disk, path, versions: [winner] }: FileRecord): void {

@@ -263,6 +263,9 @@ export class Replica {
       const changes = this.records.withPrefetchedFiles(paths, () =>
         validChanges.filter((change) => this.#mergeChange(change)),
       );
+      // A deleted file no longer needs to be written, so its write errors are obsolete.
+      if (this.records.rejections.hasEntries)
+        for (const { file } of changes) if (file.kind === 'deleted') this.records.rejections.clear(file.path);
       this.records.setMetadata('position', position);
       return { changes, refused: results.length - validChanges.length };
     });

@@ -7,6 +7,7 @@ import type { ActorWorld } from '../../runtime/core/definition/define.ts';
 import type { ChangeEvent, FileMetadata } from '../messages/change.ts';
 import { isLarge, takeBatch } from '../messages/content.ts';
 import { gitWriteOrder, isGitObject, parentOf, repositoryOf } from '../messages/paths.ts';
+import { CaseRenames } from './caseRenames.ts';
 import type { FolderContext } from './context.ts';
 import { type DiskEntry, isDiskFull, type TargetFile } from './disk.ts';
 import { restoreListedTables } from './git/reftables.ts';
@@ -51,6 +52,7 @@ class FolderWriter {
   #unflushedWrites: WrittenVersion[] = [];
   /** Deleted directories that can be removed as soon as they are empty. */
   readonly #obsoleteDirectories = new Set<string>();
+  readonly #caseRenames: CaseRenames;
   #writtenCount = 0;
   #evictionCandidates: Promise<EvictionCandidate[]> | undefined;
 
@@ -59,6 +61,7 @@ class FolderWriter {
     this.#context = context;
     this.#yielder = new Yielder(world.clock, signal);
     this.#signal = signal;
+    this.#caseRenames = new CaseRenames(context);
     this.#deadlineMs = world.clock.elapsed() + timeSliceMs;
   }
 
@@ -68,7 +71,8 @@ class FolderWriter {
    * last, so that they delay nothing else.
    */
   async run(): Promise<boolean> {
-    const { records } = this.#context.replica;
+    const { disk, replica } = this.#context;
+    const { records } = replica;
     const largePaths: string[] = [];
     const gitRefPaths: string[] = [];
     await this.#applyPending('files', ({ path, versions: [{ file }] }) => {
@@ -82,12 +86,12 @@ class FolderWriter {
     if (this.#isOutOfTime()) return true;
     // Write the refs (`gitWriteOrder` 1) before `HEAD` (2), which points to one of them.
     for (const order of gitRefPaths.length === 0 ? [] : [1, 2]) {
-      const pendingWrites = new PendingWriteIndex(records);
+      const pendingWrites = new PendingWriteIndex(records, disk);
       await this.#applyPaths(
         gitRefPaths.filter((path) => gitWriteOrder(path) === order && !pendingWrites.hasPendingDependency(path)),
       );
     }
-    const pendingWrites = new PendingWriteIndex(records);
+    const pendingWrites = new PendingWriteIndex(records, disk);
     const deferredDeletions: string[] = [];
     await this.#applyPending('deletions', (record) => {
       if (pendingWrites.hasPendingReplacement(record)) return false;
@@ -99,8 +103,18 @@ class FolderWriter {
     // Delete a directory after its contents.
     await this.#applyPaths(deferredDeletions.toReversed());
     await this.#applyPaths(largePaths);
+    await this.#finishCaseRenames();
     // Files that could not be written are retried in a later round, rather than immediately.
     return this.#isOutOfTime() || (this.#writtenCount > 0 && records.pendingWrites('', 1).length > 0);
+  }
+
+  async #finishCaseRenames(): Promise<void> {
+    for (const { oldPath, newPath, record } of this.#caseRenames.listReady())
+      await this.#catchFileError(record, async () => {
+        this.#context.disk.respell(oldPath, newPath);
+        this.#writtenCount++;
+        for (const path of [newPath, oldPath]) scheduleRescan(this.#world, this.#context, path);
+      });
   }
 
   /** Applies the pending records that `isReady` accepts. */
@@ -209,16 +223,15 @@ class FolderWriter {
 
   /**
    * Stages the file's content. Returns the staged name, '' if no content is needed, or undefined if the download is
-   * incomplete.
+   * incomplete or the name is still taken.
    */
-  async #stageContent(
-    { disk: diskRecord, path, versions }: FileRecord,
-    fetcher: ContentFetcher,
-  ): Promise<string | undefined> {
+  async #stageContent(record: FileRecord, fetcher: ContentFetcher): Promise<string | undefined> {
+    const { disk: diskRecord, path, versions } = record;
     const { file } = versions[0];
     const { disk } = this.#context;
     disk.checkWritable(path);
     const isModifiedLocally = disk.stat(path)?.stamp !== diskRecord?.stamp;
+    if (file.kind !== 'deleted' && !isModifiedLocally && this.#caseRenames.mustWait(record)) return undefined;
     if (file.kind !== 'file' || isModifiedLocally || hasSameContent(diskRecord, file)) return '';
     const name = await fetcher.stage(file);
     // Add the file to the upload list. It may have come from a peer, and this replica may soon hold the only copy.
@@ -281,6 +294,7 @@ class FolderWriter {
   /** Handles a non-empty directory at a path that should be a file or be deleted. */
   async #handleOccupiedPath(path: string): Promise<false> {
     const { disk, replica } = this.#context;
+    if (this.#caseRenames.includes(path)) return false;
     if (await replica.keepDirectory(path)) this.#writtenCount++;
     // Keep a directory that holds only ignored files, and stop retrying the change.
     else if (disk.list(path, () => undefined).length === 0)

@@ -5,7 +5,8 @@ import { simulate } from '../../support/replication/simulatedRegions.ts';
 it.each([1, 2].flatMap((seed) => (['lww', 'fork'] as const).map((strategy) => ({ seed, strategy }))))(
   'five replicas with 1,000 files converge after six hours: $strategy, seed $seed',
   async (chosen) => {
-    const { trees } = await simulate({ ...chosen, regions: 5, files: 1_000, hours: 6 });
+    const { trees, lostPhotos } = await simulate({ ...chosen, regions: 5, files: 1_000, hours: 6 });
+    expect(lostPhotos).toEqual([]);
     const [first = {}, ...others] = trees;
     expect(Object.keys(first).length).toBeGreaterThan(500);
     for (const other of others) expect(other).toEqual(first);

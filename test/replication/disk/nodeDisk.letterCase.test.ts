@@ -1,74 +1,119 @@
-/** Tests case-insensitive file systems, as on macOS and Windows. */
-import fs, { readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
-import { syncBuiltinESMExports } from 'node:module';
-import { basename, dirname, join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
-import { createMember, createMemoryServer, exchange } from '../../support/replication/members.ts';
-import { temporaryDirectory } from '../../support/temporary.ts';
+/** Tests a replica whose disk ignores letter case and Unicode normalisation, as on macOS, beside one on Linux. */
+import { mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { imitateMacDisk } from '../../support/faults/macDisk.ts';
+import { resolvingPair } from '../../support/replication/members.ts';
+import { treeOf } from '../../support/trees.ts';
 
-/** Resolves a path as a case-insensitive file system would. */
-const folded = (root: string, path: string): string => {
-  if (!path.startsWith(`${root}/`)) return path;
-  const parent = folded(root, dirname(path));
-  const own = basename(path);
-  const names = (() => {
-    try {
-      return readdir(parent);
-    } catch {
-      return [];
-    }
-  })();
-  return join(parent, names.find((name) => name.toLowerCase() === own.toLowerCase()) ?? own);
+const machine = (root: string) => ({
+  root,
+  write: (path: string, text = 'text'): void => {
+    mkdirSync(dirname(join(root, path)), { recursive: true });
+    writeFileSync(join(root, path), text);
+  },
+  rename: (from: string, to: string): void => renameSync(join(root, from), join(root, to)),
+  remove: (path: string): void => rmSync(join(root, path), { recursive: true }),
+  files: () =>
+    Object.fromEntries(
+      Object.entries(treeOf(root)).flatMap(([path, text]) => (text === 'folder' ? [] : [[path.normalize(), text]])),
+    ),
+});
+
+const linuxAndMac = () => {
+  const { here, there, us, exchangeAll } = resolvingPair();
+  onTestFinished(imitateMacDisk(there));
+  const { history, records } = us.site.replica;
+  return {
+    linux: machine(here),
+    mac: machine(there),
+    sync: exchangeAll,
+    macProblems: () => records.rejections.list(9).map(({ code, path }) => `${code} ${path}`),
+    macArchiveNames: () => [...history.archivedStamps().keys()],
+  };
 };
-const readdir = readdirSync;
 
-const calls = [
-  'existsSync',
-  'linkSync',
-  'lstatSync',
-  'mkdirSync',
-  'openSync',
-  'renameSync',
-  'rmdirSync',
-  'statSync',
-] as const;
-
-/** Patches `fs` to emulate a case-insensitive file system below `root`. */
-const foldCase = (root: string): void => {
-  const before = Object.fromEntries([...calls, 'realpathSync'].map((name) => [name, Reflect.get(fs, name)]));
-  const fold = (value: unknown): unknown => (typeof value === 'string' ? folded(root, value) : value);
-  for (const name of calls) {
-    const call = before[name] as (...args: unknown[]) => unknown;
-    Reflect.set(fs, name, (...args: unknown[]) => call(...args.map(fold)));
-  }
-  Reflect.set(fs, 'realpathSync', Object.assign(fs.realpathSync.bind(fs), { native: fold }));
-  syncBuiltinESMExports();
-  onTestFinished(() => {
-    Object.assign(fs, before);
-    syncBuiltinESMExports();
+describe.each(['linux', 'mac'] as const)('a rename on %s', (author) => {
+  it.each([
+    { from: 'readme', to: 'README', before: 'readme', after: 'README' },
+    { from: 'Docs', to: 'docs', before: 'Docs/2024/plan', after: 'docs/2024/plan' },
+    { from: 'a/Été', to: 'a/e\u0301te\u0301', before: 'a/Été/plan', after: 'a/été/plan' },
+    { from: 'été', to: 'e\u0301te\u0301', before: 'été/plan', after: 'été/plan' },
+    { from: 'Фото', to: 'фото', before: 'Фото/1', after: 'фото/1' },
+  ])('from $from to $to keeps the file on both replicas', async ({ after, before, from, to }) => {
+    const pair = linuxAndMac();
+    pair.linux.write(before);
+    await pair.sync();
+    pair[author].rename(from, to);
+    await pair.sync();
+    expect(pair.linux.files()).toEqual({ [after]: 'text' });
+    expect(pair.mac.files()).toEqual({ [after]: 'text' });
+    expect(pair.macProblems()).toEqual([]);
   });
-};
+});
 
-const namesIn = (folder: string): readonly string[] =>
-  readdir(folder)
-    .filter((name) => !name.startsWith('.'))
-    .sort();
+it('a renamed directory takes its ignored and new files along', { tags: 'case-sensitive-disk' }, async () => {
+  const { linux, mac, sync } = linuxAndMac();
+  linux.write('Docs/old/plan');
+  await sync();
+  mac.write('Docs/old/.DS_Store');
+  mac.write('Docs/new');
+  linux.rename('Docs', 'docs');
+  await sync();
+  await sync();
+  expect(linux.files()).toEqual({ 'docs/old/plan': 'text', 'docs/new': 'text' });
+  expect(mac.files()).toEqual({ ...linux.files(), 'docs/old/.DS_Store': 'text' });
+});
 
-it('a case-only rename is synced, and two names that differ only in case are reported', async () => {
-  const meeting = createMemoryServer();
-  const [linux, mac] = [temporaryDirectory(), temporaryDirectory()];
-  foldCase(mac);
-  const [eu, us] = [createMember('eu', meeting, linux), createMember('us', meeting, mac)];
-  const both = () => exchange(eu, us, us, eu);
-  writeFileSync(join(linux, 'readme'), 'text');
-  await both();
-  renameSync(join(linux, 'readme'), join(linux, 'README'));
-  await both();
-  expect([namesIn(linux), namesIn(mac)]).toEqual([['README'], ['README']]);
+it('a renamed git repository does not wait for its own objects', async () => {
+  const { linux, mac, sync } = linuxAndMac();
+  for (const path of ['HEAD', 'refs/heads/main', 'objects/ab/cdef']) linux.write(`Site/.git/${path}`, path);
+  await sync();
+  linux.rename('Site', 'site');
+  await sync();
+  expect(Object.keys(mac.files())).toEqual(
+    ['HEAD', 'objects/ab/cdef', 'refs/heads/main'].map((path) => `site/.git/${path}`),
+  );
+  expect(linux.files()).toEqual(mac.files());
+});
 
-  writeFileSync(join(linux, 'readme'), 'another');
-  await both();
-  expect([namesIn(linux), namesIn(mac)]).toEqual([['README', 'readme'], ['README']]);
-  expect(readFileSync(join(mac, 'README'), 'utf8')).toBe('text');
-  expect(us.site.replica.records.rejections.list(9)).toMatchObject([{ path: 'readme', code: 'PATH_INVALID' }]);
+it('an old version is archived once, although its directory has had two spellings', async () => {
+  const { linux, sync, macArchiveNames } = linuxAndMac();
+  linux.write('Docs/plan', 'first');
+  await sync();
+  linux.write('Docs/plan', 'second');
+  await sync();
+  linux.rename('Docs', 'docs');
+  await sync();
+  linux.write('docs/plan', 'third');
+  await sync();
+  expect(new Set(macArchiveNames().map((name) => name.toLowerCase())).size).toBe(macArchiveNames().length);
+});
+
+describe('two names that differ only in case', { tags: 'case-sensitive-disk' }, () => {
+  it('are reported, and deleting the second does not delete the first', async () => {
+    const { linux, mac, sync, macProblems } = linuxAndMac();
+    linux.write('Docs/plan', 'first');
+    await sync();
+    linux.write('docs/plan', 'second');
+    await sync();
+    expect(linux.files()).toEqual({ 'Docs/plan': 'first', 'docs/plan': 'second' });
+    expect(mac.files()).toEqual({ 'Docs/plan': 'first' });
+    expect(macProblems().toSorted()).toEqual(['PATH_INVALID docs', 'PATH_INVALID docs/plan']);
+    linux.remove('docs');
+    await sync();
+    expect(linux.files()).toEqual({ 'Docs/plan': 'first' });
+    expect(mac.files()).toEqual({ 'Docs/plan': 'first' });
+    expect(macProblems()).toEqual([]);
+  });
+
+  it('do not let a link replace a file', async () => {
+    const { linux, mac, sync } = linuxAndMac();
+    linux.write('README');
+    await sync();
+    symlinkSync('README', join(linux.root, 'readme'));
+    await sync();
+    expect(linux.files()).toEqual({ README: 'text', readme: '-> README' });
+    expect(mac.files()).toEqual({ README: 'text' });
+  });
 });

@@ -7,7 +7,7 @@ import { simulate } from '../../support/replication/simulatedRegions.ts';
 const timeout = 300_000;
 
 it.each(['lww', 'fork'] as const)('five replicas converge with the %s strategy', { timeout }, async (strategy) => {
-  const { trees, crashes, forgotten, written } = await simulate({
+  const { trees, crashes, forgotten, lostPhotos, written } = await simulate({
     seed: 4,
     regions: 5,
     // Few enough names that some changes replace others, so that the server has something to delete.
@@ -16,6 +16,7 @@ it.each(['lww', 'fork'] as const)('five replicas converge with the %s strategy',
     strategy,
   });
   const [first = {}, ...others] = trees;
+  expect(lostPhotos).toEqual([]);
   expect(crashes).toBeGreaterThan(0);
   // One of the replicas joined after a garbage collection.
   expect(forgotten).toBeGreaterThan(0);

@@ -1,8 +1,9 @@
 /**
  * A deterministic simulation of replicas in virtual time, on real folders and with the production actors. It injects
- * server and disk failures, crashes and clock skew from one seed.
+ * server and disk failures, crashes and clock skew from one seed. The first replica's disk ignores letter case, and
+ * users rename directories to another case.
  */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { MemoryHub } from '../../../bus/memory.ts';
@@ -23,6 +24,7 @@ import { createMemoryStore } from '../../../storage/memory/store.ts';
 import { openTables } from '../../../storage/sqlite/tables.ts';
 import type { Tables } from '../../../storage/store.ts';
 import { diskError } from '../faults/disks.ts';
+import { imitateMacDisk } from '../faults/macDisk.ts';
 import { treeOf } from '../trees.ts';
 import { MemoryServer } from './memoryServer.ts';
 
@@ -85,6 +87,14 @@ const createFaultyDisk = (region: Region, replica: Replica, fraction: () => numb
   });
 };
 
+/** Renames `album` to `Album` or back. Only one replica does this, so that the two names never exist together. */
+const toggleAlbumCase = (root: string): void => {
+  const [from, to] = readdirSync(root).includes('album') ? ['album', 'Album'] : ['Album', 'album'];
+  if (existsSync(join(root, from))) renameSync(join(root, from), join(root, to));
+};
+
+const albumFiles = ['cover', 'summer/1', 'summer/2'];
+
 /** Runs the simulation and returns the final folder trees, which should be identical. */
 export const simulate = async ({ files, hours, regions, seed, shareKey, strategy }: Simulated) => {
   const random = createSeededRandom(seed);
@@ -93,6 +103,7 @@ export const simulate = async ({ files, hours, regions, seed, shareKey, strategy
   const clock = createVirtualClock({ startMs: 1_700_000_000_000 });
   const server = new MemoryServer({ now: () => clock.now(), fraction });
   const root = mkdtempSync(join(tmpdir(), 'isochron-regions-'));
+  const endImitation = imitateMacDisk(join(root, 'region-0'));
   const start = async (region: Region): Promise<void> => {
     const incarnation = ++region.life;
     const isUp = (): boolean => region.isOnline && region.life === incarnation;
@@ -145,6 +156,10 @@ export const simulate = async ({ files, hours, regions, seed, shareKey, strategy
   };
   const replicas = Array.from({ length: regions }, (_, index) => create(index));
   for (const region of replicas) await start(region);
+  // Depending on the strategy, the album is renamed on the case-insensitive disk or on another one.
+  const albumRoot = join(root, `region-${strategy === 'fork' ? 0 : 1}`);
+  mkdirSync(join(albumRoot, 'album/summer'), { recursive: true });
+  for (const name of albumFiles) writeFileSync(join(albumRoot, 'album', name), `photo ${name}`);
   let written = 0;
   for (let minute = 0; minute < hours * 60; minute++) {
     const region = replicas[randomBelow(regions)] as Region;
@@ -156,6 +171,7 @@ export const simulate = async ({ files, hours, regions, seed, shareKey, strategy
         writeFileSync(path, `${region.name} ${++written} ${fraction() < 0.05 ? 'x'.repeat(5_000) : ''}`);
       }
     }
+    if (minute % 7 === 6) toggleAlbumCase(albumRoot);
     const faultTarget = replicas[randomBelow(regions)] as Region;
     const chance = fraction();
     if (chance < 0.1) faultTarget.isOnline = !faultTarget.isOnline;
@@ -181,6 +197,17 @@ export const simulate = async ({ files, hours, regions, seed, shareKey, strategy
   await clock.advance(minuteMs);
   await stopped;
   for (const { tables } of replicas) tables.close();
+  const album = treeOf(albumRoot);
+  const lostPhotos = albumFiles.filter((name) => !Object.values(album).includes(`photo ${name}`));
+  endImitation();
   rmSync(root, { recursive: true, force: true });
-  return { trees: finalTrees, crashes, written, messages: server.sent, forgotten: server.forgotten, waited };
+  return {
+    trees: finalTrees,
+    lostPhotos,
+    crashes,
+    written,
+    messages: server.sent,
+    forgotten: server.forgotten,
+    waited,
+  };
 };

@@ -3,8 +3,9 @@
  * the prerequisite is missing, the test is skipped, and reporter.ts says so at the end of the run.
  */
 import { spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
 import type { TestTagDefinition } from 'vitest/config';
 import { ensureNatsServer } from '../../../cluster/install/ensureNatsServer.ts';
 import { findNatsServer, hasApt } from '../../../cluster/install/findNatsServer.ts';
@@ -46,6 +47,13 @@ const whyNoNatsServer = async (mayDownload: boolean): Promise<string | undefined
   }
 };
 
+const whyNoCaseSensitiveDisk: Probe = () => {
+  const folder = mkdtempSync(join(tmpdir(), 'isochron-'));
+  const ignoresCase = existsSync(join(tmpdir(), basename(folder).toUpperCase()));
+  rmSync(folder, { recursive: true });
+  return ignoresCase ? 'the temporary directory ignores letter case' : undefined;
+};
+
 const probes: Readonly<Record<string, Probe>> = {
   captures: needsFile(
     capturePath('nexmon_bcm43455c0_80mhz.pcap'),
@@ -70,6 +78,7 @@ const probes: Readonly<Record<string, Probe>> = {
   promtool: needsCommand(promtool, ['--version'], 'promtool is not installed (Debian package prometheus)'),
   nginx: needsCommand(nginx, ['-v'], 'nginx is not installed; install it, or set NGINX to its path'),
   procfs: needsFile('/proc/self/fd', 'this system has no /proc'),
+  'case-sensitive-disk': whyNoCaseSensitiveDisk,
   'dev-full': needsFile('/dev/full', 'this system has no /dev/full'),
   'pid-namespaces': needsCommand('unshare', [...asPid1, 'true'], 'unshare cannot create a PID namespace'),
   'network-namespaces': () => noHosts,
