@@ -176,7 +176,7 @@ const requireModule = createRequire(import.meta.url);
  * missing.
  * @throws IsochronError `PACKAGE_MISSING`
  */
-const loadSqlite = (): typeof Database => {
+export const loadSqlite = (): typeof Database => {
   try {
     return requireModule('libsql') as typeof Database;
   } catch (cause) {
