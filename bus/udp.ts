@@ -4,11 +4,11 @@
  */
 import { createSocket, type Socket } from 'node:dgram';
 import { isIPv4 } from 'node:net';
-import { networkInterfaces } from 'node:os';
 import { IsochronError } from '../protocol/errors.ts';
 import type { Clock } from '../timing/clock.ts';
 import { Timeout } from '../timing/timeout.ts';
 import type { Unsubscribe } from './bus.ts';
+import { readNetworkInterfaces } from './networkInterfaces.ts';
 
 /** A connectionless broadcast transport, implemented over UDP. */
 export interface DatagramTransport {
@@ -69,7 +69,7 @@ const limitedBroadcastAddress = '255.255.255.255';
 
 /** Returns this machine's current IPv4 interfaces. */
 const ipv4Interfaces = () =>
-  Object.values(networkInterfaces())
+  Object.values(readNetworkInterfaces())
     .flatMap((interfaces) => interfaces ?? [])
     .filter(({ family }) => family === 'IPv4');
 

@@ -1,21 +1,25 @@
 /**
  * The registry of the clusters that run on this machine. `isochron up` writes one record per cluster, like a PID file,
  * to the XDG state folder. Other commands find the cluster by its record, and a second `up` refuses to start it.
+ *
+ * `up` holds a file lock beside its record for as long as it runs. Only a free lock proves that it has exited, because a
+ * container or sandbox can hide its process. Reading the records deletes nothing.
  */
-import { readdirSync, readFileSync, realpathSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, realpathSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { toHex, utf8 } from '../protocol/bytes.ts';
 import { sha256 } from '../protocol/crypto.ts';
 import { IsochronError } from '../protocol/errors.ts';
+import { type FileLock, probeLock, tryAcquireLock } from '../storage/sqlite/fileLock.ts';
 import { commandText } from './commandText.ts';
-import { isAccessDenied, systemCodeOf } from './errors.ts';
+import { isAccessDenied } from './errors.ts';
 import { makeDirectory } from './files/write.ts';
-import { readProcessIdentity } from './processIdentity.ts';
+import { findRecordedProcess, type RecordedProcess } from './processIdentity.ts';
 import { type Env, userStateDirectory } from './userDirectories.ts';
 
-/** The record of one cluster run by `up`. */
-export interface ClusterRecord {
+/** The record of one cluster, and of the `up` process that runs it. */
+export interface ClusterRecord extends RecordedProcess {
   /** The absolute path of the cluster directory, with symbolic links resolved. */
   readonly dir: string;
   /** The server URL, or null during startup and for an in-memory cluster. */
@@ -26,10 +30,8 @@ export interface ClusterRecord {
   readonly console: string | null;
   /** The URL of `host`'s health server, or null during startup. */
   readonly health: string | null;
-  /** The process ID of the `up` that runs the cluster. */
-  readonly pid: number;
-  /** The process's start time (`ProcessIdentity.start`), to detect PID reuse. Releases before 0.5 omit it. */
-  readonly processStart?: string | undefined;
+  /** Set if the process holds the record's lock. It is missing before release 0.7, and where locks do not work. */
+  readonly hasLock?: true;
   /** Whether the directory was created for this run and is removed afterwards. */
   readonly temporary: boolean;
 }
@@ -42,14 +44,16 @@ const recordNameChars = 16;
 /** Returns the directory of the records. */
 export const stateDirectory = (env: Env): string => join(userStateDirectory(env), 'clusters');
 
-/** The records of running clusters. Reading a record whose process has exited removes it. */
+/** The records of running clusters. */
 export class ClusterRecords {
   readonly #directory: string;
-  readonly #isRunning: (record: ClusterRecord) => boolean;
+  readonly #findProcess: typeof findRecordedProcess;
+  /** The locks that this object holds, by cluster directory. */
+  readonly #locks = new Map<string, FileLock>();
 
-  constructor(env: Env, isRunning: (record: ClusterRecord) => boolean = isRecordedProcessAlive) {
+  constructor(env: Env, findProcess = findRecordedProcess) {
     this.#directory = stateDirectory(env);
-    this.#isRunning = isRunning;
+    this.#findProcess = findProcess;
   }
 
   /** Lists the clusters that have finished starting and have a server. */
@@ -61,7 +65,7 @@ export class ClusterRecords {
     return this.live().filter(({ inMemory }) => inMemory);
   }
 
-  /** Lists the clusters whose process is alive, including those that are still starting. */
+  /** Lists the clusters whose process may be running, including those that are still starting. */
   live(): readonly ClusterRecord[] {
     return this.#listRecordFiles()
       .map((file) => this.#read(file))
@@ -69,7 +73,7 @@ export class ClusterRecords {
       .sort((a, b) => (a.dir < b.dir ? -1 : 1));
   }
 
-  /** Returns a directory's record if its process is alive. */
+  /** Returns a directory's record if its process may be running. */
   recordOf(dir: string): ClusterRecord | undefined {
     return this.#read(this.#recordPath(dir));
   }
@@ -82,12 +86,17 @@ export class ClusterRecords {
     const file = this.#recordPath(record.dir);
     try {
       makeDirectory(this.#directory, ownerOnlyDirMode);
-      this.#withLock(file, () => {
-        const existingRecord = readRecord(file);
-        if (existingRecord !== undefined && this.#isRunning(existingRecord))
-          throw alreadyRunningError(record.dir, existingRecord.pid);
-        this.update(record);
-      });
+      const lock = acquireIfSupported(lockPathOf(file));
+      const existingRecord = readRecord(file);
+      // A lock that was just acquired disproves any record that claims to hold it.
+      const isDisproved = typeof lock === 'object' && existingRecord?.hasLock === true;
+      const isTaken = existingRecord !== undefined && !isDisproved && this.#mayBeRunning(existingRecord);
+      if (lock === 'held' || isTaken) {
+        if (typeof lock === 'object') lock.release();
+        throw alreadyRunningError(record.dir, existingRecord?.pid);
+      }
+      if (lock !== 'unsupported') this.#locks.set(record.dir, lock);
+      this.update(record);
     } catch (cause) {
       if (!isAccessDenied(cause)) throw cause;
       const folder = this.#directory;
@@ -100,13 +109,49 @@ export class ClusterRecords {
   update(record: ClusterRecord): void {
     const file = this.#recordPath(record.dir);
     const temporaryFile = `${file}.${record.pid}`;
-    writeFileSync(temporaryFile, `${JSON.stringify(record)}\n`, { mode: ownerOnlyFileMode });
+    const text = JSON.stringify({ ...record, ...(this.#locks.has(record.dir) && { hasLock: true }) });
+    writeFileSync(temporaryFile, `${text}\n`, { mode: ownerOnlyFileMode });
     renameSync(temporaryFile, file);
   }
 
   /** Removes a directory's record if it belongs to this process. */
   release(dir: string, pid: number): void {
-    if (this.recordOf(dir)?.pid === pid) rmSync(this.#recordPath(dir), { force: true });
+    const file = this.#recordPath(dir);
+    if (readRecord(file)?.pid !== pid) return;
+    rmSync(file, { force: true });
+    this.#locks.get(dir)?.release();
+    this.#locks.delete(dir);
+  }
+
+  /**
+   * Deletes the records and temporary clusters of killed processes. Each deletion happens under the record's lock, which
+   * proves that the process has exited. A record without a lock offers no such proof, so it stays.
+   * @param keptDir a directory that is about to be started again
+   */
+  removeAbandoned(keptDir?: string): void {
+    for (const file of this.#listRecordFiles()) {
+      if (readRecord(file)?.hasLock !== true || probeLock(lockPathOf(file)) !== 'free') continue;
+      const lock = acquireIfSupported(lockPathOf(file));
+      if (typeof lock === 'string') continue;
+      try {
+        // The record is read again, because another process may have replaced it before the lock was acquired.
+        const record = readRecord(file);
+        if (record?.hasLock !== true) continue;
+        if (record.temporary && record.dir !== keptDir && isTemporaryDir(record.dir))
+          rmSync(record.dir, { recursive: true, force: true });
+        rmSync(file, { force: true });
+      } finally {
+        lock.release();
+      }
+    }
+  }
+
+  /** Whether the record's PID certainly belongs to the cluster's process, so that it is safe to send it a signal. */
+  canSignal(record: ClusterRecord): boolean {
+    const processState = this.#findProcess(record);
+    if (processState === 'found') return true;
+    // Only Linux has PID namespaces. Elsewhere, the holder of the lock still has the PID that it recorded.
+    return processState === 'hidden' && process.platform !== 'linux' && this.#lockStateOf(record) === 'held';
   }
 
   #recordPath(dir: string): string {
@@ -126,67 +171,40 @@ export class ClusterRecords {
 
   #read(file: string): ClusterRecord | undefined {
     const record = readRecord(file);
-    if (record === undefined) return undefined;
-    if (this.#isRunning(record)) return record;
-    this.#withLock(file, () => this.#removeStale(file));
-    return undefined;
+    return record !== undefined && this.#mayBeRunning(record) ? record : undefined;
   }
 
-  /**
-   * Removes a stale record. It is read again first, because another process may have claimed the directory in the
-   * meantime.
-   */
-  #removeStale(file: string): void {
-    const record = readRecord(file);
-    if (record === undefined || this.#isRunning(record)) return;
-    rmSync(file, { force: true });
-    if (record.temporary && isTemporaryDir(record.dir)) rmSync(record.dir, { recursive: true, force: true });
+  #mayBeRunning(record: ClusterRecord): boolean {
+    // The process is looked up first, because probing the lock loads SQLite.
+    const processState = this.#findProcess(record);
+    if (processState === 'found') return true;
+    const lockState = this.#lockStateOf(record);
+    return lockState === 'missing' ? processState === 'hidden' : lockState !== 'free';
   }
 
-  /** Runs `change` under the record's lock. Each process holds the lock for less than a millisecond. */
-  #withLock(file: string, change: () => void): void {
-    const lock = `${file}.lock`;
-    for (let attempts = 0; !tryLock(lock); attempts++) {
-      const holderPid = readLockHolder(lock);
-      if (attempts >= lockAttemptsMax || (holderPid !== undefined && !isAlive(holderPid)))
-        rmSync(lock, { force: true });
-      Atomics.wait(sleepBuffer, 0, 0, lockRetryMs);
-    }
-    try {
-      change();
-    } finally {
-      rmSync(lock, { force: true });
-    }
+  #lockStateOf({ dir, hasLock }: ClusterRecord): ReturnType<typeof probeLock> | 'missing' {
+    const lockPath = lockPathOf(this.#recordPath(dir));
+    return hasLock && existsSync(lockPath) ? probeLock(lockPath) : 'missing';
   }
 }
 
-const alreadyRunningError = (dir: string, pid: number): IsochronError => {
-  const stopCommand = commandText(['down', '--dir', dir]);
-  const message = `${dir} is already up (process ${pid}); stop it with: ${stopCommand}`;
-  return new IsochronError('ALREADY_RUNNING', 409, message, { details: { dir, pid } });
-};
+/** Releases before 0.7 create and delete `<record>.lock`, so this file has another name. */
+const lockPathOf = (recordFile: string): string => recordFile.replace(/\.json$/, '.running');
 
-/** Checks whether a process exists, including one owned by another user (EPERM). */
-export const isAlive = (pid: number): boolean => {
+const acquireIfSupported = (lockPath: string): FileLock | 'held' | 'unsupported' => {
   try {
-    process.kill(pid, 0);
-    return true;
-  } catch (error) {
-    return systemCodeOf(error) === 'EPERM';
+    return tryAcquireLock(lockPath) ?? 'held';
+  } catch {
+    // Some network file systems have no locks. A cluster still runs there, but nothing cleans up after a SIGKILL.
+    return 'unsupported';
   }
 };
 
-/** Matches the CLI script of an installed package or of a checkout. */
-const cliScriptPattern = /(^|\/)(isochron|cli\/main\.js)$/;
-
-/** Checks whether the recorded process is still running. Its PID may have been reused since. */
-export const isRecordedProcessAlive = ({ pid, processStart }: Pick<ClusterRecord, 'pid' | 'processStart'>): boolean => {
-  const identity = readProcessIdentity(pid);
-  if (identity === undefined) return false;
-  if (processStart !== undefined) return identity.start === processStart;
-  // Records written before release 0.5 have no start time, so check whether the command line looks like `isochron up`.
-  // This process is excluded, because it would have recorded a start time.
-  return pid !== process.pid && identity.args.includes('up') && identity.args.some((arg) => cliScriptPattern.test(arg));
+/** @param pid undefined if the other process has not written its record yet */
+const alreadyRunningError = (dir: string, pid: number | undefined): IsochronError => {
+  const stopCommand = commandText(['down', '--dir', dir]);
+  const message = `${dir} is already up${pid === undefined ? '' : ` (process ${pid})`}; stop it with: ${stopCommand}`;
+  return new IsochronError('ALREADY_RUNNING', 409, message, { details: { dir, ...(pid !== undefined && { pid }) } });
 };
 
 /** Temporary clusters live in `<tmp>/isochron-up-XXXXXX`. */
@@ -205,31 +223,6 @@ const isTemporaryDir = (dir: string): boolean => {
   } catch {
     // Without a temporary folder there is nothing to remove.
     return false;
-  }
-};
-
-/** Maximum number of attempts to acquire the lock, one second in total. Only a suspended process holds it that long. */
-const lockAttemptsMax = 200;
-const lockRetryMs = 5;
-const sleepBuffer = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
-
-const tryLock = (lock: string): boolean => {
-  try {
-    writeFileSync(lock, String(process.pid), { flag: 'wx', mode: ownerOnlyFileMode });
-    return true;
-  } catch (error) {
-    if (systemCodeOf(error) === 'EEXIST') return false;
-    throw error;
-  }
-};
-
-/** Returns the lock holder's PID, or undefined if the lock is being written or has been released. */
-const readLockHolder = (lock: string): number | undefined => {
-  try {
-    const pid = Number(readFileSync(lock, 'utf8'));
-    return Number.isInteger(pid) && pid > 0 ? pid : undefined;
-  } catch {
-    return undefined;
   }
 };
 

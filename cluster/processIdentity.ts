@@ -1,8 +1,13 @@
-/** Identifies a process more reliably than its PID, which the OS reuses after the process exits and after a reboot. */
+/**
+ * Identifies a process more reliably than its PID, which the OS reuses after the process exits and after a reboot.
+ *
+ * Not finding a process never proves that it has exited, because it may run in another PID namespace.
+ */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
+import { systemCodeOf } from './errors.ts';
 
-export interface ProcessIdentity {
+interface ProcessIdentity {
   /** An opaque value that differs between any two processes with the same PID. */
   readonly start: string;
   readonly args: readonly string[];
@@ -43,18 +48,47 @@ export const readIdentityFromPs = (pid: number): ProcessIdentity | undefined => 
   return state.startsWith('Z') ? undefined : { start: words.slice(0, 5).join(' '), args: words.slice(5) };
 };
 
-/**
- * Returns undefined if there is no such process.
- * @throws a system error if that cannot be determined
- */
-export const readProcessIdentity = (pid: number): ProcessIdentity | undefined => {
+/** Checks whether a PID is in use, even by another user's process. */
+export const isPidInUse = (pid: number): boolean => {
   try {
-    return existsSync('/proc/self/stat') ? readIdentityFromProc(pid) : readIdentityFromPs(pid);
+    process.kill(pid, 0);
+    return true;
   } catch (error) {
-    // `ps` exits with 1 if no process matches. A process that /proc hides belongs to another user, so it counts as
-    // missing.
-    const { code = '', status } = error as { readonly code?: string; readonly status?: number };
-    if (status === 1 || ['ENOENT', 'ESRCH', 'EACCES', 'EPERM'].includes(code)) return undefined;
-    throw error;
+    return systemCodeOf(error) !== 'ESRCH';
   }
+};
+
+/** Returns `hidden` if the PID is in use but its process cannot be inspected, as in a sandbox that forbids `ps`. */
+export const readProcessIdentity = (pid: number): ProcessIdentity | 'absent' | 'hidden' => {
+  try {
+    return (existsSync('/proc/self/stat') ? readIdentityFromProc(pid) : readIdentityFromPs(pid)) ?? 'absent';
+  } catch {
+    return isPidInUse(pid) ? 'hidden' : 'absent';
+  }
+};
+
+/** Returns a process's start time, or undefined if it cannot be read. */
+export const readProcessStart = (pid: number): string | undefined => {
+  const identity = readProcessIdentity(pid);
+  return typeof identity === 'string' ? undefined : identity.start;
+};
+
+export interface RecordedProcess {
+  readonly pid: number;
+  /** The process's start time, to detect PID reuse. It is missing before release 0.5, and if it could not be read. */
+  readonly processStart?: string | undefined;
+}
+
+/** Matches the CLI script of an installed package or of a checkout. */
+const cliScriptPattern = /(^|\/)(isochron|cli\/main\.js)$/;
+
+/** Looks for a recorded `isochron up` process. It is also `absent` if another process now has its PID. */
+export const findRecordedProcess = ({ pid, processStart }: RecordedProcess): 'found' | 'absent' | 'hidden' => {
+  const identity = readProcessIdentity(pid);
+  if (typeof identity === 'string') return identity;
+  if (processStart !== undefined) return identity.start === processStart ? 'found' : 'absent';
+  // Without a start time, the command line must look like `isochron up`. This process is excluded, because it would
+  // have recorded a start time.
+  const isUp = identity.args.includes('up') && identity.args.some((arg) => cliScriptPattern.test(arg));
+  return isUp && pid !== process.pid ? 'found' : 'absent';
 };

@@ -1,6 +1,6 @@
 /** Opens the `World` (injected environment) of a real node: its store, bus, log, metrics and identity. */
 import { existsSync, statSync } from 'node:fs';
-import { hostname, networkInterfaces } from 'node:os';
+import { hostname } from 'node:os';
 import { resolve } from 'node:path';
 import { nodeMetrics } from '../actors/metricsTable.ts';
 import {
@@ -14,6 +14,7 @@ import {
 import type { BusCore, BusOptions } from '../bus/core.ts';
 import { splitServerUrls } from '../bus/nats/servers.ts';
 import { connectNats, type NatsBus } from '../bus/nats/transport.ts';
+import { readNetworkInterfaces } from '../bus/networkInterfaces.ts';
 import { tracedBus } from '../bus/traced.ts';
 import { type DatagramTransport, invalidUdpAddressMessage, openUdp, parseUdpAddress } from '../bus/udp.ts';
 import { toHex } from '../protocol/bytes.ts';
@@ -256,7 +257,7 @@ const startIdBytes = 8;
 const locationCharsMax = 120;
 
 const createNodeStart = ({ dir }: NodeFiles, random: Random): NodeStart => {
-  const addresses = Object.values(networkInterfaces()).flatMap((interfaceAddresses = []) =>
+  const addresses = Object.values(readNetworkInterfaces()).flatMap((interfaceAddresses = []) =>
     interfaceAddresses.filter(({ internal }) => !internal),
   );
   const address = addresses.find(({ family }) => family === 'IPv4') ?? addresses[0];

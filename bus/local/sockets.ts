@@ -68,17 +68,28 @@ const hasExited = (pid: number): boolean => {
   }
 };
 
-/** Connects to an application. Returns undefined if it is not listening, and deletes the socket of a killed process. */
-export const connectSocket = async ({ path, pid }: ApplicationSocket): Promise<Socket | undefined> => {
+/** Connects to an application. Returns undefined if it is not listening. */
+export const connectSocket = async ({ path }: ApplicationSocket): Promise<Socket | undefined> => {
+  const socket = connect(path);
+  return once(socket, 'connect').then(
+    () => socket,
+    () => undefined,
+  );
+};
+
+/**
+ * Deletes the socket of a killed process. A refused connection alone is no proof, because the process may be about to
+ * listen. Neither is a missing PID, because the process may run in another PID namespace.
+ */
+const removeIfStale = async ({ path, pid }: ApplicationSocket): Promise<void> => {
+  if (!hasExited(pid)) return;
   const socket = connect(path);
   try {
     await once(socket, 'connect');
-    return socket;
   } catch (error) {
-    // A refused connection alone does not prove that the socket is stale, because its process may be just about to
-    // listen.
-    if (errorCodeOf(error) === 'ECONNREFUSED' && hasExited(pid)) rmSync(path, { force: true });
-    return undefined;
+    if (errorCodeOf(error) === 'ECONNREFUSED') rmSync(path, { force: true });
+  } finally {
+    socket.destroy();
   }
 };
 
@@ -97,8 +108,8 @@ export const listenLocally = async (hub: MemoryHub, { name, env, random }: Liste
   if (process.platform === 'win32') throw new BusDeniedError('Windows is not supported');
   const directory = socketDirectory(env);
   mkdirSync(directory, { recursive: true, mode: ownerOnlyMode });
-  // Probing deletes stale sockets, which would otherwise accumulate while an application keeps crashing.
-  for (const socket of listSockets(directory)) if (hasExited(socket.pid)) (await connectSocket(socket))?.destroy();
+  // Stale sockets would otherwise accumulate while an application keeps crashing.
+  for (const socket of listSockets(directory)) await removeIfStale(socket);
 
   const { live } = subjectsOf(standaloneClusterName, name);
   const connections = new Set<Socket>();

@@ -77,7 +77,8 @@ export const readClusterName = (dir: string): string | null => {
  */
 export const resolveRealDir = (dir: string): string => {
   try {
-    return realpathSync(dir);
+    // The native function also corrects the letter case on macOS, where `Site` and `site` are one directory.
+    return realpathSync.native(dir);
   } catch (cause) {
     const isMissing = systemCodeOf(cause) === 'ENOENT';
     throw new FileError(dir, '', isMissing ? 'expected a directory, found none' : 'cannot be read', cause);

@@ -1,7 +1,8 @@
 /** Detects which documents are open in an office application, from the lock files next to them. */
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { hostname, uptime } from 'node:os';
+import { existsSync, readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
+import { hostname } from 'node:os';
 import { basename } from 'node:path';
+import { readUptimeMs } from '../../runtime/clock/uptime.ts';
 import { isLockFile, isLockForDocument, lockBytesMax, parseLockOwner } from '../messages/lockFiles.ts';
 import { joinPath, parentOf } from '../messages/paths.ts';
 import type { LockFile, LockFiles } from '../replica/disk.ts';
@@ -42,7 +43,8 @@ export class DiskLockFiles implements LockFiles {
   }
 
   list(nowMs: number): readonly LockFile[] {
-    const bootMs = nowMs - uptime() * msPerSecond;
+    const uptimeMs = readUptimeMs();
+    const bootMs = uptimeMs === undefined ? undefined : nowMs - uptimeMs;
     const locks = [...this.#lockNamesByFolder.keys()].flatMap((folder) => this.#readLocks(folder, bootMs));
     // If one lock on a document is stale, all are. LibreOffice writes both kinds of lock file for a Word document, but
     // only its own format includes the host name.
@@ -50,7 +52,7 @@ export class DiskLockFiles implements LockFiles {
     return locks.map((lock) => (staleDocuments.has(lock.document) ? { ...lock, isStale: true } : lock));
   }
 
-  #readLocks(folder: string, bootMs: number): readonly LockFile[] {
+  #readLocks(folder: string, bootMs: number | undefined): readonly LockFile[] {
     const names = this.#lockNamesByFolder.get(folder) ?? new Set();
     const documents = names.size === 0 ? [] : this.#listDocuments(folder);
     return [...names].flatMap((name) => {
@@ -58,7 +60,7 @@ export class DiskLockFiles implements LockFiles {
       const document = documents.find((candidate) => isLockForDocument(name, candidate));
       if (lock === undefined) names.delete(name);
       if (lock === undefined || document === undefined) return [];
-      const isStale = this.#isStale(name, lock, bootMs);
+      const isStale = bootMs !== undefined && this.#isStale(name, lock, bootMs);
       return [{ ...lock, name, document: joinPath(folder, document), isStale }];
     });
   }
@@ -120,9 +122,22 @@ const shortHostName = (host: string): string => host.toLowerCase().split('.', 1)
 const ticksPerSecond = 100;
 const startTimeColumn = 19;
 
-/** Returns the start times of the running LibreOffice processes on Linux, or undefined on other systems. */
+/** Linux gives its initial PID namespace a fixed inode number (PROC_PID_INIT_INO). */
+const initialPidNamespace = 'pid:[4026531836]';
+
+/** Whether /proc lists every process. It does not in a container, or with the mount option `hidepid`. */
+const seesAllProcesses = (): boolean => {
+  try {
+    return readlinkSync('/proc/self/ns/pid') === initialPidNamespace && existsSync('/proc/1/stat');
+  } catch {
+    // Only Linux has /proc.
+    return false;
+  }
+};
+
+/** Returns the start times of the running LibreOffice processes, or undefined if some processes may be hidden. */
 const officeStartTimesMs = (bootMs: number): readonly number[] | undefined => {
-  if (process.platform !== 'linux') return undefined;
+  if (!seesAllProcesses()) return undefined;
   return readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
     .flatMap((pid) => {

@@ -1,6 +1,7 @@
 /** Finds the addresses at which other machines can reach this one. */
 import { isIPv6 } from 'node:net';
-import { hostname, type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
+import { hostname, type NetworkInterfaceInfo } from 'node:os';
+import { readNetworkInterfaces } from '../../bus/networkInterfaces.ts';
 
 /** Matches container and VM interfaces, which other machines cannot reach. */
 const virtualInterfacePattern = /^(?:br-|cni|docker|flannel|lxc|lxd|podman|vboxnet|veth|virbr|vmnet|vnet)/;
@@ -14,7 +15,10 @@ type Interfaces = Readonly<
  * Returns this machine's addresses. IP addresses come first, because not every network resolves host names. The host
  * name comes last and stays valid when the addresses change.
  */
-export const ownAddresses = (interfaces: Interfaces = networkInterfaces(), name = hostname()): readonly string[] => {
+export const ownAddresses = (
+  interfaces: Interfaces = readNetworkInterfaces(),
+  name = hostname(),
+): readonly string[] => {
   const physicalAddresses = Object.entries(interfaces).flatMap(([interfaceName, addresses = []]) =>
     virtualInterfacePattern.test(interfaceName) ? [] : addresses,
   );
@@ -30,7 +34,7 @@ export const ownAddresses = (interfaces: Interfaces = networkInterfaces(), name 
 };
 
 /** Adds the loopback address if the server is on this machine, so that it stays reachable when its address changes. */
-export const withLoopbackIfLocal = (addresses: readonly string[], interfaces: Interfaces = networkInterfaces()) => {
+export const withLoopbackIfLocal = (addresses: readonly string[], interfaces: Interfaces = readNetworkInterfaces()) => {
   const localAddresses = new Set(
     Object.values(interfaces).flatMap((entries = []) => entries.map(({ address }) => address)),
   );
@@ -49,5 +53,5 @@ export const withPort = (address: string, port: number): string => {
  * Returns the address to listen on. It includes IPv6 where available, because many home networks are reachable only
  * over IPv6.
  */
-export const listeningAddress = (interfaces: Interfaces = networkInterfaces()): string =>
+export const listeningAddress = (interfaces: Interfaces = readNetworkInterfaces()): string =>
   Object.values(interfaces).some((entries = []) => entries.some(({ family }) => family === 'IPv6')) ? '::' : '0.0.0.0';

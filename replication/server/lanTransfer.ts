@@ -4,8 +4,9 @@
  * can be made, content goes through the server.
  */
 import { type AddressInfo, BlockList, isIP } from 'node:net';
-import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
+import type { NetworkInterfaceInfo } from 'node:os';
 import { connect, createServer, type TLSSocket } from 'node:tls';
+import { readNetworkInterfaces } from '../../bus/networkInterfaces.ts';
 import { fromHex, fromUtf8, toHex, u32Bytes } from '../../protocol/bytes.ts';
 import type { World } from '../../runtime/world/world.ts';
 import type { Clock } from '../../timing/clock.ts';
@@ -36,7 +37,7 @@ const ipFamily = (address: string): 'ipv4' | 'ipv6' => (isIP(address) === 6 ? 'i
 
 /** Returns this machine's LAN addresses, or its loopback addresses if it has no network. */
 const ownAddresses = () => {
-  const addresses = Object.values(networkInterfaces()).flatMap((interfaceAddresses) => interfaceAddresses ?? []);
+  const addresses = Object.values(readNetworkInterfaces()).flatMap((interfaceAddresses) => interfaceAddresses ?? []);
   const lanAddresses = addresses.filter(({ address, internal }) => !internal && !address.startsWith('fe80'));
   return lanAddresses.length === 0 ? addresses : lanAddresses;
 };

@@ -8,8 +8,8 @@
  *
  * Callbacks keep the caller's `AsyncLocalStorage` context, even when an error reaches `uncaughtException`.
  */
-import { uptime } from 'node:os';
 import type { Clock, Timer } from '../../timing/clock.ts';
+import { readUptimeMs } from './uptime.ts';
 
 /** The longest delay that Node's timers support (a signed 32-bit integer). Longer delays are chained. */
 const nativeTimerDelayMaxMs = 2 ** 31 - 1;
@@ -77,13 +77,12 @@ export interface TimeSources {
   readonly wall: () => number;
   /** The monotonic clock. On Linux, it stops while the machine is suspended. */
   readonly monotonic: () => number;
-  /** The time since boot, including time spent suspended. */
-  readonly uptime: () => number;
+  /** The time since boot, including time spent suspended, or undefined if the system does not report it. */
+  readonly uptime: () => number | undefined;
 }
 
 /** The shortest suspension that is detected. It cannot be lower, because macOS reports its uptime in whole seconds. */
 const suspendMsMin = 2_000;
-const msPerSecond = 1_000;
 
 /**
  * Measures how long the machine has been suspended, which Node's monotonic clock omits on Linux. Without this, a resumed
@@ -95,14 +94,18 @@ export const createSuspendMeter = ({
   monotonic: readMonotonicMs,
   uptime: readUptime,
 }: TimeSources): ((monotonicMs?: number) => number) => {
-  const uptimeOffsetMs = readUptime() - readMonotonicMs();
+  const initialUptimeMs = readUptime();
+  if (initialUptimeMs === undefined) return () => 0;
+  const uptimeOffsetMs = initialUptimeMs - readMonotonicMs();
   let wallOffsetMs = readWallMs() - readMonotonicMs();
   let totalSuspendedMs = 0;
   return (monotonicMs = readMonotonicMs()) => {
     const currentOffsetMs = readWallMs() - monotonicMs;
     if (Math.abs(currentOffsetMs - wallOffsetMs) < suspendMsMin) return totalSuspendedMs;
     wallOffsetMs = currentOffsetMs;
-    const suspendedMs = readUptime() - readMonotonicMs() - uptimeOffsetMs;
+    const uptimeMs = readUptime();
+    if (uptimeMs === undefined) return totalSuspendedMs;
+    const suspendedMs = uptimeMs - readMonotonicMs() - uptimeOffsetMs;
     if (suspendedMs - totalSuspendedMs >= suspendMsMin) totalSuspendedMs = suspendedMs;
     return totalSuspendedMs;
   };
@@ -125,7 +128,7 @@ class RealClock implements Clock {
   readonly #suspendedMs = createSuspendMeter({
     wall: Date.now,
     monotonic: () => performance.now(),
-    uptime: () => uptime() * msPerSecond,
+    uptime: readUptimeMs,
   });
   readonly #originOffsetMs: number;
   readonly #immediates: (() => void)[] = [];

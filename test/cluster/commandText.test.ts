@@ -54,7 +54,7 @@ describe('a command about a cluster', () => {
   const setting = () => {
     const root = temporaryDirectory();
     const env = { XDG_STATE_HOME: join(root, 'state') };
-    const records = new ClusterRecords(env, () => true);
+    const records = new ClusterRecords(env, () => 'found');
     const claim = (dir: string) =>
       records.claim({
         dir,

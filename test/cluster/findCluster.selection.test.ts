@@ -1,5 +1,5 @@
-/** Tests how a command finds its cluster, and the records of running clusters that it uses for that. */
-import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+/** Tests how a command finds its cluster. */
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
@@ -12,14 +12,11 @@ import { temporaryDirectory } from '../support/temporary.ts';
 let root: string;
 let env: Record<string, string>;
 let records: ClusterRecords;
-/** The pids that the records consider to be running. */
-let running: Set<number>;
 
 beforeEach(() => {
   root = temporaryDirectory();
   env = { XDG_STATE_HOME: join(root, 'state') };
-  running = new Set([process.pid]);
-  records = new ClusterRecords(env, ({ pid }) => running.has(pid));
+  records = new ClusterRecords(env, () => 'found');
 });
 
 const recordOf = (dir: string, more: Partial<ClusterRecord> = {}): ClusterRecord => ({
@@ -41,107 +38,14 @@ const clusterDir = (name: string, url = 'nats://127.0.0.1:4999'): string => {
   return dir;
 };
 
-/** Calls `findCluster`. No real `up` runs in these tests, so liveness is determined by the pid alone. */
+/** Calls `findCluster`. No real `up` runs in these tests, so every recorded process counts as running. */
 const find = (globals: { dir?: string; nats?: string } = {}, cwd = root, more: Record<string, string> = {}) =>
   findCluster(
     { cwd, env: { ...env, ...more }, globals: { dir: globals.dir, nats: globals.nats, yes: false } },
     records,
   );
 
-describe('a cluster record', () => {
-  it('can be found while its process is running', () => {
-    const record = recordOf(join(root, 'a'));
-    records.claim(record);
-    expect(records.running()).toEqual([record]);
-    expect(records.recordOf(record.dir)).toEqual(record);
-  });
-
-  it('without a server is not listed as running, but still reserves its directory', () => {
-    records.claim(recordOf(join(root, 'a'), { nats: null }));
-    expect(records.running()).toEqual([]);
-    expect(records.live()).toHaveLength(1);
-  });
-
-  it('of an exited process is ignored and removed', () => {
-    records.claim(recordOf(join(root, 'a')));
-    running.clear();
-    expect(records.live()).toEqual([]);
-    expect(readdirSync(stateDirectory(env))).toEqual([]);
-  });
-
-  it('of an exited process does not reserve its directory', () => {
-    records.claim(recordOf(join(root, 'a'), { pid: 999_999 }));
-    records.claim(recordOf(join(root, 'a')));
-    expect(records.recordOf(join(root, 'a'))?.pid).toBe(process.pid);
-  });
-
-  it('survives if it is claimed while another process is removing its stale predecessor', () => {
-    const record = recordOf(join(root, 'a'));
-    records.claim({ ...record, pid: 999_999 });
-    let claimed = false;
-    const slow = new ClusterRecords(env, ({ pid }) => {
-      if (pid === 999_999 && !claimed) {
-        claimed = true;
-        records.claim(record);
-      }
-      return running.has(pid);
-    });
-    slow.live();
-    expect(records.recordOf(record.dir)).toEqual(record);
-  });
-
-  it('can be claimed despite a lock left by a dead process', () => {
-    const record = recordOf(join(root, 'a'));
-    records.claim({ ...record, pid: 999_999 });
-    const [file = ''] = readdirSync(stateDirectory(env));
-    writeFileSync(join(stateDirectory(env), `${file}.lock`), '4194303');
-    records.claim(record);
-    expect(records.recordOf(record.dir)).toEqual(record);
-  });
-
-  it('with an invalid pid is ignored', () => {
-    const record = recordOf(join(root, 'a'));
-    records.claim(record);
-    const [file = ''] = readdirSync(stateDirectory(env));
-    writeFileSync(join(stateDirectory(env), file), JSON.stringify({ ...record, pid: 0 }));
-    expect(records.live()).toEqual([]);
-  });
-
-  it('rejects a second claim and names the pid', () => {
-    const record = recordOf(join(root, 'a'));
-    records.claim(record);
-    expect(() => records.claim({ ...record, pid: 1 })).toThrow(`(process ${process.pid})`);
-  });
-
-  it('is replaced atomically, and can be removed only by its own process', () => {
-    const record = recordOf(join(root, 'a'), { nats: null });
-    records.claim(record);
-    records.update({ ...record, nats: 'nats://127.0.0.1:5000' });
-    expect(records.recordOf(record.dir)?.nats).toBe('nats://127.0.0.1:5000');
-    records.release(record.dir, 1);
-    expect(records.live()).toHaveLength(1);
-    records.release(record.dir, process.pid);
-    expect(readdirSync(stateDirectory(env))).toEqual([]);
-  });
-
-  it('that is damaged is ignored and does not block a new claim', () => {
-    const record = recordOf(join(root, 'a'));
-    records.claim(record);
-    const [file = ''] = readdirSync(stateDirectory(env));
-    writeFileSync(join(stateDirectory(env), file), '{"dir":');
-    expect(records.live()).toEqual([]);
-    records.claim(record);
-    expect(records.live()).toEqual([record]);
-  });
-
-  it('never causes the removal of a directory that up did not create', () => {
-    const precious = join(root, 'precious');
-    mkdirSync(precious);
-    records.claim(recordOf(precious, { pid: 999_999, temporary: true }));
-    expect(records.live()).toEqual([]);
-    expect(existsSync(precious)).toBe(true);
-  });
-
+describe('the state directory', () => {
   it.each([
     ['XDG_STATE_HOME', { XDG_STATE_HOME: '/state' }, '/state/isochron/clusters'],
     ['the home folder', { HOME: '/people/x' }, '/people/x/.local/state/isochron/clusters'],

@@ -2,8 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { expect, it, onTestFinished } from 'vitest';
-import { isRecordedProcessAlive } from '../../cluster/clusterRecords.ts';
-import { readIdentityFromPs, readProcessIdentity } from '../../cluster/processIdentity.ts';
+import { findRecordedProcess, readIdentityFromPs, readProcessStart } from '../../cluster/processIdentity.ts';
 
 const start = async (...args: readonly string[]) => {
   const child = spawn(process.execPath, ['-e', 'console.log(); process.stdin.resume()', ...args]);
@@ -15,23 +14,21 @@ const start = async (...args: readonly string[]) => {
 
 it('a record matches its own process until that exits, and no other process with its id', async () => {
   const { child, pid } = await start('isochron', 'up');
-  const processStart = readProcessIdentity(pid)?.start;
-  expect(isRecordedProcessAlive({ pid, processStart })).toBe(true);
-  expect(isRecordedProcessAlive({ pid, processStart: readProcessIdentity(process.pid)?.start.concat('0') })).toBe(
-    false,
-  );
+  const processStart = readProcessStart(pid);
+  expect(findRecordedProcess({ pid, processStart })).toBe('found');
+  expect(findRecordedProcess({ pid, processStart: `${processStart}0` })).toBe('absent');
   child.kill();
   await once(child, 'exit');
-  expect(isRecordedProcessAlive({ pid, processStart })).toBe(false);
+  expect(findRecordedProcess({ pid, processStart })).toBe('absent');
 });
 
 it.each([
-  [['/usr/bin/isochron', 'up', 'lab'], true],
-  [['dist/cli/main.js', 'up'], true],
-  [['compose', 'up'], false],
-  [['/usr/bin/isochron', 'node'], false],
+  [['/usr/bin/isochron', 'up', 'lab'], 'found'],
+  [['dist/cli/main.js', 'up'], 'found'],
+  [['compose', 'up'], 'absent'],
+  [['/usr/bin/isochron', 'node'], 'absent'],
 ])('a record of an earlier release is checked against the command line %j', async (args, expected) => {
-  expect(isRecordedProcessAlive({ pid: (await start(...args)).pid })).toBe(expected);
+  expect(findRecordedProcess({ pid: (await start(...args)).pid })).toBe(expected);
 });
 
 it('ps identifies a process where there is no /proc', { tags: 'ps' }, async () => {

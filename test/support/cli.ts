@@ -11,7 +11,7 @@ import { afterAll, onTestFinished } from 'vitest';
 import type { Bus } from '../../bus/bus.ts';
 import { connectNats } from '../../bus/nats/transport.ts';
 import { runCommandLine } from '../../cli/commandLine.ts';
-import { isAlive } from '../../cluster/clusterRecords.ts';
+import { isPidInUse } from '../../cluster/processIdentity.ts';
 import { userCacheDirectory } from '../../cluster/userDirectories.ts';
 import { type TreeNode, treeNodeSchema } from '../../protocol/supervisor/verbs.ts';
 import { epochReplySchema } from '../../protocol/time/verbs.ts';
@@ -223,4 +223,4 @@ export const pidsOf = async (operator: Bus): Promise<readonly number[]> =>
 
 /** Resolves when all of the processes have exited. */
 export const waitForExits = (pids: readonly number[]): Promise<true> =>
-  until(`processes ${pids.join(', ')} to end`, () => (pids.some(isAlive) ? undefined : true));
+  until(`processes ${pids.join(', ')} to end`, () => (pids.some(isPidInUse) ? undefined : true));

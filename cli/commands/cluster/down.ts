@@ -1,10 +1,12 @@
 /** `isochron down` stops a cluster that `up` runs on this machine. */
 
 import { resolve } from 'node:path';
-import { type ClusterRecord, ClusterRecords, isRecordedProcessAlive } from '../../../cluster/clusterRecords.ts';
+import { type ClusterRecord, ClusterRecords } from '../../../cluster/clusterRecords.ts';
 import { ClusterUnavailableError } from '../../../cluster/errors.ts';
 import { resolveRealDir } from '../../../cluster/files/clusterFiles.ts';
 import { locateCluster } from '../../../cluster/findCluster.ts';
+import { findRecordedProcess } from '../../../cluster/processIdentity.ts';
+import { IsochronError } from '../../../protocol/errors.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { pollUntil } from '../../../timing/waiting.ts';
 import type { Arguments } from '../../arguments.ts';
@@ -26,6 +28,10 @@ export const down = async (context: Context, args: Arguments<'down'>): Promise<E
     return undefined;
   }
   const { dir, pid } = record;
+  if (!new ClusterRecords(context.env).canSignal(record)) {
+    const message = `the process of the cluster in ${dir} is not visible from here, so it was not stopped; run this command in the container or on the machine where the cluster was started`;
+    throw new IsochronError('PROCESS_NOT_VISIBLE', 409, message, { details: { dir, pid } });
+  }
   process.kill(pid, 'SIGTERM');
   await waitForExit(record, args.timeout, clock, signal);
   output.result({ stopped: true, dir, pid }, () => `Stopped the cluster in ${dir}.`);
@@ -54,7 +60,7 @@ const waitForExit = async (
   clock: Clock,
   signal: AbortSignal,
 ): Promise<void> => {
-  const hasExited = await pollUntil(clock, () => !isRecordedProcessAlive(record), {
+  const hasExited = await pollUntil(clock, () => findRecordedProcess(record) === 'absent', {
     intervalMs: pollIntervalMs,
     timeoutMs,
     signal,

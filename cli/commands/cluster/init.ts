@@ -1,7 +1,8 @@
 /** `isochron init` creates the keys, membership and configuration of a cluster. */
-import { networkInterfaces } from 'node:os';
+
 import { basename, resolve } from 'node:path';
 import { isLoopback } from '../../../bus/nats/servers.ts';
+import { readNetworkInterfaces } from '../../../bus/networkInterfaces.ts';
 import { cliProgramName, commandText } from '../../../cluster/commandText.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths } from '../../../cluster/files/clusterFiles.ts';
@@ -71,7 +72,7 @@ export const run = async (context: Context, args: Arguments<'init'>): Promise<un
  * @throws UsageError
  */
 const resolveListenAddress = (network: Arguments<'init'>['network']): string | undefined => {
-  const address = network === 'private' ? undefined : publicAddress(networkInterfaces());
+  const address = network === 'private' ? undefined : publicAddress(readNetworkInterfaces());
   if (network === 'public' && address === undefined)
     throw new UsageError('--network: this machine has no public IPv4 address; specify the servers with --nats');
   return address;

@@ -7,7 +7,7 @@ import { type TableColumn, tableLines } from '../../render/table.ts';
 export const ls = async ({ env, output }: Context): Promise<undefined> => {
   const rows = new ClusterRecords(env)
     .live()
-    .map(({ temporary: _temporary, processStart: _processStart, ...record }) => ({
+    .map(({ temporary: _temporary, processStart: _processStart, hasLock: _hasLock, ...record }) => ({
       cluster: readClusterName(record.dir),
       ...record,
     }));
@@ -16,7 +16,7 @@ export const ls = async ({ env, output }: Context): Promise<undefined> => {
   );
 };
 
-type ClusterRow = Omit<ClusterRecord, 'temporary' | 'processStart'> & { readonly cluster: string | null };
+type ClusterRow = Omit<ClusterRecord, 'temporary' | 'processStart' | 'hasLock'> & { readonly cluster: string | null };
 
 const columns: readonly TableColumn<ClusterRow>[] = [
   { title: 'CLUSTER', text: ({ cluster }) => cluster ?? '-' },

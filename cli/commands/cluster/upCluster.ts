@@ -20,7 +20,7 @@ import { type HostHealth, serveHostHealth } from '../../../cluster/host/hostHeal
 import { startNatsCluster } from '../../../cluster/host/natsCluster.ts';
 import type { RunningCluster } from '../../../cluster/host/runningCluster.ts';
 import { ensureNatsServer } from '../../../cluster/install/ensureNatsServer.ts';
-import { readProcessIdentity } from '../../../cluster/processIdentity.ts';
+import { readProcessStart } from '../../../cluster/processIdentity.ts';
 import { socketPathProblem } from '../../../cluster/service/listen.ts';
 import type { IsochronError } from '../../../protocol/errors.ts';
 import { describeExit, type ExitReason } from '../../../runtime/supervisor/model.ts';
@@ -53,14 +53,16 @@ export const openCluster = async (
   const { clock, env, output, random } = context;
   const binaryOrError = await obtainServerBinary(context, { isRequired: needsServer });
   const records = new ClusterRecords(env);
-  // As a side effect, reading the records deletes the temporary clusters and keys left behind by an `up` that was
-  // killed with SIGKILL.
-  records.live();
   const dir = 'dir' in source ? requireDirectory(source.dir) : await createTemporaryDir(context, source);
+  try {
+    records.removeAbandoned(dir);
+  } catch (error) {
+    output.message(`Could not delete the files of a cluster that was killed: ${messageOf(error)}`);
+  }
   const files = await loadCluster(dir);
   for (const file of files.updatedFiles) output.message(`${file}: updated to match the cluster's isochron.json`);
   warnAboutLongSocketPaths(context, files);
-  const owner = { pid: process.pid, processStart: readProcessIdentity(process.pid)?.start };
+  const owner = { pid: process.pid, processStart: readProcessStart(process.pid) };
   const record = { dir, nats: null, console: null, health: null, ...owner, temporary: 'preset' in source };
   if (typeof binaryOrError !== 'string') {
     output.message(inMemoryNotice(binaryOrError));

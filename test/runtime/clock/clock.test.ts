@@ -34,6 +34,15 @@ describe('the sleep meter', () => {
     return { time, slept, pass };
   };
 
+  it.each([0, 1])('reports no suspension if the uptime becomes unavailable after %i readings', (readings) => {
+    let wall = 0;
+    let remaining = readings;
+    const uptime = () => (remaining-- > 0 ? 1_000 : undefined);
+    const slept = createSuspendMeter({ wall: () => wall, monotonic: () => 0, uptime });
+    wall += 60_000;
+    expect(slept()).toBe(0);
+  });
+
   it('counts each suspension once, however often it is read', () => {
     const { time, slept, pass } = machine();
     pass(10_000);

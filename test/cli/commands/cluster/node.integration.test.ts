@@ -6,12 +6,12 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { isAlive } from '../../../../cluster/clusterRecords.ts';
 import { nodePaths } from '../../../../cluster/files/nodeFiles.ts';
 import { loadCluster } from '../../../../cluster/files/readCluster.ts';
 import { hostAndPort } from '../../../../cluster/files/servers/addresses.ts';
 import { type ManagedServer, startNatsServer } from '../../../../cluster/host/servers/natsServer.ts';
 import { findFreePorts } from '../../../../cluster/host/servers/ports.ts';
+import { isPidInUse } from '../../../../cluster/processIdentity.ts';
 import { createClock } from '../../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
 import { openStore } from '../../../../storage/sqlite/store.ts';
@@ -129,7 +129,7 @@ test('a node exits with its parent process', async () => {
   });
   await new Promise((resolve) => child.once('message', resolve));
   child.disconnect();
-  await until('it to end', () => (isAlive(child.pid ?? 0) ? undefined : true));
+  await until('it to end', () => (isPidInUse(child.pid ?? 0) ? undefined : true));
 });
 
 // Other invalid node files are covered by the unit tests of the cluster files.

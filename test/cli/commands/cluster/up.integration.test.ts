@@ -107,9 +107,11 @@ test('a cluster survives its terminal under nohup, is found from any folder, is 
   b.up.signal('SIGKILL');
   await b.up.ended;
   await waitForExits(pids);
-  expect(existsSync(b.dir)).toBe(true);
-  // This command runs in a separate process, because the temporary folder is a property of the process.
+  // These commands run in separate processes, because the temporary folder is a property of the process.
   expect(await cli.run('ps')).toMatchObject({ code: 0 });
+  expect(existsSync(b.dir)).toBe(true);
+  // Any `up` cleans up first, even one that then finds its directory taken.
+  expect((await cli.run('up', a.dir)).stderr).toContain('already up');
   expect(existsSync(b.dir)).toBe(false);
   a.up.signal('SIGTERM');
   expect(await a.up.ended).toMatchObject({ code: 0 });
