@@ -7,6 +7,7 @@ import { checkServers, isLoopback } from '../../bus/nats/servers.ts';
 import { UsageError } from '../../cluster/errors.ts';
 import { readInput } from '../../cluster/files/read.ts';
 import { toHex } from '../../protocol/bytes.ts';
+import { ownValue } from '../../protocol/ownValue.ts';
 import { hostRequestSubject } from '../../replication/host/hostConfig.ts';
 import { isHostDirectory, readCaPublicKey, readHostFile } from '../../replication/host/hostFile.ts';
 import {
@@ -87,7 +88,7 @@ const validityText = (expiresAtMs: number): string => `valid for one folder, unt
 const inviteFromServer = async (context: Context, args: Arguments<'replicate'>, dir: string): Promise<undefined> => {
   const { output, random } = context;
   const syncGroup = args.share ?? syncGroupNameDefault;
-  const { isEncrypted } = readHostFile(dir).shares[syncGroup] ?? {};
+  const { isEncrypted } = ownValue(readHostFile(dir).shares, syncGroup) ?? {};
   if (isEncrypted)
     throw new UsageError(
       `the server cannot read the encrypted sync group '${syncGroup}'; invite from a folder that has already joined it`,

@@ -7,6 +7,7 @@ import { shellQuote } from '../../cluster/commandText.ts';
 import { UsageError } from '../../cluster/errors.ts';
 import { isPortFree } from '../../cluster/host/servers/ports.ts';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
+import { ownValue } from '../../protocol/ownValue.ts';
 import { listeningAddress } from '../../replication/host/addresses.ts';
 import { addressesOf, connectHost, FolderHost } from '../../replication/host/folderHost.ts';
 import { type Host, handleInvite } from '../../replication/host/handlers.ts';
@@ -178,7 +179,7 @@ const applyHostOptions = (file: HostFile, args: Arguments<'replicate'>): HostFil
 };
 
 const replicasText = ({ shares }: HostFile, syncGroup: string): string => {
-  const names = Object.entries(shares[syncGroup]?.people ?? {}).flatMap(([name, { isRemoved }]) =>
+  const names = Object.entries(ownValue(shares, syncGroup)?.people ?? {}).flatMap(([name, { isRemoved }]) =>
     isRemoved ? [] : [name],
   );
   return `${names.join(', ') || 'none'}; to add another, run this on one of them: isochron replicate invite <folder>`;
@@ -195,7 +196,7 @@ const ensureFirstInvitation = (
   { clock, random }: Context,
 ) => {
   const invitationFields = { share: syncGroup, nats: host.addresses().join(','), authority: readCaPublicKey(host.dir) };
-  const existingGroup = host.file.shares[syncGroup];
+  const existingGroup = ownValue(host.file.shares, syncGroup);
   if (existingGroup !== undefined) {
     const secret = fromHex(existingGroup.secret ?? '');
     const { untilMs: expiresAtMs = 0 } =

@@ -3,6 +3,7 @@
  * the member list. It includes the administrator's proof, which is an authorisation signed with the system key. The
  * token key is the threshold key for admission tokens, and dealing it gives each validator a share.
  */
+
 import { existsSync } from 'node:fs';
 import { fromBase64, fromUtf8, toHex } from '../../protocol/bytes.ts';
 import type { IsochronError } from '../../protocol/errors.ts';
@@ -20,6 +21,7 @@ import { isSuccessor, nextSnapshot } from '../../protocol/membership/successor.t
 import { type Logins, type Settings, type SnapshotFields, snapshotSchema } from '../../protocol/membership/types.ts';
 import { verifySuccessor } from '../../protocol/membership/verify.ts';
 import { decodeNkeySeed, nkeySigner } from '../../protocol/nkeys.ts';
+import { ownValue } from '../../protocol/ownValue.ts';
 import { groupKeyOverlapEpochs, validatorsOf } from '../../protocol/tokens/groupKey.ts';
 import type { Random } from '../../runtime/world/world.ts';
 import { FileError } from '../errors.ts';
@@ -126,7 +128,7 @@ const collectSettings = (
   const certificates = snapshot.members.flatMap(({ name, role }) => {
     const file = nodePaths(node(name)).tls('certFile');
     // If a node's directory has been moved to its own machine, its certificate comes from the current membership.
-    const text = existsSync(file) ? readText(file) : snapshot.settings?.certificates?.[name];
+    const text = existsSync(file) ? readText(file) : ownValue(snapshot.settings?.certificates, name);
     return role === 'validator' && text !== undefined ? [[name, text] as const] : [];
   });
   return { preset, parameters, ca: readText(caFile), certificates: Object.fromEntries(certificates) };

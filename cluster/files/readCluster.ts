@@ -1,9 +1,11 @@
 /** Reads and validates a whole cluster directory before `up` starts anything. */
+
 import { existsSync } from 'node:fs';
 import { isAbsolute, relative, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { ServerUser } from '../../bus/nats/serverConfig.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
+import { ownValue } from '../../protocol/ownValue.ts';
 import { isSourceModule } from '../../protocol/radio/sourceModule.ts';
 import { FileError } from '../errors.ts';
 import { type ClusterFiles, clusterPaths, readClusterFiles, readClusterMembership, readNkey } from './clusterFiles.ts';
@@ -143,7 +145,7 @@ const resolveNodeServers = (
   name: string,
   { url, nodeUrls, servers }: ClusterFiles['config']['nats'],
 ): Pick<NodeConfigJson['nats'], 'url' | 'servers'> => {
-  const urlOverride = nodeUrls?.[name];
+  const urlOverride = ownValue(nodeUrls, name);
   if (urlOverride !== undefined || servers === undefined) return { url: urlOverride ?? url };
   const ownUrl = readServerFile(nodeDir)?.url;
   return { url: ownUrl ?? url, servers: withOwnServerFirst(servers, ownUrl) };

@@ -4,6 +4,7 @@
  * A `share` is a sync group, and a `region` is the name of a member. In stored and sent data, `people` holds the
  * members, and `may` is an access level.
  */
+import { ownValue } from '../../protocol/ownValue.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import {
@@ -32,7 +33,7 @@ const emptyShare: HostedSyncGroup = { people: {}, invitations: [] };
 
 const updateShare = (host: Host, share: string, changes: Partial<HostedSyncGroup>): void => {
   const { file } = host;
-  const currentShare = file.shares[share] ?? emptyShare;
+  const currentShare = ownValue(file.shares, share) ?? emptyShare;
   host.reconfigure({ ...file, shares: { ...file.shares, [share]: { ...currentShare, ...changes } } });
 };
 
@@ -63,7 +64,7 @@ export const handleMemberRequest = (
 const buildHostState = (host: Host, share: string, accessLevel: AccessLevel): HostReply<'state'> => ({
   may: accessLevel,
   addresses: [...host.addresses()],
-  people: Object.entries(host.file.shares[share]?.people ?? {}).flatMap(([region, member]) =>
+  people: Object.entries(ownValue(host.file.shares, share)?.people ?? {}).flatMap(([region, member]) =>
     member.isRemoved ? [] : [{ region, may: member.may, key: member.key }],
   ),
   ...host.freeSpace,
@@ -79,9 +80,9 @@ export const handleInvite = (
   invitation: Omit<HostInvitation, 'untilMs'>,
   settings: Partial<HostedSyncGroup> = {},
 ): HostReply<'invite'> => {
-  const { people: members, invitations } = host.file.shares[share] ?? emptyShare;
+  const { people: members, invitations } = ownValue(host.file.shares, share) ?? emptyShare;
   const { region } = invitation;
-  if (region !== undefined && members[region] !== undefined) throw replicaNameTakenError(share, region);
+  if (region !== undefined && ownValue(members, region) !== undefined) throw replicaNameTakenError(share, region);
   const nowMs = host.clock.now();
   const expiresAtMs = nowMs + invitationLifetimeMs;
   const validInvitations = invitations.filter((candidate) => candidate.untilMs > nowMs);
@@ -93,8 +94,8 @@ export const handleInvite = (
 };
 
 const handleRemove = (host: Host, share: string, region: string): HostReply<'remove'> => {
-  const { people: members = {} } = host.file.shares[share] ?? {};
-  const member = members[region];
+  const { people: members = {} } = ownValue(host.file.shares, share) ?? {};
+  const member = ownValue(members, region);
   if (member === undefined || member.isRemoved) throw unknownReplicaError(share, region, Object.keys(members));
   // Revoke all open invitations, because the removed member may have seen one.
   updateShare(host, share, {
@@ -133,7 +134,7 @@ export const handleJoin = (host: Host, invitationKey: string, payload: unknown):
     if (usedBy !== undefined && usedBy !== key) break;
     const region = assignMemberName(share, members, key, requestedName, isNameExplicit);
     // Never downgrade an existing member's access, because any invitee could send that member's public key as `key`.
-    const member = members[region];
+    const member = ownValue(members, region);
     const accessLevel = member?.may === 'write' && !member.isRemoved ? 'write' : invitation.may;
     const redeemedInvitation = { ...invitation, ...(isReusable ? {} : { usedBy: key }) };
     updateShare(host, share, {
@@ -160,10 +161,10 @@ const assignMemberName = (
 ): string => {
   const existingName = Object.entries(members).find(([, member]) => member.key === key)?.[0];
   if (existingName !== undefined) return existingName;
-  if (members[requestedName] === undefined) return requestedName;
+  if (ownValue(members, requestedName) === undefined) return requestedName;
   if (isNameExplicit) throw replicaNameTakenError(share, requestedName);
   for (let suffix = 2; ; suffix++) {
     const name = `${requestedName.slice(0, nameCharsMax - `-${suffix}`.length)}-${suffix}`;
-    if (members[name] === undefined) return name;
+    if (ownValue(members, name) === undefined) return name;
   }
 };

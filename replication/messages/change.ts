@@ -11,6 +11,7 @@
 import { z } from 'zod';
 import { signedBytes } from '../../protocol/wire.ts';
 import type { HybridTime, VectorClock } from './clocks.ts';
+import { counterOf } from './clocks.ts';
 import { hashOf, inlineBytesMax } from './content.ts';
 import { ReplicationError } from './errors.ts';
 import { pathProblem } from './paths.ts';
@@ -71,13 +72,14 @@ export interface ChangeEvent {
 }
 
 export const changeIdOf = ({ region, clock }: Pick<ChangeEvent, 'region' | 'clock'>): string =>
-  `${region}-${clock[region] ?? 0}`;
+  `${region}-${counterOf(clock, region)}`;
 
 /**
  * Returns when the author detected the change, in Unix ms. Replicas use wall-clock time as their change counter
  * (replica.ts).
  */
-export const detectedAtMs = ({ clock, region }: Pick<ChangeEvent, 'region' | 'clock'>): number => clock[region] ?? 0;
+export const detectedAtMs = ({ clock, region }: Pick<ChangeEvent, 'region' | 'clock'>): number =>
+  counterOf(clock, region);
 
 /** Whether two versions have the same content. */
 export const isSameContent = (
@@ -224,7 +226,7 @@ export const parseChange = (wire: unknown): ChangeEvent => {
   const problem = pathProblem(file.path);
   if (problem !== undefined)
     throw new ReplicationError('PATH_INVALID', `the path ${problem}: ${JSON.stringify(file.path.slice(0, 200))}`);
-  if (change.clock[region] === undefined)
+  if (!Object.hasOwn(change.clock, region))
     throw new ReplicationError('CHANGE_INVALID', `${file.path}: its vector clock has no entry for its own region`);
   if (file.kind === 'file') checkContent(change);
   return change;

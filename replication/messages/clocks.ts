@@ -1,9 +1,12 @@
 /** Vector clocks and hybrid logical clocks, which together decide which version of a file wins. */
+import { ownValue } from '../../protocol/ownValue.ts';
 
 // ── Vector clocks (Fidge and Mattern, 1988)
 
 /** For each replica, its latest change in a version's causal history. A missing replica counts as 0. */
 export type VectorClock = Readonly<Record<string, number>>;
+
+export const counterOf = (clock: VectorClock, region: string): number => ownValue(clock, region) ?? 0;
 
 /** The causal order of two versions. `concurrent` means that neither author had seen the other version. */
 type CausalOrder = 'before' | 'after' | 'equal' | 'concurrent';
@@ -14,19 +17,19 @@ type CausalOrder = 'before' | 'after' | 'equal' | 'concurrent';
  */
 export const incrementClock = (clock: VectorClock, region: string, counterMin = 0): VectorClock => ({
   ...clock,
-  [region]: Math.max((clock[region] ?? 0) + 1, counterMin),
+  [region]: Math.max(counterOf(clock, region) + 1, counterMin),
 });
 
 /** Returns the pointwise maximum of two clocks. */
 export const mergeClocks = (left: VectorClock, right: VectorClock): VectorClock => {
   const merged: Record<string, number> = { ...left };
-  for (const [region, count] of Object.entries(right)) merged[region] = Math.max(merged[region] ?? 0, count);
+  for (const [region, count] of Object.entries(right)) merged[region] = Math.max(counterOf(merged, region), count);
   return merged;
 };
 
 /** Whether `left` dominates or equals `right`. */
 export const dominatesOrEquals = (left: VectorClock, right: VectorClock): boolean => {
-  for (const region in right) if ((left[region] ?? 0) < (right[region] ?? 0)) return false;
+  for (const region in right) if (counterOf(left, region) < counterOf(right, region)) return false;
   return true;
 };
 

@@ -12,6 +12,7 @@
  * file is easy to delete again. All replicas restore the file with the same change, so a second deletion is final. For
  * the same reason an emptied file loses to a non-empty one, and a change of mtime or permissions loses to an edit.
  */
+
 import { utf8 } from '../../protocol/bytes.ts';
 import {
   type ChangeEvent,
@@ -21,7 +22,7 @@ import {
   isSameContent,
   isSameFile,
 } from './change.ts';
-import { compareClocks, compareTimes, dominatesOrEquals, mergeClocks, type VectorClock } from './clocks.ts';
+import { compareClocks, compareTimes, counterOf, dominatesOrEquals, mergeClocks, type VectorClock } from './clocks.ts';
 import { hashOf } from './content.ts';
 import { repositoryOf, withSuffix } from './paths.ts';
 
@@ -164,7 +165,7 @@ export const createForkChanges = (
 /** Ensures that the clock has an entry for the sender, as every change requires. A missing entry is added as 0. */
 const ensureSenderInClock = (region: string, clock: VectorClock): VectorClock => ({
   ...clock,
-  [region]: clock[region] ?? 0,
+  [region]: counterOf(clock, region),
 });
 
 /**

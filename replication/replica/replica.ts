@@ -10,6 +10,7 @@
  *
  * A `region` is the name of a replica. messages/versions.ts defines how concurrent versions are merged.
  */
+
 import { utf8 } from '../../protocol/bytes.ts';
 import type { Tables } from '../../storage/store.ts';
 import type { Clock } from '../../timing/clock.ts';
@@ -25,6 +26,7 @@ import {
 } from '../messages/change.ts';
 import {
   compareTimes,
+  counterOf,
   dominatesOrEquals,
   type HybridTime,
   incrementClock,
@@ -213,7 +215,7 @@ export class Replica {
   }
 
   #nextClock(base: VectorClock, record: FileRecord | undefined): VectorClock {
-    const lastCounter = Math.max(0, ...(record?.versions ?? []).map(({ clock }) => clock[this.region] ?? 0));
+    const lastCounter = Math.max(0, ...(record?.versions ?? []).map(({ clock }) => counterOf(clock, this.region)));
     // The counter is at least the wall-clock time, so that it exceeds all earlier counters even if the database was
     // lost or restored from a backup.
     return incrementClock(base, this.region, Math.max(lastCounter + 1, Math.floor(this.#clock.now())));

@@ -6,6 +6,7 @@
  * names the rotating replica and the last sequence before the rotation, and has all keys, newest first, sealed to each
  * replica's public key.
  */
+
 import { z } from 'zod';
 import { BytesTextError, fromBase64, fromHex, toBase64, toHex, utf8 } from '../../protocol/bytes.ts';
 import { ed25519Sign, ed25519Verify } from '../../protocol/crypto.ts';
@@ -13,6 +14,7 @@ import { DecryptionError } from '../../protocol/cryptoTypes.ts';
 import type { SealContext } from '../../protocol/identity/seal.ts';
 import { decryptWithSigningKey, encryptToSigningKey } from '../../protocol/identity/sealToSigner.ts';
 import { decodeNkeyPublic, NkeyError } from '../../protocol/nkeys.ts';
+import { ownValue } from '../../protocol/ownValue.ts';
 import { signedBytes } from '../../protocol/wire.ts';
 import type { Random } from '../../runtime/world/world.ts';
 import { ReplicationError } from '../messages/errors.ts';
@@ -130,7 +132,7 @@ export class ShareKeyring {
     const { key, onKeys, region, share } = this.#owner;
     const rotation = await this.#parseRotation(entry, lookUpPublicKey);
     if (rotation === undefined) return;
-    const ciphertext = rotation.sealed[region];
+    const ciphertext = ownValue(rotation.sealed, region);
     if (ciphertext === undefined && !this.sealers.some((sealer) => keyFingerprint(sealer) === rotation.mark))
       throw new ReplicationError(
         'KEY_DIFFERS',

@@ -5,8 +5,10 @@
  * membership, and old and new certificates are mutually trusted during the rollout. Trade-off: a stolen key requires
  * `isochron replace`.
  */
+
 import { existsSync } from 'node:fs';
 import type { Settings } from '../../../protocol/membership/types.ts';
+import { ownValue } from '../../../protocol/ownValue.ts';
 import { FileError } from '../../errors.ts';
 import { type ClusterFiles, clusterPaths } from '../clusterFiles.ts';
 import { nodePaths } from '../nodeFiles.ts';
@@ -140,7 +142,7 @@ const prepareNodeCertificateFiles = (
   { ca, certificates }: Partial<Settings>,
 ): readonly PendingFile[] => {
   const { tls } = nodePaths(dir);
-  const ownCertificate = certificates?.[name];
+  const ownCertificate = ownValue(certificates, name);
   const shouldReplace = (newPem: string | undefined, file: string): newPem is string => {
     if (newPem === undefined || !existsSync(file)) return false;
     const currentPem = readText(file);
