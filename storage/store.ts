@@ -139,7 +139,7 @@ export interface Tables {
 export type OpenTables = (name: string, schema: readonly string[]) => Tables;
 
 /** The part of the World's log that storage writes to. */
-export type StorageLog = Record<
-  'info' | 'error',
-  (action: string, fields?: Readonly<Record<string, string | number | boolean | undefined>>) => void
->;
+export interface StorageLog {
+  info(action: 'store_recovered', fields: { readonly file: string }): void;
+  error(action: 'store_failed', fields: { readonly code: string; readonly error: string }): void;
+}

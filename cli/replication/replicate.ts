@@ -1,4 +1,5 @@
 /** `isochron replicate` keeps a folder in sync with its other replicas, and dispatches the subcommands. */
+
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { shellQuote } from '../../cluster/commandText.ts';
@@ -19,6 +20,7 @@ import {
 } from '../../replication/process/regionFile.ts';
 import { replicationMetrics } from '../../replication/replica/status.ts';
 import type { Coordinator } from '../../replication/server/coordinator.ts';
+import { createDefaultLog } from '../../runtime/observability/log/defaultLog.ts';
 import { createMetrics } from '../../runtime/observability/metrics/metrics.ts';
 import { runtimeMetrics } from '../../runtime/observability/metrics/metricsTable.ts';
 import type { Arguments } from '../arguments.ts';
@@ -120,13 +122,14 @@ const createCoordinator = async (
 ): Promise<Coordinator> => {
   const credentials = await import('../../replication/process/credentials.ts');
   const { createWarningHandlers } = await import('../../storage/jetstream/connection.ts');
-  const warnings = createWarningHandlers((event, { needs: requiredVersion, reason, replicas, risk, version }) =>
-    context.output.warn(
-      event === 'under_replicated'
-        ? `the sync group is stored on only ${replicas} of the NATS servers: ${reason}`
-        : `on nats-server ${version}, ${risk}; upgrade the server to version ${requiredVersion} or later`,
-    ),
-  );
+  const warnings = createWarningHandlers({
+    warn: (...[event, fields]) =>
+      context.output.warn(
+        event === 'under_replicated'
+          ? `the sync group is stored on only ${fields.replicas} of the NATS servers: ${fields.reason}`
+          : `on nats-server ${fields.version}, ${fields.risk}; upgrade the server to version ${fields.needs} or later`,
+      ),
+  });
   const onQuorumChange = (hasQuorum: boolean, server: string): void =>
     hasQuorum
       ? context.output.message(`syncing resumes through the NATS server ${plain(server)}`)
@@ -174,6 +177,7 @@ const replicate = async (
     clock,
     random,
     metrics,
+    log: createDefaultLog(clock, (line) => output.warn(line)),
     isOnce: args.once,
     allowsManyDeletions: args.allowDeletions,
     onProgress: (progress) => reporter.reportProgress(progress),

@@ -1,5 +1,7 @@
 /** Rotating NDJSON log files for the processes that `up` runs, one per process. */
+
 import { createStream, type RotatingFileStream } from 'rotating-file-stream';
+import type { LogEvents } from '../../runtime/observability/log/events/index.ts';
 import type { LogFields } from '../../runtime/world/world.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { makeDirectory } from '../files/write.ts';
@@ -49,7 +51,7 @@ export class LogFile {
   }
 
   /** Appends an entry that `host` logs about the node. */
-  writeEntry(level: 'info' | 'warn' | 'error', action: string, fields: LogFields): void {
+  writeEntry(level: 'info' | 'warn' | 'error', action: keyof LogEvents, fields: LogFields): void {
     this.write(JSON.stringify({ level, time: Math.floor(this.#clock.now()), node: this.#name, action, ...fields }));
   }
 

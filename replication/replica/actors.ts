@@ -46,7 +46,7 @@ const writeRetryMs = 5_000;
 export type WatchDisk = (onChange: (path: string) => void, signal: AbortSignal) => void;
 
 const createFailureReporter =
-  (world: ActorWorld, context: ReplicaContext, failureKey: string) =>
+  (world: ActorWorld, context: ReplicaContext, failureKey: 'link_failed' | 'conflict_undecided' | 'folder_away') =>
   ({ error }: { readonly error: unknown }): void => {
     const { log, metrics } = world;
     metrics.count('sync_failures_total', { region: context.replica.region });

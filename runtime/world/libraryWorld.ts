@@ -18,7 +18,8 @@ import type { Clock } from '../../timing/clock.ts';
 import { createClock } from '../clock/clock.ts';
 import { createVirtualClock, type NodeClock, type VirtualClock } from '../clock/virtualClock.ts';
 import { logBusStatus } from '../observability/log/busStatus.ts';
-import { createFailureLog, silentLog } from '../observability/log/log.ts';
+import { createDefaultLog } from '../observability/log/defaultLog.ts';
+import { silentLog } from '../observability/log/log.ts';
 import { createMetrics } from '../observability/metrics/metrics.ts';
 import { openTracing, withUntracedTimers } from '../observability/trace.ts';
 import { checkOptions } from '../options/check.ts';
@@ -77,7 +78,7 @@ export interface LibraryWorldOptions {
    * open. Default: whether `ISOCHRON_INSPECT` is set.
    */
   readonly inspect?: boolean;
-  /** The logger. Default: a logger that writes one line to standard error when an actor fails. */
+  /** The logger. Default: a logger that writes warnings and errors to standard error. */
   readonly log?: Log;
   /** The metrics registry, for example one that `serveHealth` exposes. Default: a new registry. */
   readonly metrics?: Metrics;
@@ -101,7 +102,7 @@ export const openWorld = async (options: LibraryWorldOptions): Promise<WorldHand
   const clock = withUntracedTimers(createClock(), tracing);
   const random = createRandom();
   const busOptions = { cluster: 'local', node: name, clock, random, metrics };
-  const effectiveLog = log ?? createFailureLog(clock);
+  const effectiveLog = log ?? createDefaultLog(clock);
   // SQLite and NATS are loaded only if the application uses them.
   const jetStream = nats && (await createJetStream({ ...nats, node: name }, clock, effectiveLog));
   const openedStore =
@@ -145,10 +146,7 @@ const createJetStream = async (options: JetStreamOptions & StreamOptions, clock:
     '../../storage/jetstream/connection.ts'
   );
   const onQuorumChange = quorumChangesTo(log);
-  return new SharedJetStream(
-    { ...options, onQuorumChange, ...createWarningHandlers((event, fields) => log.warn(event, fields)) },
-    clock,
-  );
+  return new SharedJetStream({ ...options, onQuorumChange, ...createWarningHandlers(log) }, clock);
 };
 
 /** Closes the store if the bus cannot connect, so that its file does not stay locked. */

@@ -9,6 +9,7 @@ import type { Broker } from '../../storage/broker.ts';
 import type { JetStreamAccess } from '../../storage/jetstream/connection.ts';
 import type { Store } from '../../storage/store.ts';
 import type { Clock } from '../../timing/clock.ts';
+import type { EventLevel, LogEventTable, LogLineOf } from '../observability/log/events/define.ts';
 
 /** The source of randomness. It is seeded in simulations. */
 export interface Random {
@@ -33,14 +34,26 @@ export interface Identity {
 
 export type LogFields = Readonly<Record<string, string | number | boolean | null | undefined>>;
 
+/** This repository's type check adds the event table here (test/conventions/logEvents.d.ts). */
+// biome-ignore lint/suspicious/noEmptyInterface: it exists for declaration merging
+export interface LogChecks {}
+
+/** The arguments of a log call. An application may log any event name with any fields. */
+export type LogLine<Level extends EventLevel> = LogChecks extends { readonly events: infer Table extends LogEventTable }
+  ? LogLineOf<Table, Level>
+  : [action: string, fields?: LogFields];
+
 /** A structured logger. Every line has an event name (`action`) and flat fields. */
 export interface Log {
-  debug(action: string, fields?: LogFields): void;
-  info(action: string, fields?: LogFields): void;
-  warn(action: string, fields?: LogFields): void;
-  error(action: string, fields?: LogFields): void;
+  debug(...line: LogLine<'debug'>): void;
+  info(...line: LogLine<'info'>): void;
+  warn(...line: LogLine<'warn'>): void;
+  error(...line: LogLine<'error'>): void;
   child(fields: LogFields): Log;
 }
+
+/** `Log` as applications see it, for code that passes on events of any name. */
+export type UncheckedLog = Record<EventLevel, (action: string, fields?: LogFields) => void>;
 
 export type Labels = Readonly<Record<string, string>>;
 export interface Sample {

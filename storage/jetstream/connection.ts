@@ -71,12 +71,10 @@ export interface StreamOptions {
 type WarningHandlers = Pick<JetStreamSettings, 'onUnderReplicated' | 'onServerRisk' | 'onQuorumChange'>;
 
 /** Logs each warning only once, because dozens of streams report the same cause. */
-export const createWarningHandlers = (
-  warn: (event: string, fields: Record<string, string | number>) => void,
-): WarningHandlers => {
+export const createWarningHandlers = (log: { warn(...warning: StorageWarning): void }): WarningHandlers => {
   const reportedKeys = new Set<string | number>();
-  const warnOnce = (key: string | number, event: string, fields: Record<string, string | number>): void => {
-    if (!reportedKeys.has(key)) warn(event, fields);
+  const warnOnce = (key: string | number, ...warning: StorageWarning): void => {
+    if (!reportedKeys.has(key)) log.warn(...warning);
     reportedKeys.add(key);
   };
   return {
@@ -85,9 +83,18 @@ export const createWarningHandlers = (
   };
 };
 
+type StorageWarning =
+  | ['under_replicated', { readonly replicas: number; readonly reason: string }]
+  | ['server_outdated', Readonly<Record<'version' | 'risk' | 'needs', string>>];
+
+interface QuorumLog {
+  info(event: 'quorum_regained', fields: { readonly server: string }): void;
+  warn(event: 'quorum_lost', fields: { readonly server: string }): void;
+}
+
 /** Returns an `onQuorumChange` callback that writes to a log. */
 export const quorumChangesTo =
-  (log: Record<'info' | 'warn', (event: string, fields: { readonly server: string }) => void>) =>
+  (log: QuorumLog) =>
   (hasQuorum: boolean, server: string): void =>
     hasQuorum ? log.info('quorum_regained', { server }) : log.warn('quorum_lost', { server });
 

@@ -12,7 +12,7 @@ import type { TraceEntry } from '../../simulation/trace.ts';
 const clusterWith = async (fullDisk: string) => {
   const logged: string[] = [];
   const log = (node: string): Log => {
-    const line = (action: string) => void logged.push(`${node} ${action}`);
+    const line = (action: string, _fields?: unknown) => void logged.push(`${node} ${action}`);
     const self: Log = { debug: line, info: line, warn: line, error: line, child: () => self };
     return self;
   };

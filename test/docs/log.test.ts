@@ -2,7 +2,7 @@
 // @module-tag slow
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { logActions } from '../../scripts/reference/log.ts';
+import { logEventSections } from '../../runtime/observability/log/events/index.ts';
 import { isProduct, readRepository } from '../support/repository.ts';
 
 /** Matches the arguments of `refuse(…)`, which can be a conditional with two reasons. */
@@ -27,6 +27,6 @@ it('docs/log.md lists every reason for message_refused', () => {
 
 it('every event in docs/log.md is logged by the code', () => {
   const code = readRepository().filter(isProduct);
-  const actions = Object.values(logActions).flatMap((meanings) => meanings.flatMap(([names]) => names.split(' ')));
+  const actions = Object.values(logEventSections).flatMap(Object.keys);
   expect(actions.filter((action) => !code.some(({ text }) => text.includes(`'${action}'`)))).toEqual([]);
 });

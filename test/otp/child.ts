@@ -3,12 +3,14 @@
  * a definition must know its name before it starts. The plan for its next starts is kept in the store, which every
  * isolation can read.
  */
+
 import { spawn } from 'node:child_process';
 import { parentPort } from 'node:worker_threads';
 import { assign, setup } from 'xstate';
 import { type ActorWorld, defineActor } from '../../runtime/core/definition/define.ts';
 import { action, activity } from '../../runtime/core/definition/placeholder.ts';
 import { StartDeclinedError } from '../../runtime/core/errors.ts';
+import type { UncheckedLog } from '../../runtime/world/world.ts';
 
 /** The behaviour of a child's next `times` starts, or of all of them if `times` is omitted. */
 export interface Plan {
@@ -92,7 +94,8 @@ const behaviours: Readonly<Record<Behaviour, Act>> = {
   exit3: () => process.exit(3),
   killSelf: () => process.kill(process.pid, 'SIGKILL'),
   unlink,
-  spawn: ({ log }) => log.info('spawned', { pid: spawn('sleep', ['3600'], { stdio: 'ignore' }).pid }),
+  spawn: ({ log }) =>
+    (log as unknown as UncheckedLog).info('spawned', { pid: spawn('sleep', ['3600'], { stdio: 'ignore' }).pid }),
   // This effect never settles, so a graceful stop times out.
   deaf: never,
   // This effect rejects when the actor is asked to stop.

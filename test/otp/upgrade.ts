@@ -1,9 +1,11 @@
 /** OTP cases 83 to 93: changing rules at run time, ordering, scale, log reports and listing children. */
+
 import assert from 'node:assert/strict';
 import { renderLog } from '../../cli/commands/cluster/logs.ts';
 import { createLog } from '../../runtime/observability/log/log.ts';
 import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { type SupervisorDefinition, supervisor } from '../../runtime/supervisor/tree.ts';
+import type { UncheckedLog } from '../../runtime/world/world.ts';
 import { unpainted } from '../support/terminal.ts';
 import type { Cases } from './case.ts';
 import { group, type Harness, type Run } from './harness.ts';
@@ -35,7 +37,7 @@ const reported = async (h: Harness): Promise<readonly string[]> => {
   });
   const crashLines = [...run.lines('actor_crashed'), ...run.lines('unit_exited')];
   assert.equal(crashLines.length, 2);
-  for (const { level, action, fields } of crashLines) log[level](action, fields);
+  for (const { level, action, fields } of crashLines) (log as unknown as UncheckedLog)[level](action, fields);
   return written;
 };
 

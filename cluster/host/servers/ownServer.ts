@@ -3,6 +3,7 @@
  * in use or nats-server is not installed, the node uses the other validators' servers and starts its own as soon as
  * possible.
  */
+
 import { isDeepStrictEqual } from 'node:util';
 import { membersFact } from '../../../actors/facts.ts';
 import { currentSnapshot } from '../../../actors/membership/currentSnapshot.ts';
@@ -14,7 +15,7 @@ import type { Snapshot } from '../../../protocol/membership/types.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
 import { type ChildDefinition, program, supervisor } from '../../../runtime/supervisor/tree.ts';
 import type { System } from '../../../runtime/system/system.ts';
-import type { Log } from '../../../runtime/world/world.ts';
+import type { Log, UncheckedLog } from '../../../runtime/world/world.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { sleepUnlessAborted } from '../../../timing/waiting.ts';
 import { messageOf } from '../../errors.ts';
@@ -266,7 +267,7 @@ export class OwnServer {
       clock: this.#clock,
       onLog: (line) => {
         const { level, text } = parseLogLine(line);
-        this.#log?.[level]('server_log', { line: text });
+        (this.#log as UncheckedLog | undefined)?.[level]('server_log', { line: text });
       },
     });
   }

@@ -179,24 +179,26 @@ export class Subscriptions {
     try {
       return receiver(message, this.#parts.engine.view());
     } catch (error) {
-      this.#parts.world.log.debug('receiver_failed', {
-        topic: message.topic,
-        from: message.from,
-        error: errorText(error),
-      });
-      return refuse(error instanceof IsochronError ? error.code : 'receiver_failed');
+      const { topic, from } = message;
+      if (error instanceof IsochronError) return refuse(error.code);
+      this.#burstLog().warn('receiver_failed', { reason: topic, topic, from, error: errorText(error) });
+      return refuse('receiver_failed');
     }
   }
 
   #reject(topic: string, from: string, reason: string): void {
-    const { clock, log, metrics } = this.#parts.world;
-    metrics.count('messages_refused_total', { topic, reason });
+    this.#parts.world.metrics.count('messages_refused_total', { topic, reason });
+    this.#burstLog().warn('message_refused', { topic, from, reason });
+  }
+
+  #burstLog(): BurstLog {
+    const { clock, log } = this.#parts.world;
     if (this.#rejectionLog === undefined) {
       const rejectionLog = createBurstLog(log, clock, rejectionBurstMs);
       this.#rejectionLog = rejectionLog;
       this.#parts.scope.addCleanup(() => rejectionLog.end());
     }
-    this.#rejectionLog.warn('message_refused', { topic, from, reason });
+    return this.#rejectionLog;
   }
 
   /** Serves an RPC method. If the handler throws, the caller gets an error reply and the actor keeps running. */

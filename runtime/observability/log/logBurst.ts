@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../../timing/clock.ts';
 import { Timeout } from '../../../timing/timeout.ts';
-import type { Log, LogFields } from '../../world/world.ts';
+import type { Log, LogFields, LogLine, UncheckedLog } from '../../world/world.ts';
 
 /**
  * Maximum number of bursts that are tracked at once. Further events are grouped under the reason `other`, because an
@@ -19,11 +19,11 @@ const windowsPerReport = 60;
 const overflowReason = 'other';
 
 /** The fields of an event that may occur in bursts. Each `reason` has its own burst. */
-export type BurstFields = LogFields & { readonly reason: string };
+type BurstFields = LogFields & { readonly reason: string };
 
 export interface BurstLog {
   /** Logs the first event of a burst and counts the others. */
-  warn(action: string, fields: BurstFields): void;
+  warn(...line: LogLine<'warn'> & [action: string, fields: BurstFields]): void;
   /** Ends all bursts, logs their counts and cancels their timers. */
   end(): void;
 }
@@ -50,12 +50,13 @@ class Burst {
 const timerDelayMinMs = 1;
 
 class BurstLimitedLog implements BurstLog {
-  readonly #log: Log;
+  /** The summary of a burst has the same fields for every event, so the event table does not describe it. */
+  readonly #log: UncheckedLog;
   readonly #clock: Clock;
   readonly #windowMs: number;
   readonly #bursts = new Map<string, Burst>();
 
-  constructor(log: Log, clock: Clock, windowMs: number) {
+  constructor(log: UncheckedLog, clock: Clock, windowMs: number) {
     this.#log = log;
     this.#clock = clock;
     this.#windowMs = windowMs;
@@ -125,5 +126,5 @@ const burstKey = (action: string, reason: string): string => `${action}\n${reaso
  */
 export const createBurstLog = (log: Log, clock: Clock, windowMs: number): BurstLog => {
   if (!Number.isFinite(windowMs) || windowMs <= 0) throw new RangeError(`windowMs must be above 0; got ${windowMs}`);
-  return new BurstLimitedLog(log, clock, windowMs);
+  return new BurstLimitedLog(log as unknown as UncheckedLog, clock, windowMs);
 };

@@ -1,4 +1,5 @@
 /** Tests local SQLite tables: batching of concurrent transactions, and durability of acknowledged writes. */
+
 import { execFileSync } from 'node:child_process';
 import fs, {
   copyFileSync,
@@ -15,9 +16,9 @@ import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
-import type { Log } from '../../../runtime/world/world.ts';
 import { openStore } from '../../../storage/sqlite/store.ts';
 import { openTables } from '../../../storage/sqlite/tables.ts';
+import type { StorageLog } from '../../../storage/store.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { until } from '../../support/until.ts';
 
@@ -90,8 +91,7 @@ const onDisk = () => {
   const file = join(temporaryDirectory(), 'tables.sqlite');
   return {
     file,
-    open: (log?: Pick<Log, 'error' | 'info'>) =>
-      openTables(file, { clock: createClock(), schema, log: log ?? silentLog }),
+    open: (log?: StorageLog) => openTables(file, { clock: createClock(), schema, log: log ?? silentLog }),
   };
 };
 const numbers = (tables: ReturnType<typeof openTables>) =>

@@ -7,13 +7,23 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { renderLog } from '../../../../cli/commands/cluster/logs.ts';
 import { createClock } from '../../../../runtime/clock/clock.ts';
 import { createVirtualClock } from '../../../../runtime/clock/virtualClock.ts';
-import { createLog, type LogLevel } from '../../../../runtime/observability/log/log.ts';
+import {
+  createLog as createCheckedLog,
+  type LogLevel,
+  type NodeLog,
+} from '../../../../runtime/observability/log/log.ts';
 import { createBurstLog } from '../../../../runtime/observability/log/logBurst.ts';
 import { withoutSecrets } from '../../../../runtime/observability/log/redact.ts';
-import type { LogFields } from '../../../../runtime/world/world.ts';
+import type { Log, LogFields, UncheckedLog } from '../../../../runtime/world/world.ts';
 import { unpainted } from '../../../support/terminal.ts';
 
 const startMs = 1_700_000_000_000;
+
+/** These tests log as an application does, with any event name. */
+interface ApplicationLog extends UncheckedLog, Pick<NodeLog, 'flush' | 'close'> {
+  child(fields: LogFields): UncheckedLog & Pick<ApplicationLog, 'child'>;
+}
+const createLog = createCheckedLog as unknown as (...args: Parameters<typeof createCheckedLog>) => ApplicationLog;
 
 /** Creates a logger that writes to memory. */
 const collect = (level: LogLevel = 'debug') => {
@@ -195,10 +205,10 @@ describe('the log', () => {
 describe('a burst', () => {
   const bursting = (windowMs = 1_000) => {
     const under = collect();
-    const burst = createBurstLog(under.log, under.clock, windowMs);
+    const burst = createBurstLog(under.log as Log, under.clock, windowMs);
     const forged = (count: number, reason = 'bad_signature', everyMs = 0) => {
       for (let i = 0; i < count; i++) {
-        burst.warn('beacon.refused', { reason, from: 'validator-2' });
+        burst.warn('message_refused', { reason, from: 'validator-2' });
         under.clock.advanceSync(everyMs);
       }
     };
@@ -252,7 +262,7 @@ describe('a burst', () => {
 
   it('tracks at most 256 reasons and groups the rest as `other`', () => {
     const { clock, burst, lines } = bursting();
-    for (let i = 0; i < 5_000; i++) burst.warn('beacon.refused', { reason: `r${i}` });
+    for (let i = 0; i < 5_000; i++) burst.warn('message_refused', { reason: `r${i}` });
     expect(lines.length).toBe(257);
     clock.advanceSync(1_000);
     expect(lines.length).toBe(258);

@@ -1,0 +1,121 @@
+/**
+ * The logger of an application that has not configured one. It writes each warning and error to standard error as a
+ * sentence, unless the event table marks it as quiet.
+ */
+import { writeSync } from 'node:fs';
+import { plain, toSingleLine } from '../../../protocol/text.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import type { Log, LogFields } from '../../world/world.ts';
+import { formatSentence, type LogEvent } from './events/define.ts';
+import { logEventSections } from './events/index.ts';
+import { toLogField, withoutSecrets } from './redact.ts';
+
+const eventsByName: ReadonlyMap<string, LogEvent> = new Map(
+  Object.values(logEventSections).flatMap((events) => Object.entries<LogEvent>(events)),
+);
+
+/** Maximum number of lines per period. Further lines would only bury the first ones. */
+const linesMax = 20;
+const periodMs = 10_000;
+/** How long an identical line is omitted, for events that every retry logs again. */
+const repeatAfterMs = 600_000;
+const rememberedLinesMax = 1_000;
+const stderrFd = 2;
+
+/**
+ * Writes synchronously, because the process may be about to exit. If standard error is closed or full, the line is
+ * lost.
+ */
+const writeToStderr = (line: string): void => {
+  try {
+    writeSync(stderrFd, `isochron: ${line}\n`);
+  } catch {
+    // There is nowhere left to report that standard error cannot be written.
+  }
+};
+
+/** Limits the number of lines written per period. */
+class RateLimitedWriter {
+  readonly #clock: Pick<Clock, 'elapsed'>;
+  readonly #write: (line: string) => void;
+  readonly #writtenAtMs = new Map<string, number>();
+  /** The events that have been written in this period. */
+  readonly #actions = new Set<string>();
+  #periodStartMs = -Infinity;
+  #lineCount = 0;
+  #isSuppressing = false;
+
+  constructor(clock: Pick<Clock, 'elapsed'>, write: (line: string) => void) {
+    this.#clock = clock;
+    this.#write = write;
+  }
+
+  add(action: string, line: string, isRepeating: boolean): void {
+    const nowMs = this.#clock.elapsed();
+    if (isRepeating && nowMs - (this.#writtenAtMs.get(line) ?? -Infinity) < repeatAfterMs) return;
+    if (!this.#admit(action, nowMs)) return;
+    if (this.#writtenAtMs.size >= rememberedLinesMax) this.#writtenAtMs.clear();
+    if (isRepeating) this.#writtenAtMs.set(line, nowMs);
+    this.#write(plain(toSingleLine(withoutSecrets(line))));
+  }
+
+  /** The first line of each known event is always admitted, so that a flood of one event cannot hide another. */
+  #admit(action: string, nowMs: number): boolean {
+    if (nowMs - this.#periodStartMs > periodMs) {
+      this.#periodStartMs = nowMs;
+      this.#lineCount = 0;
+      this.#isSuppressing = false;
+      this.#actions.clear();
+    }
+    const isFirst = eventsByName.has(action) && !this.#actions.has(action);
+    if (isFirst) this.#actions.add(action);
+    if (++this.#lineCount <= linesMax || isFirst) return true;
+    if (!this.#isSuppressing) this.#write('further failures are suppressed; use createSystem({ log }) to see them all');
+    this.#isSuppressing = true;
+    return false;
+  }
+}
+
+/** Describes an event that has no sentence or lacks its fields, such as an application's own event. */
+const listFields = (action: string, fields: LogFields): string => {
+  const pairs = Object.entries(fields).flatMap(([name, value]) =>
+    value === undefined ? [] : [`${name}=${JSON.stringify(toLogField(value))}`],
+  );
+  return [action, ...pairs].join(' ');
+};
+
+/** It is a class so that its methods are shared, because every actor has a child logger. */
+class DefaultLog implements Log {
+  readonly #writer: RateLimitedWriter;
+  readonly #bindings: LogFields;
+
+  constructor(writer: RateLimitedWriter, bindings: LogFields) {
+    this.#writer = writer;
+    this.#bindings = bindings;
+  }
+
+  debug(): void {}
+
+  info(): void {}
+
+  warn(action: string, ownFields?: LogFields): void {
+    const event = eventsByName.get(action);
+    if (event?.quiet !== undefined) return;
+    const fields = { ...this.#bindings, ...ownFields };
+    const isBurstSummary = fields.repeated !== undefined;
+    const sentence = event === undefined || isBurstSummary ? undefined : formatSentence(event.sentence, fields);
+    this.#writer.add(action, sentence ?? listFields(action, fields), event?.repeats === true);
+  }
+
+  error(action: string, fields?: LogFields): void {
+    this.warn(action, fields);
+  }
+
+  child(fields: LogFields): Log {
+    return new DefaultLog(this.#writer, { ...this.#bindings, ...fields });
+  }
+}
+
+/** @param write receives each line, without secrets or control characters */
+export const createDefaultLog = (clock: Pick<Clock, 'elapsed'>, write = writeToStderr): Log =>
+  new DefaultLog(new RateLimitedWriter(clock, write), {});

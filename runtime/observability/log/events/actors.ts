@@ -1,0 +1,128 @@
+/** The log events of the actor runtime. */
+import { atLevels, debug, error, info, warn } from './define.ts';
+
+const reportedAsExit = '`unit_exited` reports the same failure';
+
+export const actorEvents = {
+  unit_exited: atLevels('info', 'warn')('<unit> failed: <reason> (next: <next>)', {
+    help: "A normal exit is logged as `info`. `next` is the supervisor's response.",
+  }),
+  actor_crashed: error('<unit|actor> crashed: <error>', {
+    fields: ['code', 'stack', 'state', 'event', 'unhandled'],
+    quiet: reportedAsExit,
+  }),
+  program_crashed: error('<unit> crashed: <reason>', { fields: ['stack'], quiet: reportedAsExit }),
+  late_error: warn('<unit|actor> threw an error after it had exited: <error|reason>', { fields: ['code', 'stack'] }),
+  release_failed: warn('a cleanup function of <actor> failed: <error>'),
+  observer_failed: warn('an observer of <unit|actor> failed: <error>'),
+  callback_failed: error('your callback <callback> failed: <error>', { fields: ['actor', 'key'] }),
+  event_refused: warn("<actor> refused the event <event>, which does not match its 'accepts' schema: <error>"),
+  event_unsendable: warn('an event[ <event>] could not be sent to <unit>: <error>'),
+  event_unhandled: debug('<actor> has no transition for the event <event> in the state <state>'),
+  state_entered: debug('<actor> moved from the state <from> to <to>'),
+  message_refused: warn('a message[ on <topic>][ from <from|region>] was rejected: <reason|code>', {
+    fields: ['sequence'],
+    help: 'See the [rejection reasons](#message-rejection-reasons).',
+  }),
+  receiver_failed: warn('the receiver of <actor> for <topic> threw an error, so the message was dropped: <error>', {
+    fields: ['from', 'reason'],
+  }),
+  workflow_repeats: warn(
+    "<unit> has finished and is being restarted, because its restart policy is 'permanent' by default. Use restart: 'transient' to run it once, or restart: 'permanent' to silence this",
+  ),
+  worker_replaced: warn('the pool worker <unit> exited and is being replaced: <reason>'),
+  unit_hung: error('<unit> blocked its thread or process for <heldMs> ms[ on the event <event>], and is being killed', {
+    fields: ['actor', 'state'],
+  }),
+  unit_not_killed: error('<unit> is still running <waitedMs> ms after it was killed'),
+  process_reaped: warn('the process <pid> was killed, because <unit> started it and has exited'),
+  metric_refused: warn('the metric <metric> of <unit> was dropped: <error>', { repeats: true }),
+  bus_order_failed: warn("the bus operation '<order>' of <unit> failed: <error>", { fields: ['code'] }),
+  step_not_shown: warn('a transition of <unit> could not be sent to its viewers: <error>', { repeats: true }),
+  actor_not_shown: debug('the state of the restarted actor <unit> could not be sent to its viewers: <error>'),
+  http_request_failed: error('an HTTP request to a keyed actor failed: <error>', {
+    help: '`httpHandler` responded with 500 or 503, and the caller does not see this cause.',
+  }),
+  audit: info('the control command <verb> was received[ from <from>]', {
+    fields: ['id', 'by', 'about', 'did', 'admin'],
+    help: '`by` is the user name that the caller reported.',
+  }),
+};
+
+const poisonHelp = 'See [poison messages](guarantees.md#poison-messages).';
+const shardingHelp = 'See [sharding](nats.md#sharding).';
+
+export const durableActorEvents = {
+  restore_failed: warn(
+    '<actor|unit> is starting from its initial state, because its saved state could not be used: <why>',
+    { fields: ['key'] },
+  ),
+  state_waits: error(
+    "<unit> is keeping its saved state and waiting for a process that can read it: <why>. To discard unreadable states, except those written by a later version, set durable: { unreadable: 'restart' }",
+  ),
+  state_mismatch: warn('<actor> resumes, but its stored state may not match its machine: <why>'),
+  state_recoverable: warn(
+    '<actor> has a second saved state, which was set aside and can be restored again. To choose which state to resume from, use durable: { recover: (setAside, current) => … }',
+    { fields: ['key'] },
+  ),
+  state_recovered: info("<actor> continues from a state that was set aside, or that 'recover' chose"),
+  state_resumed: warn(
+    '<actor> resumes from the state that version <version> saved earlier. The state that an older version has written since was set aside as <key>',
+  ),
+  actor_not_stored: warn('the state of <unit> could not be stored: <reason>', { repeats: true }),
+  child_not_stored: warn(
+    "could not persist the state of <actor>'s child '<child>', which will start over after a restart: <why>",
+  ),
+  output_not_stored: error('<unit|actor> has finished, but its result could not be stored: <why>'),
+  letters_not_kept: warn('<count> dead letters of <actor> could not be stored: <error>'),
+  work_abandoned: error(
+    "<actor> cannot restart its interrupted child '<child>', because the child's logic or input was not stored. The actor stays in its current state, and a dead letter was recorded",
+  ),
+  task_interrupted: warn(
+    '<unit> had to stop or move before its task finished. Give its keyed actors a longer shutdown time',
+    { fields: ['reason'] },
+  ),
+  event_given_up: error('<unit> will not receive the event <event> again, because its process died while handling it', {
+    fields: ['reason'],
+    help: poisonHelp,
+  }),
+  event_hung: error('<unit> hung on the event <event>, which is now a dead letter', {
+    fields: ['reason'],
+    help: poisonHelp,
+  }),
+  events_dropped: warn(
+    '<unit> stopped with <count> unacknowledged events, which may be lost. Await each send, or give the child a longer shutdown time',
+  ),
+  events_waiting: warn('<unit> is keeping events that cannot be delivered yet: <reason>', {
+    help: 'The events have been [waiting](guarantees.md#waiting-events) for 10 seconds.',
+  }),
+  events_missed: warn(
+    'a listener of <unit> fell behind and missed <count> emitted events. To process every event, send it to a durable actor instead',
+    { fields: ['reason'] },
+  ),
+  change_not_published: warn('the new state of <actor> <key> could not be published on its NATS subject: <error>'),
+  actor_moved: debug('<unit> is moving to another process: <reason>'),
+  ownership_changed: atLevels('info', 'warn')('<unit>: this process has <change> the shard or lease <partition>', {
+    quiet: 'takeovers are routine, and senders retry their events',
+    help: '`change` is `acquired`, `released`, `resumed`, `paused` or `lost`. The last two are warnings.',
+  }),
+  singleton_taken: info('this process now runs the singleton <unit>'),
+  singleton_lost: warn('this process no longer runs the singleton <unit>'),
+  singleton_state_ambiguous: warn(
+    '<unit> started afresh, because its store has states under several other system names: <names>',
+  ),
+  too_few_shards: warn(
+    '<unit>: <processes> processes share <shards> shards, so some of them run no actors. Raise the count with: isochron migrate --shards',
+    { help: shardingHelp },
+  ),
+  shard_count_differs: warn(
+    '<unit>: the option shards has no effect, because the stored data has <stored> shards. Change it with: isochron migrate --shards <configured>',
+    { help: shardingHelp },
+  ),
+  name_shared: warn(
+    "<unit>: another service on this server (tree '<other>') has actors with the same name. They are not shared, because this service uses createSystem({ namespace: '<namespace>' })",
+  ),
+  runs_here_ignored: warn(
+    '<unit> runs its actors in this process despite runsHere: false, because no other process can reach them without the nats option',
+  ),
+};

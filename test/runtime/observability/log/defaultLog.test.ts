@@ -1,0 +1,62 @@
+/** Tests the logger of an application that has not configured one, and the event table behind it. */
+import { expect, it } from 'vitest';
+import { createVirtualClock } from '../../../../runtime/clock/virtualClock.ts';
+import { createDefaultLog } from '../../../../runtime/observability/log/defaultLog.ts';
+import { type LogEvent, placeholderPattern } from '../../../../runtime/observability/log/events/define.ts';
+import { logEventSections } from '../../../../runtime/observability/log/events/index.ts';
+import type { UncheckedLog } from '../../../../runtime/world/world.ts';
+
+const events = Object.values(logEventSections).flatMap((section) => Object.entries<LogEvent>(section));
+
+const collect = () => {
+  const clock = createVirtualClock();
+  const lines: string[] = [];
+  return { clock, lines, log: createDefaultLog(clock, (line) => lines.push(line)) as unknown as UncheckedLog };
+};
+
+it('no event is declared twice', () => {
+  expect(new Set(events.map(([name]) => name)).size).toBe(events.length);
+});
+
+it('every warning and error is printed as its sentence, unless it is marked as quiet', () => {
+  const warnings = events.filter(([, { levels }]) => levels.includes('warn') || levels.includes('error'));
+  const { lines, log } = collect();
+  for (const [name, { sentence }] of warnings) {
+    const fields = [...sentence.matchAll(placeholderPattern)].map(([, names = '']) => [names.split('|')[0], 'X']);
+    log.warn(name, Object.fromEntries(fields));
+  }
+  const printedEvents = warnings.filter(([, { quiet }]) => quiet === undefined);
+  expect(lines).toEqual(printedEvents.map(([, { sentence }]) => sentence.replace(/<.*?>/g, 'X').replace(/[[\]]/g, '')));
+});
+
+it('an optional part is omitted, and a field value is never read as a placeholder', () => {
+  const { lines, log } = collect();
+  log.warn('event_unsendable', { unit: '[<error>]', error: '$&' });
+  expect(lines).toEqual(['an event could not be sent to [<error>]: $&']);
+});
+
+it.each(['payment_declined', 'constructor', 'conflict'])(
+  "an application's own %s is printed with its fields",
+  (name) => {
+    const { lines, log } = collect();
+    log.info(name, { order: 6 });
+    log.error(name, { order: 7, password: 'hunter2' });
+    expect(lines).toEqual([expect.stringMatching(new RegExp(`^${name} order=7 password=.?\\[redacted\\]`))]);
+  },
+);
+
+it('a line that every retry logs is repeated only after ten minutes', () => {
+  const { clock, lines, log } = collect();
+  for (let minute = 0; minute < 11; minute++) {
+    log.warn('file_not_written', { path: 'a', reason: 'read-only' });
+    clock.advanceSync(60_000);
+  }
+  expect(lines).toHaveLength(2);
+});
+
+it('a flood of one event does not hide another', () => {
+  const { lines, log } = collect();
+  for (let index = 0; index < 50; index++) log.warn('conflict', { path: String(index), winner: 'eu' });
+  log.warn('watch_failed', { error: 'ENOSPC' });
+  expect(lines.slice(20)).toEqual([expect.stringContaining('suppressed'), expect.stringContaining('ENOSPC')]);
+});
