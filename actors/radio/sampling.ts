@@ -197,7 +197,8 @@ export class SamplingSession {
         sender,
       } = group;
       const peer = this.#senders.peers.get(sender)?.name ?? sender;
-      if (!(sender in measurements)) return [`the frames of ${peer} are ${isClipped(group) ? 'clipped' : 'too weak'}`];
+      if (!Object.hasOwn(measurements, sender))
+        return [`the frames of ${peer} are ${isClipped(group) ? 'clipped' : 'too weak'}`];
       return [
         ...(this.#link(sender).bandwidth.hasTooLittleBandwidth ? [tooLittleBandwidthMessage] : []),
         ...(frame?.details.pattern !== undefined && !isSigned(frame) ? [unsignedPilotsWarning] : []),

@@ -7,10 +7,12 @@
  * when the actor began to wait for it. `actor.<id>.times` holds the computed times as `[{type, at, timeZone,
  * sinceMs}]`. Release 0.3 preserves that entry.
  */
+
 import { isDeepStrictEqual } from 'node:util';
 import { Cron } from 'croner';
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
+import { ownValue } from '../../protocol/ownValue.ts';
 import type { Store, StoreValue } from '../../storage/store.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
@@ -161,7 +163,7 @@ const readPendingSchedules = (
   const { lastSent, computed } = readStoredSchedules(store, id);
   return Object.entries(times).flatMap(([type, time = '']) => {
     if (typeof time === 'function') return computed.filter((schedule) => schedule.type === type);
-    const sinceMs = lastSent[type];
+    const sinceMs = ownValue(lastSent, type);
     // A schedule that was just added to the definition has no stored time, and is not pending until the actor runs.
     return sinceMs === undefined ? [] : { type, ...toZonedSchedule(time), sinceMs };
   });
@@ -197,7 +199,7 @@ export const skipScheduledEvent = (
   nowMs: number,
 ): void => {
   const { lastSent, computed } = readStoredSchedules(store, id);
-  if (lastSent[type] !== undefined) store.put(lastSentKey(id), { ...lastSent, [type]: nowMs });
+  if (Object.hasOwn(lastSent, type)) store.put(lastSentKey(id), { ...lastSent, [type]: nowMs });
   const isMissed = (schedule: PendingSchedule): boolean => schedule.type === type && isDue(schedule, nowMs);
   const updatedSchedules = computed.map((schedule) =>
     isMissed(schedule) ? { ...schedule, sinceMs: nowMs } : schedule,

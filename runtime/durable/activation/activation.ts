@@ -211,6 +211,7 @@ export class Activation<R extends Runner> {
   async #deadLetterOversizedBatch(batch: Batch, error: RecordTooLargeError): Promise<readonly EventOutcome[]> {
     const { host, id, token } = this.#options;
     host.world.log.error('actor_crashed', { unit: id, ...crashFields(error) });
+    host.world.log.warn('actor_not_stored', { unit: id, reason: error.message });
     const reason = 'crashed' as const;
     const deadLetters = batch.events.map((event, index) => ({
       event,

@@ -8,6 +8,7 @@
  * Everything is checked first. A marker then blocks the applications until the last write (`storage/restoreMarker.ts`),
  * and tells a repeated run what the first one had found.
  */
+import { ownValue } from '../../../protocol/ownValue.ts';
 import type { StoredItem } from '../../../storage/actorStorage.ts';
 import { type RestoreMarker, RestoreUnfinishedError } from '../../../storage/restoreMarker.ts';
 import { keyOf } from '../record.ts';
@@ -153,6 +154,6 @@ class Restore {
     const isStoredActor = kind === 'record' ? stored.get(this.#target.nameOf(actor)).records.get(name) : undefined;
     // The remnant of a deleted actor must not replace a living one.
     if (lostSources === undefined) return !isStoredActor || isActorState(item);
-    return isStoredActor === undefined && this.#target.wasLost(item, lostSources[actor] ?? []);
+    return isStoredActor === undefined && this.#target.wasLost(item, ownValue(lostSources, actor) ?? []);
   }
 }

@@ -2,10 +2,12 @@
  * Runs the machine of one keyed actor. A keyed actor has no supervisor of its own: after a crash, the next event starts
  * it again from the last good state, and so does a backoff timer if that state has timers or tasks.
  */
+
 import type { AnyEventObject } from 'xstate';
 import { encodeCbor } from '../../../bus/codec.ts';
 import { compareBytes, randomId } from '../../../protocol/bytes.ts';
 import { errorText } from '../../../protocol/errors.ts';
+import { ownValue } from '../../../protocol/ownValue.ts';
 import type { Partition } from '../../../storage/actorStorage.ts';
 import { crashFields, errorCode, MachineStartError, toExitReason } from '../../core/errors.ts';
 import { Instance } from '../../core/instance/instance.ts';
@@ -180,7 +182,8 @@ export class KeyedMachine implements Runner, ChildHooks {
     } catch (error) {
       // Only log an error from the user's `errors` function: the request is refused anyway, and the machine has already
       // ended.
-      if (!reply.recordError(error)) host.world.log.error('actor_crashed', { unit: id, ...crashFields(error) });
+      if (!reply.recordError(error))
+        host.world.log.error('callback_failed', { callback: 'errors', actor: id, error: errorText(error) });
     }
   }
 
@@ -425,7 +428,7 @@ export class KeyedMachine implements Runner, ChildHooks {
     const { stored } = this;
     const storedKey =
       task !== undefined && (isResumed || task === this.#taskAwaitingKeyCommit)
-        ? stored.idempotencyKeys[task]
+        ? ownValue(stored.idempotencyKeys, task)
         : undefined;
     const key = storedKey ?? randomId(host.world.random);
     if (task !== undefined && storedKey === undefined)

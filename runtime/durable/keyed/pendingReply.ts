@@ -102,8 +102,8 @@ export const encodeError = (error: unknown): Uint8Array | undefined => {
   const summary: RequestError = { code, status, message: errorText(error).slice(0, messageLengthMax) };
   try {
     return encodeReply({ ...summary, details });
-  } catch {
+  } catch (cause) {
     // The caller still learns the code if the details cannot be stored.
-    return encodeReply(summary);
+    return encodeReply({ ...summary, details: { omitted: errorText(cause).slice(0, messageLengthMax) } });
   }
 };
