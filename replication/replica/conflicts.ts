@@ -16,6 +16,7 @@ import { errorText } from '../../protocol/errors.ts';
 import type { ActorWorld } from '../../runtime/core/definition/define.ts';
 import { createActor, fromPromise } from '../../runtime/core/machine/xstate.ts';
 import { deferred } from '../../timing/promises.ts';
+import { deadline } from '../../timing/waiting.ts';
 import type { ChangeEvent } from '../messages/change.ts';
 import { repositoryOf } from '../messages/paths.ts';
 import { conflictingVersionsOf, losingVersions } from '../messages/versions.ts';
@@ -24,6 +25,8 @@ import { type ConflictSide, type ReplicaContext, strategyName } from './context.
 import type { FileRecord } from './records.ts';
 
 const conflictsPerTransaction = 200;
+/** Conflicts are resolved one at a time, so a resolver that never settles would block all others. */
+const chooseTimeoutMs = 30_000;
 
 interface Decision {
   /** The record on which the decision was based. */
@@ -118,6 +121,9 @@ const toConflictSide = ({ file: { path: _path, ...file }, region, updatedAt }: C
   changedMs: updatedAt.ms,
 });
 
+const describeChoice = (choice: unknown): string =>
+  typeof choice === 'object' && choice !== null ? 'another object' : String(choice);
+
 export const conflictResolverInput = ({ strategy }: ReplicaContext): ConflictResolverInput => ({
   strategy: typeof strategy === 'string' ? strategy : 'custom',
 });
@@ -133,8 +139,13 @@ export const createConflictEffects = (world: ActorWorld, context: ReplicaContext
     callResolver: async (): Promise<VersionChoice> => {
       const { path, versions } = queue.current;
       const candidateVersions = versions.map(toConflictSide);
-      const chosenVersion = typeof strategy === 'string' ? undefined : strategy.choose(path, [...candidateVersions]);
-      return { index: chosenVersion === undefined ? -1 : candidateVersions.indexOf(chosenVersion) };
+      if (typeof strategy === 'string') return { index: -1 };
+      const choose = async () => strategy.choose(path, [...candidateVersions]);
+      const chosenVersion = await deadline(world.clock, chooseTimeoutMs, choose, { what: 'choose' });
+      const index = candidateVersions.findIndex((version) => version === chosenVersion);
+      if (index < 0)
+        throw new TypeError(`choose must return one of its versions, but it returned ${describeChoice(chosenVersion)}`);
+      return { index };
     },
     publishWinner: ({ index }: VersionChoice) =>
       queue.decide(index, ({ versions }, winner) => {

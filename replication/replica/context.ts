@@ -25,10 +25,10 @@ export interface ConflictSide extends Omit<FileMetadata, 'path'> {
 export interface CustomStrategy {
   readonly name: string;
   /**
-   * Chooses the winner from the versions, which are ordered newest first. If it throws or returns none of them, the
-   * newest wins.
+   * Chooses the winner from the versions, which are ordered newest first. If it fails, takes too long or returns none
+   * of them, the newest wins and `strategy_failed` is logged.
    */
-  choose(path: string, versions: readonly ConflictSide[]): ConflictSide | undefined;
+  choose(path: string, versions: readonly ConflictSide[]): ConflictSide | undefined | Promise<ConflictSide | undefined>;
 }
 
 /** How conflicts are resolved. With `lww` the last writer wins, and with `fork` every version gets its own name. */

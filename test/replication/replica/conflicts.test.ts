@@ -2,7 +2,8 @@
 import { expect, it, vi } from 'vitest';
 import { contentlessMetadata } from '../../../replication/messages/change.ts';
 import { createConflictEffects, resolveAllConflicts } from '../../../replication/replica/conflicts.ts';
-import { createMember, createMemoryServer, exchange, write } from '../../support/replication/members.ts';
+import type { CustomStrategy } from '../../../replication/replica/context.ts';
+import { clock, createMember, createMemoryServer, exchange, write } from '../../support/replication/members.ts';
 
 /** Returns a replica that has edited these files, and then received later deletions of them. */
 const replicaWithConflicts = async (...paths: readonly string[]) => {
@@ -42,4 +43,43 @@ it('a failed commit leaves its conflicts to be decided again', async () => {
   vi.spyOn(site.replica.tables, 'write').mockRejectedValueOnce(new Error('the disk is full'));
   await expect(effects.keepAllVersions()).rejects.toThrow('the disk is full');
   expect(await effects.compareNextFile()).toEqual(conflict);
+});
+
+/** Resolves one conflict, and returns the kind of the winning version and the strategy's reported errors. */
+const resolveWith = async (choose: CustomStrategy['choose']) => {
+  const { world, site } = await replicaWithConflicts('a');
+  const warn = vi.fn();
+  const strategy = { name: 'custom', choose };
+  const resolution = resolveAllConflicts({ ...world, log: { ...world.log, warn } }, { ...site, strategy });
+  await clock.advance(30_000);
+  await resolution;
+  return {
+    winner: site.replica.records.file('a')?.versions[0].file.kind,
+    errors: warn.mock.calls.flatMap(([action, { error }]) => (action === 'strategy_failed' ? [error] : [])),
+  };
+};
+
+it('an async resolver chooses the winner', async () => {
+  expect(await resolveWith(async (_path, versions) => versions.at(-1))).toEqual({ winner: 'file', errors: [] });
+});
+
+it.each<[string, CustomStrategy['choose'], string]>([
+  ['returns nothing', () => undefined, 'returned undefined'],
+  ['returns a copy', (_path, [, version]) => version && { ...version }, 'returned another object'],
+  ['rejects', () => Promise.reject(new Error('no rule')), 'no rule'],
+  ['never settles', () => new Promise(() => {}), 'choose'],
+])('a resolver that %s is reported, and the newest version wins', async (_behaviour, choose, text) => {
+  expect(await resolveWith(choose)).toEqual({ winner: 'deleted', errors: [expect.stringContaining(text)] });
+});
+
+it('a replica may have the name of a member of Object.prototype', async () => {
+  const server = createMemoryServer();
+  const author = createMember('constructor', server);
+  const us = createMember('us', server);
+  await write(author, 'a');
+  await exchange(author, us);
+  await write(us, 'a');
+  await exchange(us, author);
+  expect(author.site.replica.records.file('a')?.versions).toMatchObject([{ region: 'us' }]);
+  expect(us.site.replica.records.rejections.list(1)).toEqual([]);
 });
