@@ -1,5 +1,6 @@
 /** `npm run docs`: writes the generated pages of docs/, and the layouts of the built-in statecharts. */
-import { mkdirSync, writeFileSync } from 'node:fs';
+
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { renderCliReference } from '../cli/docs.ts';
 import { generateProtoFile } from '../protocol/delivery/proto.ts';
@@ -12,6 +13,7 @@ import { machineDrawings, machineLayouts, savedLayoutsJson } from './reference/m
 import { machinesPage } from './reference/machines.ts';
 import { metricsPage } from './reference/metrics.ts';
 import { openApiYaml } from './reference/openapi.ts';
+import { withServerVersions } from './reference/serverVersions.ts';
 
 const pages: Readonly<Record<string, () => string>> = {
   'api.md': apiPage,
@@ -20,6 +22,7 @@ const pages: Readonly<Record<string, () => string>> = {
   'configuration.md': configurationPage,
   'delivery.proto': generateProtoFile,
   'delivery.yaml': deliveryOpenApiYaml,
+  'install.md': () => withServerVersions(readFileSync(`${docsDirectory}install.md`, 'utf8')),
   'log.md': logPage,
   'machines.md': machinesPage,
   'metrics.md': metricsPage,

@@ -1,12 +1,14 @@
 /**
  * Runs `doctor` on a node's own machine. It checks the machine, the node's files, and the cluster as the node sees it.
  */
+
 import { existsSync } from 'node:fs';
 import { messageOf } from '../../cluster/errors.ts';
 import { type NodeConfigJson, nodeConfigSchema } from '../../cluster/files/configSchema.ts';
 import { nodePaths } from '../../cluster/files/nodeFiles.ts';
 import { readValidatedJson } from '../../cluster/files/read.ts';
-import { serverFilePath } from '../../cluster/files/servers/serverFile.ts';
+import { hostAndPort } from '../../cluster/files/servers/addresses.ts';
+import { readServerFile, serverFilePath } from '../../cluster/files/servers/serverFile.ts';
 import { isAwaitingMembership, readJoinRequest } from '../../cluster/membership/joining.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Context } from '../context.ts';
@@ -15,6 +17,7 @@ import { type CheckResult, fail, ok, warn } from './checkResult.ts';
 import { nodeDirectoryChecks } from './directory.ts';
 import { machineChecks } from './machine.ts';
 import { componentChecks } from './nodes.ts';
+import type { WebsocketListener } from './serverVersion.ts';
 import { nodeStorageChecks } from './storage.ts';
 
 export const localNodeChecks = async (context: Context, dir: string): Promise<readonly CheckResult[]> => {
@@ -22,11 +25,11 @@ export const localNodeChecks = async (context: Context, dir: string): Promise<re
   try {
     config = readValidatedJson(nodePaths(dir).config, nodeConfigSchema);
   } catch (error) {
-    return [...(await machineChecks(context, 0)), fail('isochron.json', messageOf(error))];
+    return [...(await machineChecks(context, { serverCount: 0 })), fail('isochron.json', messageOf(error))];
   }
   const serverCount = existsSync(serverFilePath(dir)) ? (config.nats.servers?.length ?? 1) : 0;
   const commonChecks = [
-    ...(await machineChecks(context, serverCount)),
+    ...(await machineChecks(context, { serverCount, websockets: listOwnWebsockets(dir) })),
     ok('isochron.json', `${config.name} of cluster ${config.cluster}, preset ${config.preset}`),
   ];
   if (isAwaitingMembership(dir)) {
@@ -41,6 +44,17 @@ export const localNodeChecks = async (context: Context, dir: string): Promise<re
     ...(await nodeDirectoryChecks(dir, config.name, context.clock)),
     ...(await runningNodeChecks(context, dir, config)),
   ];
+};
+
+const listOwnWebsockets = (dir: string): readonly WebsocketListener[] => {
+  try {
+    const server = readServerFile(dir);
+    const port = server?.websocketPort;
+    return server === undefined || port === undefined ? [] : [{ host: hostAndPort(server.url).host, port }];
+  } catch {
+    // The directory checks report a damaged file.
+    return [];
+  }
 };
 
 const runningNodeChecks = async (context: Context, dir: string, config: NodeConfigJson) => {

@@ -1,18 +1,15 @@
 /** Checks this machine: Node.js, nats-server, the clock and the state directory. */
 
-import { execFile } from 'node:child_process';
 import { accessSync, constants, existsSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { promisify } from 'node:util';
-import { isAtLeast, safeReplicationVersionMin } from '../../bus/nats/versions.ts';
 import { stateDirectory } from '../../cluster/clusterRecords.ts';
 import { messageOf } from '../../cluster/errors.ts';
-import { findNatsServer } from '../../cluster/install/findNatsServer.ts';
 import { openStore } from '../../storage/sqlite/store.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
 import type { Context } from '../context.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';
+import { localServerChecks, type ServerUse } from './serverVersion.ts';
 
 /**
  * The minimum tested version of each Node.js release line, as in `engines` in package.json. Later lines are supported
@@ -24,12 +21,6 @@ const nodeVersionsMin = [
   { major: 24, minor: 0 },
 ];
 
-/** The oldest supported nats-server. Older servers lack nkeys over WebSockets or reply permissions. */
-const serverVersionMin = [2, 9] as const;
-/** With this many servers or more, JetStream data is replicated by quorum. */
-const replicatedServersMin = 3;
-
-const versionTimeoutMs = 5_000;
 /** How long the wall clock is compared with the monotonic clock. */
 const clockSampleMs = 250;
 /** A larger difference between the two clocks means that the wall clock was stepped. Normal drift is far smaller. */
@@ -40,13 +31,12 @@ const plausibleTimeMinMs = Date.UTC(2025, 0, 1);
 
 const plausibleTimeMaxMs = Date.UTC(2100, 0, 1);
 
-/** @param serverCount the number of servers in the cluster, or 0 if none of them runs on this machine */
 export const machineChecks = async (
   { clock, env }: Pick<Context, 'clock' | 'env'>,
-  serverCount = 1,
+  serverUse: ServerUse = { serverCount: 1 },
 ): Promise<readonly CheckResult[]> => [
   nodeVersionCheck(process.version.slice(1)),
-  await natsServerCheck(env, serverCount),
+  ...(await localServerChecks(env, serverUse)),
   await clockCheck(clock),
   stateDirectoryCheck(stateDirectory(env)),
   ...sqliteCheck(),
@@ -68,30 +58,6 @@ export const nodeVersionCheck = (version: string): CheckResult => {
     return ok('node', `v${version}`);
   const advice = `install Node ${nodeVersionsMin.map((releaseLine) => `${releaseLine.major}.${releaseLine.minor}`).join(', ')} or newer`;
   return major > 20 ? warn('node', `v${version} is not tested; ${advice}`) : fail('node', `v${version}; ${advice}`);
-};
-
-const natsServerCheck = async (env: Context['env'], serverCount: number): Promise<CheckResult> => {
-  if (serverCount === 0) return ok('nats-server', "not needed here: the cluster's servers run on other machines");
-  try {
-    const binary = findNatsServer(env);
-    const { stdout } = await promisify(execFile)(binary, ['--version'], { timeout: versionTimeoutMs });
-    return serverVersionCheck(binary, stdout, serverCount);
-  } catch (error) {
-    return fail('nats-server', messageOf(error));
-  }
-};
-
-/** @param text the output of `nats-server --version` */
-export const serverVersionCheck = (binary: string, text: string, serverCount = 1): CheckResult => {
-  const version = /v(\d+\.\d+\.\d+)/.exec(text)?.[1];
-  if (version === undefined) return warn('nats-server', `${binary} does not report its version`);
-  if (!isAtLeast(version, serverVersionMin))
-    return fail('nats-server', `${binary} v${version}; install ${serverVersionMin.join('.')} or newer`);
-  if (isAtLeast(version, safeReplicationVersionMin))
-    return ok('nats-server', `${binary} v${version} (supports any number of servers)`);
-  const advice = `supports one or two servers; for three, install ${safeReplicationVersionMin.join('.')} or newer`;
-  const isSufficient = serverCount < replicatedServersMin;
-  return (isSufficient ? ok : warn)('nats-server', `${binary} v${version} (${advice})`);
 };
 
 /** Checks that the wall clock is set and is not being stepped, which would make epochs jump. */

@@ -1,22 +1,24 @@
 /** Runs the `doctor` checks that need a running cluster, and tests its servers' authentication and permissions. */
+
 import type { Bus } from '../../bus/bus.ts';
 import { BusDeniedError } from '../../bus/errors.ts';
-import { isLoopback } from '../../bus/nats/servers.ts';
 import { connectNats } from '../../bus/nats/transport.ts';
+import { isThisMachine } from '../../bus/networkInterfaces.ts';
 import type { ClusterObserver, OperatorConnection } from '../../cluster/connect.ts';
 import { readClusterFiles, readClusterMembership, tlsOption } from '../../cluster/files/clusterFiles.ts';
 import { hostAndPort } from '../../cluster/files/servers/addresses.ts';
 import { commandFor } from '../../cluster/findCluster.ts';
 import { inspectServers } from '../../cluster/status/servers.ts';
 import { findDeniedMethods } from '../../cluster/status/singleServer.ts';
+import { listWebsocketAddresses } from '../../cluster/webUi/websocketProxy.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { deadline } from '../../timing/waiting.ts';
 import type { Context } from '../context.ts';
 import { formatCount } from '../render/text.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';
-import { serverVersionCheck } from './machine.ts';
 import { clusterHealthChecks } from './nodes.ts';
 import { secretsCheck } from './secrets.ts';
+import { serverVersionCheck, websocketChecks } from './serverVersion.ts';
 import { clusterStorageChecks } from './storage.ts';
 
 /** How long to wait for the server to reject a forbidden message. This normally takes one round trip. */
@@ -59,11 +61,12 @@ const serversCheck = async (context: Context, { dir, record }: OperatorConnectio
   const reachableResults =
     servers.length === 1 ? [] : [ok('servers', `all ${servers.length} can be reached from this machine`)];
   // Only remote servers have their version checked here, because `machineChecks` covers the local binary.
-  const versionResults = servers.flatMap(({ name, url, version }) =>
-    version === null || url === null || isLoopback(hostAndPort(url).host)
-      ? []
-      : serverVersionCheck(`${name} runs`, `v${version}`, servers.length),
-  );
+  const websockets = listWebsocketAddresses(files);
+  const versionResults = servers.flatMap(({ name, url, version }) => {
+    if (version === null || url === null || isThisMachine(hostAndPort(url).host)) return [];
+    const ownWebsockets = websockets.filter(({ host }) => host === hostAndPort(url).host);
+    return [serverVersionCheck(`${name} runs`, version, servers.length), ...websocketChecks(version, ownWebsockets)];
+  });
   return [
     ...(problems.length === 0
       ? reachableResults

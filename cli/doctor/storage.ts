@@ -1,6 +1,6 @@
 /** Checks how safely JetStream stores the data of a cluster, or of applications on the user's own NATS servers. */
 import { withoutCredentials } from '../../bus/nats/servers.ts';
-import { fsyncVersionMin } from '../../bus/nats/versions.ts';
+import { serverProblems } from '../../bus/nats/versions.ts';
 import type { OperatorConnection } from '../../cluster/connect.ts';
 import { messageOf, UsageError } from '../../cluster/errors.ts';
 import type { NodeConfigJson } from '../../cluster/files/configSchema.ts';
@@ -18,7 +18,7 @@ import {
 } from '../../cluster/status/storage.ts';
 import type { Context } from '../context.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';
-import { serverVersionCheck } from './machine.ts';
+import { serverVersionCheck } from './serverVersion.ts';
 
 const replicaChecks = (report: StorageReport): readonly CheckResult[] => {
   const problems = describeStorageProblems(report);
@@ -63,10 +63,10 @@ export const standaloneServerChecks = async (
     if (error instanceof UsageError) throw error;
     return [fail('NATS', `${loginFailureText(error)}. For an Isochron cluster, pass its directory with --dir`)];
   }
-  const remedy = `set sync_interval: always on nats-server ${fsyncVersionMin.join('.')} or later`;
+  const remedy = `set sync_interval: always on nats-server ${serverProblems.unsyncedRaftLog.fixedIn} or later`;
   const fsyncDetail = report.fsync === false ? `${fsyncText(report)}; ${remedy}` : fsyncText(report);
   return [
-    serverVersionCheck(`${withoutCredentials(url)} runs`, `v${report.version}`, report.isClustered ? 3 : 1),
+    serverVersionCheck(`${withoutCredentials(url)} runs`, report.version, report.isClustered ? 3 : 1),
     ...replicaChecks(report),
     report.fsync === true ? ok('fsync', fsyncDetail) : warn('fsync', fsyncDetail),
   ];

@@ -153,7 +153,11 @@ export const clusterConfigSchema = z.strictObject({
       .record(nameSchema, natsUrlSchema, 'expected an object that maps node names to URLs')
       .optional()
       .describe('Server URLs by node name. They override `url` for nodes that connect through a tunnel or proxy.'),
-    websocketPort: port.optional().describe('The WebSocket port for browsers. Default: the port in `url` plus 1,000.'),
+    websocketPort: port
+      .optional()
+      .describe(
+        'The WebSocket port for the web UI. `init` sets it to the port in `url` plus 1,000. Without it, a single server has no WebSocket listener.',
+      ),
     tls: tlsSchema.optional(),
   }),
   health: healthSchema.optional(),

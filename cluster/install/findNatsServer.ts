@@ -1,15 +1,15 @@
 /** Finds the nats-server binary, and explains how to get one on this platform. */
+
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { BusOptionError, NatsServerMissingError } from '../../bus/errors.ts';
+import { suggestedServerVersion } from '../../bus/nats/versions.ts';
 import { commandText, shellQuote } from '../commandText.ts';
 import { type Env, userCacheDirectory } from '../userDirectories.ts';
 import { findExecutable, isExecutable, searchPath } from './executables.ts';
 
 const versionTimeoutMs = 30_000;
-/** The release that the suggested download command fetches. */
-const suggestedVersion = 'v2.10.27';
 /** Maps Node.js architecture names to the names used in NATS release archives. */
 const releaseArchitectures: Readonly<Record<string, string>> = { x64: 'amd64', arm64: 'arm64', arm: 'arm7' };
 
@@ -53,13 +53,20 @@ export const installCommand = (
   { platform, arch }: Pick<NodeJS.Process, 'platform' | 'arch'> = process,
 ): string => {
   if (hasApt(directories)) return 'sudo apt-get update && sudo apt-get install nats-server';
-  if (platform === 'darwin' || findExecutable('brew', directories) !== undefined) return 'brew install nats-server';
+  if (findExecutable('brew', directories) !== undefined) return 'brew install nats-server';
   const architecture = releaseArchitectures[arch];
   const target = shellQuote(dirname(cachedNatsServer(env)));
-  if (platform !== 'linux' || architecture === undefined)
+  if ((platform !== 'linux' && platform !== 'darwin') || architecture === undefined)
     return `GOBIN=${target} go install github.com/nats-io/nats-server/v2@latest`;
   // The release binaries are statically linked, so one command serves every distribution.
-  const archive = `nats-server-${suggestedVersion}-linux-${architecture}.tar.gz`;
-  const url = `https://github.com/nats-io/nats-server/releases/download/${suggestedVersion}/${archive}`;
-  return `mkdir -p ${target} && curl -fsSL ${url} | tar -xz --strip-components=1 -C ${target}`;
+  const archive = `nats-server-v${suggestedServerVersion}-${platform}-${architecture}.tar.gz`;
+  const release = `https://github.com/nats-io/nats-server/releases/download/v${suggestedServerVersion}`;
+  const steps = [
+    'cd "$(mktemp -d)"',
+    `curl -fsSL -O ${release}/${archive} -O ${release}/SHA256SUMS`,
+    `grep ' ${archive}$' SHA256SUMS | ${platform === 'darwin' ? 'shasum -a 256' : 'sha256sum'} -c -`,
+    `mkdir -p ${target}`,
+    `tar -xzf ${archive} --strip-components=1 -C ${target}`,
+  ];
+  return `(${steps.join(' && ')})`;
 };

@@ -3,7 +3,7 @@
  * versions.
  */
 import type { JetStreamAccountStats, StreamConfig } from '@nats-io/jetstream';
-import { isAtLeast, safeReplicationVersionMin, safeStorageLimitsVersionMin } from '../../bus/nats/versions.ts';
+import { hasFix, serverProblems } from '../../bus/nats/versions.ts';
 
 /** An account's JetStream limits. A limit that is not set is `Infinity`. */
 export interface AccountLimits {
@@ -89,20 +89,7 @@ export interface ServerRisk {
 }
 
 /** Lists the guarantees that this version of nats-server cannot give. */
-export const listServerRisks = (
-  version: string,
-  isClustered: boolean,
-  hasSizeLimit: boolean,
-): readonly ServerRisk[] => [
-  ...(isClustered && !isAtLeast(version, safeReplicationVersionMin)
-    ? [{ needs: safeReplicationVersionMin.join('.'), risk: 'a failover between servers can lose acknowledged writes' }]
-    : []),
-  ...(hasSizeLimit && !isAtLeast(version, safeStorageLimitsVersionMin)
-    ? [
-        {
-          needs: safeStorageLimitsVersionMin.join('.'),
-          risk: 'a write that reaches the storage limit can erase stored state',
-        },
-      ]
-    : []),
-];
+export const listServerRisks = (version: string, isClustered: boolean, hasSizeLimit: boolean): readonly ServerRisk[] =>
+  [...(isClustered ? [serverProblems.lossyFailover] : []), ...(hasSizeLimit ? [serverProblems.lossyStorageLimit] : [])]
+    .filter((problem) => !hasFix(version, problem))
+    .map(({ fixedIn, risk }) => ({ needs: fixedIn, risk }));

@@ -7,7 +7,7 @@
  */
 import type { JetStreamManager } from '@nats-io/jetstream';
 import type { NatsConnection } from 'nats';
-import { isAtLeast, safeStorageLimitsVersionMin } from '../../bus/nats/versions.ts';
+import { hasFix, serverProblems } from '../../bus/nats/versions.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { BrokerError, type StorageUsage } from '../broker.ts';
 
@@ -67,7 +67,7 @@ export class AccountSpace {
 
   #hasServerLimitBug(): boolean {
     const { version = this.#version } = this.#connection.info ?? {};
-    if (version !== this.#version) this.#isServerAffected = !isAtLeast(version, safeStorageLimitsVersionMin);
+    if (version !== this.#version) this.#isServerAffected = !hasFix(version, serverProblems.lossyStorageLimit);
     this.#version = version;
     return this.#isServerAffected;
   }

@@ -5,7 +5,7 @@
  */
 import { DiscardPolicy, JetStreamApiError, jetstream, jetstreamManager } from '@nats-io/jetstream';
 import type { NatsConnection, ServerInfo } from 'nats';
-import { isAtLeast, snapshotReadsVersionMin } from '../../bus/nats/versions.ts';
+import { hasFix, serverProblems } from '../../bus/nats/versions.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { coalesced } from '../../timing/promises.ts';
 import { delay } from '../../timing/waiting.ts';
@@ -85,7 +85,7 @@ export class JetStreamBroker implements Broker, StreamHost {
   }
 
   get #serverSupportsConsistentReads(): boolean {
-    return isAtLeast(this.#server?.version ?? '0', snapshotReadsVersionMin);
+    return hasFix(this.#server?.version ?? '0', serverProblems.staleRead);
   }
 
   get maxPayload(): number {
@@ -94,8 +94,7 @@ export class JetStreamBroker implements Broker, StreamHost {
 
   get fencesSubjects(): boolean {
     const { cluster, version = '' } = this.#server ?? {};
-    // The pattern matches the versions 2.0 to 2.9.
-    return cluster === undefined || !/^2\.\d\./.test(version);
+    return cluster === undefined || version === '' || hasFix(version, serverProblems.noCommitLog);
   }
 
   get provesReads(): boolean {
@@ -120,8 +119,8 @@ export class JetStreamBroker implements Broker, StreamHost {
     const permission = this.#areDirectReadsDenied ? ' with the permission to publish to $JS.API.DIRECT.GET.>' : '';
     onServerRisk?.({
       version: this.#server?.version ?? '',
-      needs: snapshotReadsVersionMin.join('.') + permission,
-      risk: 'an outdated read just after a network partition can lose acknowledged events',
+      needs: serverProblems.staleRead.fixedIn + permission,
+      risk: serverProblems.staleRead.risk,
     });
   }
 

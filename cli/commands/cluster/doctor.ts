@@ -1,7 +1,8 @@
 /** `isochron doctor` checks this machine, a cluster directory and the running cluster, and suggests fixes. */
+
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { isLoopback } from '../../../bus/nats/servers.ts';
+import { isThisMachine } from '../../../bus/networkInterfaces.ts';
 import { connectObserver, tryFindCluster } from '../../../cluster/connect.ts';
 import { ClusterStoppedError, ClusterUnavailableError, messageOf, UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths, readClusterFiles } from '../../../cluster/files/clusterFiles.ts';
@@ -14,6 +15,7 @@ import { readText } from '../../../cluster/files/read.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
 import { type FoundCluster, findCluster, InMemoryClusterError, NoClusterError } from '../../../cluster/findCluster.ts';
 import { findNodeDir } from '../../../cluster/status/localNode.ts';
+import { listWebsocketAddresses } from '../../../cluster/webUi/websocketProxy.ts';
 import { isBootstrapAddress } from '../../../protocol/membership/multiaddr.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
@@ -23,6 +25,7 @@ import { directoryChecks, locallyRunningNodes } from '../../doctor/directory.ts'
 import { localNodeChecks } from '../../doctor/localNode.ts';
 import { machineChecks } from '../../doctor/machine.ts';
 import { runningClusterChecks } from '../../doctor/servers.ts';
+import type { ServerUse } from '../../doctor/serverVersion.ts';
 import { standaloneServerChecks } from '../../doctor/storage.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import type { Colour } from '../../output.ts';
@@ -47,8 +50,11 @@ const runAllChecks = async (context: Context, args: Arguments<'doctor'>): Promis
   if (nodeDir !== undefined) return localNodeChecks(context, nodeDir);
   const url = findStandaloneServerUrl(context);
   if (url !== undefined)
-    return [...(await machineChecks(context, 0)), ...(await standaloneServerChecks(context, url, args.monitor))];
-  return [...(await machineChecks(context, countLocalServers(context))), ...(await clusterChecks(context))];
+    return [
+      ...(await machineChecks(context, { serverCount: 0 })),
+      ...(await standaloneServerChecks(context, url, args.monitor)),
+    ];
+  return [...(await machineChecks(context, findServerUse(context))), ...(await clusterChecks(context))];
 };
 
 /** Returns the NATS URL that the user specified, unless that server belongs to an Isochron cluster. */
@@ -79,17 +85,18 @@ const checkBootstrap = async ({ clock, cwd, globals }: Context, args: Arguments<
 };
 
 /**
- * Returns the number of servers in the cluster, or 0 if none runs on this machine. If the cluster configuration is
- * unreadable, it returns 1 and leaves the error to other checks.
+ * Returns how the cluster uses this machine's nats-server. If the cluster configuration is unreadable, it assumes one
+ * server and leaves the error to other checks.
  */
-const countLocalServers = (context: Context): number => {
+const findServerUse = (context: Context): ServerUse => {
   try {
     const files = readClusterFiles(findCluster(context).dir);
     const { servers, url } = files.config.nats;
-    const isRemote = [url, ...(servers ?? [])].every((serverUrl) => !isLoopback(hostAndPort(serverUrl).host));
-    return isRemote && locallyRunningNodes(files).length === 0 ? 0 : (servers?.length ?? 1);
+    const isRemote = [url, ...(servers ?? [])].every((serverUrl) => !isThisMachine(hostAndPort(serverUrl).host));
+    if (isRemote && locallyRunningNodes(files).length === 0) return { serverCount: 0 };
+    return { serverCount: servers?.length ?? 1, websockets: listWebsocketAddresses(files) };
   } catch {
-    return 1;
+    return { serverCount: 1 };
   }
 };
 

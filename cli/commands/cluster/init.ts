@@ -2,6 +2,7 @@
 
 import { basename, resolve } from 'node:path';
 import { isLoopback } from '../../../bus/nats/servers.ts';
+import { recommendedServerVersion } from '../../../bus/nats/versions.ts';
 import { readNetworkInterfaces } from '../../../bus/networkInterfaces.ts';
 import { cliProgramName, commandText } from '../../../cluster/commandText.ts';
 import { UsageError } from '../../../cluster/errors.ts';
@@ -17,6 +18,7 @@ import { fieldParameters, type Parameters, type Preset, parseParameters } from '
 import { isName } from '../../../protocol/roles.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
+import { localServerChecks } from '../../doctor/serverVersion.ts';
 import { formatCount, plain } from '../../render/text.ts';
 import { parameterChanges } from './parameterChanges.ts';
 
@@ -58,6 +60,7 @@ export const run = async (context: Context, args: Arguments<'init'>): Promise<un
     output.message(
       `the cluster is named ${newCluster.cluster}, after ${plain(folder)}; use --name to choose another name`,
     );
+  if (isLocal) await warnAboutLocalServer(context, nats);
   output.confirmation(newCluster, () =>
     [
       describeCluster(newCluster, nats),
@@ -65,6 +68,14 @@ export const run = async (context: Context, args: Arguments<'init'>): Promise<un
       ...(isLocal ? localNextSteps(newCluster.dir) : remoteNextSteps(newCluster.dir, nats)),
     ].join('\n'),
   );
+};
+
+/** Warns if this machine's nats-server is too old for the new cluster. A missing server is left to `up`. */
+const warnAboutLocalServer = async ({ env, output }: Context, nats: NewCluster['nats']): Promise<void> => {
+  const { servers = [nats] } = nats;
+  const websockets = servers.map(({ url, websocketPort }) => ({ host: hostAndPort(url).host, port: websocketPort }));
+  for (const { detail, status } of await localServerChecks(env, { serverCount: servers.length, websockets }))
+    if (status === 'warn') output.warn(detail);
 };
 
 /**
@@ -135,8 +146,8 @@ const remoteNextSteps = (dir: string, { servers, ...singleServer }: NewCluster['
     .map((line) => `  ${line}`),
   'Next:',
   servers === undefined
-    ? `  on the server's machine: install nats-server, and open ports ${formatPorts(singleServer)}`
-    : "  on each validator's machine: install nats-server, and open its ports:",
+    ? `  on the server's machine: install nats-server ${recommendedServerVersion} or later, and open ports ${formatPorts(singleServer)}`
+    : `  on each validator's machine: install nats-server ${recommendedServerVersion} or later, and open its ports:`,
   ...(servers ?? []).map((server, index) => `    validator-${index + 1}: ${formatPorts(server)}`),
   '  copy each directory in nodes/ to its machine and start the node there, then check the status from here:',
   `  ${cliProgramName()} node <directory>`,
@@ -151,7 +162,7 @@ const formatPorts = (server: {
   [
     `${hostAndPort(server.url).port} for nodes`,
     ...(server.routePort === undefined ? [] : [`${server.routePort} for the other servers`]),
-    `${server.websocketPort} for websockets`,
+    `${server.websocketPort} for websockets (only the web UI needs it)`,
   ].join(', ');
 
 // ── Parsing --mac ───────────────────────────────────────────────────────────

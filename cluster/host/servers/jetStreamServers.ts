@@ -227,7 +227,7 @@ export class JetStreamServers {
   #refreshForNewPeers(peerIds: ReadonlySet<string>, version: string): void {
     const knownIds = this.#lastPeerIds ?? (this.#extraServers.standIn === undefined ? peerIds : new Set());
     this.#lastPeerIds = peerIds;
-    if (!this.#isPair || isAtLeast(version, [2, 10]) || [...peerIds].every((id) => knownIds.has(id))) return;
+    if (!this.#isPair || isAtLeast(version, '2.10.0') || [...peerIds].every((id) => knownIds.has(id))) return;
     for (const { config, refresh } of this.#ownServers) if (!hasLeftJetStream(config)) refresh();
   }
 

@@ -1,7 +1,7 @@
 /** Tests the machine checks of `isochron doctor`. */
 import { expect, it } from 'vitest';
 import { PortInUseError } from '../../../bus/errors.ts';
-import { machineChecks, nodeVersionCheck, serverVersionCheck } from '../../../cli/doctor/machine.ts';
+import { machineChecks, nodeVersionCheck } from '../../../cli/doctor/machine.ts';
 import type { Clock } from '../../../timing/clock.ts';
 
 /** A clock that advances only during waits, and by the given pauses between readings. */
@@ -41,19 +41,6 @@ it('a clock step during the check causes a warning', { tags: 'slow' }, async () 
 it('a busy port 4222 is attributed to the server that the Debian package starts', () => {
   expect(new PortInUseError('0.0.0.0:4222').message).toContain('systemctl disable --now nats-server');
   expect(new PortInUseError('0.0.0.0:4223').message).toBe('port in use: 0.0.0.0:4223');
-});
-
-it.each([
-  ['2.8.4', 1, 'fail', '2.9 or newer'],
-  ['2.9.20', 2, 'ok', 'for three, install 2.9.21 or newer'],
-  ['2.9.20', 3, 'warn', 'for three, install 2.9.21 or newer'],
-  ['2.9.21', 3, 'ok', 'any number of servers'],
-  ['2.10.0', 3, 'ok', 'any number of servers'],
-])('nats-server %s in a cluster of %i servers is reported as %s: %s', (version, servers, status, detail) => {
-  expect(serverVersionCheck('nats-server', `nats-server: v${version}`, servers)).toMatchObject({
-    status,
-    detail: expect.stringContaining(detail),
-  });
 });
 
 it.each([

@@ -1,0 +1,73 @@
+/** Judges a version of nats-server by the table in bus/nats/versions.ts, for `doctor` and `init`. */
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import { isLoopback } from '../../bus/nats/servers.ts';
+import {
+  isAtLeast,
+  listServerProblems,
+  type ServerProblem,
+  serverVersionMin,
+  versionWithout,
+} from '../../bus/nats/versions.ts';
+import { messageOf } from '../../cluster/errors.ts';
+import { findNatsServer } from '../../cluster/install/findNatsServer.ts';
+import type { Env } from '../../cluster/userDirectories.ts';
+import { type CheckResult, fail, ok, warn } from './checkResult.ts';
+
+/** With this many servers or more, JetStream data is replicated by quorum. */
+const replicatedServersMin = 3;
+const versionTimeoutMs = 5_000;
+
+export interface WebsocketListener {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** How a cluster uses nats-server. */
+export interface ServerUse {
+  /** The number of servers in the cluster, or 0 if none of them runs on this machine. */
+  readonly serverCount: number;
+  readonly websockets?: readonly WebsocketListener[];
+}
+
+/** Checks this machine's nats-server. The first result is about the binary itself. */
+export const localServerChecks = async (
+  env: Env,
+  { serverCount, websockets = [] }: ServerUse,
+): Promise<readonly CheckResult[]> => {
+  if (serverCount === 0) return [ok('nats-server', "not needed here: the cluster's servers run on other machines")];
+  try {
+    const binary = findNatsServer(env);
+    const { stdout } = await promisify(execFile)(binary, ['--version'], { timeout: versionTimeoutMs });
+    const version = /v(\d+\.\d+\.\d+)/.exec(stdout)?.[1];
+    if (version === undefined) return [warn('nats-server', `${binary} does not report its version`)];
+    return [serverVersionCheck(binary, version, serverCount), ...websocketChecks(version, websockets)];
+  } catch (error) {
+    return [fail('nats-server', messageOf(error))];
+  }
+};
+
+const describeProblems = (problems: readonly ServerProblem[]): string =>
+  `${problems.map(({ risk }) => risk).join(', and ')}; install ${versionWithout(problems)} or newer`;
+
+export const serverVersionCheck = (binary: string, version: string, serverCount = 1): CheckResult => {
+  const server = `${binary} v${version}`;
+  if (!isAtLeast(version, serverVersionMin))
+    return fail('nats-server', `${server}; install ${serverVersionMin} or newer`);
+  const problems = listServerProblems(version, 'replicated');
+  if (problems.length === 0) return ok('nats-server', `${server} (supports any number of servers)`);
+  if (serverCount >= replicatedServersMin)
+    return warn('nats-server', `${server} is too old for three or more servers: ${describeProblems(problems)}`);
+  const advice = `for three, install ${versionWithout(problems)} or newer`;
+  return ok('nats-server', `${server} (supports one or two servers; ${advice})`);
+};
+
+/** Warns if other machines can reach a WebSocket port of a server that lacks its security fixes. */
+export const websocketChecks = (version: string, websockets: readonly WebsocketListener[]): readonly CheckResult[] => {
+  const addresses = websockets.filter(({ host }) => !isLoopback(host)).map(({ host, port }) => `${host}:${port}`);
+  const problems = listServerProblems(version, 'publicWebsocket');
+  if (addresses.length === 0 || problems.length === 0) return [];
+  const exposure = `nats-server v${version} accepts WebSocket connections at ${addresses.join(', ')}`;
+  const alternative = 'or turn the port off (docs/deploy.md#do-without-the-websocket-port)';
+  return [warn('websocket', `${exposure}: ${describeProblems(problems)}, ${alternative}`)];
+};
