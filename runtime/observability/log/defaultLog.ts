@@ -78,10 +78,11 @@ class RateLimitedWriter {
 
 /** Describes an event that has no sentence or lacks its fields, such as an application's own event. */
 const listFields = (action: string, fields: LogFields): string => {
-  const pairs = Object.entries(fields).flatMap(([name, value]) =>
-    value === undefined ? [] : [`${name}=${JSON.stringify(toLogField(value))}`],
+  const entries = Object.entries(fields).flatMap(([name, value]) =>
+    value === undefined ? [] : [[name, toLogField(value)]],
   );
-  return [action, ...pairs].join(' ');
+  // Secrets are recognised by their field names only in JSON.
+  return entries.length === 0 ? action : `${action} ${JSON.stringify(Object.fromEntries(entries))}`;
 };
 
 /** It is a class so that its methods are shared, because every actor has a child logger. */

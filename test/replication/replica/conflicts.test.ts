@@ -60,7 +60,7 @@ const resolveWith = async (choose: CustomStrategy['choose']) => {
 };
 
 it('an async resolver chooses the winner', async () => {
-  expect(await resolveWith(async (_path, versions) => versions.at(-1))).toEqual({ winner: 'file', errors: [] });
+  expect(await resolveWith(async (_path, versions) => versions.at(-1))).toEqual({ winner: 'deleted', errors: [] });
 });
 
 it.each<[string, CustomStrategy['choose'], string]>([
@@ -69,7 +69,7 @@ it.each<[string, CustomStrategy['choose'], string]>([
   ['rejects', () => Promise.reject(new Error('no rule')), 'no rule'],
   ['never settles', () => new Promise(() => {}), 'choose'],
 ])('a resolver that %s is reported, and the newest version wins', async (_behaviour, choose, text) => {
-  expect(await resolveWith(choose)).toEqual({ winner: 'deleted', errors: [expect.stringContaining(text)] });
+  expect(await resolveWith(choose)).toEqual({ winner: 'file', errors: [expect.stringContaining(text)] });
 });
 
 it('a replica may have the name of a member of Object.prototype', async () => {
@@ -78,8 +78,9 @@ it('a replica may have the name of a member of Object.prototype', async () => {
   const us = createMember('us', server);
   await write(author, 'a');
   await exchange(author, us);
-  await write(us, 'a');
+  await us.site.replica.recordLocalChanges([{ file: contentlessMetadata('a', 'folder'), stamp: 'later' }]);
   await exchange(us, author);
-  expect(author.site.replica.records.file('a')?.versions).toMatchObject([{ region: 'us' }]);
+  for (const { site } of [author, us])
+    expect(site.replica.records.file('a')?.versions.map(({ region }) => region)).toEqual(['us', 'constructor']);
   expect(us.site.replica.records.rejections.list(1)).toEqual([]);
 });

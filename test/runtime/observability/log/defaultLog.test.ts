@@ -41,7 +41,7 @@ it.each(['payment_declined', 'constructor', 'conflict'])(
     const { lines, log } = collect();
     log.info(name, { order: 6 });
     log.error(name, { order: 7, password: 'hunter2' });
-    expect(lines).toEqual([expect.stringMatching(new RegExp(`^${name} order=7 password=.?\\[redacted\\]`))]);
+    expect(lines).toEqual([`${name} {"order":7,"password":"[redacted]"}`]);
   },
 );
 
