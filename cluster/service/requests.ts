@@ -1,12 +1,5 @@
-/**
- * Helpers that local HTTP servers use to authorise, parse and reject requests.
- *
- * Trade-off: macOS and Windows do not reveal which user owns a connection (`isOwnUser`), so every local user has access
- * there.
- */
-import { readFile } from 'node:fs/promises';
+/** Helpers that local HTTP servers use to authorise, parse and reject requests. */
 import type { IncomingHttpHeaders } from 'node:http';
-import type { Socket } from 'node:net';
 import type { z } from 'zod';
 import { BadRequestError, errorReply } from '../../bus/errors.ts';
 import { isLoopback } from '../../bus/nats/servers.ts';
@@ -14,7 +7,6 @@ import { fromUtf8 } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { type HttpResponse, jsonResponse } from '../../runtime/observability/http.ts';
 import { HttpMethodError } from '../../runtime/observability/httpRoutes.ts';
-import { isOwnSocket } from '../../runtime/observability/inspect/socketUsers.ts';
 import { rewordZodMessage } from '../files/read.ts';
 
 // ── Identifying the caller ──
@@ -34,10 +26,6 @@ export const hasLoopbackHost = ({ host }: IncomingHttpHeaders): boolean => {
  */
 export const isSameOrigin = ({ origin, host, 'sec-fetch-site': fetchSite = 'none' }: IncomingHttpHeaders): boolean =>
   origin === undefined ? fetchSite === 'none' || fetchSite === 'same-origin' : origin === `http://${host}`;
-
-/** Checks that the request comes from a process of this user or of root. Only Linux provides this information. */
-export const isOwnUser = async ({ remotePort = 0, localPort = 0 }: Socket): Promise<boolean> =>
-  process.platform !== 'linux' || (await isOwnSocket(readFile, { port: remotePort, remotePort: localPort })) === true;
 
 // ── Parsing the body ──
 
@@ -84,13 +72,13 @@ export class OriginError extends IsochronError {
   }
 }
 
-/** Another user of this machine tried to access this user's inspected applications. */
+/** A caller who may be another user of this machine tried to access this user's inspected applications. */
 export class ForeignUserError extends IsochronError {
   constructor() {
     super(
       'USER_DENIED',
       403,
-      'the web UI belongs to another user of this machine; only that user can register or view applications',
+      'only the user who started this web UI can register or view applications; if that is you, use the whole address that it printed',
     );
   }
 }

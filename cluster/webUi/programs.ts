@@ -18,8 +18,9 @@
  *
  * The last ten runs of each program are kept in memory and on disk. In total, the server holds up to 10,000 actors, 100
  * finished runs and 64 MB of data. Any local web page may report, but only the web UI's own origin may read or send.
- * Requests from other local users get status 403.
+ * Requests from other local users get status 403 (access.ts).
  */
+
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import { BadRequestError } from '../../bus/errors.ts';
 import { isLoopback } from '../../bus/nats/servers.ts';
@@ -46,12 +47,12 @@ import type { Clock } from '../../timing/clock.ts';
 import {
   ForeignUserError,
   hasLoopbackHost,
-  isOwnUser,
   isSameOrigin,
   OriginError,
   parseValidatedJson,
   toHttpErrorResponse,
 } from '../service/requests.ts';
+import { isOwnUser, mayReport } from './access.ts';
 import { ProgramRegistry } from './programRegistry.ts';
 import type { RunStore } from './runStore.ts';
 
@@ -135,7 +136,7 @@ const restrictToOwnUser = (route: HubRoute): HubRoute => ({
   ...route,
   handle: async (context) => {
     const { request, response } = context;
-    const isSameUser = await isOwnUser(request.socket);
+    const isSameUser = await (route.allowsLocalOrigins ? mayReport : isOwnUser)(request);
     // Stops if the client disconnected during the lookup, because a stream opened now would never see its `close`
     // event.
     if (request.socket.destroyed) return undefined;

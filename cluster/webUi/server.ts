@@ -2,6 +2,7 @@
  * The web UI's HTTP server, on the loopback interface. It serves the static files, the cluster's recent history and the
  * API for inspected applications, and connects the browser's WebSocket to NATS.
  */
+
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
@@ -19,10 +20,11 @@ import { systemCodeOf } from '../errors.ts';
 import { type ClusterFiles, type ClusterKey, clusterPaths, readNkey } from '../files/clusterFiles.ts';
 import type { Caller } from '../findCluster.ts';
 import { LogReader } from '../logs/logReader.ts';
-import { hasLoopbackHost, isOwnUser, isSameOrigin, toHttpErrorResponse } from '../service/requests.ts';
+import { hasLoopbackHost, isSameOrigin, toHttpErrorResponse } from '../service/requests.ts';
 import type { Gatherer } from '../status/gather.ts';
 import { keyProof, Timeline } from '../status/timeline.ts';
 import type { LogLine } from '../status/view.ts';
+import { createAccessToken, isOwnUser, takeAccessToken } from './access.ts';
 import { bridgeToHub, bridgeWebSocket } from './bridge.ts';
 import { createProgramHub, type ProgramHub } from './programs.ts';
 import { RunStore } from './runStore.ts';
@@ -159,7 +161,7 @@ interface WebUiOptions {
 }
 
 interface WebUiServer {
-  /** The base URL, such as `http://127.0.0.1:4290`. */
+  /** The base URL with the access token, such as `http://127.0.0.1:4290/<token>`. */
   readonly url: string;
   close(): Promise<void>;
 }
@@ -176,11 +178,14 @@ export const serveWebUi = (options: WebUiOptions): Promise<WebUiServer> => {
 const listen = async (options: WebUiOptions, port: number): Promise<WebUiServer> => {
   const routes = createRoutes(options);
   const server = createServer(serveRoutes({ routes, checkRequest: checkHost, formatError: toHttpErrorResponse }));
+  const token = createAccessToken();
+  server.prependListener('request', (request) => takeAccessToken(request, token));
   const limits = { clock: options.clock, connectionsMax, requestMsMax, responseMsMax: Number.POSITIVE_INFINITY };
   const connections = new Connections(server, limits);
   connections.watch(server);
   server.on('upgrade', (request, socket: Socket) => {
     connections.beginRequest(socket);
+    takeAccessToken(request, token);
     void handleUpgrade(options, request, socket);
   });
   const close = async (): Promise<void> => {
@@ -188,7 +193,7 @@ const listen = async (options: WebUiOptions, port: number): Promise<WebUiServer>
     await connections.close();
     await programsClosed;
   };
-  return { url: await listenOnPort(server, host, port), close };
+  return { url: `${await listenOnPort(server, host, port)}/${token}`, close };
 };
 
 // ── Requests ────────────────────────────────────────────────────────────────
@@ -258,9 +263,9 @@ const handleUpgrade = async (
   const isAllowed = url === '/nats' && hasLoopbackHost(headers) && isSameOrigin(headers);
   if (isAllowed && cluster !== undefined) return proxyWebSocket(request, socket, cluster.websockets(), clock);
   // The bridge requires no key, so it is restricted to the user who runs this server.
-  if (isAllowed && server !== undefined && (await isOwnUser(socket)))
+  if (isAllowed && server !== undefined && (await isOwnUser(request)))
     return bridgeWebSocket(request, socket, server, clock);
   const localHub = getLocalHub?.();
-  if (isAllowed && localHub !== undefined && (await isOwnUser(socket))) return bridgeToHub(request, socket, localHub);
+  if (isAllowed && localHub !== undefined && (await isOwnUser(request))) return bridgeToHub(request, socket, localHub);
   socket.end('HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: 0\r\n\r\n');
 };

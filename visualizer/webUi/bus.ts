@@ -61,7 +61,7 @@ export class BrowserBus {
   ): Promise<BrowserBus> {
     const { role, seed } = login;
     const connection = await wsconnect({
-      servers: `${location.origin.replace(/^http/, 'ws')}/nats`,
+      servers: new URL('nats', location.href).href.replace(/^http/, 'ws'),
       // For a standalone NATS server, the browser has no NKey seed, and the web UI server adds the credentials.
       ...(seed !== '' && { authenticator: nkeyAuthenticator(new TextEncoder().encode(seed)) }),
       inboxPrefix: inboxPrefix === undefined ? `${inboxRoot}${role}` : `${inboxPrefix}.${role}`,

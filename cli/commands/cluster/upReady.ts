@@ -80,7 +80,7 @@ export const webUiLine = (
 ): string =>
   interactive
     ? `Web UI: ${paint('bold', webUiUrl)}`
-    : `Web UI: ${webUiUrl.split('#', 1)[0]} (for the full URL with the access key, run: ${vizCommand})`;
+    : `Web UI: ${new URL(webUiUrl).origin}/ (for the full URL with the access key, run: ${vizCommand})`;
 
 /** Returns text such as `2 validators and 1 device`. */
 export const nodesText = (nodes: readonly string[]): string => {

@@ -44,19 +44,43 @@ const serve = async (): Promise<string> => {
 /** This handshake lacks its key, so the bridge responds with 400 to a caller who is admitted. */
 const upgrade = { connection: 'upgrade', upgrade: 'websocket' };
 
-test.each<[string, (table: string) => string, boolean]>([
-  ['the same user', (table) => table, true],
-  ['another user', (table) => table.replace(/^( *(?:\S+ +){7})\d+/gm, (_, start) => `${start}54321`), false],
-  ['an unknown user', () => '', false],
-])('the bridge and the inspector check a connection from %s', async (_, edit, isOwn) => {
+const asAnotherUser = (table: string): string => table.replace(/^( *(?:\S+ +){7})\d+/gm, (_, start) => `${start}54321`);
+
+const expectAdmission = async (url: string, prefix: string, isAdmitted: boolean): Promise<void> => {
+  expect(await httpVerdict(url, `${prefix}/nats`, upgrade)).toBe(isAdmitted ? 400 : 403);
+  expect(await httpVerdict(url, `${prefix}/programs/steps?actor=a`)).toBe(isAdmitted ? 'NOT_FOUND' : 'USER_DENIED');
+};
+
+const wrongToken = `/${'0'.repeat(32)}`;
+
+test.each([
+  ['another user', asAnotherUser],
+  ['an unknown user', () => ''],
+])('the bridge and the inspector admit %s only with the token', async (_, edit) => {
   const url = await serve();
   editSocketTables(edit);
-  // Only Linux reveals who owns a connection.
-  const isAdmitted = isOwn || process.platform !== 'linux';
-  expect(await httpVerdict(url, '/nats', upgrade)).toBe(isAdmitted ? 400 : 403);
-  expect(await httpVerdict(url, '/programs/steps?actor=a')).toBe(isAdmitted ? 'NOT_FOUND' : 'USER_DENIED');
+  await expectAdmission(url, '', false);
+  await expectAdmission(url, wrongToken, false);
+  await expectAdmission(url, new URL(url).pathname, true);
+});
+
+test('the same user needs no token where the system identifies users', { tags: 'procfs' }, async () => {
+  const url = await serve();
+  await expectAdmission(url, '', true);
+  await expectAdmission(url, wrongToken, true);
+});
+
+test('an application of another user cannot report where the system identifies users', { tags: 'procfs' }, async () => {
+  const url = await serve();
+  editSocketTables(asAnotherUser);
+  expect(await httpVerdict(url, '/programs/reports', {}, {})).toBe('USER_DENIED');
+});
+
+test("the user's own application reports without the token", async () => {
+  expect(await httpVerdict(await serve(), '/programs/reports', {}, {})).toBe('BAD_REQUEST');
 });
 
 test('the bridge rejects another site, even in a browser of the same user', async () => {
-  expect(await httpVerdict(await serve(), '/nats', { ...upgrade, origin: 'http://page.test' })).toBe(403);
+  const url = await serve();
+  expect(await httpVerdict(url, `${new URL(url).pathname}/nats`, { ...upgrade, origin: 'http://page.test' })).toBe(403);
 });

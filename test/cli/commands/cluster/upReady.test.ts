@@ -21,7 +21,7 @@ describe('the ready message', () => {
   const linesOf = (nats: string | null, interactive = true, files = withNodes({})): readonly string[] =>
     readyMessage(
       cluster(nats),
-      { agreement, health: 'http://127.0.0.1:9464', webUiUrl: nats && 'http://127.0.0.1:4290/#key=SU', files },
+      { agreement, health: 'http://127.0.0.1:9464', webUiUrl: nats && 'http://127.0.0.1:4290/0a1b/#key=SU', files },
       { interactive, paint: unpainted },
       (words) => `npx isochron ${words.join(' ')} --dir /c`,
     ).split('\n');
@@ -50,7 +50,7 @@ describe('the ready message', () => {
     expect(lines[0]).toBe('Ready: 2 validators and 1 device agree on epoch 7; validator-2 leads (term 258).');
     expect(lines[1]).toBe('Cluster lab in /c; Ctrl-C stops it.');
     expect(lines[2]).toBe(`${nats === null ? 'In-memory bus' : `NATS at ${nats}`}, health at http://127.0.0.1:9464`);
-    expect(lines.includes('Web UI: http://127.0.0.1:4290/#key=SU')).toBe(nats !== null);
+    expect(lines.includes('Web UI: http://127.0.0.1:4290/0a1b/#key=SU')).toBe(nats !== null);
     expect(lines.slice(-4).map((line) => /^ {2}npx isochron /.test(line))).toEqual([false, true, true, true]);
   });
 

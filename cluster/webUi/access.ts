@@ -1,0 +1,46 @@
+/**
+ * Restricts the web UI's view of applications to the user who started it. Any local user can connect to its port, so the
+ * address that it prints begins with a random token, as in `http://127.0.0.1:4290/<token>/`. The page uses relative
+ * URLs, so all of its requests carry the token. A cookie would not do, because browsers send cookies to every port.
+ *
+ * Linux also reveals who owns a connection. There, the same user needs no token.
+ */
+import { existsSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import type { IncomingMessage } from 'node:http';
+import { toHex, utf8 } from '../../protocol/bytes.ts';
+import { equalBytes } from '../../protocol/crypto.ts';
+import { isOwnSocket, socketTablePaths } from '../../runtime/observability/inspect/socketUsers.ts';
+import { createRandom } from '../../runtime/world/random.ts';
+
+const tokenBytes = 16;
+const tokenPrefixPattern = /^\/([0-9a-f]{32})(?=\/)/;
+
+const requestsWithToken = new WeakSet<IncomingMessage>();
+
+export const createAccessToken = (): string => toHex(createRandom().bytes(tokenBytes));
+
+/**
+ * Removes the token from a request's URL, and remembers whether it was right. The token of an earlier server is removed
+ * too, so that an open tab survives a restart if the user can be identified without it.
+ */
+export const takeAccessToken = (request: IncomingMessage, token: string): void => {
+  const [prefix, presentedToken] = tokenPrefixPattern.exec(request.url ?? '') ?? [];
+  if (prefix === undefined || presentedToken === undefined) return;
+  request.url = request.url?.slice(prefix.length);
+  if (equalBytes(utf8(presentedToken), utf8(token))) requestsWithToken.add(request);
+};
+
+/** Whether a request has the token, or is known to come from this user or root. */
+export const isOwnUser = async (request: IncomingMessage): Promise<boolean> => {
+  if (requestsWithToken.has(request)) return true;
+  const { remotePort = 0, localPort = 0 } = request.socket;
+  return (await isOwnSocket(readFile, { port: remotePort, remotePort: localPort })) === true;
+};
+
+/**
+ * Whether an application may report its actors. Applications know only the port, so a system that cannot identify users
+ * admits all of them. Reporting reveals nothing about other applications.
+ */
+export const mayReport = async (request: IncomingMessage): Promise<boolean> =>
+  !socketTablePaths.some((path) => existsSync(path)) || isOwnUser(request);
