@@ -4,7 +4,7 @@
  * access, DNS lookups and even process exit.
  */
 import { once } from 'node:events';
-import { constants, createReadStream, fstatSync, openSync, type Stats, statSync } from 'node:fs';
+import { constants, createReadStream, fstatSync, openSync, readSync, type Stats, statSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { connect, type NetConnectOpts, Socket } from 'node:net';
 import { Readable } from 'node:stream';
@@ -75,14 +75,37 @@ const connectSocket = async (location: string, signal: AbortSignal): Promise<Soc
 const dummyWriters = new Map<string, Socket>();
 
 /** Opens a named pipe. The stream waits for the first writer, and ends when the last writer closes the pipe. */
-const openPipe = (path: string): Socket => {
+const openPipe = (path: string, clock: SourceClock): Socket => {
   // Without a writer, the pipe would report its end at once, so a dummy writer holds it open until data arrives. Both
   // descriptors are wrapped in sockets, so that Node.js closes them if their thread exits.
   const dummyWriter = new Socket({ fd: openSync(path, O_RDWR | O_NONBLOCK), readable: false, writable: true });
   dummyWriters.get(path)?.destroy();
   dummyWriters.set(path, dummyWriter);
-  const stream = new Socket({ fd: openSync(path, O_RDONLY | O_NONBLOCK), readable: true, writable: false });
-  return stream.once('readable', () => dummyWriter.destroy());
+  const fd = openSync(path, O_RDONLY | O_NONBLOCK);
+  const stream = new Socket({ fd, readable: true, writable: false });
+  return stream.once('readable', () => {
+    dummyWriter.destroy();
+    if (process.platform === 'darwin') pollForPipeEnd(stream, fd, clock);
+  });
+};
+
+const pipeEndPollMs = 250;
+
+/** On macOS, kqueue does not report that a named pipe's last writer has closed it, but a read does. */
+const pollForPipeEnd = (stream: Socket, fd: number, clock: SourceClock): void => {
+  const poll = (): void => {
+    if (stream.destroyed) return;
+    timer = clock.after(pipeEndPollMs, poll);
+    if (stream.readableLength > 0) return;
+    const byte = Buffer.alloc(1);
+    try {
+      stream.push(readSync(fd, byte) === 0 ? null : byte);
+    } catch (error) {
+      if (codeOf(error) !== 'EAGAIN') stream.destroy(error as Error);
+    }
+  };
+  let timer = clock.after(pipeEndPollMs, poll);
+  stream.once('close', () => clock.cancel(timer));
 };
 
 /** Reads a character device such as a kernel driver's sample stream. */
@@ -137,7 +160,7 @@ const openInput = async (location: string, options: DeviceOptions, signal: Abort
   if (kind === 'stdin') return openStandardInput(options, signal);
   if (options.baud !== undefined) throw invalidOptionError('baud', `${location} is not a serial port`);
   if (kind === undefined) throw new SourceError('NO_SUCH_SOURCE', `${location} has disappeared`, { file: location });
-  return kind === 'pipe' ? openPipe(location) : connectSocket(location, signal);
+  return kind === 'pipe' ? openPipe(location, options.clock) : connectSocket(location, signal);
 };
 
 /**
