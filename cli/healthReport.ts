@@ -1,10 +1,12 @@
 /** Obtains a complete health report for `status` and `doctor`, from a cluster or from one local node. */
 
+import { accessSync, constants, existsSync } from 'node:fs';
 import { askService } from '../client/service.ts';
 import { commandText, serviceCommand } from '../cluster/commandText.ts';
 import { ClusterStoppedError, ClusterUnavailableError, messageOf } from '../cluster/errors.ts';
 import type { NodeConfigJson } from '../cluster/files/configSchema.ts';
 import { nodePaths } from '../cluster/files/nodeFiles.ts';
+import { withFileErrors } from '../cluster/files/read.ts';
 import { socketPathProblem } from '../cluster/service/listen.ts';
 import { isNodeRunning } from '../cluster/status/localNode.ts';
 import { IsochronError } from '../protocol/errors.ts';
@@ -46,6 +48,9 @@ const timeoutMs = 8_000;
 export const fetchNodeReport = async (dir: string, { cluster, name }: NodeConfigJson): Promise<HealthReport> => {
   // This is checked first, because connecting to a systemd-activated socket would start the node.
   if (!isNodeRunning(dir)) {
+    // A store that this user cannot open looks unlocked, which is no proof that the node has stopped.
+    const { store } = nodePaths(dir);
+    if (existsSync(store)) withFileErrors(store, () => accessSync(store, constants.R_OK));
     const startCommand = `${serviceCommand('start', name)}, or ${commandText(['node', dir])}`;
     throw new ClusterStoppedError(`${name} is not running`, { cluster, start: startCommand });
   }
