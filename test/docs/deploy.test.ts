@@ -49,3 +49,15 @@ it('the alerts fire when they should', { tags: ['slow', 'promtool'] }, () => {
     expect([status, status === 0 ? '' : stdout + stderr]).toEqual([0, '']);
   }
 });
+
+it('the image is built from the sources, and never from a cluster directory', () => {
+  const rules: readonly string[] = read('Containerfile.dockerignore').match(/^[^#\n].*/gm) ?? [];
+  const { include } = JSON.parse(read('../tsconfig.json')) as { include: string[] };
+  const { files } = JSON.parse(read('../package.json')) as { files: string[] };
+  const neededEntries = [...include, ...files]
+    .map((path) => path.split('/')[0])
+    .filter((entry) => !entry?.endsWith('dist'));
+  expect(rules[0]).toBe('*');
+  expect(neededEntries.filter((entry) => !rules.includes(`!${entry}`))).toEqual([]);
+  expect(rules).toEqual(expect.arrayContaining(['**/keys', '**/admin-bundle.txt']));
+});
