@@ -90,7 +90,9 @@ describe('isochron capture', () => {
     expect(JSON.parse(out)).toMatchObject({ frame: { number: 1, format: 'iq' } });
   });
 
-  it('waits on a silent pipe, exits when the last writer closes it, and can be interrupted', async () => {
+  it('waits on a silent pipe, exits when the last writer closes it, and can be interrupted', {
+    tags: 'procfs',
+  }, async () => {
     const pipe = join(cli.root, 'radio');
     execFileSync('mkfifo', [pipe]);
     const silent = cli.start(['capture', pipe]);

@@ -2,7 +2,7 @@
 import { mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { imitateMacDisk } from '../../support/faults/macDisk.ts';
+import { imitateMacDisk } from '../../support/faults/macDisk.mjs';
 import { resolvingPair } from '../../support/replication/members.ts';
 import { treeOf } from '../../support/trees.ts';
 

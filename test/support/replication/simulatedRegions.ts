@@ -24,7 +24,7 @@ import { createMemoryStore } from '../../../storage/memory/store.ts';
 import { openTables } from '../../../storage/sqlite/tables.ts';
 import type { Tables } from '../../../storage/store.ts';
 import { diskError } from '../faults/disks.ts';
-import { imitateMacDisk } from '../faults/macDisk.ts';
+import { imitateMacDisk } from '../faults/macDisk.mjs';
 import { treeOf } from '../trees.ts';
 import { MemoryServer } from './memoryServer.ts';
 

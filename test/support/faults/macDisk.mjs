@@ -6,14 +6,11 @@ import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { basename, dirname, join } from 'node:path';
 
-type Call = (...args: unknown[]) => unknown;
-type MapArguments = (args: unknown[]) => unknown[];
-
 const { existsSync, readdirSync } = fs;
 
-const keyOf = (name: string): string => name.normalize('NFD').toLowerCase();
+const keyOf = (name) => name.normalize('NFD').toLowerCase();
 
-const namesIn = (folder: string): readonly string[] => {
+const namesIn = (folder) => {
   try {
     return readdirSync(folder);
   } catch {
@@ -22,7 +19,7 @@ const namesIn = (folder: string): readonly string[] => {
   }
 };
 
-const storedPath = (root: string, path: string): string => {
+const storedPath = (root, path) => {
   if (!path.startsWith(`${root}/`) || existsSync(path)) return path;
   const parent = storedPath(root, dirname(path));
   const name = basename(path);
@@ -38,10 +35,10 @@ const callsWithOnePath =
  * Replaces the arguments of `fs` functions in their synchronous, callback and promise forms. Returns a function that
  * restores them.
  */
-export const mapFsArguments = (mapsByName: Readonly<Record<string, MapArguments>>): (() => void) => {
-  const wrap = (call: Call, map: MapArguments): Call => {
+export const mapFsArguments = (mapsByName) => {
+  const wrap = (call, map) => {
     const { native, ...properties } = Object.getOwnPropertyDescriptors(call);
-    const wrapper = Object.defineProperties((...args: unknown[]) => call(...map(args)), {
+    const wrapper = Object.defineProperties((...args) => call(...map(args)), {
       ...properties,
       prototype: {},
     });
@@ -53,7 +50,7 @@ export const mapFsArguments = (mapsByName: Readonly<Record<string, MapArguments>
       { owner: fs, key: `${name}Sync` },
       { owner: fs.promises, key: name },
     ].flatMap(({ owner, key }) => {
-      const original: Call | undefined = Reflect.get(owner, key);
+      const original = Reflect.get(owner, key);
       if (original === undefined) return [];
       Reflect.set(owner, key, wrap(original, map));
       return () => Reflect.set(owner, key, original);
@@ -67,10 +64,10 @@ export const mapFsArguments = (mapsByName: Readonly<Record<string, MapArguments>
 };
 
 /** Imitates the disk below `root`, and returns a function that ends the imitation. */
-export const imitateMacDisk = (root: string): (() => void) => {
-  const stored = (path: unknown): unknown => (typeof path === 'string' ? storedPath(root, path) : path);
-  const first: MapArguments = ([path, ...rest]) => [stored(path), ...rest];
-  const both: MapArguments = ([from, to, ...rest]) => [stored(from), stored(to), ...rest];
+export const imitateMacDisk = (root) => {
+  const stored = (path) => (typeof path === 'string' ? storedPath(root, path) : path);
+  const first = ([path, ...rest]) => [stored(path), ...rest];
+  const both = ([from, to, ...rest]) => [stored(from), stored(to), ...rest];
   return mapFsArguments({
     ...Object.fromEntries(callsWithOnePath.map((name) => [name, first])),
     copyFile: both,

@@ -1,0 +1,1 @@
+export function imitateMacDisk(root: string): () => void;
