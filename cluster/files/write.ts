@@ -178,7 +178,11 @@ const removeAbandonedStagingDirs = (dir: string, currentStagingDir: string): voi
   const nowMs = statSync(currentStagingDir).mtimeMs;
   for (const name of readdirSync(dir).filter((entry) => entry.startsWith(stagingDirPrefix))) {
     const { mtimeMs = nowMs } = statSync(join(dir, name), { throwIfNoEntry: false }) ?? {};
-    if (nowMs - mtimeMs > abandonedAfterMs) rmSync(join(dir, name), { recursive: true, force: true });
+    if (nowMs - mtimeMs <= abandonedAfterMs) continue;
+    // Its process may only be suspended. After this rename, that process fails instead of committing part of its change.
+    const abandonedDir = `${currentStagingDir}-abandoned`;
+    ignoreErrorCode('ENOENT', () => renameSync(join(dir, name), abandonedDir));
+    rmSync(abandonedDir, { recursive: true, force: true });
   }
 };
 
