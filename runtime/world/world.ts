@@ -43,7 +43,10 @@ export type LogLine<Level extends EventLevel> = LogChecks extends { readonly eve
   ? LogLineOf<Table, Level>
   : [action: string, fields?: LogFields];
 
-/** A structured logger. Every line has an event name (`action`) and flat fields. */
+/**
+ * A structured logger. Each method takes an event name, which may be any string, and optional flat fields, as in
+ * `log.warn('payment_declined', { order: 7 })`.
+ */
 export interface Log {
   debug(...line: LogLine<'debug'>): void;
   info(...line: LogLine<'info'>): void;
