@@ -21,7 +21,7 @@ export const run = async ({ output }: Context, args: Arguments<'completion'>): P
   // Guard against sourcing the script twice, which would fail in bash because it declares read-only constants.
   if (shell === 'bash') output.write('if ! declare -F __isochron_complete >/dev/null; then\n');
   // zsh defines `compdef` only once its completion system is loaded, which macOS does not do by default. The first line
-  // is repeated, because it must stay first for a script that is saved in `fpath`.
+  // is repeated, because it must stay first for a script that is saved in the function path.
   if (shell === 'zsh')
     output.write(`#compdef ${programName}\n(( $+functions[compdef] )) || { autoload -Uz compinit && compinit -i }\n`);
   script(shell, programName, cliInvocation());

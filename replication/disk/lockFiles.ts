@@ -125,7 +125,7 @@ const startTimeColumn = 19;
 /** Linux gives its initial PID namespace a fixed inode number (PROC_PID_INIT_INO). */
 const initialPidNamespace = 'pid:[4026531836]';
 
-/** Whether /proc lists every process. It does not in a container, or with the mount option `hidepid`. */
+/** Whether /proc lists every process. It does not in a container, or with the mount option hidepid. */
 const seesAllProcesses = (): boolean => {
   try {
     return readlinkSync('/proc/self/ns/pid') === initialPidNamespace && existsSync('/proc/1/stat');

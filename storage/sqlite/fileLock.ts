@@ -1,5 +1,5 @@
 /**
- * A lock that the operating system releases when its process exits, like `flock`. Unlike a process ID, it means the same
+ * A lock that the operating system releases when its process exits, like flock(2). Unlike a process ID, it means the same
  * in every container and sandbox. Node.js cannot lock files, so the lock is SQLite's lock on an empty database.
  */
 import { closeSync, existsSync, openSync, rmSync, statSync } from 'node:fs';
