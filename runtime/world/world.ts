@@ -47,16 +47,21 @@ export type LogLine<Level extends EventLevel> = LogChecks extends { readonly eve
  * A structured logger. Each method takes an event name, which may be any string, and optional flat fields, as in
  * `log.warn('payment_declined', { order: 7 })`.
  */
-export interface Log {
-  debug(...line: LogLine<'debug'>): void;
-  info(...line: LogLine<'info'>): void;
-  warn(...line: LogLine<'warn'>): void;
-  error(...line: LogLine<'error'>): void;
+export interface Log extends LogMethods {
   child(fields: LogFields): Log;
 }
 
-/** `Log` as applications see it, for code that passes on events of any name. */
-export type UncheckedLog = Record<EventLevel, (action: string, fields?: LogFields) => void>;
+/** The methods of `Log` as applications see them. They accept any event name. */
+export interface UncheckedLog {
+  debug(action: string, fields?: LogFields): void;
+  info(action: string, fields?: LogFields): void;
+  warn(action: string, fields?: LogFields): void;
+  error(action: string, fields?: LogFields): void;
+}
+
+type LogMethods = LogChecks extends { readonly events: unknown }
+  ? { readonly [Level in EventLevel]: (...line: LogLine<Level>) => void }
+  : UncheckedLog;
 
 export type Labels = Readonly<Record<string, string>>;
 export interface Sample {

@@ -72,7 +72,8 @@ test('a custom invariant reports its violation', async () => {
 
 test('a chain is synced even though one peer sends invalid blocks', async () => {
   const { code, out, err } = await run('ledger');
-  expect({ code, err }).toEqual({ code: 0, err: '' });
+  expect(code).toBe(0);
+  expect(err).toMatch(/^(?:isochron: the ledger no longer fetches blocks from mallory .*\n)*$/);
   const lines = ['inStep with 5000 blocks', 'received announced block 5001', 'mallory: banned', ''];
   expect(out).toBe(lines.join('\n'));
 });
@@ -86,7 +87,8 @@ test('a new node syncs an existing chain from a trusted block', async () => {
 
 test('a pool of four threads completes every job even though some workers die', async () => {
   const { code, out, err } = await run('pool', '60');
-  expect({ code, err }).toEqual({ code: 0, err: '' });
+  expect(code).toBe(0);
+  expect(err).toMatch(/^(?:isochron: (?:the pool worker|further failures are suppressed).*\n)*$/);
   expect(out).toMatch(/0 queued, 0 running, 60 done, 0 failed, \d+ retried \|( (idle|starting) #\d+,?){4}\n$/);
 });
 
