@@ -8,7 +8,7 @@ import { toHex } from '../../protocol/bytes.ts';
 import { type Curve, openCurve } from '../../protocol/delivery/curve.ts';
 import { DeliveryError, ShareError } from '../../protocol/delivery/limits.ts';
 import type { Tables } from '../../storage/store.ts';
-import { membersFact } from '../facts.ts';
+import { clusterNow, membersFact } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { ApprovalVerifier } from './approvals.ts';
 import { recordEvent } from './auditLog.ts';
@@ -47,7 +47,8 @@ export const newId = ({ world }: ServerContext): string => toHex(world.random.by
 /** Loads the keys and builds the context on an open database. Throws a `StoreError` if the database fails. */
 export const openServerContext = async (world: NodeActorWorld, tables: Tables): Promise<ServerContext> => {
   const { clock, identity, log, metrics } = world;
-  const now = (): number => Math.floor(clock.now());
+  // A validator without a clock battery boots in 1970, but holders sign with the real time.
+  const now = (): number => Math.floor(Math.max(clock.now(), clusterNow(world)));
   const approvals = new ApprovalVerifier(world);
   await createMissingTables(tables, approvals.generation);
   const records = new DeliveryRecords(tables);
@@ -56,7 +57,7 @@ export const openServerContext = async (world: NodeActorWorld, tables: Tables): 
   const requestVerifier = new RequestVerifier({
     cluster: identity.cluster,
     curve,
-    clock,
+    clock: { now, elapsed: () => clock.elapsed() },
     findClient: (clientId) => records.findClient(clientId),
   });
   metrics.gauge('delivery_curve_native', curve.name === 'native' ? 1 : 0);

@@ -8,6 +8,7 @@ import type { BusCore } from '../../bus/core.ts';
 import { askVerb } from '../../bus/requester.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { delay } from '../../timing/waiting.ts';
+import { BadSignatureLimit } from './badSignatures.ts';
 
 export type ClientMethod =
   | 'delivery.request'
@@ -16,8 +17,11 @@ export type ClientMethod =
   | 'delivery.status'
   | 'delivery.contribute';
 
-/** Forwards a request to the validator that stores the deliveries, which validates the message. */
-export type ForwardDelivery = (verb: ClientMethod, message: unknown) => Promise<object>;
+/**
+ * Forwards a request to the validator that stores the deliveries, which validates the message.
+ * @param connection the client's address and port
+ */
+export type ForwardDelivery = (verb: ClientMethod, message: unknown, connection: string) => Promise<object>;
 
 export interface ForwardingContext {
   readonly world: NodeWorld;
@@ -25,7 +29,8 @@ export interface ForwardingContext {
 }
 
 export const createForwarder = ({ world, askOwn }: ForwardingContext): ForwardDelivery => {
-  const forward: ForwardDelivery = async (verb, message) => {
+  const badSignatures = new BadSignatureLimit(world.clock);
+  const forward = async (verb: ClientMethod, message: unknown): Promise<object> => {
     try {
       return (await askOwn(verb, message)) as object;
     } catch (error) {
@@ -34,18 +39,21 @@ export const createForwarder = ({ world, askOwn }: ForwardingContext): ForwardDe
       return askVerb(world.bus, primary, verb, message as never);
     }
   };
-  return (verb, message) =>
-    forward(verb, message).catch(async (error: unknown) => {
-      if (error instanceof IsochronError && error.code === 'SIGNATURE_INVALID')
-        await delay(world.clock, invalidSignatureDelayMs);
+  return async (verb, message, connection) => {
+    badSignatures.assertAllowed(connection);
+    try {
+      return await forward(verb, message);
+    } catch (error) {
+      if (!(error instanceof IsochronError && error.code === 'SIGNATURE_INVALID')) throw error;
+      badSignatures.record(connection);
+      await delay(world.clock, invalidSignatureDelayMs);
+      badSignatures.assertAllowed(connection);
       throw error;
-    });
+    }
+  };
 };
 
-/**
- * Delay before replying to a request with an invalid signature, to slow down guessing. Limiting by IP address would
- * lock out legitimate holders, because they all share one address behind a load balancer.
- */
+/** Delay before replying to a request with an invalid signature, to slow down guessing. */
 const invalidSignatureDelayMs = 2_000;
 
 /** Extracts the name of the validator that stores the deliveries from another validator's redirect error. */

@@ -96,7 +96,7 @@ const createUnaryHandler =
   (forward: ForwardDelivery, method: GrpcMethod, connections: RequestTracker) =>
   (call: ServerUnaryCall<object, object>, reply: sendUnaryData<object>): void => {
     const endRequest = connections.beginRequest(call.getPeer());
-    forward(grpcMethods[method].verb, call.request)
+    forward(grpcMethods[method].verb, call.request, call.getPeer())
       .then(
         (response) => reply(null, response),
         (error: unknown) => reply(toGrpcError(error)),

@@ -1,5 +1,5 @@
 /** The REST API through which holders request their secret shares from a validator (docs/delivery.md). */
-import { createServer as createHttpServer, type Server as HttpServer } from 'node:http';
+import { createServer as createHttpServer, type Server as HttpServer, type IncomingMessage } from 'node:http';
 import { BadRequestError } from '../../bus/errors.ts';
 import { deliveryMessageBytesMax, restPaths } from '../../protocol/delivery/proto.ts';
 import { jsonResponse } from '../../runtime/observability/http.ts';
@@ -31,11 +31,14 @@ export const createRestServer = (forward: ForwardDelivery, health: DeliveryHealt
   return createHttpServer({ maxHeaderSize: headerBytesMax, keepAliveTimeout: keepAliveTimeoutMs }, listener);
 };
 
+const connectionOf = ({ socket }: IncomingMessage): string => `${socket.remoteAddress}:${socket.remotePort}`;
+
 const createRoutes = (forward: ForwardDelivery, health: DeliveryHealth): readonly Route[] => {
   const postRoute = (path: string, rpcMethod: ClientMethod): Route => ({
     path,
     methods: ['POST'],
-    handle: async ({ body }) => jsonResponse(200, await forward(rpcMethod, parseJsonBody(await body()))),
+    handle: async ({ body, request }) =>
+      jsonResponse(200, await forward(rpcMethod, parseJsonBody(await body()), connectionOf(request))),
   });
   return [
     postRoute(restPaths.request, 'delivery.request'),
@@ -49,7 +52,7 @@ const createRoutes = (forward: ForwardDelivery, health: DeliveryHealth): readonl
       handle: async ({ path, request }) => {
         const { timestamp, ...fields } = Object.fromEntries(parseQuery(request));
         const query = { ...fields, delivery_id: path.slice(restPaths.status.length), timestamp: Number(timestamp) };
-        return jsonResponse(200, await forward('delivery.status', query));
+        return jsonResponse(200, await forward('delivery.status', query, connectionOf(request)));
       },
     },
     {

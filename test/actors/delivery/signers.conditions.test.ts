@@ -134,3 +134,17 @@ describe('approvals', () => {
     expect(await check()).toBe('APPROVAL_NEEDED');
   });
 });
+
+test('a validator that booted in 1970 judges requests by the cluster time', async () => {
+  const validator = await startValidator();
+  validator.time.isClockLost = true;
+  await validator.restart();
+  const fields = { client_id: 'alice', nonce: 'n', timestamp: nowMs };
+  const signature = toBase64(
+    openCurve().sign(secretKeyOf('alice'), requestSigningInput('lab', 'status', fields, ['id'])),
+  );
+  const { requestVerifier } = validator.server();
+  expect(await verdictOf(() => requestVerifier.authenticate('status', { ...fields, signature }, ['id']))).toBe(
+    'accepted',
+  );
+});

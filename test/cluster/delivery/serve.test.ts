@@ -11,6 +11,8 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { UnknownVerbError } from '../../../bus/errors.ts';
 import { grpcTarget, overGrpc, overRest, pinOf } from '../../../client/delivery/httpTransports.ts';
 import type { DeliveryTransport } from '../../../client/delivery/transport.ts';
+import { badSignaturesPerWindowMax } from '../../../cluster/delivery/badSignatures.ts';
+import { createForwarder, type ForwardingContext } from '../../../cluster/delivery/forward.ts';
 import { nodeConfigSchema } from '../../../cluster/files/configSchema.ts';
 import { DeliveryError } from '../../../protocol/delivery/limits.ts';
 import { grpcHealthDescriptor, grpcHealthService, grpcServingStatus } from '../../../protocol/delivery/proto.ts';
@@ -20,6 +22,7 @@ import { serve } from '../../support/delivery/deliveryPorts.ts';
 import { relayTo } from '../../support/faults/relay.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { until } from '../../support/until.ts';
+import { verdictOf } from '../../support/verdict.ts';
 
 const root = '/api/v1/backup/delivery';
 
@@ -370,4 +373,27 @@ test('a non-loopback port requires a certificate', () => {
   expect(messageOf({ host: '0.0.0.0', port: 7410 })).toContain('connections from other machines require TLS');
   expect(messageOf({ port: 7410, certFile: 'cert.pem' })).toContain('expected both certFile and keyFile');
   expect(messageOf({ host: '0.0.0.0', port: 7410, certFile: 'cert.pem', keyFile: 'cert.key' })).toBeUndefined();
+});
+
+test('after too many invalid signatures, only the connections that sent one are refused, for a minute', async () => {
+  const clock = createVirtualClock();
+  let verifications = 0;
+  const askOwn = async (_verb: string, { isForged }: { readonly isForged: boolean }) => {
+    verifications++;
+    if (isForged) throw new DeliveryError('SIGNATURE_INVALID', 'another key signed it');
+    return record;
+  };
+  const forward = createForwarder({ world: { clock }, askOwn } as unknown as ForwardingContext);
+  const send = async (connection: string, isForged: boolean) => {
+    const verdict = verdictOf(() => forward('delivery.request', { isForged }, connection));
+    await clock.advance(2_000);
+    return verdict;
+  };
+  for (let sent = 0; sent < badSignaturesPerWindowMax; sent++)
+    expect(await send('attacker', true)).toBe('SIGNATURE_INVALID');
+  expect([await send('attacker', true), await send('attacker', true)]).toEqual(['RATE_LIMITED', 'RATE_LIMITED']);
+  expect(verifications).toBe(badSignaturesPerWindowMax + 1);
+  expect(await send('holder', false)).toBe('accepted');
+  await clock.advance(20_000);
+  expect(await send('attacker', false)).toBe('accepted');
 });

@@ -2,7 +2,7 @@
 import { openServerContext } from '../../../actors/delivery/serverContext.ts';
 import { handlers } from '../../../actors/delivery/service.ts';
 import { deliverySchema } from '../../../actors/delivery/storage/schema.ts';
-import { membersFact } from '../../../actors/facts.ts';
+import { clockFact, membersFact } from '../../../actors/facts.ts';
 import { nodeMetrics } from '../../../actors/metricsTable.ts';
 import { createNodeIdentity, type NodeActorWorld } from '../../../actors/world.ts';
 import { DeliveryClient, type DeliveryClientOptions } from '../../../client/delivery/client.ts';
@@ -40,7 +40,7 @@ const identity = createNodeIdentity({
 });
 
 const createValidatorWorld = () => {
-  const time = { elapsedMs: 0 };
+  const time = { elapsedMs: 0, isClockLost: false };
   const members = {
     byName: () => ({ kexKey }),
     adminProof: { ...proofFields, generation: 0 },
@@ -48,13 +48,20 @@ const createValidatorWorld = () => {
   };
   const world = {
     identity,
-    clock: { ...wrongClock(createClock(), 0), now: () => nowMs + time.elapsedMs, elapsed: () => time.elapsedMs },
+    clock: {
+      ...wrongClock(createClock(), 0),
+      now: () => (time.isClockLost ? 0 : nowMs) + time.elapsedMs,
+      elapsed: () => time.elapsedMs,
+    },
     random: createSeededRandom(1),
     store: createMemoryStore(),
     log: silentLog,
     memory: new MemoStore(),
     metrics: createMetrics(nodeMetrics),
-    facts: { get: (fact: unknown) => (fact === membersFact ? members : undefined) },
+    facts: new Map<unknown, unknown>([
+      [membersFact, members],
+      [clockFact, { baseMs: nowMs }],
+    ]),
     config: { systemKey },
   } as unknown as NodeActorWorld;
   return { time, members, world };
