@@ -31,6 +31,10 @@ export const chainsToTrustedCa = (certificate: X509Certificate, pems: readonly s
   return false;
 };
 
+/** Returns the SHA-256 fingerprint of a certificate in lower-case hex. */
+export const fingerprintOf = (certificate: X509Certificate | undefined): string | undefined =>
+  certificate?.fingerprint256.replaceAll(':', '').toLowerCase();
+
 const isSignedBy = (certificate: X509Certificate, issuer: X509Certificate): boolean =>
   certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey);
 

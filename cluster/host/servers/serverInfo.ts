@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { z } from 'zod';
+import { fingerprintOf } from '../../../bus/nats/certificateChain.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { hostAndPort } from '../../files/servers/addresses.ts';
 
@@ -42,7 +43,7 @@ export const probeServerInfo = async (
   url: string,
   clock: Clock,
   timeoutMs: number,
-): Promise<ServerInfoMessage | undefined> => {
+): Promise<(ServerInfoMessage & { readonly fingerprint?: string | undefined }) | undefined> => {
   const { host, port } = hostAndPort(url);
   const socket = connect({ host: host.replace(/^\[|\]$/g, ''), port });
   const abortController = new AbortController();
@@ -53,8 +54,9 @@ export const probeServerInfo = async (
   try {
     const info = await readServerInfo(socket, abortController.signal);
     // Complete the TLS handshake, because the server would otherwise log an error.
-    if (info?.tls_required) await completeTlsHandshake(socket, abortController.signal);
-    return info;
+    return info?.tls_required
+      ? { ...info, fingerprint: await completeTlsHandshake(socket, abortController.signal) }
+      : info;
   } catch {
     return undefined;
   } finally {
@@ -63,11 +65,13 @@ export const probeServerInfo = async (
   }
 };
 
-/** Completes the handshake without verifying the certificate, because no data is sent over this connection. */
-const completeTlsHandshake = async (socket: Socket, signal: AbortSignal): Promise<void> => {
+/** Returns the certificate's fingerprint. It is not verified, because no data is sent over this connection. */
+const completeTlsHandshake = async (socket: Socket, signal: AbortSignal): Promise<string | undefined> => {
   socket.removeAllListeners('data');
   const tlsSocket = connectTls({ socket, rejectUnauthorized: false });
   await once(tlsSocket, 'secureConnect', { signal });
+  const fingerprint = fingerprintOf(tlsSocket.getPeerX509Certificate());
   // The server receives the last handshake message only when the connection is flushed and closed.
   await new Promise<void>((resolve) => tlsSocket.end(resolve));
+  return fingerprint;
 };
