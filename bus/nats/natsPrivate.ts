@@ -23,7 +23,7 @@ import {
 import { NodeTransport, nodeResolveHost } from 'nats/lib/node_transport.js';
 import type { HeaderList, Transport } from '../bus.ts';
 import { contentTypeHeader, contentTypes, copiedMessageBytesMax } from '../codec.ts';
-import { chainsToTrustedCa, splitPemCertificates } from './certificateChain.ts';
+import { chainsToTrustedCa, fingerprintOf, splitPemCertificates } from './certificateChain.ts';
 import { type Handlers, MessageReader, type Parser } from './messageReader.ts';
 import type { ServerTlsOptions } from './servers.ts';
 
@@ -184,15 +184,21 @@ class ClockTolerantTransport extends NodeTransport {
   }
 
   /**
-   * Starts TLS. If this machine's clock is behind, this method verifies the certificate itself, because Node cannot
-   * disable the date check without disabling all verification.
+   * Starts TLS. If the certificate is pinned or this machine's clock is behind, this method verifies the certificate
+   * itself, because Node cannot disable the CA or date check without disabling all verification.
    */
   override async startTLS(): Promise<TLSSocket> {
     const { tls } = this.options;
-    if (!this.#isClockBehind || !tls) return super.startTLS();
+    const fingerprints = (tls as ServerTlsOptions | null | undefined)?.fingerprints;
+    if (!tls || (!this.#isClockBehind && fingerprints === undefined)) return super.startTLS();
     const strictOptions = this.options;
     this.options = { ...strictOptions, tls: { ...tls, ...{ rejectUnauthorized: false } } };
     const socket = await super.startTLS();
+    if (fingerprints !== undefined) {
+      if (fingerprints.includes(fingerprintOf(socket.getPeerX509Certificate()) ?? '')) return socket;
+      socket.destroy();
+      throw new Error("the server's certificate does not have the expected fingerprint");
+    }
     const { ca, caFile } = tls;
     const pem = caFile === undefined ? ca : await this.loadFile(caFile);
     const caCertificates = pem === undefined ? rootCertificates : splitPemCertificates(pem);

@@ -17,6 +17,8 @@ export interface BusTls {
    * first request instead.
    */
   readonly rejectUnauthorized?: false;
+  /** Accepts exactly the server certificates with these SHA-256 fingerprints (lower-case hex), instead of using a CA. */
+  readonly fingerprints?: readonly string[];
 }
 
 /** The name of the JetStream account on every nats-server of a cluster. */

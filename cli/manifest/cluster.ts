@@ -233,6 +233,12 @@ export const clusterCommands = [
         summary: 'CA certificate for verifying the servers (default: taken from the membership); also --tlsca',
         value: text('file', 'file'),
       },
+      {
+        name: 'fingerprint',
+        summary: "SHA-256 fingerprint of a server's certificate, as an alternative to --ca; may be repeated",
+        value: text('hex'),
+        repeatable: true,
+      },
       { name: 'mac', summary: "MAC address of the device's radio (default: random)", value: text('mac') },
       { ...presetOption, summary: 'preset to use until the device has joined', default: 'lab' },
       {

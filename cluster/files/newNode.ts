@@ -20,7 +20,7 @@ import { nkeySigner } from '../../protocol/nkeys.ts';
 import type { MemberRole } from '../../protocol/roles.ts';
 import type { Random } from '../../runtime/world/world.ts';
 import { FileError, TargetNotEmptyError } from '../errors.ts';
-import { joinRequestFile } from '../membership/joining.ts';
+import { fingerprintsFile, joinRequestFile } from '../membership/joining.ts';
 import { type ClusterFiles, clusterPaths, readKexKey, readNkey } from './clusterFiles.ts';
 import { type ClusterConfigJson, type NodeConfigJson, nodeConfigSchema } from './configSchema.ts';
 import { nodePaths, tlsFiles } from './nodeFiles.ts';
@@ -168,6 +168,8 @@ interface JoiningNode {
   readonly config: NodeConfigJson;
   /** The CA that signed the server certificates, if the system does not already trust it. */
   readonly caFile?: string | undefined;
+  /** The SHA-256 fingerprints of the server certificates to accept until the node has the CA. */
+  readonly fingerprints?: readonly string[];
   /** Default: a random address. */
   readonly mac?: Uint8Array | undefined;
 }
@@ -177,7 +179,10 @@ interface JoiningNode {
  * @returns the join request for the administrator
  * @throws TargetNotEmptyError; FileError; system errors if writing fails
  */
-export const writeJoiningNode = ({ dir, config, caFile, mac }: JoiningNode, random: RandomBytes): string => {
+export const writeJoiningNode = (
+  { dir, config, caFile, fingerprints = [], mac }: JoiningNode,
+  random: RandomBytes,
+): string => {
   const createdDir = makeDirectory(dir, ownerOnlyDirMode);
   if (readdirSync(dir).length > 0) throw new TargetNotEmptyError(dir);
   const paths = nodePaths(dir);
@@ -205,6 +210,7 @@ export const writeJoiningNode = ({ dir, config, caFile, mac }: JoiningNode, rand
   try {
     writeFilesAtomic(dir, [
       ...(caFile === undefined ? [] : [readableFile(paths.tls('caFile'), readText(caFile))]),
+      ...(fingerprints.length === 0 ? [] : [readableFile(fingerprintsFile(dir), `${fingerprints.join('\n')}\n`)]),
       ...prepareKeyFiles(dir, { kex, member, nats }),
       secretFile(joinRequestFile(dir), `${request}\n`),
       secretFile(paths.config, jsonText(config)),

@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { BusDeniedError, BusUnavailableError } from '../../bus/errors.ts';
-import { splitServerUrls } from '../../bus/nats/servers.ts';
+import { type BusTls, splitServerUrls } from '../../bus/nats/servers.ts';
 import { askVerb } from '../../bus/requester.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
@@ -26,6 +26,9 @@ import type { VerifiedMembership } from './heldMembership.ts';
 
 /** The file that holds the join request until the node is a member. */
 export const joinRequestFile = (dir: string): string => join(dir, 'join-request.txt');
+
+/** The file with the fingerprints of the server certificates that a joining node accepts, one per line. */
+export const fingerprintsFile = (dir: string): string => join(dir, 'server-fingerprints.txt');
 
 /** Checks whether the node in `dir` has keys and is still waiting to become a member. */
 export const isAwaitingMembership = (dir: string): boolean => {
@@ -112,6 +115,12 @@ const describeJoinFailure = (error: IsochronError): string => {
   return error.message;
 };
 
+/** The CA arrives with the signed membership, so until then only a fingerprint can verify a server. */
+const tlsBeforeJoining = (dir: string): BusTls =>
+  existsSync(fingerprintsFile(dir))
+    ? { fingerprints: readText(fingerprintsFile(dir)).trim().split(/\s+/) }
+    : { rejectUnauthorized: false };
+
 const fetchOwnMembership = async (
   { clock, dir, random }: JoinContext,
   config: NodeConfigJson,
@@ -121,12 +130,8 @@ const fetchOwnMembership = async (
   const servers = await resolveServers(config, undefined, (problem) => problems.push(problem));
   const { seed, publicKey } = readNkey(nodePaths(dir).natsKey);
   const { cluster, name, role, systemKey } = config;
-  // Certificates cannot be verified yet, because the CA arrives with the signed membership.
-  const skipsVerification =
-    !hasCaCertificate && config.nats.tls === undefined && servers.some((url) => url.startsWith('tls:'));
-  const tlsOptions = skipsVerification
-    ? { tls: { rejectUnauthorized: false } as const }
-    : tlsOption(dir, config.nats.tls);
+  const lacksCa = !hasCaCertificate && config.nats.tls === undefined && servers.some((url) => url.startsWith('tls:'));
+  const tlsOptions = lacksCa ? { tls: tlsBeforeJoining(dir) } : tlsOption(dir, config.nats.tls);
   const busOptions = { cluster, node: name, role, clock, random, ...tlsOptions };
   const { connectNats } = await import('../../bus/nats/transport.ts');
   const bus = await connectNats({ ...busOptions, servers, seed }).catch((error: unknown) => {

@@ -35,6 +35,7 @@ export const run = async (context: Context, args: Arguments<'join'>): Promise<un
     dir,
     config,
     caFile: ca && resolve(cwd, ca),
+    fingerprints: await checkFingerprints(context, args.fingerprint, config),
     mac: mac === undefined ? undefined : fromHex(mac),
   };
   const request = writeJoiningNode(joiningNode, (length) => random.bytes(length));
@@ -115,6 +116,33 @@ const fetchClusterName = async ({ clock }: Context, servers: readonly string[]):
   if (name !== undefined && isName(name)) return name;
   throw new UsageError(
     `no cluster server responded at ${servers.join(', ')}; start one, or specify the cluster with --cluster`,
+  );
+};
+
+/** Parses a fingerprint, also in the form that `openssl x509 -fingerprint -sha256` prints. */
+const parseFingerprint = (text: string): string => {
+  const hex = text.replace(/^\s*sha-?256( fingerprint)?[=:]/i, '').replace(/[\s:]/g, '');
+  if (/^[0-9a-f]{64}$/i.test(hex)) return hex.toLowerCase();
+  throw new UsageError(`--fingerprint: expected a SHA-256 fingerprint of 64 hex digits, got '${text}'`);
+};
+
+/**
+ * Returns the fingerprints, after comparing them with the servers that are running. The node compares them again when
+ * it connects.
+ * @throws UsageError
+ */
+const checkFingerprints = async ({ clock }: Context, texts: readonly string[], { nats }: NodeConfigJson) => {
+  const fingerprints = texts.map(parseFingerprint);
+  if (fingerprints.length === 0) return fingerprints;
+  const { servers = [nats.url], tls } = nats;
+  if (tls !== undefined) throw new UsageError('--fingerprint and --ca are alternatives; pass only one of them');
+  if (!servers.every((url) => url.startsWith('tls:'))) throw new UsageError('--fingerprint needs tls:// servers');
+  const serverInfos = await Promise.all(servers.map((url) => probeServerInfo(url, clock, serverInfoTimeoutMs)));
+  const presented = serverInfos.flatMap((info) => (info === undefined ? [] : [info.fingerprint ?? '']));
+  if (presented.length === 0 || presented.some((fingerprint) => fingerprints.includes(fingerprint)))
+    return fingerprints;
+  throw new UsageError(
+    `--fingerprint: no server at ${servers.join(', ')} has this certificate; check that the fingerprint is that of a validator's ${tlsFiles.certFile}, and not of the CA`,
   );
 };
 
