@@ -14,6 +14,7 @@ import { LiveDeliveries, liveDeliveries } from './delivery/liveDeliveries.ts';
 import { clockFact, isNodeReplacedFact } from './facts.ts';
 import { keyRotation } from './identity/keyRotation.ts';
 import { recordConnection } from './membership/duplicateNodes.ts';
+import { enforceRevocations } from './membership/enforcement.ts';
 import { membership } from './membership/membership.ts';
 import { presence } from './membership/presence.ts';
 import { registerTimeMetrics } from './metricsTable.ts';
@@ -132,6 +133,7 @@ export const createNode = ({
   const systemOptions = { ...options, tree: nodeTree(treeOptions, overrideDefinition) };
   const system =
     application === undefined ? new System(systemOptions) : createApplicationSystem(systemOptions, application.askOwn);
+  enforceRevocations({ ...world, facts: system.facts, memory: system.memory });
   system.facts.hear(clockFact, ({ synchronized }) => world.bus.setReady(synchronized));
   registerTimeMetrics(world, system.facts);
   if (role === 'validator') liveDeliveries.set(system, new LiveDeliveries(system, world.identity.name));

@@ -14,7 +14,8 @@ interface PollingOptions {
   readonly bus: Pick<Bus, 'hear' | 'onStatus'>;
   readonly clock: Clock;
   readonly hintTopic: Topic;
-  readonly intervalMs: number;
+  /** The interval, or a function that returns the current one. */
+  readonly intervalMs: number | (() => number);
   /** Fetches the remote state. Calls never overlap, and the function must handle its own errors. */
   readonly poll: () => Promise<void>;
 }
@@ -25,7 +26,8 @@ export const startPolling = ({ bus, clock, hintTopic, intervalMs, poll }: Pollin
   let isStopped = false;
   let isEarlyPollRequested = false;
 
-  const schedule = (): void => timer.start(isEarlyPollRequested ? hintDelayMs : intervalMs, runPoll);
+  const currentIntervalMs = (): number => (typeof intervalMs === 'number' ? intervalMs : intervalMs());
+  const schedule = (): void => timer.start(isEarlyPollRequested ? hintDelayMs : currentIntervalMs(), runPoll);
   const runPoll = (): void => {
     isEarlyPollRequested = false;
     void poll().finally(() => {

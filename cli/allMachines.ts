@@ -16,6 +16,7 @@ import { membershipMachine } from '../machines/membership.ts';
 import { parallelSyncMachine } from '../machines/parallelSync.ts';
 import { presenceMachine } from '../machines/presence.ts';
 import { resyncMachine } from '../machines/resync.ts';
+import { revocationMachine } from '../machines/revocation.ts';
 import { samplerMachine } from '../machines/sampler.ts';
 import { signerMachine } from '../machines/signer.ts';
 import { syncMachine } from '../machines/sync.ts';
@@ -45,6 +46,7 @@ export const allMachines: Readonly<Record<string, AnyDefinition['machine']>> = {
   presence: presenceMachine,
   replication: replicationMachine,
   resync: resyncMachine,
+  revocation: revocationMachine,
   sampler: samplerMachine,
   signer: signerMachine,
   sync: syncMachine,

@@ -40,6 +40,11 @@ export interface ClientOptions {
   readonly nats?: string;
   /** The node that receives requests unless a call specifies another. Default: `any`, meaning any ready validator. */
   readonly node?: string;
+  /**
+   * Lets `connectClient`, `tokenVerifier` and `watchEpoch` succeed while the cluster is down. The client then connects in the
+   * background. Until it has, requests fail, and a verifier rejects every token as `stale_view`. Default: false.
+   */
+  readonly startOffline?: boolean;
 }
 
 /**
@@ -53,7 +58,7 @@ export interface ClientOptions {
  */
 export const connectClient = async (options: ClientOptions): Promise<Client> => {
   warnAboutUnknownOptions('connectClient', options, clientOptions);
-  const { login, nats, node } = options;
+  const { login, nats, node, startOffline = false } = options;
   // In JavaScript `login` may be undefined, for example from an unset environment variable.
   if (!login) throw new LoginError('login', 'expected either keys or a directory created by isochron init');
   const credentials = typeof login === 'string' ? readLogin(login) : login;
@@ -67,10 +72,11 @@ export const connectClient = async (options: ClientOptions): Promise<Client> => 
     seed: credentials.natsSeed,
     clock,
     random: createRandom(),
+    whenAway: startOffline ? 'wait' : 'fail',
     validators: credentials.validators?.filter((name) => name !== credentials.name) ?? [],
     ...(credentials.tls === undefined ? {} : { tls: credentials.tls }),
   });
-  return new Client(withServerFailover(bus, servers, clock), credentials, node);
+  return new Client(withServerFailover(bus, servers, clock), credentials, node, startOffline);
 };
 
 /** Timeout for querying the local node. A busy node replies within this time, and a stopped one fails immediately. */
@@ -96,12 +102,14 @@ export class Client {
   readonly #bus: Bus;
   readonly #credentials: ClientCredentials;
   readonly #node: string;
+  readonly #startOffline: boolean;
   #decryptionKey: SealRecipient | undefined;
 
-  constructor(bus: Bus, login: ClientCredentials, node = 'any') {
+  constructor(bus: Bus, login: ClientCredentials, node = 'any', startOffline = false) {
     this.#bus = bus;
     this.#credentials = login;
     this.#node = node;
+    this.#startOffline = startOffline;
   }
 
   /** Returns the current epoch, its start time, the tolerated epochs and the leader (`get_current_epoch`). */
@@ -114,7 +122,8 @@ export class Client {
    * `synchronized` is also false while the cluster is unreachable. Resolves with a function that unsubscribes.
    */
   watchEpoch(listener: (epoch: EpochReply) => void): Promise<() => void> {
-    return watchEpoch({ bus: this.#bus, clock: createClock(), fetchEpoch: () => this.epoch() }, listener);
+    const source = { bus: this.#bus, clock: createClock(), startOffline: this.#startOffline };
+    return watchEpoch({ ...source, fetchEpoch: () => this.epoch() }, listener);
   }
 
   /** Checks whether an epoch is within tolerance (`is_epoch_valid`). */
@@ -202,11 +211,20 @@ export class Client {
 
   /**
    * Creates an offline token verifier, which follows key changes and revocations in the background. It rejects all
-   * tokens once it has been out of contact for `maxAgeMs`, which defaults to half of the token lifetime.
+   * tokens once it may have missed revocations for `maxAgeMs`, which defaults to half of the token lifetime.
    */
   tokenVerifier(options: { readonly maxAgeMs?: number } = {}): Promise<TokenVerifier> {
     warnAboutUnknownOptions('tokenVerifier', options, tokenVerifierOptions);
-    return openTokenVerifier(this.#bus, createClock(), options.maxAgeMs);
+    const { membership, systemKey } = this.#credentials;
+    const random = createRandom();
+    return openTokenVerifier(this.#bus, {
+      clock: createClock(),
+      random: (length) => random.bytes(length),
+      maxAgeMs: options.maxAgeMs,
+      startOffline: this.#startOffline,
+      systemKey,
+      membership,
+    });
   }
 
   /**

@@ -12,4 +12,4 @@ export * from './client.ts';
 export * from './deprecated.ts';
 export * from './errors.ts';
 export * from './service.ts';
-export type { TokenVerifier } from './tokenVerifier.ts';
+export type { TokenClaims, TokenVerifier } from './tokenVerifier.ts';

@@ -28,6 +28,13 @@ export interface ClientCredentials {
   /** The 6-byte MAC address, used as the default `deviceMac` in key requests. */
   readonly mac?: Uint8Array | undefined;
   readonly tls?: BusTls | undefined;
+  /**
+   * The cluster's public system key (`U…`), with which a token verifier authenticates the validators. Default: the key
+   * behind the first membership that the verifier receives.
+   */
+  readonly systemKey?: string | undefined;
+  /** The content of `membership.json`. With it, a token verifier knows from its start which validators are revoked. */
+  readonly membership?: unknown;
 }
 
 /**
@@ -51,6 +58,7 @@ const readCredentials = (directory: string): ClientCredentials => {
   const commonFields = {
     cluster,
     role,
+    systemKey: config.systemKey,
     nats: nats.url,
     servers: nats.servers,
     tls: resolveTlsFiles(directory, nats.tls),
@@ -58,12 +66,13 @@ const readCredentials = (directory: string): ClientCredentials => {
   const membership = join(directory, 'membership.json');
   if (name === undefined) {
     const natsSeed = readKey(directory, 'keys', `${role}.nk`);
-    return { ...commonFields, name: role, natsSeed, validators: readValidatorNames(membership, config) };
+    return { ...commonFields, name: role, natsSeed, ...readOptionalMembership(membership, config) };
   }
-  const { snapshot } = readMembership(membership, config);
+  const { envelope, snapshot } = readMembership(membership, config);
   return {
     ...commonFields,
     validators: validatorNamesOf(snapshot),
+    membership: envelope,
     name,
     natsSeed: readKey(directory, 'nats.nk'),
     kexSecret: readKey(directory, 'kex.key'),
@@ -72,14 +81,17 @@ const readCredentials = (directory: string): ClientCredentials => {
 };
 
 /**
- * Returns the validator names, or an empty list if the membership is missing or invalid. The names are optional,
- * because they are used only to retry an unanswered request on another validator.
+ * Returns the membership and the validator names, or no names if the membership is missing or invalid. An operator can
+ * connect without them.
  */
-const readValidatorNames = (...membership: Parameters<typeof readMembership>): readonly string[] => {
+const readOptionalMembership = (
+  ...file: Parameters<typeof readMembership>
+): Pick<ClientCredentials, 'membership' | 'validators'> => {
   try {
-    return validatorNamesOf(readMembership(...membership).snapshot);
+    const { envelope, snapshot } = readMembership(...file);
+    return { membership: envelope, validators: validatorNamesOf(snapshot) };
   } catch {
-    return [];
+    return { validators: [] };
   }
 };
 

@@ -33,6 +33,8 @@ export type KeyRotationContext = KeyRotationInput & {
   readonly substitute: string | null;
   /** Whether a derivation has failed in this epoch. A device then also tries the other validators. */
   readonly hasDerivationFailed: boolean;
+  /** Whether the node has erased its keys in this epoch, because a validator was revoked. */
+  readonly areKeysRevoked: boolean;
   /** Number of devices that have keys for this epoch. */
   readonly devices: number;
   /** Source of the channel bits. With `test` the bits are public, and only the link secret protects the keys. */
@@ -62,6 +64,8 @@ export type KeyRotationEvent =
   | { readonly type: 'channel.measured' }
   /** A device has completed a key agreement with this validator. */
   | { readonly type: 'device.agreed'; readonly epoch: number; readonly entropy: AgreementEntropy }
+  /** A validator that had copies of the keys was revoked, so this node has erased them. */
+  | { readonly type: 'keys.revoked' }
   /** Holdover has lasted too long, so this node's keys are no longer valid. */
   | { readonly type: 'resync.forced' };
 
@@ -79,6 +83,7 @@ export type AgreementFailureParams = { readonly reason: string };
 const initialKeyStatus = {
   substitute: null,
   hasDerivationFailed: false,
+  areKeysRevoked: false,
   devices: 0,
   channel: 'test',
   agreements: 0,
@@ -140,6 +145,7 @@ const keyRotation = setup({
       const agreements = context.earlyAgreements;
       return { epoch, home, ...initialKeyStatus, agreements, ...(agreements > 0 && measuredKeyStatus) };
     }),
+    resetKeyStatus: assign({ ...initialKeyStatus, areKeysRevoked: true }),
     countDevices: assign((_, { devices, substitute }: DerivedKeys) => ({ devices, substitute: substitute ?? null })),
     recordFailure: assign({ hasDerivationFailed: true }),
     countAgreement: assign(({ context }, { entropy }: AgreementParams) => ({
@@ -201,7 +207,7 @@ const recordAgreementFailure = [
 export const keyRotationMachine = keyRotation.createMachine({
   id: 'keyRotation',
   description:
-    'Derives new keys and pseudonyms in every epoch, and deletes expired ones. Most nodes go from `deriving` to `ready`. A device with a radio first runs a key agreement with the leader, which mixes channel measurements into its keys (`firstAgreement`). If that fails, the device derives fallback keys without measurements (`ready`), and retries the agreement (`agreeing`). The retries end when one succeeds (`agreed`), or when an application is already using the fallback keys (`inUse`). Each new epoch or leader restarts `active`.',
+    'Derives new keys and pseudonyms in every epoch, and deletes expired ones. Most nodes go from `deriving` to `ready`. A device with a radio first runs a key agreement with the leader, which mixes channel measurements into its keys (`firstAgreement`). If that fails, the device derives fallback keys without measurements (`ready`), and retries the agreement (`agreeing`). The retries end when one succeeds (`agreed`), or when an application is already using the fallback keys (`inUse`). Each new epoch or leader restarts `active`, and so does the revocation of a validator.',
   context: ({ input }) => ({ ...input, epoch: null, home: null, entropy: null, ...initialKeyStatus }),
   initial: 'waiting',
   invoke: { id: 'fleet', src: 'replicateFleet' },
@@ -220,6 +226,7 @@ export const keyRotationMachine = keyRotation.createMachine({
       initial: 'starting',
       on: {
         'clock.updated': { guard: 'isNewEpochOrLeader', target: 'active', actions: ['adoptEpoch', deleteExpiredKeys] },
+        'keys.revoked': { target: 'active', actions: 'resetKeyStatus' },
         // Only `ready` starts an agreement. The measurement is stored, so the other states can ignore the event.
         'channel.measured': {},
         'device.agreed': [

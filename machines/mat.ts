@@ -1,18 +1,16 @@
 /**
- * Statechart of the admission token service (`mat`), which issues, revokes and rotates tokens.
+ * Statechart of the admission token service (`mat`), which issues and verifies tokens.
  *
  * With a threshold of one, this validator signs on its own. Otherwise it coordinates FROST threshold signatures (RFC
  * 9591), one token at a time. Nonce commitments are collected in advance, so a token takes one round. A signer that
  * does not reply is excluded until it provides new commitments. A signer that returns an invalid signature share is
  * excluded until the next epoch.
  *
- * Revocation has no state of its own, because it must neither wait for a signing round nor interrupt one.
- *
  * The queue sheds load: it refuses a request that could not be signed before its caller's timeout, and drops one whose
  * timeout has passed.
  */
-import { assign, initialTransition, setup, transition } from 'xstate';
-import type { Commitment } from '../protocol/tokens/groupKey.ts';
+import { assign, setup } from 'xstate';
+import type { Commitment } from '../protocol/tokens/thresholdSigner.ts';
 import { action, task } from '../runtime/core/definition/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
 
@@ -61,15 +59,6 @@ export type MatContext = MatInput & {
   readonly round: SigningRound | null;
 };
 
-/** The facts that determine whether a revocation covers all the tokens that it should. */
-export type RevocationCoverage = {
-  readonly scope: 'token' | 'pseudonym' | 'device';
-  /** The validators that did not list their tokens. */
-  readonly unreachable: readonly string[];
-  /** Whether any validator may run version 0.5 or earlier, which rejects tokens only by their ID. */
-  readonly hasOlderValidator: boolean;
-};
-
 export type MatEvent =
   /** A device has proved its keys, or an operator grants a token. `threshold` validators must sign it. */
   | {
@@ -82,17 +71,6 @@ export type MatEvent =
   | { readonly type: 'token.abandoned'; readonly requestId: number }
   /** The `signer` actor has completed a task, or the task has failed. */
   | { readonly type: 'signer.replied'; readonly requestId: number; readonly outcome: unknown }
-  /** A caller revokes one token, or all tokens of a device or pseudonym. */
-  | {
-      readonly type: 'revocation.requested';
-      readonly requestId: number;
-      readonly newEntries: number;
-      readonly freeEntries: number;
-    }
-  /** The revocation is on disk and was broadcast. It may be incomplete if a validator did not list its tokens. */
-  | ({ readonly type: 'revocation.stored'; readonly requestId: number } & RevocationCoverage)
-  /** Lists the validators that have recently restarted, and may therefore have lost the IDs of valid tokens. */
-  | { readonly type: 'uptimes.checked'; readonly requestId: number; readonly restarted: readonly string[] }
   /** Reports how many tokens were issued, verified, rejected and revoked since the last report. */
   | ({ readonly type: 'tokens.counted' } & TokenCounts)
   /** A new epoch has begun, or this validator has just learned the epoch. */
@@ -103,10 +81,6 @@ export type DeliverTokenParams = { readonly requestId: number; readonly token: U
 export type RejectTokensParams = { readonly requestIds: readonly number[]; readonly reason: string };
 export type SignerResultParams = { readonly requestId: number; readonly outcome: unknown };
 type RequestParams = { readonly requestId: number };
-export type IncompleteRevocationParams = RequestParams & {
-  readonly validators: readonly string[];
-  readonly reason: string;
-};
 type ExcludeSignersParams = Pick<RoundFailure, 'unresponsive' | 'faulty'>;
 
 /** The assumed time per token until it has been measured. */
@@ -159,12 +133,6 @@ const matSetup = setup({
     rejectTokens: action<RejectTokensParams>(),
     settleSignerTask: action<SignerResultParams>(),
     signAlone: action<RequestParams>(),
-    storeRevocation: action<RequestParams>(),
-    refuseRevocation: action<RequestParams>(),
-    checkUptimes: action<RequestParams>(),
-    confirmRevocation: action<RequestParams>(),
-    reportIncomplete: action<IncompleteRevocationParams>(),
-    updateGroupKeys: action(),
     dropExpiredTokens: action(),
 
     addCounts: assign(({ context: { tokens }, event }) => {
@@ -222,21 +190,6 @@ const matSetup = setup({
     /** The threshold comes with the request, because the key share can be replaced while this actor is running. */
     isThresholdOne: ({ event }) => narrowEvent(event, 'token.requested').threshold === 1,
     isRotationDue: ({ context }) => context.isRotationDue,
-    isRevocationListFull: ({ event }) => {
-      const { newEntries, freeEntries } = narrowEvent(event, 'revocation.requested');
-      return newEntries > freeEntries;
-    },
-    /**
-     * Checks whether a missing reply leaves the revocation incomplete. An unreachable validator may know another
-     * pseudonym of the device. It may also know token IDs, which validators up to 0.5 need in order to reject the
-     * tokens.
-     */
-    lacksValidatorReply: ({ event }) => {
-      const { scope, unreachable, hasOlderValidator } = narrowEvent(event, 'revocation.stored');
-      return unreachable.length > 0 && (scope === 'device' || hasOlderValidator);
-    },
-    isUpgradeInProgress: ({ event }) => narrowEvent(event, 'revocation.stored').hasOlderValidator,
-    mayHaveLostTokenIds: ({ event }) => narrowEvent(event, 'uptimes.checked').restarted.length > 0,
     isQueueEmpty: ({ context }) => context.queue.length === 0,
     hasEnoughSigners: ({ context }) => availableSigners(context).length >= context.threshold,
     /** Too few validators can sign, although all were just asked for commitments. */
@@ -257,7 +210,6 @@ const matSetup = setup({
 
 const roundFailure = ({ event }: { event: { readonly error: unknown } }): RoundFailure => event.error as RoundFailure;
 const requestParams = ({ event }: { event: RequestParams }): RequestParams => ({ requestId: event.requestId });
-const confirmRevocation = { type: 'confirmRevocation', params: requestParams } as const;
 const signAloneIfAllowed = { guard: 'isThresholdOne', actions: { type: 'signAlone', params: requestParams } } as const;
 const startThresholdSigning = { target: 'selectingSigners', actions: 'enqueue' } as const;
 const refuseToken = {
@@ -271,7 +223,7 @@ const refuseToken = {
 export const matMachine = matSetup.createMachine({
   id: 'mat',
   description:
-    'Issues and revokes admission tokens (MATs). If one signature is enough, `signingAlone` issues tokens at once. Otherwise, requests are queued, and several validators sign each token together. Each signer must first supply a commitment, which is a single-use random value (`collectingCommitments`). When `signing` is done, the caller receives the token. After an error, the failed signer is replaced, or the request is rejected if too few signers remain. At each new epoch, `rotating` drops expired tokens. Revoking takes two steps, in any state: `revocation.requested` stores and broadcasts the revocation, and `revocation.stored` confirms it to the caller. The reply is an error if tokens may have been missed, because a validator is unreachable or, during an upgrade, has just restarted (`uptimes.checked`).',
+    'Issues admission tokens (MATs). If one signature is enough, `signingAlone` issues tokens at once. Otherwise, requests are queued, and several validators sign each token together. Each signer must first supply a commitment, which is a single-use random value (`collectingCommitments`). When `signing` is done, the caller receives the token. After an error, the failed signer is replaced, or the request is rejected if too few signers remain. At each new epoch, `rotating` drops expired tokens.',
   context: ({ input }) => ({
     tokens: zeroTokenCounts,
     epoch: 0,
@@ -298,47 +250,12 @@ export const matMachine = matSetup.createMachine({
         params: ({ event }) => ({ requestId: event.requestId, outcome: event.outcome }),
       },
     },
-    'revocation.requested': [
-      { guard: 'isRevocationListFull', actions: { type: 'refuseRevocation', params: requestParams } },
-      { actions: { type: 'storeRevocation', params: requestParams } },
-    ],
-    'revocation.stored': [
-      {
-        guard: 'lacksValidatorReply',
-        actions: {
-          type: 'reportIncomplete',
-          params: ({ event }) => ({
-            requestId: event.requestId,
-            validators: event.unreachable,
-            reason: 'did not reply',
-          }),
-        },
-      },
-      { guard: 'isUpgradeInProgress', actions: { type: 'checkUptimes', params: requestParams } },
-      { actions: confirmRevocation },
-    ],
-    'uptimes.checked': [
-      {
-        guard: 'mayHaveLostTokenIds',
-        actions: {
-          type: 'reportIncomplete',
-          params: ({ event }) => ({
-            requestId: event.requestId,
-            validators: event.restarted,
-            reason: 'may have restarted and not all validators are upgraded',
-          }),
-        },
-      },
-      { actions: confirmRevocation },
-    ],
     'tokens.counted': { actions: 'addCounts' },
-    // Update the group keys now instead of in the deferred rotation, because token verification depends on them.
-    'epoch.began': { actions: ['scheduleRotation', 'updateGroupKeys'] },
+    'epoch.began': { actions: 'scheduleRotation' },
   },
   states: {
     idle: {
-      description:
-        'No token is being issued. Revocations are handled here as in every other state, without leaving it.',
+      description: 'No token is being issued.',
       always: { guard: 'isRotationDue', target: 'rotating' },
       on: {
         'token.requested': [{ ...signAloneIfAllowed, target: 'signingAlone' }, startThresholdSigning],
@@ -450,10 +367,3 @@ export const matMachine = matSetup.createMachine({
     },
   },
 });
-
-/** Returns the actions that a revocation event causes. They are the same in every state, so no actor is needed. */
-export const decideRevocation = (event: MatEvent): readonly { readonly type: string; readonly params: unknown }[] => {
-  const [snapshot] = initialTransition(matMachine, { self: '', threshold: 1, capacity: 0 });
-  const [, actions] = transition(matMachine, snapshot, event);
-  return actions;
-};

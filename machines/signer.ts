@@ -6,7 +6,7 @@
  * the machine's context, so it holds neither the key share nor any secret derived from it.
  */
 import { assign, setup } from 'xstate';
-import type { Commitment, SignatureShare } from '../protocol/tokens/groupKey.ts';
+import type { Commitment, SignatureShare } from '../protocol/tokens/thresholdSigner.ts';
 import { action, task } from '../runtime/core/definition/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
 

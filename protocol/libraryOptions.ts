@@ -7,7 +7,7 @@
 
 export const deadlineOptions = { what: {}, signal: {} };
 
-export const clientOptions = { login: {}, nats: { synonyms: ['servers', 'url'] }, node: {} };
+export const clientOptions = { login: {}, nats: { synonyms: ['servers', 'url'] }, node: {}, startOffline: {} };
 export const clientCallOptions = { node: {}, timeoutMs: { synonyms: ['withinMs'] }, signal: {} };
 export const tokenVerifierOptions = { maxAgeMs: {} };
 export const serviceOptions = { timeoutMs: { synonyms: ['withinMs'] }, signal: {} };

@@ -23,6 +23,7 @@ import { decodeNkeyPublic } from '../protocol/nkeys.ts';
 import { type Parameters, type Preset, parseParameters } from '../protocol/parameters.ts';
 import type { Role } from '../protocol/roles.ts';
 import type { TreeNode } from '../protocol/supervisor/verbs.ts';
+import { defaultThreshold, loadTokenKeyDealer, type TokenKeyDealer } from '../protocol/tokens/groupKey.ts';
 import type { MatReason } from '../protocol/tokens/mats.ts';
 import { type Topic, topics } from '../protocol/topics.ts';
 import type { Verb } from '../protocol/verbs.ts';
@@ -42,7 +43,7 @@ import { defineSimulatedApplication, watchApplicationCrashes } from './applicati
 import { Interceptor, type MessageListener, type StepHook } from './interceptor.ts';
 import { type EndFault, type NetworkConditions, operatorName, perfectNetwork, VirtualNetwork } from './network.ts';
 import type { ByzantineBehaviour } from './scenario.ts';
-import { TokenShareTracker } from './tokenShares.ts';
+import { TokenShareFiles } from './tokenShares.ts';
 import { ByzantineNode } from './traitor.ts';
 
 /** The virtual Unix time at which every run starts. It is arbitrary, but a round value makes traces easier to read. */
@@ -115,6 +116,8 @@ export class SimulatedCluster {
   readonly parameters: Parameters;
   /** The generated keys and signed membership of all nodes. */
   readonly material: ClusterMaterial;
+  /** @internal Deals a new token key with the cluster's threshold. */
+  readonly dealTokenKey: TokenKeyDealer;
   readonly #hub: MemoryHub;
   readonly #udpNetwork: MemoryUdpNetwork;
   readonly #random: SeededRandom;
@@ -127,6 +130,7 @@ export class SimulatedCluster {
    */
   readonly #replacedKeys = new Map<string, { readonly node: NodeMaterial; readonly membership: unknown }>();
   readonly #nodesWithoutClockBattery = new Set<string>();
+  readonly #tokenShares = new TokenShareFiles();
   readonly #interceptor = new Interceptor();
   #clockErrorMs = 0;
   #startCount = 0;
@@ -142,7 +146,9 @@ export class SimulatedCluster {
     material: ClusterMaterial,
     random: SeededRandom,
     clock: VirtualClock,
+    dealTokenKey: TokenKeyDealer,
   ) {
+    this.dealTokenKey = dealTokenKey;
     this.#options = options;
     this.material = material;
     this.#random = random;
@@ -180,7 +186,8 @@ export class SimulatedCluster {
       deltaTMs: parseParameters(options.preset, options.parameters).epochDurationMs,
       random: (length) => random.bytes(length),
     });
-    return new SimulatedCluster(options, material, random, clock);
+    const dealTokenKey = await loadTokenKeyDealer(options.threshold ?? defaultThreshold(options.validators ?? 2));
+    return new SimulatedCluster(options, material, random, clock, dealTokenKey);
   }
 
   /** The largest wall clock error of any node in this run, in ms. */
@@ -242,7 +249,6 @@ export class SimulatedCluster {
       memberSeed: node.member.seed,
       kexSecret: node.kex.secret,
     });
-    const tokenShare = new TokenShareTracker(this.material, node.name);
     const metrics = createMetrics();
     const bus = this.#connect(node.name, node.role, clock);
     const world: NodeWorld = {
@@ -255,7 +261,7 @@ export class SimulatedCluster {
       openTables: this.#options.openTables?.(name),
       identity: {
         ...identity,
-        groupShare: () => tokenShare.currentShare,
+        groupShare: () => this.#tokenShares.read(node),
         sign: withTrustedSignatures(decodeNkeyPublic(identity.peerId), identity.sign),
       },
       log: this.#options.log?.(name, clock) ?? silentLog,
@@ -284,7 +290,7 @@ export class SimulatedCluster {
       },
     });
     this.#runningNodes.set(name, { system, store, clock, metrics, world, bus });
-    tokenShare.watchMembership(system);
+    this.#tokenShares.follow(node, system);
     if (application !== undefined)
       watchApplicationCrashes(system, application, (crash) => this.applicationCrashes.add(crash));
     void system.start();

@@ -120,8 +120,12 @@ export class SimulatedOperator {
     this.#hasLostKeys = true;
     const previousMaterial = this.#cluster.member(name);
     const rank = previousMaterial.role === 'validator' ? nextRank(this.#membership) : undefined;
-    const node = generateNodeMaterial({ ...previousMaterial, rank }, (length) => this.#random.bytes(length));
-    this.#cluster.replaceKeys(node, this.#publish(withUpdatedMember(this.#membership, toPublicMember(node), true)));
+    const random = (length: number): Uint8Array => this.#random.bytes(length);
+    const node = generateNodeMaterial({ ...previousMaterial, rank }, random);
+    const change = withUpdatedMember(this.#membership, toPublicMember(node), true);
+    const tokenKey = node.role === 'validator' ? this.#cluster.dealTokenKey(change.members, random) : undefined;
+    const keyFields = tokenKey && { groupKey: tokenKey.groupKey, tokenShares: tokenKey.tokenShares };
+    this.#cluster.replaceKeys(node, this.#publish({ ...change, ...keyFields }));
   }
 
   /** Removes a member, as `isochron membership remove` does. */
@@ -136,7 +140,7 @@ export class SimulatedOperator {
     const step = await nextRecoveryStep(this.#connection, this.#membership);
     if (step.type !== 'authorise') return;
     const { admin, adminProof, system } = this.#cluster.material;
-    const cosigners = needsSystemKey(step.plan.set, step.plan.voters) ? [nkeySigner(system.seed)] : [];
+    const cosigners = needsSystemKey(step.plan.set, step.survivors.withVotes) ? [nkeySigner(system.seed)] : [];
     const fields = { ...step.plan, adminProof, issuedAtMs: this.#cluster.clock.now() };
     const envelope = signRecovery(fields, [nkeySigner(admin.seed), ...cosigners]);
     await Promise.all(validatorNamesOf(this.#membership).map((name) => this.ask(name, 'ledger.recover', { envelope })));

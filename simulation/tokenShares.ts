@@ -1,32 +1,30 @@
-/**
- * Assigns token key shares to simulated validators. A share belongs to a position in rank order, so the shares move
- * when a replaced validator gets a new rank. A real cluster deals a new key at that point, whereas the simulator
- * redistributes the original shares.
- */
+/** Gives a simulated validator the token key share that its membership carries, as a real node's files do. */
 import { membersFact } from '../actors/facts.ts';
-import type { ClusterMaterial } from '../protocol/material.ts';
-import { validatorsOf } from '../protocol/tokens/groupKey.ts';
+import { fromHex } from '../protocol/bytes.ts';
+import { createKeyAgreement, equalBytes } from '../protocol/crypto.ts';
+import type { NodeMaterial } from '../protocol/material.ts';
+import { openTokenShare, readShareHeader } from '../protocol/tokens/groupKey.ts';
 import type { System } from '../runtime/system/system.ts';
 
-export class TokenShareTracker {
-  readonly #nodeName: string;
-  readonly #shares: readonly Uint8Array[];
-  currentShare: Uint8Array | undefined;
+export class TokenShareFiles {
+  /** The shares that have replaced those from the cluster's creation. Like files, they survive a restart. */
+  readonly #shares = new Map<string, Uint8Array>();
 
-  constructor({ nodes }: ClusterMaterial, name: string) {
-    this.#nodeName = name;
-    this.#shares = nodes.flatMap(({ groupShare }) => (groupShare === undefined ? [] : [groupShare]));
-    this.currentShare = nodes.find((node) => node.name === name)?.groupShare;
+  read({ groupShare, name }: NodeMaterial): Uint8Array | undefined {
+    return this.#shares.get(name) ?? groupShare;
   }
 
-  /** Restarts the node's token actors whenever its share changes, as a real node does. */
-  watchMembership(system: System): void {
+  /** Stores the share and restarts the node's token actors whenever the token key changes. */
+  follow(node: NodeMaterial, system: System): void {
     system.facts.hear(membersFact, (members) => {
-      if (members?.validators.length !== this.#shares.length) return;
-      const share = this.#shares[validatorsOf(members.all).findIndex(({ name }) => name === this.#nodeName)];
-      if (share === undefined || share === this.currentShare) return;
-      this.currentShare = share;
-      system.supervisor(this.#nodeName).command('command.restart', 'identity');
+      const { groupKey, tokenShares } = members ?? {};
+      const currentShare = tokenShares && this.read(node);
+      if (groupKey === undefined || tokenShares === undefined || currentShare === undefined) return;
+      if (equalBytes(readShareHeader(currentShare).groupKey, groupKey)) return;
+      const share = openTokenShare(tokenShares, node.name, createKeyAgreement(fromHex(node.kex.secret)));
+      if (share === undefined) return;
+      this.#shares.set(node.name, share);
+      system.supervisor(node.name).command('command.restart', 'identity');
     });
   }
 }

@@ -8,7 +8,9 @@
  * is the CRC-32 of the first entry. Version 0.1 did not write `fleetKeys`. If it is missing or `of` does not match, the
  * public keys are recovered from the secrets. A slot is a record's index across all shards.
  */
-import { toHex } from '../../protocol/bytes.ts';
+import { fromHex, toHex } from '../../protocol/bytes.ts';
+import { equalBytes } from '../../protocol/crypto.ts';
+import { removedDeviceKey } from '../../protocol/identity/verbs.ts';
 import { memo } from '../../runtime/world/memory.ts';
 import { crcOf } from '../../storage/entries.ts';
 import type { StoreValue } from '../../storage/store.ts';
@@ -89,8 +91,20 @@ const publicKeysForShard = (shard: Uint8Array, storedValue: StoreValue | undefin
 /** Lists corrupt fleet entries. Their devices are unknown until another validator or an operator enrols them again. */
 export const corruptFleetEntries = (world: StoreWorld): readonly string[] => fleet.of(world).corruptEntries;
 
-/** Returns the MACs of all enrolled devices in hex. */
-export const enrolledMacs = (world: StoreWorld): Iterable<string> => fleet.of(world).slots.keys();
+const removedKeyBytes = fromHex(removedDeviceKey);
+
+/** Checks whether a record is the tombstone of a removed device. It is retained so that the removal is replicated. */
+export const isRemoved = ({ kexKey }: Pick<EnrolledDevice, 'kexKey'>): boolean =>
+  kexKey !== undefined && kexKey[0] === removedKeyBytes[0] && equalBytes(kexKey, removedKeyBytes);
+
+/** Yields the MACs of all enrolled devices in hex. */
+export function* enrolledMacs(world: StoreWorld): Generator<string> {
+  const { keys, slots } = fleet.of(world);
+  for (const [mac, slot] of slots) {
+    const { index, position } = locateSlot(slot);
+    if (!isRemoved({ kexKey: recordAt(keys[index], position).subarray(macBytes) })) yield mac;
+  }
+}
 
 export const findEnrolled = (world: StoreWorld, mac: string): EnrolledDevice | undefined => {
   const { slots: slotsByMac } = fleet.of(world);

@@ -219,6 +219,19 @@ export class EpochKeys {
     }
   }
 
+  /** Like `erase`, for the keys of one device. */
+  eraseDevice(mac: string): void {
+    for (const slot of this.#listDeviceSlots(mac)) {
+      const shard = this.shards[Math.floor(slot / devicesPerShard)];
+      const record = this.#record(slot);
+      if (shard === undefined || record === undefined) continue;
+      this.#slotsByPseudonym.delete(toHexFast(record.subarray(offsets.pseudonym, offsets.planDigest)));
+      this.#slotsInUse.delete(slot);
+      record.fill(0, offsets.channel);
+      shard.isChanged = true;
+    }
+  }
+
   #derivationCountAt(slot: number | undefined): number {
     const record = this.#record(slot);
     return record === undefined ? 0 : readU32(record, offsets.derivations);

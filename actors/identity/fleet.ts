@@ -12,7 +12,7 @@ import type { VerbReply } from '../../protocol/verbs.ts';
 import { memo } from '../../runtime/world/memory.ts';
 import { clusterNow, membersFact } from '../facts.ts';
 import type { NodeActorWorld, NodeIdentity } from '../world.ts';
-import { type EnrolledDevice, enrolledMacs, findEnrolled } from './enrolled.ts';
+import { type EnrolledDevice, enrolledMacs, findEnrolled, isRemoved } from './enrolled.ts';
 
 export type DeviceWorld = Pick<NodeActorWorld, 'store' | 'memory' | 'identity' | 'facts'>;
 
@@ -33,8 +33,14 @@ export const requireDevice = (world: DeviceWorld, mac: string): EnrolledDevice =
   const member = world.facts.get(membersFact)?.byMac(mac);
   if (member?.role === 'device') return { mac: member.mac, linkSecret: linkSecret(world, member) };
   const enrolledDevice = findEnrolled(world, mac);
-  if (enrolledDevice === undefined) throw new UnknownDeviceError(mac);
+  if (enrolledDevice === undefined || isRemoved(enrolledDevice)) throw new UnknownDeviceError(mac);
   return enrolledDevice;
+};
+
+/** Returns a device's public key in hex, or undefined if this node does not know it. */
+export const findDeviceKey = (world: Omit<DeviceWorld, 'identity'>, mac: string): string | undefined => {
+  const kexKey = (world.facts.get(membersFact)?.byMac(mac) ?? findEnrolled(world, mac))?.kexKey;
+  return kexKey && toHex(kexKey);
 };
 
 /** Yields the MAC, in hex, of every device for which this validator derives keys. */

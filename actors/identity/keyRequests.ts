@@ -11,7 +11,7 @@ import { IsochronError } from '../../protocol/errors.ts';
 import type { MeasuredBits } from '../../protocol/identity/featureKeys.ts';
 import { sealKeys } from '../../protocol/identity/seal.ts';
 import type { DeriveRequest, GetRequest, KeyMaterialReply, KeyRequest } from '../../protocol/identity/verbs.ts';
-import { measurementField } from '../../protocol/identity/verbs.ts';
+import { measurementField, removedDeviceKey } from '../../protocol/identity/verbs.ts';
 import type { Member } from '../../protocol/membership/types.ts';
 import { keyRetentionEpochs } from '../../protocol/parameters.ts';
 import type { AnswersOf } from '../../runtime/core/definition/define.ts';
@@ -20,10 +20,11 @@ import { assertEpochTolerated, currentEpoch, keyValidityPeriod, membersFact, Not
 import { confirmAgreedBits, handleAgree } from '../radio/links.ts';
 import { checkNonceReplay } from '../signedMessages.ts';
 import type { NodeActorWorld } from '../world.ts';
-import { enrol } from './enrolled.ts';
-import { estimateFleetCapacity, toEnrolledDevice } from './fleet.ts';
+import { findEnrolled, isRemoved } from './enrolled.ts';
+import { estimateFleetCapacity, findDeviceKey, toEnrolledDevice } from './fleet.ts';
 import { type KeyMaterial, keyring } from './keyring.ts';
 import { assertAgreementAllowed, assertChannelAllowed, awaitAgreement, needsNewKeys } from './keyUse.ts';
+import { replaceEnrolments } from './lockOut.ts';
 import { announceKeys, fetchCurrentKeys, fetchKeysByPseudonym } from './peerKeys.ts';
 import { handleFleetComparison, type KeyMethod } from './sharedFleet.ts';
 import { deriveAndReplaceKeys, isDerivedFrom, type KeySpec, parseChannelBits } from './validatorKeys.ts';
@@ -206,11 +207,16 @@ export const keyHandlers = (world: NodeActorWorld): AnswersOf<typeof keyRotation
   'keys.enrol': (_, request) => {
     const { devices } = request.payload;
     audit(world.log, request, { devices: devices.length });
-    enrol(
+    const removedMacs = devices.flatMap(({ deviceMac, kexKey }) => (kexKey === removedDeviceKey ? [deviceMac] : []));
+    const unknown = removedMacs.filter((mac) => {
+      const device = findEnrolled(world, mac);
+      return device === undefined || isRemoved(device);
+    });
+    replaceEnrolments(
       world,
       devices.map((device) => toEnrolledDevice(world, device)),
     );
-    return { enrolled: devices.length };
+    return { enrolled: devices.length, ...(removedMacs.length > 0 && { unknown }) };
   },
 
   'keys.enrolled': (_, { payload }) => handleFleetComparison(world, payload),
@@ -270,6 +276,8 @@ const buildKeyReply = (world: NodeActorWorld, keys: KeyMaterial, { kexKey }: Mem
     digest: toHex(keys.digest),
     ...keyValidityPeriod(world, keys.epoch),
     channel: keys.channel,
+    revocationVersion: facts.get(membersFact)?.revocationVersion,
+    deviceKey: findDeviceKey(world, toHex(keys.deviceMac)),
     sealed: toBase64(sealKeys(kexKey, keys, (length) => random.bytes(length))),
   };
 };

@@ -20,7 +20,8 @@ import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { agreeDeviceKeys, obtainDeviceKeys } from './deviceKeys.ts';
 import { corruptFleetEntries } from './enrolled.ts';
 import { keyHandlers } from './keyRequests.ts';
-import { keyring } from './keyring.ts';
+import { keyring, loadKeyring, reportDamagedKeys } from './keyring.ts';
+import { keyErasuresFact } from './lockOut.ts';
 import { replicateFleet } from './sharedFleet.ts';
 import { persistKeys, rotateKeys } from './validatorKeys.ts';
 
@@ -40,18 +41,12 @@ const createClockEventMapper = ({ facts, identity }: NodeActorWorld) => {
   };
 };
 
-const reportCorruptEntries = (world: NodeActorWorld): void => {
-  for (const key of [...keyring.of(world).load(), ...corruptFleetEntries(world)]) {
-    world.metrics.count('keys_damaged_total');
-    world.log.error('keys_damaged', { key });
-  }
-};
-
 export const keyRotation = defineNodeActor({
   name: 'keyRotation',
   machine: keyRotationMachine,
   input: (world) => {
-    reportCorruptEntries(world);
+    loadKeyring(world);
+    reportDamagedKeys(world, corruptFleetEntries(world));
     const { hardware, parameters } = world.config;
     const isDeviceWithRadio = world.identity.role === 'device' && hardware !== undefined;
     return {
@@ -96,7 +91,9 @@ export const keyRotation = defineNodeActor({
 
   hears: (world) => {
     const isValidator = world.identity.role === 'validator';
+    const erasuresAtStart = world.facts.get(keyErasuresFact);
     return [
+      hears(keyErasuresFact, (count) => (count === erasuresAtStart ? undefined : { type: 'keys.revoked' })),
       hears(isResyncForcedFact, (isForced) => (isForced ? { type: 'resync.forced' } : undefined)),
       hears(clockFact, createClockEventMapper(world)),
       // Only devices start a key agreement after a radio measurement. A validator just records the measurement.
@@ -112,7 +109,9 @@ export const keyRotation = defineNodeActor({
       const { epoch, home, substitute, channel, hasEarlierKeys } = snapshot.context;
       // A restarted actor leaves the published keys alone, because they stay valid until holdover expires.
       if (epoch === null) return hasEarlierKeys ? undefined : null;
-      return snapshot.hasTag('current') ? { epoch, home: substitute ?? home, channel } : undefined;
+      if (snapshot.hasTag('current')) return { epoch, home: substitute ?? home, channel };
+      // The last keys stay published while new ones are derived, unless they were revoked.
+      return snapshot.context.areKeysRevoked ? null : undefined;
     }),
     state(isKeyActorUpFact, () => true),
   ],

@@ -94,9 +94,14 @@ export class Keyring {
 
   /** Returns every pseudonym of a device that this node knows. The MAC and the pseudonyms are in hex. */
   listPseudonyms(mac: string): readonly string[] {
+    return this.listKeys(mac).map(({ pseudonym }) => toHex(pseudonym));
+  }
+
+  /** Returns all keys of a device, including replaced and received ones. The MAC is in hex. */
+  listKeys(mac: string): readonly KeyMaterial[] {
     const derivedKeys = [...this.#derivedKeys.values()].flatMap((keys) => keys.listByDevice(mac));
     const receivedKeys = [...this.#receivedByDevice.values()].flatMap((keysByDevice) => keysByDevice.get(mac) ?? []);
-    return [...derivedKeys, ...receivedKeys].map(({ pseudonym }) => toHex(pseudonym));
+    return [...derivedKeys, ...receivedKeys];
   }
 
   /** Returns the keys that this validator derives for an epoch. `save` persists them. */
@@ -143,6 +148,15 @@ export class Keyring {
     this.#receivedKeys.clear();
     this.#receivedByDevice.clear();
     for (const keys of this.#derivedKeys.values()) keys.erase();
+  }
+
+  /** Like `clear`, for the keys of one device. The MAC is in hex. */
+  eraseDevice(mac: string): void {
+    for (const [epoch, keysByDevice] of this.#receivedByDevice) {
+      for (const { pseudonym } of keysByDevice.get(mac) ?? []) this.#receivedKeys.get(epoch)?.delete(toHex(pseudonym));
+      keysByDevice.delete(mac);
+    }
+    for (const keys of this.#derivedKeys.values()) keys.eraseDevice(mac);
   }
 
   /** Whether `save` has anything to write. */
@@ -207,6 +221,22 @@ export class Keyring {
 }
 
 export const keyring = memo('keyring', ({ store }: { readonly store: Store }) => new Keyring(store));
+
+type LoadingWorld = Pick<NodeActorWorld, 'log' | 'memory' | 'metrics' | 'store'>;
+
+export const reportDamagedKeys = ({ log, metrics }: LoadingWorld, storeKeys: readonly string[]): void => {
+  for (const key of storeKeys) {
+    metrics.count('keys_damaged_total');
+    log.error('keys_damaged', { key });
+  }
+};
+
+/** Returns the keyring, after loading the keys that an earlier process stored. */
+export const loadKeyring = (world: LoadingWorld): Keyring => {
+  const nodeKeyring = keyring.of(world);
+  reportDamagedKeys(world, nodeKeyring.load());
+  return nodeKeyring;
+};
 
 /**
  * Decrypts keys that were sealed for this node.

@@ -13,7 +13,7 @@ import { IsochronError } from '../../protocol/errors.ts';
 import { type DeriveRequest, hasMeasurement, type KeyMaterialReply } from '../../protocol/identity/verbs.ts';
 import { delay } from '../../timing/waiting.ts';
 import { clockFact, membersFact } from '../facts.ts';
-import { decryptKeyReply, fetchKeysFromPeers, type KeyLookup } from '../tokens/keys.ts';
+import { decryptKeyReply, fetchKeysFromPeers, type KeyLookup, type KeyReplyWorld } from '../tokens/keys.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { type KeyMaterial, keyring } from './keyring.ts';
 import { replacesKeysInUse } from './keyUse.ts';
@@ -33,10 +33,7 @@ const optionalRequestTimeoutMs = 250;
 const leaderTimeoutsMs = [500, 1_000, 2_000];
 
 /** Decrypts and caches the keys in a reply. */
-export const cacheKeys = (
-  world: Pick<NodeActorWorld, 'facts' | 'identity' | 'memory' | 'store'>,
-  reply: KeyMaterialReply,
-): FetchedKeys => {
+export const cacheKeys = (world: KeyReplyWorld, reply: KeyMaterialReply): FetchedKeys => {
   const keys = decryptKeyReply(world, { epoch: reply.epoch, devicePseudonym: reply.pseudonym }, reply);
   keyring.of(world).put(keys);
   return { keys, measurement: reply.measurement };

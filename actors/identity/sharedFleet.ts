@@ -30,6 +30,7 @@ import {
   listDevicesInDifferingBuckets,
 } from './enrolled.ts';
 import { UnknownDeviceError } from './fleet.ts';
+import { replaceEnrolments } from './lockOut.ts';
 
 /** The validators that might know this device are unreachable. */
 class FleetUnreachableError extends IsochronError {
@@ -139,7 +140,7 @@ const mergeDevices = (world: NodeActorWorld, remoteDevices: readonly RemoteDevic
     const key = fromHex(kexKey);
     return { mac: fromHex(deviceMac), linkSecret: world.identity.agree(key), kexKey: key, enrolledAtMs };
   });
-  return devices.length > 0 && tryStore(world, () => enrol(world, devices)) ? devices.length : 0;
+  return devices.length > 0 && tryStore(world, () => replaceEnrolments(world, devices)) ? devices.length : 0;
 };
 
 /**

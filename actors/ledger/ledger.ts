@@ -54,6 +54,7 @@ const syncHandlers =
         peers: peers.all.length,
         reason,
         votes: voter.isVoting,
+        hasVoted: voter.lastLockedHeader !== undefined,
         hash: blocks.last === undefined ? null : toHex(blockHash(blocks.last)),
         progress: progress.progress,
         nextSet: describeNextSet(world, context),

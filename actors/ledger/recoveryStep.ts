@@ -11,13 +11,21 @@ import {
   validatorsWithKeys,
 } from '../../protocol/ledger/recovery.ts';
 import type { LedgerStatus } from '../../protocol/ledger/verbs.ts';
-import { type Snapshot, validatorNamesOf } from '../../protocol/membership/types.ts';
+import { type Member, type Snapshot, validatorNamesOf } from '../../protocol/membership/types.ts';
 
 export type RecoveryPlan = Pick<RecoveryFields, 'chain' | 'set' | 'afterHeight' | 'voters'>;
 
+/** The current validators whose keys are in the set that has lost its quorum. */
+export interface Survivors {
+  /** Those that have their stored votes. Only they can vouch that no committed block is missing. */
+  readonly withVotes: RecoveryFields['voters'];
+  /** The names of the others, for example after `replace` without `--revoke`. */
+  readonly withoutVotes: readonly string[];
+}
+
 export type RecoveryStep =
   | { readonly type: 'wait'; readonly reason: string }
-  | { readonly type: 'authorise'; readonly plan: RecoveryPlan }
+  | { readonly type: 'authorise'; readonly plan: RecoveryPlan; readonly survivors: Survivors }
   | { readonly type: 'done'; readonly height: number };
 
 /**
@@ -76,5 +84,12 @@ export const nextRecoveryStep = async (bus: Bus, membership: Snapshot): Promise<
       reason: 'the validators have a different membership; if it has just changed, repeat the command',
     };
   if (!firstStatus.nextSet.needsRecovery) return { type: 'done', height: firstStatus.height };
-  return { type: 'authorise', plan: { chain: membership.clusterId, set, afterHeight: firstStatus.height, voters } };
+  const keptKeys = membership.members.filter(({ peerKey }) => set.indexOf(peerKey) >= 0);
+  const hasLostVotes = ({ name }: Member): boolean => statuses[names.indexOf(name)]?.hasVoted === false;
+  const survivors = {
+    withVotes: ledgerValidatorsOf({ members: keptKeys.filter((member) => !hasLostVotes(member)) }),
+    withoutVotes: keptKeys.filter(hasLostVotes).map(({ name }) => name),
+  };
+  const plan = { chain: membership.clusterId, set, afterHeight: firstStatus.height, voters };
+  return { type: 'authorise', plan, survivors };
 };

@@ -10,7 +10,7 @@
  * - The routes between servers, if it was a validator. The others get a new route secret with the membership, or from
  * `mat redeal` if JetStream still needs its server (cli/commands/membership/membershipChange.ts). That server is then
  * removed from JetStream (cluster/host/servers/jetStreamServers.ts).
- * - Its keys. Validators no longer derive or send any for it (actors/identity/fleet.ts and validatorKeys.ts).
+ * - Its epoch keys, pseudonyms and tokens (`enforcement.ts`).
  * - Its signing authority. Nodes reject its signed messages (actors/signedMessages.ts) and the tokens it issued
  * (protocol/tokens/mats.ts). The other validators sign with a new key (cluster/membership/keyUpdates.ts).
  * - Its ledger vote, from the next block (`nextSet` in actors/ledger/content.ts).
@@ -19,14 +19,13 @@
  * While nodes before version 0.4 are running, the token key and route secret remain until `mat redeal`. `revoke` also
  * bans the member's keys permanently, and changes the route secret immediately if JetStream keeps its quorum.
  *
- * The removed node's own service endpoint stays open, but no longer gets time, keys or tokens from the cluster. A
- * device keeps its existing tokens until they expire or are revoked.
+ * The removed node's own service endpoint stays open, but no longer gets time, keys or tokens from the cluster.
  */
 import { askVerb } from '../../bus/requester.ts';
 import { membershipMachine } from '../../machines/membership.ts';
 import { ignoreIsochronError } from '../../protocol/errors.ts';
 import { formatRfc3339Nano } from '../../protocol/membership/envelope.ts';
-import { mayBeNewer, snapshotSummaryOf } from '../../protocol/membership/successor.ts';
+import { conflictsWith, mayBeNewer, snapshotSummaryOf } from '../../protocol/membership/successor.ts';
 import { MembershipError, type Snapshot } from '../../protocol/membership/types.ts';
 import type { VerbReply } from '../../protocol/verbs.ts';
 import type { AnswersOf } from '../../runtime/core/definition/define.ts';
@@ -127,6 +126,8 @@ const announceSnapshot = (
   );
   for (const name of [...removedNames, ...gossipTargets(world, nonClientNames(snapshot)), 'host'])
     offerSnapshotTo(world, name, newSnapshot);
+  if (previousSnapshot !== undefined && conflictsWith(snapshot, previousSnapshot.snapshot))
+    log.warn('membership_superseded', { seq: snapshot.seq, lostSeq: previousSnapshot.snapshot.seq });
   log.info('membership_changed', { seq: snapshot.seq, members: snapshot.members.length, removed: removedNames.length });
   self.send({ type: 'snapshot.accepted', snapshot, isMember: isListed(world, newSnapshot) });
 };

@@ -14,12 +14,15 @@ import { type AnswersOf, type EffectsOf, hears, type Refusal, refuse } from '../
 import { type BurstLog, createBurstLog } from '../../runtime/observability/log/logBurst.ts';
 import { every } from '../../timing/waiting.ts';
 import { clockFact, currentEpoch, membersFact, revocationsStaleFact } from '../facts.ts';
+import { perIncarnation } from '../perIncarnation.ts';
 import { type VerifiedMessage, verifyBusMessage } from '../signedMessages.ts';
 import { tryStore } from '../tryStore.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
+import { confirmRevocations, recordMatch } from './confirmations.ts';
 import { consumeNewTokensFlag, fetchTokens, listTokens, otherValidators } from './issuedTokens.ts';
+import { encodeRevocationMessages, gossipHeader } from './revocationMessages.ts';
 import { revocations } from './revocations.ts';
-import { encodeRevocationMessages, gossipHeader, revokeTokens } from './revoke.ts';
+import { revokeTokens } from './revoke.ts';
 import { readVerifierState } from './verifierState.ts';
 
 /** With this many validators or more, one partner per round spreads updates too slowly on a lossy network. */
@@ -73,6 +76,13 @@ const pickRandom = <T>({ random }: NodeActorWorld, items: readonly T[], count: n
   ).flat();
 };
 
+const digestSigner = perIncarnation(createDigestSigner);
+
+const sendDigest = (world: NodeActorWorld, to: string, topic: DigestTopic): void => {
+  const bytes = digestSigner(world)();
+  if (bytes !== undefined) world.bus.tell(to, topic, bytes);
+};
+
 const gossipTimeouts = ({ epochDurationMs }: Parameters) => ({
   peerTimeoutMs: peerTimeoutEpochFraction * epochDurationMs,
   confirmationTimeoutMs: epochDurationMs,
@@ -104,11 +114,6 @@ type EntriesTopic = 'gossip.entries' | 'gossip.revoked';
 const gossipEffects = (world: NodeActorWorld): EffectsOf<typeof gossipMachine> => {
   const { bus, clock, config } = world;
   const revocationList = revocations.of(world);
-  const getSignedDigest = createDigestSigner(world);
-  const sendDigest = (to: string, topic: DigestTopic): void => {
-    const bytes = getSignedDigest();
-    if (bytes !== undefined) bus.tell(to, topic, bytes);
-  };
   /** Chooses the gossip partners for an ordinary round. */
   const choosePartners = (peers: readonly string[]): readonly string[] => {
     const fanout = config.parameters.gossipFanout;
@@ -125,14 +130,14 @@ const gossipEffects = (world: NodeActorWorld): EffectsOf<typeof gossipMachine> =
         const peers = otherValidators(world);
         // Notify every validator of new tokens. On receiving a digest, each one fetches the tokens that this validator
         // has issued.
-        if (consumeNewTokensFlag(world)) for (const name of peers) sendDigest(name, 'gossip.digest');
-        else if (shouldSend) for (const name of choosePartners(peers)) sendDigest(name, 'gossip.digest');
+        if (consumeNewTokensFlag(world)) for (const name of peers) sendDigest(world, name, 'gossip.digest');
+        else if (shouldSend) for (const name of choosePartners(peers)) sendDigest(world, name, 'gossip.digest');
       };
       runRound(0);
       every(clock, config.parameters.gossipIntervalMs, runRound, signal);
     },
     sendDigestReply: ({ to }) => {
-      sendDigest(to, 'gossip.known');
+      sendDigest(world, to, 'gossip.known');
       if (mayListTokens) void fetchTokens(world, [to]).then((isAllowed) => (mayListTokens &&= isAllowed));
     },
     sendRevocations: ({ to, epoch }) => {
@@ -209,6 +214,7 @@ const gossipReceivers = (world: NodeActorWorld) => {
       warnOfEpochGap(world, epochGapLog, verification);
       const { epoch, setHash } = verification.message;
       const isMatch = equalBytes(revocations.of(world).inMemory.hash(epoch), setHash);
+      if (isMatch) recordMatch(world, verification.member.name);
       return { type, from: verification.member.name, epoch, isMatch } satisfies GossipEvent;
     };
   const onEntries = (busMessage: BusMessage<EntriesTopic>) => {
@@ -257,7 +263,11 @@ export const gossip = defineNodeActor({
     state(revocationsStaleFact, (snapshot) => snapshot.hasTag('heard') && !snapshot.hasTag('confirmed')),
   ],
   answers: (world): AnswersOf<typeof gossipMachine> => ({
-    'mat.state': (_snapshot, { payload }) => readVerifierState(world, payload),
+    'mat.state': async (_snapshot, { payload }) => {
+      if (payload.confirmWithinMs !== undefined)
+        await confirmRevocations(world, payload.confirmWithinMs, (name) => sendDigest(world, name, 'gossip.digest'));
+      return readVerifierState(world, payload);
+    },
     'mat.list': (_snapshot, { payload }) => listTokens(world, payload),
     'mat.revoke': (_snapshot, request) => revokeTokens(world, request),
   }),

@@ -1,11 +1,15 @@
 /**
- * Tracks the group keys, the public keys against which admission tokens are verified. After a key change, the previous
- * key is accepted for a few more epochs, so that tokens that were already issued stay valid.
+ * Tracks the group keys, the public keys against which admission tokens are verified. After a routine key change, the
+ * previous key is accepted for a few more epochs, so that tokens that were already issued stay valid. A change that
+ * comes with a revocation has no such grace period (actors/membership/enforcement.ts).
  */
 import { equalBytes } from '../../protocol/crypto.ts';
-import { groupKeyOverlapEpochs, readShareHeader } from '../../protocol/tokens/groupKey.ts';
+import type { Members } from '../../protocol/membership/types.ts';
+import { issuerClockSkewMs } from '../../protocol/membership/verify.ts';
+import { epochAt } from '../../protocol/time/epochs.ts';
+import { groupKeyOverlapEpochs, readShareHeader, thresholdOfShares } from '../../protocol/tokens/groupKey.ts';
 import { memo } from '../../runtime/world/memory.ts';
-import { currentEpoch, membersFact } from '../facts.ts';
+import { currentEpoch, epochTiming, membersFact } from '../facts.ts';
 import { tryStore } from '../tryStore.ts';
 import type { NodeActorWorld } from '../world.ts';
 
@@ -15,25 +19,38 @@ type GroupKey = {
   readonly key: Uint8Array;
   /** Number of validators that must sign together with this key. */
   readonly threshold: number;
+  /** Whether the key's tokens are rejected, because a revoked validator had a share. Absent up to version 0.6. */
+  readonly isRevoked?: boolean;
 };
 type StoredGroupKeys = {
   /** The current key. */
   readonly present: GroupKey;
   /** The previous key, while its tokens are still accepted. */
   readonly before: (GroupKey & { readonly untilEpoch: number }) | null;
+  /** The `revocationVersion` of the last membership with the current key. Absent up to version 0.6. */
+  readonly revocationVersion?: number;
 };
 
 type TokenKeyWorld = Pick<NodeActorWorld, 'facts' | 'identity' | 'store' | 'memory'>;
+type UpdateWorld = TokenKeyWorld & Pick<NodeActorWorld, 'config' | 'log' | 'metrics'>;
 
 const groupKeysCache = memo(storeKey, (): StoredGroupKeys | undefined => undefined);
 
 const loadGroupKeys = (world: TokenKeyWorld): StoredGroupKeys | undefined =>
   groupKeysCache.of(world) ?? (world.store.get(storeKey) as StoredGroupKeys | undefined);
 
+const storeGroupKeys = (world: UpdateWorld, record: StoredGroupKeys): void => {
+  groupKeysCache.set(world, record);
+  tryStore(world, () => world.store.put(storeKey, record));
+};
+
 const currentKey = ({ facts, identity }: TokenKeyWorld): GroupKey | undefined => {
-  const key = facts.get(membersFact)?.groupKey;
+  const { groupKey: key, tokenShares } = facts.get(membersFact) ?? {};
+  if (key === undefined) return undefined;
+  // The membership is preferred, because this validator's own share is replaced a moment after the membership is.
+  if (tokenShares !== undefined) return { key, threshold: thresholdOfShares(tokenShares) };
   const share = identity.groupShare();
-  return key && { key, threshold: share === undefined ? 1 : readShareHeader(share).threshold };
+  return { key, threshold: share === undefined ? 1 : readShareHeader(share).threshold };
 };
 
 /**
@@ -44,25 +61,56 @@ export const peerVerificationEndEpoch = memo('mat.newUntil', () => -1);
 
 const isSameKey = (a: GroupKey, b: GroupKey): boolean => equalBytes(a.key, b.key);
 
-/** Adopts a new group key from the membership, and drops the previous one after its overlap period. */
-export const updateGroupKeys = (world: NodeActorWorld): void => {
+/** Returns the replaced key with the end of its grace period, or null if it has none. */
+const retireKey = (world: UpdateWorld, record: StoredGroupKeys, members: Members, epoch: number) => {
+  // Any new revocation counts, because this validator may have missed the membership that explains the key change.
+  if (record.present.isRevoked === true || (record.revocationVersion ?? 0) !== members.revocationVersion) return null;
+  // If the key changed while this validator was off, its return must not start the grace period again.
+  const { issuedAtMs } = members;
+  const wasOff = groupKeysCache.of(world) === undefined && issuedAtMs !== undefined;
+  const changedEpoch = wasOff ? Math.min(epoch, epochAt(issuedAtMs + issuerClockSkewMs, epochTiming(world))) : epoch;
+  return { ...record.present, untilEpoch: changedEpoch + groupKeyOverlapEpochs(world.config.parameters) };
+};
+
+/** Adopts a new group key from the membership, and drops the previous one after its grace period. */
+export const updateGroupKeys = (world: UpdateWorld): void => {
   const epoch = currentEpoch(world);
+  const members = world.facts.get(membersFact);
   const activeKey = currentKey(world);
-  if (epoch === undefined || activeKey === undefined) return;
-  const storedRecord = loadGroupKeys(world);
-  if (storedRecord === undefined)
+  if (epoch === undefined || !members || activeKey === undefined) return;
+  const { revocationVersion } = members;
+  const record = loadGroupKeys(world);
+  if (record === undefined) {
     peerVerificationEndEpoch.set(world, epoch + groupKeyOverlapEpochs(world.config.parameters));
-  const hasKeyChanged = storedRecord !== undefined && !isSameKey(storedRecord.present, activeKey);
-  const retiringKey = hasKeyChanged
-    ? { ...storedRecord.present, untilEpoch: epoch + groupKeyOverlapEpochs(world.config.parameters) }
-    : (storedRecord?.before ?? null);
-  const nextRecord = {
-    present: activeKey,
-    before: retiringKey !== null && retiringKey.untilEpoch >= epoch ? retiringKey : null,
-  };
-  groupKeysCache.set(world, nextRecord);
-  const isStored = storedRecord !== undefined && !hasKeyChanged && storedRecord.before === nextRecord.before;
-  if (!isStored) tryStore(world, () => world.store.put(storeKey, nextRecord));
+    storeGroupKeys(world, { present: activeKey, before: null, revocationVersion });
+    return;
+  }
+  const hasKeyChanged = !isSameKey(record.present, activeKey);
+  const retiringKey = hasKeyChanged ? retireKey(world, record, members, epoch) : record.before;
+  const before = retiringKey !== null && retiringKey.untilEpoch >= epoch ? retiringKey : null;
+  if (hasKeyChanged || before !== record.before || revocationVersion !== record.revocationVersion)
+    storeGroupKeys(world, { present: hasKeyChanged ? activeKey : record.present, before, revocationVersion });
+  else groupKeysCache.set(world, record);
+};
+
+/**
+ * Stops accepting the keys that a revoked validator had a share of. If the membership has not replaced the key, it
+ * stays in use unless that validator can sign with it alone.
+ */
+export const revokeGroupKeys = (world: UpdateWorld): void => {
+  const record = loadGroupKeys(world);
+  const activeKey = currentKey(world);
+  if (record === undefined || activeKey === undefined) return;
+  const { present } = record;
+  const isRevoked = !isSameKey(present, activeKey) || present.threshold === 1;
+  storeGroupKeys(world, { ...record, present: { ...present, isRevoked }, before: null });
+};
+
+/** Checks whether the membership still names a group key that a revoked validator can sign with. */
+export const isCurrentGroupKeyRevoked = (world: Pick<TokenKeyWorld, 'facts' | 'memory'>): boolean => {
+  const present = groupKeysCache.of(world)?.present;
+  const groupKey = world.facts.get(membersFact)?.groupKey;
+  return present?.isRevoked === true && groupKey !== undefined && equalBytes(present.key, groupKey);
 };
 
 /**
@@ -77,5 +125,8 @@ export const acceptedGroupKeys = (
     before: loadGroupKeys(world)?.before,
   };
   const groupKeys = [activeKey, retiringKey].filter((groupKey) => groupKey !== undefined && groupKey !== null);
-  return { keys: groupKeys.map(({ key }) => key), threshold: Math.min(...groupKeys.map(({ threshold }) => threshold)) };
+  return {
+    keys: groupKeys.flatMap(({ isRevoked, key }) => (isRevoked === true ? [] : [key])),
+    threshold: Math.min(...groupKeys.map(({ threshold }) => threshold)),
+  };
 };

@@ -7,11 +7,15 @@ import { fromHex, readMac, toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { computeTokenRequestProof, pseudonymOf } from '../../protocol/identity/featureKeys.ts';
+import { removedDeviceKey } from '../../protocol/identity/verbs.ts';
+import { banId } from '../../protocol/tokens/mats.ts';
 import type { VerbReply } from '../../protocol/verbs.ts';
 import { membersFact } from '../facts.ts';
+import { findDeviceKey } from '../identity/fleet.ts';
 import { type KeyMaterial, keyring, unsealOwnKeys } from '../identity/keyring.ts';
 import { assertChannelAllowed } from '../identity/keyUse.ts';
 import type { NodeActorWorld } from '../world.ts';
+import { revocations } from './revocations.ts';
 
 /** No validator has keys for this pseudonym and epoch. */
 export class UnknownPseudonymError extends IsochronError {
@@ -95,17 +99,38 @@ export const fetchKeysFromPeers = async (
   return fetchedKeys;
 };
 
+export type KeyReplyWorld = Pick<NodeActorWorld, 'config' | 'facts' | 'identity' | 'memory' | 'store'>;
+
 /**
- * Decrypts the keys in a reply.
- * @throws DecryptionError, or UnknownPseudonymError if they belong to another pseudonym
+ * Rejects keys that may belong to a revoked member, from a validator that has not learned of the revocation yet. The
+ * error is retryable, because that validator soon catches up, and another one may already have.
+ * @throws KEYS_OUTDATED
+ */
+const assertNotRevoked = (world: KeyReplyWorld, reply: VerbReply<'keys.get'>): void => {
+  const { deviceKey, deviceMac, pseudonym, revocationVersion = Number.POSITIVE_INFINITY } = reply;
+  const knownKey = findDeviceKey(world, deviceMac) ?? deviceKey;
+  const isCurrent =
+    revocationVersion >= (world.facts.get(membersFact)?.revocationVersion ?? 0) &&
+    knownKey !== removedDeviceKey &&
+    knownKey === (deviceKey ?? knownKey) &&
+    !revocations.of(world).inMemory.has(banId(fromHex(pseudonym)));
+  if (isCurrent) return;
+  const message = `the keys of ${deviceMac} were rejected, because their sender and this node know different revocations; retry in a moment`;
+  throw new IsochronError('KEYS_OUTDATED', 503, message, { details: { deviceMac } });
+};
+
+/**
+ * Decrypts the keys in a reply. Every key that a node receives passes through here.
+ * @throws DecryptionError, KEYS_OUTDATED, or UnknownPseudonymError if they belong to another pseudonym
  */
 export const decryptKeyReply = (
-  world: Pick<NodeActorWorld, 'facts' | 'identity'>,
+  world: KeyReplyWorld,
   claim: Pick<KeyClaim, 'epoch' | 'devicePseudonym'>,
   reply: VerbReply<'keys.get'>,
 ): KeyMaterial => {
   const validator = world.facts.get(membersFact)?.byName(reply.validator);
   if (validator === undefined) throw new UnknownPseudonymError(claim.epoch);
+  assertNotRevoked(world, reply);
   const keys = unsealOwnKeys(world, reply.sealed);
   const pseudonym = pseudonymOf(keys.featureKey, claim.epoch, reply.counter);
   if (!equalBytes(pseudonym, fromHex(claim.devicePseudonym))) throw new UnknownPseudonymError(claim.epoch);

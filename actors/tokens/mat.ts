@@ -7,13 +7,9 @@ import { type MatEvent, matMachine } from '../../machines/mat.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { createSigner } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import {
-  type Commitment,
-  parseGroupShare,
-  readShareHeader,
-  type SignatureShare,
-} from '../../protocol/tokens/groupKey.ts';
+import { parseGroupShare, readShareHeader } from '../../protocol/tokens/groupKey.ts';
 import { decodeToken, decodeTokenBase64 } from '../../protocol/tokens/mats.ts';
+import type { Commitment, SignatureShare } from '../../protocol/tokens/thresholdSigner.ts';
 import type { SignRequest, TokenReply } from '../../protocol/tokens/verbs.ts';
 import type { VerbReply } from '../../protocol/verbs.ts';
 import { signMessage } from '../../protocol/wire.ts';
@@ -23,10 +19,9 @@ import { audit } from '../../runtime/observability/audit.ts';
 import { createBurstLog } from '../../runtime/observability/log/logBurst.ts';
 import { assertEpochTolerated, clockFact, membersFact } from '../facts.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
-import { updateGroupKeys } from './groupKeys.ts';
+import { isCurrentGroupKeyRevoked } from './groupKeys.ts';
 import { dropExpiredTokens, recordIssuedToken } from './issuedTokens.ts';
 import { checkProof, requireDevicePseudonym } from './keys.ts';
-import { revocationEffects } from './revoke.ts';
 import type { SignerResult } from './signer.ts';
 import { runSignerTask, settleSignerTask } from './signerTasks.ts';
 import {
@@ -86,6 +81,10 @@ const signToken = (world: NodeActorWorld, caller: TokenCaller, request: TokenReq
 const issueToken = async (world: NodeActorWorld, caller: TokenCaller, request: TokenRequest): Promise<TokenReply> => {
   const { epoch, proof } = request;
   assertEpochTolerated(world, epoch);
+  if (isCurrentGroupKeyRevoked(world)) {
+    const message = 'the token was not signed: a revoked validator has the signing key; run isochron mat redeal';
+    throw new IsochronError('MAT_NOT_SIGNED', 503, message);
+  }
   if (proof !== undefined) await checkProof(world, { ...request, proof });
   const token = await signToken(world, caller, request);
   world.metrics.count('tokens_issued_total');
@@ -180,10 +179,6 @@ export const mat = defineNodeActor({
   effects: (world) => {
     const tokens = pendingTokens(world);
     return {
-      ...revocationEffects(world, {
-        send: (event) => void world.self.send(event),
-        onRevoked: (tokenCount) => countTokens(world, 'revoked', tokenCount),
-      }),
       signAlone: ({ requestId }) => {
         const pendingToken = tokens.get(requestId);
         pendingToken?.resolve(signAlone(world, pendingToken.request));
@@ -195,7 +190,6 @@ export const mat = defineNodeActor({
       },
       settleSignerTask: ({ requestId, outcome }) => settleSignerTask(world, requestId, outcome as SignerResult),
       dropExpiredTokens: () => dropExpiredTokens(world),
-      updateGroupKeys: () => updateGroupKeys(world),
       collectCommitments: (_input, signal) => collectCommitments(world, signal),
       runSigningRound: (round) =>
         round === null
@@ -233,6 +227,8 @@ export const mat = defineNodeActor({
         const token = decodeTokenBase64(request.payload.token);
         const reason = await verifyWithPeers(world, token, request);
         countTokens(world, reason === 'ok' ? 'verified' : 'rejected');
+        if (reason === 'ok' && request.payload.forwarded)
+          return { valid: true, reason, revocationVersion: world.facts.get(membersFact)?.revocationVersion };
         if (reason === 'ok') return { valid: true, reason };
         world.metrics.count('tokens_refused_total', { reason });
         const matId = decodeToken(token)?.matId;

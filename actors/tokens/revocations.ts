@@ -33,6 +33,8 @@ const revocationKey = (epoch: number, chunk: number): string => `${storePrefix}$
 export class StoredRevocations {
   /** The revocations in memory, including any that are not stored yet. */
   readonly inMemory: Revocations;
+  /** Checks whether the ledger has a revocation. A node that runs a ledger replaces it. */
+  isRecorded: (id: string) => boolean = () => true;
   readonly #epochTolerance: number;
   readonly #store: Store;
   readonly #revocationsByEpoch = new Map<number, EpochRevocations>();
@@ -75,9 +77,19 @@ export class StoredRevocations {
     for (const epochEntries of this.#revocationsByEpoch.values()) epochEntries.storedCount = epochEntries.ids.length;
   }
 
-  /** Deletes revocations of tokens that have expired. */
+  /**
+   * Deletes revocations of tokens that have expired. A revocation that the ledger has not recorded is renewed instead,
+   * so that gossip still takes it to the next leader after a backlog or an outage of any length.
+   * @throws StoreError
+   */
   prune(epoch: number): void {
+    const unrecordedIds = this.inMemory.expiringIds(epoch).filter((id) => !this.isRecorded(id));
+    this.merge(
+      unrecordedIds.map((id) => ({ matId: fromHex(id), epoch })),
+      epoch,
+    );
     this.inMemory.forget(epoch);
+    if (unrecordedIds.length > 0) this.save();
     const oldestEpoch = oldestRetainedEpoch(epoch, this.#epochTolerance);
     for (const tokenEpoch of this.#revocationsByEpoch.keys()) {
       if (tokenEpoch >= oldestEpoch) continue;

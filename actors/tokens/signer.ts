@@ -7,13 +7,13 @@
  * own needs no `signer`, because plain Ed25519 is faster than a message to a thread.
  */
 import { type SignerRequest, type SignerTask, signerMachine } from '../../machines/signer.ts';
+import { parseGroupShare } from '../../protocol/tokens/groupKey.ts';
 import {
   type Commitment,
   createThresholdSigner,
   type PreparedCommitment,
-  parseGroupShare,
   type ThresholdSigner,
-} from '../../protocol/tokens/groupKey.ts';
+} from '../../protocol/tokens/thresholdSigner.ts';
 import type { EffectsOf } from '../../runtime/core/definition/define.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 

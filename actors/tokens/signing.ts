@@ -11,8 +11,9 @@ import { fromBase64, fromHex, toBase64, toHex } from '../../protocol/bytes.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import type { Members } from '../../protocol/membership/types.ts';
 import { type Mat, type MatFields, signatureBytes } from '../../protocol/messages.ts';
-import { type Commitment, readShareHeader, type SignatureShare } from '../../protocol/tokens/groupKey.ts';
+import { readShareHeader } from '../../protocol/tokens/groupKey.ts';
 import { decodeToken, generateTokenId } from '../../protocol/tokens/mats.ts';
+import type { Commitment, SignatureShare } from '../../protocol/tokens/thresholdSigner.ts';
 import type { CommitmentJson, SignRequest, TokenReply } from '../../protocol/tokens/verbs.ts';
 import { encodeUnsigned, signedBytes } from '../../protocol/wire.ts';
 import { deferred } from '../../timing/promises.ts';
@@ -208,7 +209,11 @@ const collectShares = async (
 // ── Token encoding ──
 
 /** Builds the fields of an unsigned token. `issuers` are the MACs of the validators that will sign it. */
-export const newToken = (world: NodeActorWorld, request: TokenRequest, issuers: readonly Uint8Array[]): MatFields => ({
+export const newToken = (
+  world: Pick<NodeActorWorld, 'clock' | 'config' | 'facts' | 'identity' | 'random'>,
+  request: TokenRequest,
+  issuers: readonly Uint8Array[],
+): MatFields => ({
   type: 'mat',
   issuers: [...issuers].sort((a, b) => (toHex(a) < toHex(b) ? -1 : 1)),
   devicePseudonym: fromHex(request.devicePseudonym),

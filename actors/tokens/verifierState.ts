@@ -1,12 +1,15 @@
 /** Serves the state that offline token verifiers copy (protocol/tokens/verifierState.ts). */
 import { toHex } from '../../protocol/bytes.ts';
+import { signedStateBytes } from '../../protocol/tokens/stateTrust.ts';
 import {
   revocationsPerReplyMax,
   type VerifierStateReply,
   type VerifierStateRequest,
 } from '../../protocol/tokens/verifierState.ts';
 import { clusterNow, currentEpoch, membersFact, NotSynchronizedError, revocationsStaleFact } from '../facts.ts';
+import { currentSnapshot } from '../membership/currentSnapshot.ts';
 import type { NodeActorWorld } from '../world.ts';
+import { unconfirmedMs } from './confirmations.ts';
 import { acceptedGroupKeys } from './groupKeys.ts';
 import { revocations } from './revocations.ts';
 
@@ -21,7 +24,9 @@ export const readVerifierState = (world: NodeActorWorld, request: VerifierStateR
   const revocationsHash = toHex(revocationSet.hash(epoch));
   const entries = revocationsHash === request.revocationsHash ? [] : revocationSet.entries(epoch);
   const remainingEntries = entries.filter(([matId]) => matId > (request.after ?? ''));
-  return {
+  const snapshot = currentSnapshot(world)?.snapshot;
+  const ageMs = unconfirmedMs(world);
+  const reply = {
     request,
     validator: identity.name,
     nowMs: clusterNow(world),
@@ -37,5 +42,10 @@ export const readVerifierState = (world: NodeActorWorld, request: VerifierStateR
     revocationsHash,
     revocations: remainingEntries.slice(0, revocationsPerReplyMax).map(([matId, epoch]) => ({ matId, epoch })),
     more: remainingEntries.length > revocationsPerReplyMax,
+    unconfirmedMs: Number.isFinite(ageMs) ? ageMs : null,
+    membership: snapshot && toHex(snapshot.hash),
+    revocationVersion: members.revocationVersion,
   };
+  if (request.nonce === undefined) return reply;
+  return { ...reply, signature: toHex(identity.sign(signedStateBytes(identity.cluster, reply))) };
 };

@@ -38,8 +38,11 @@ const isAcceptedByPeers = async (world: NodeActorWorld, { from, payload }: BusRe
     return false;
   const peers = members?.validators.filter(({ name }) => name !== identity.name) ?? [];
   const requests = peers.map(async ({ name }) => {
-    const { valid } = await askVerb(bus, name, 'mat.verify', payload, { timeoutMs: config.parameters.answerTimeoutMs });
-    return valid || Promise.reject(new Error('not valid'));
+    const options = { timeoutMs: config.parameters.answerTimeoutMs };
+    const reply = await askVerb(bus, name, 'mat.verify', { ...payload, forwarded: true }, options);
+    // A peer that has missed a revocation, or whose release does not enforce it, may still accept a revoked key.
+    const isInformed = (reply.revocationVersion ?? 0) >= (members?.revocationVersion ?? 0);
+    return (reply.valid && isInformed) || Promise.reject(new Error('not valid'));
   });
   // `Promise.any` rejects if no reachable validator accepts the token.
   return Promise.any(requests).catch(() => false);

@@ -1,5 +1,5 @@
 /** `isochron ledger recover` authorises the current validators to continue a ledger that has lost its quorum. */
-import { nextRecoveryStep, type RecoveryPlan } from '../../actors/ledger/recoveryStep.ts';
+import { nextRecoveryStep, type RecoveryStep } from '../../actors/ledger/recoveryStep.ts';
 import type { Bus } from '../../bus/bus.ts';
 import { askVerb } from '../../bus/requester.ts';
 import { callerName } from '../../cluster/connect.ts';
@@ -40,7 +40,7 @@ const authorise = async (
   context: Context,
   membership: Membership,
   admin: Administrator,
-  plan: RecoveryPlan,
+  { plan, survivors }: Extract<RecoveryStep, { readonly type: 'authorise' }>,
 ): Promise<Envelope | undefined> => {
   const { files, present: currentMembership } = membership;
   const { chain, set: validatorSet, voters, afterHeight } = plan;
@@ -49,7 +49,9 @@ const authorise = async (
   context.output.message(
     `The ledger has ${remainingKeyCount} of its ${validatorSet.validators.length} validator keys left. It will continue after block ${afterHeight} with ${names}.`,
   );
-  const isSystemKeyNeeded = needsSystemKey(validatorSet, voters);
+  for (const name of survivors.withoutVotes)
+    context.output.warn(`${name} has its key but no stored votes, so it does not count as a survivor`);
+  const isSystemKeyNeeded = needsSystemKey(validatorSet, survivors.withVotes);
   if (isSystemKeyNeeded)
     context.output.warn(
       `the former validators could have committed blocks after block ${afterHeight}, which would be abandoned; this recovery therefore also needs the system key`,
@@ -111,7 +113,7 @@ export const recoverLedger = async (context: Context, args: Arguments<'ledger'>)
     if (step.type === 'authorise') {
       const { number: setNumber } = step.plan.set;
       const envelope =
-        authorisationsByValidatorSet.get(setNumber) ?? (await authorise(context, membership, admin, step.plan));
+        authorisationsByValidatorSet.get(setNumber) ?? (await authorise(context, membership, admin, step));
       if (envelope === undefined) {
         output.message('cancelled; the ledger still needs recovery');
         return exitCodes.failure;

@@ -63,7 +63,7 @@ const membershipSubcommands = [
   {
     name: 'revoke',
     summary: 'remove a member and permanently revoke its keys',
-    description: `Removes a member and revokes its keys, so that they can never be added again. ${confirmationNote}`,
+    description: `Removes a member and revokes its keys, so that they can never be added again. Its epoch keys and tokens become invalid at once. Revoking a validator invalidates those of all devices, which then obtain new ones. ${confirmationNote}`,
     json: changeJsonHelp,
     args: [memberArgument],
     options: signingOptions,
@@ -167,6 +167,7 @@ const matSubcommands = [
         summary: 'number of validators required to sign a token (default: unchanged)',
         value: integerInRange(1, validatorsMax),
       },
+      { name: 'revoke', summary: 'reject tokens signed with the previous key at once, because a share was stolen' },
       deputyOption,
     ],
     examples: { 'isochron mat redeal lab --threshold 2': 'rotate the key and require two signers' },
@@ -227,12 +228,20 @@ export const membershipCommands = [
     name: 'enrol',
     summary: 'enrol a fleet of devices by MAC address and public key',
     description:
-      'Each line of the file contains a MAC address and an X25519 public key in hex. Empty lines and lines that start with # are ignored. Enrolled devices can get keys starting with the next epoch. Enrolling a device again replaces its key. An unreachable validator catches up when it reconnects. Exits 1 if a device was rejected or no validator could be reached.',
+      'Each line of the file contains a MAC address and an X25519 public key in hex. Empty lines and lines that start with # are ignored. Enrolled devices can get keys starting with the next epoch. Enrolling a device again replaces its key, and revokes the keys and tokens of the previous one. An unreachable validator catches up when it reconnects. Exits 1 if a device was rejected or no validator could be reached.',
     json: '{devices, validators, failed, refused}',
-    args: [{ name: 'file', summary: 'the list of devices, or - for stdin', required: true }],
+    args: [
+      {
+        name: 'file',
+        summary: 'the list of devices, or - for stdin; with --remove, also a MAC address',
+        required: true,
+      },
+    ],
+    options: [{ name: 'remove', summary: 'remove the devices, and revoke their keys and tokens' }],
     examples: {
       'isochron enrol fleet.txt': 'enrol the devices with every validator',
       'grep -v lost fleet.txt | isochron enrol -': 'read the list from a pipe',
+      'isochron enrol --remove 06:00:00:00:00:01': 'lock out a stolen device',
     },
   },
   {

@@ -65,9 +65,6 @@ const expectVerdict = async (scene: Scene, token: string, expectedReason: string
   scene.showReply(String(reason));
 };
 
-const describeRevocation: DescribeTransition = ({ event }) =>
-  event?.type.startsWith('revocation.') ? event.type : undefined;
-
 const tokenStep: TourStep = {
   actor: 'mat',
   title: 'Admission tokens',
@@ -84,7 +81,6 @@ const tokenStep: TourStep = {
     );
     await expectVerdict(scene, token, 'ok');
     await scene.run(['mat', 'revoke', token]);
-    await actors.expect('a stored revocation', ({ event }) => event?.type === 'revocation.stored', describeRevocation);
     await expectVerdict(scene, token, 'revoked');
     return 'The token was accepted before its revocation and rejected afterwards.';
   },

@@ -17,7 +17,7 @@ import {
   isAdminBundle,
   signSnapshot,
 } from '../../protocol/membership/sign.ts';
-import { isSuccessor, nextSnapshot } from '../../protocol/membership/successor.ts';
+import { isSuccessor, nextSnapshot, withRevokedGroupKey } from '../../protocol/membership/successor.ts';
 import { type Logins, type Settings, type SnapshotFields, snapshotSchema } from '../../protocol/membership/types.ts';
 import { verifySuccessor } from '../../protocol/membership/verify.ts';
 import { decodeNkeySeed, nkeySigner } from '../../protocol/nkeys.ts';
@@ -281,6 +281,8 @@ interface RedealRequest {
   /** The signing time in Unix milliseconds. */
   readonly nowMs: number;
   readonly threshold?: number | undefined;
+  /** Whether the current key may have been stolen. It then has no grace period. */
+  readonly isRevoked?: boolean;
 }
 
 /**
@@ -288,14 +290,15 @@ interface RedealRequest {
  * @throws FileError without the admin key; GroupKeyError for an impossible threshold
  */
 export const redealCluster = async (
-  { files, present: currentMembership, nowMs, threshold }: RedealRequest,
+  { files, present: currentMembership, nowMs, threshold, isRevoked = false }: RedealRequest,
   random: Random,
 ): Promise<{ readonly result: RedealResult; readonly next: SignedMembership }> => {
   const { dir, config, parameters } = files;
   const { snapshot } = currentMembership;
   const admin = readNkey(clusterPaths(dir).key('admin'));
   const tokenKey = await dealShares({ files, present: currentMembership }, snapshot.members, random, { threshold });
-  const next = signNextMembership({ files, present: currentMembership, admin, nowMs, tokenKey }, {});
+  const change = isRevoked ? withRevokedGroupKey(snapshot) : {};
+  const next = signNextMembership({ files, present: currentMembership, admin, nowMs, tokenKey }, change);
   const validators = validatorsOf(snapshot.members).map(({ name }) => name);
   const redealResult = {
     cluster: config.cluster,
@@ -305,7 +308,7 @@ export const redealCluster = async (
     threshold: tokenKey.threshold,
     thresholdBefore: tokenKey.thresholdBefore ?? null,
     validators: validators.length,
-    overlapMs: groupKeyOverlapEpochs(parameters) * snapshot.deltaTMs,
+    overlapMs: isRevoked ? 0 : groupKeyOverlapEpochs(parameters) * snapshot.deltaTMs,
     // Raising the threshold from 1 needs a restart, because nodes that started with 1 run no threshold-signing actor.
     restart: tokenKey.threshold > 1 && tokenKey.thresholdBefore === 1 ? validators : [],
   };

@@ -6,11 +6,13 @@ import { clockFact, membersFact, presenceFact } from '../../actors/facts.ts';
 import { getKeyDelayReason } from '../../actors/identity/fleet.ts';
 import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';
 import { duplicateDetector, duplicateNodeText, duplicateStopReason } from '../../actors/membership/duplicateNodes.ts';
+import { findReinstatedMembers } from '../../actors/membership/lostRevocations.ts';
+import { isCurrentGroupKeyRevoked } from '../../actors/tokens/groupKeys.ts';
 import type { NodeWorld } from '../../actors/world.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { type ComponentHealth, componentStatuses, type Fix, type HealthCheck } from '../../protocol/health.ts';
 import type { Members } from '../../protocol/membership/types.ts';
-import { readShareHeader } from '../../protocol/tokens/groupKey.ts';
+import { defaultThreshold, readShareHeader } from '../../protocol/tokens/groupKey.ts';
 import {
   type Check,
   checkEpoch,
@@ -124,6 +126,7 @@ export const runNodeChecks = (
     checkServer(world.bus.status().type === 'connected'),
     checkSigning(world, system, members),
     ...checkRevocations(world, system),
+    ...checkLostRevocations(system),
     checkKeys(system),
   ];
 };
@@ -200,6 +203,24 @@ const rotateKeySharesFix: Fix = {
   command: ['mat', 'redeal'],
 };
 
+/** Warns if the cluster is large enough for threshold signatures, but does not use them. */
+const soleSignerWarning = (threshold: number, validatorCount: number): Pick<HealthCheck, 'warning'> => {
+  const majority = defaultThreshold(validatorCount);
+  if (threshold > 1 || majority === 1) return {};
+  return {
+    warning: `the token threshold is 1, so any one of the ${validatorCount} validators can sign tokens alone; raise it with: isochron mat redeal --threshold ${majority}`,
+  };
+};
+
+/** Reports members whose revocation was undone by a conflicting membership change. */
+const checkLostRevocations = (system: NodeSystem): readonly HealthCheck[] =>
+  findReinstatedMembers(system).map(({ name }) => ({
+    name: 'revocations',
+    ready: true,
+    reason: `${name} was revoked, but a conflicting membership change has made it a member again`,
+    fix: { advice: 'revoke it again on the admin workstation', command: ['membership', 'revoke', name] },
+  }));
+
 /** Checks whether this validator can issue tokens. */
 const checkSigning = (
   { identity }: HealthCheckWorld,
@@ -213,6 +234,8 @@ const checkSigning = (
   const { groupKey, threshold } = readShareHeader(share);
   if (members.groupKey !== undefined && !equalBytes(groupKey, members.groupKey))
     return signingFailure("cannot sign tokens: this node's share belongs to an earlier token key", rotateKeySharesFix);
+  if (isCurrentGroupKeyRevoked(system))
+    return signingFailure('cannot sign tokens: a revoked validator has the token key', rotateKeySharesFix);
   const actors = flattenTree(system.tree()).filter(({ id }) => signingActorPattern.test(id));
   const stoppedActor = actors.find(({ status }) => status !== 'running');
   if (stoppedActor !== undefined)
@@ -232,8 +255,9 @@ const checkSigning = (
   const missingNames = members.validators.flatMap(({ name }) => (connectedNames.has(name) ? [] : name)).sort();
   const { length: validatorCount } = members.validators;
   const availableCount = validatorCount - missingNames.length;
+  const detail = `signed by ${threshold} of ${validatorCount} validators`;
   if (availableCount >= threshold)
-    return { name: 'signing', ready: true, detail: `signed by ${threshold} of ${validatorCount} validators` };
+    return { name: 'signing', ready: true, detail, ...soleSignerWarning(threshold, validatorCount) };
   return signingFailure(
     `no tokens can be issued: ${threshold} validators must sign together, and only ${availableCount} of ${validatorCount} are available`,
     { advice: `start or reconnect ${formatNameList(missingNames)}, then check`, command: ['membership', 'status'] },

@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { IsochronError } from '../../protocol/errors.ts';
 import { envelopeSchema } from '../../protocol/membership/envelope.ts';
 import { compareSnapshots } from '../../protocol/membership/successor.ts';
-import { validatorNamesOf } from '../../protocol/membership/types.ts';
+import { type Snapshot, validatorNamesOf } from '../../protocol/membership/types.ts';
 import type { Verb } from '../../protocol/verbs.ts';
 import { delay } from '../../timing/waiting.ts';
 import { callerName, type OperatorConnection } from '../connect.ts';
@@ -24,6 +24,13 @@ import {
 } from '../status/singleServer.ts';
 import { connectIfRunning, reconnectWithNewKey } from './adminCredentials.ts';
 import {
+  assertValidatorsUnchanged,
+  ConcurrentChangeError,
+  hasWonConflict,
+  isConflict,
+  writeIfUnchanged,
+} from './conflicts.ts';
+import {
   type ClusterTime,
   fetchClusterTime,
   fetchNewestMembership,
@@ -39,6 +46,8 @@ export interface Membership {
   readonly files: ClusterFiles;
   /** The newest valid membership. */
   readonly present: VerifiedMembership;
+  /** The membership that the cluster directory had when it was read. */
+  readonly stored: Snapshot;
   /** The operator's connection, or undefined if the cluster is not running. */
   readonly connection: OperatorConnection | undefined;
   readonly time: ClusterTime | undefined;
@@ -52,12 +61,14 @@ export const openMembership = async (caller: Caller): Promise<Membership> => {
   const files = { ...readClusterFiles(findCluster(caller).dir), system: caller.system };
   const storedMembership = readClusterMembership(files);
   const connection = await connectIfRunning(caller, files, storedMembership);
-  if (connection === undefined) return { files, present: storedMembership, connection, time: undefined };
+  const stored = storedMembership.snapshot;
+  if (connection === undefined) return { files, present: storedMembership, stored, connection, time: undefined };
   const expectations = { systemKey: files.config.systemKey, clusterId: files.config.cluster };
   const time = await fetchClusterTime(connection.bus);
   return {
     files,
     present: await fetchNewestMembership(connection.bus, storedMembership, expectations, time),
+    stored,
     connection,
     time,
   };
@@ -90,7 +101,7 @@ export interface ReplaceResult {
  */
 export const ensurePermission = async (
   caller: Caller,
-  { connection, files, present: currentMembership }: Omit<Membership, 'time'>,
+  { connection, files, present: currentMembership }: Omit<Membership, 'stored' | 'time'>,
   method: Verb,
 ): Promise<void> => {
   if (connection === undefined || files.config.nats.servers !== undefined) return;
@@ -102,14 +113,15 @@ export const ensurePermission = async (
 
 /**
  * Writes the next membership and all related files, and pushes it to the nodes.
- * @throws the errors of `ensurePermission`; the nodes' error if none accepts it, after rolling the files back
+ * @throws the errors of `ensurePermission`; ConcurrentChangeError or the nodes' error, after rolling the files back
  */
 export const replaceMembership = async (
   caller: Caller,
-  { connection, files, present: currentMembership }: Membership,
+  { connection, files, present: currentMembership, stored }: Membership,
   { drafts: pendingFiles, envelope, routeSecret, snapshot }: SignedMembership,
 ): Promise<ReplaceResult> => {
   await ensurePermission(caller, { connection, files, present: currentMembership }, 'membership.push');
+  if (connection !== undefined) await assertValidatorsUnchanged(connection.bus, currentMembership.snapshot, snapshot);
   const serverConfigFiles = prepareSingleServerFiles(files, snapshot);
   const hasNewSecret =
     routeSecret !== undefined && routeSecret !== readRouteSecret(files.dir, currentMembership.snapshot);
@@ -118,18 +130,17 @@ export const replaceMembership = async (
     ...prepareMembershipFiles(files.dir, snapshot, envelope, pendingFiles, routeSecret),
     ...serverConfigFiles,
   ];
-  const undo = prepareUndo(files.dir, allPendingFiles);
-  writeFilesAtomic(files.dir, allPendingFiles);
+  const undo = await writeIfUnchanged(caller.clock, files, [stored, currentMembership.snapshot], () => {
+    const restoreFiles = prepareUndo(files.dir, allPendingFiles);
+    writeFilesAtomic(files.dir, allPendingFiles);
+    return restoreFiles;
+  });
   if (connection === undefined) return { nodes: [], hasHost: false, needsManualServerReload: false };
   const push = { envelope, present: currentMembership.snapshot, next: snapshot, by: callerName() };
   const hasNewOperatorKey = existsSync(clusterPaths(files.dir).formerOperator);
   const retryClock = hasNewOperatorKey ? undefined : caller.clock;
-  const { hasHost, isRefused, nodes } = await pushMembership(connection.bus, push, retryClock);
-  if (isRefused) {
-    undo();
-    const { code = 'MEMBERSHIP_REFUSED', message = '' } = nodes.find(isRejection)?.error ?? {};
-    throw new IsochronError(code, 409, `the nodes rejected this change: ${message}; nothing has changed`);
-  }
+  const { hasHost, ...pushOutcome } = await pushMembership(connection.bus, push, retryClock);
+  const nodes = await confirmPush({ bus: connection.bus, clock: caller.clock }, snapshot, pushOutcome, undo);
   const needsManualServerReload = !hasHost && serverConfigFiles.length > 0 && !reloadSingleServer(files.dir);
   const isOperatorKeyReplaced = !needsManualServerReload && hasNewOperatorKey;
   const { servers: serverUrls } = files.config.nats;
@@ -146,6 +157,28 @@ export const replaceMembership = async (
     hasHost,
     needsManualServerReload,
   };
+};
+
+/**
+ * Returns the results of a push that has taken effect.
+ * @throws ConcurrentChangeError, or the nodes' error if none accepted it
+ */
+const confirmPush = async (
+  { bus, clock }: Pick<OperatorConnection, 'bus'> & Pick<Caller, 'clock'>,
+  next: Snapshot,
+  { isRefused, nodes }: { readonly isRefused: boolean; readonly nodes: readonly PushResult[] },
+  undo: () => void,
+): Promise<readonly PushResult[]> => {
+  if (isRefused) {
+    undo();
+    const { code = 'MEMBERSHIP_REFUSED', message = '' } = nodes.find(isRejection)?.error ?? {};
+    throw new IsochronError(code, 409, `the nodes rejected this change: ${message}; nothing has changed`);
+  }
+  if (!nodes.some(isConflict)) return nodes;
+  if (await hasWonConflict(bus, clock, next, nodes))
+    return nodes.map((result) => (isConflict(result) ? { ...result, error: null } : result));
+  undo();
+  throw new ConcurrentChangeError();
 };
 
 /**

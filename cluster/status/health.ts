@@ -261,7 +261,11 @@ const tokensHealth = (view: ClusterView): ComponentResult => {
   const fallback = hasClusterTime(view)
     ? statusWithoutFindings(signingReports, listValidators(view).filter(isResponding))
     : { status: 'unknown' as const, detail: 'tokens depend on the cluster time' };
-  return toComponentResult(signingReports.some(({ ready }) => ready) ? findings.map(asWarning) : findings, fallback);
+  const warnings = [...new Set(reports.flatMap(({ warning }) => warning ?? []))];
+  return {
+    ...toComponentResult(signingReports.some(({ ready }) => ready) ? findings.map(asWarning) : findings, fallback),
+    ...(warnings.length > 0 && { warnings }),
+  };
 };
 
 /** A block needs the votes of more than two thirds of the validators. */

@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import { connectClient } from 'isochron/client';
 
 const [login = 'lab', port = '8470'] = process.argv.slice(2);
-const client = await connectClient({ login });
+const client = await connectClient({ login, startOffline: true });
 const verifier = await client.tokenVerifier();
 
 let lastLine = '';

@@ -90,6 +90,13 @@ const deriveRequestSchema = keyRequestSchema.extend({
 });
 export type DeriveRequest = z.infer<typeof deriveRequestSchema>;
 
+/**
+ * Enrolling a device with this public key removes it. The key is the SHA-256 of `isochron/removed-device/v1`, so no
+ * private key is known for it. Validators up to version 0.6 replicate it like any other key, and thereby also lock the
+ * device out from the next epoch on.
+ */
+export const removedDeviceKey = '7868b53893766fa3d482bc40367fec46fc6ef0b37464774c8aa41733a624fbb1';
+
 /** Maximum number of devices per request. Computing their shared secrets takes the validator about 20 ms. */
 export const enrolDevicesMax = 256;
 const enrolRequestSchema = z.object({
@@ -124,6 +131,15 @@ export const keyMaterialReplySchema = z.object({
     .describe(
       "Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no measurement.",
     ),
+  revocationVersion: z
+    .int()
+    .optional()
+    .describe(
+      'Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them. Absent up to version 0.6.',
+    ),
+  deviceKey: hex(32)
+    .optional()
+    .describe("The device's public X25519 key, if the sender knows it. Absent up to version 0.6."),
   sealed: base64.describe('K and Ks, 32 bytes each, sealed for the sender of the request (docs/wire.md).'),
 });
 export type KeyMaterialReply = z.infer<typeof keyMaterialReplySchema>;
@@ -166,9 +182,15 @@ export const identityMethods = {
   },
   'keys.enrol': {
     summary:
-      'Enrols fleet devices: non-members that get their keys from this validator. Re-enrolling a device replaces its key.',
+      'Enrols fleet devices: non-members that get their keys from this validator. Re-enrolling a device replaces its key, and ends the keys and tokens of the previous one.',
     request: enrolRequestSchema,
-    reply: z.object({ enrolled: z.int() }),
+    reply: z.object({
+      enrolled: z.int(),
+      unknown: z
+        .array(hex(6))
+        .optional()
+        .describe('If the request removes devices, those that were not enrolled. Absent up to version 0.6.'),
+    }),
     askedBy: operatorRoles,
     answeredBy: ['validator'],
     any: false,

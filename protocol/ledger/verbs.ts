@@ -144,6 +144,10 @@ export const ledgerStatusSchema = z.object({
   peers: z.int(),
   reason: z.string().nullable().describe('Error code of the failure that caused the current backoff.'),
   votes: z.boolean().describe('Whether this validator is currently voting.'),
+  hasVoted: z
+    .boolean()
+    .optional()
+    .describe('Whether the store holds a commit vote. False after the store was lost. Absent up to version 0.6.'),
   hash: hex(32).nullable().describe('Hash of the last block.'),
   progress: syncProgressSchema,
   nextSet: z

@@ -5,6 +5,7 @@
 
 import { compareBytes, toHex } from '../bytes.ts';
 import { equalBytes } from '../crypto.ts';
+import { encodeNkeyPublic } from '../nkeys.ts';
 import { formatRfc3339Nano, parseRfc3339Nano } from './envelope.ts';
 import { type Member, MembershipError, type Snapshot, type SnapshotFields } from './types.ts';
 
@@ -99,6 +100,11 @@ export const withUpdatedMember = (current: SnapshotFields, member: Member, isRev
     ...(isRevoked ? { revoked: [...(current.revoked ?? []), peerId, natsKey] } : {}),
   };
 };
+
+/** Revokes the token key, which a new one must replace. The revoked key gets no grace period. */
+export const withRevokedGroupKey = ({ groupKey, revoked = [] }: SnapshotFields): Pick<SnapshotFields, 'revoked'> => ({
+  revoked: [...revoked, encodeNkeyPublic(groupKey)],
+});
 
 export interface MembershipDiff {
   readonly added: readonly Member[];
@@ -227,6 +233,12 @@ export const assertExtendsSnapshot = (next: Snapshot, current: Snapshot): void =
     );
   const revoked = new Set(next.revoked);
   if (current.revoked?.some((key) => !revoked.has(key)) === true) throw missingRevocationsError(current);
+};
+
+/** Checks whether `next` is known not to be based on `current`, so that it undoes the change that `current` made. */
+export const conflictsWith = (next: Snapshot, current: Snapshot): boolean => {
+  if (next.prevHash === undefined || equalBytes(next.hash, current.hash)) return false;
+  return next.seq <= current.seq || (next.seq === current.seq + 1 && !equalBytes(next.prevHash, current.hash));
 };
 
 const missingRevocationsError = ({ seq }: Snapshot): MembershipError =>

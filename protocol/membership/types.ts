@@ -99,11 +99,11 @@ const memberSchema = z.object({
 export type MemberJson = z.infer<typeof memberSchema>;
 
 /**
- * Membership fields that nodes before version 0.4 may ignore. A node lists those it supports in its reply to
- * `membership.push`.
+ * Membership fields that older nodes may ignore. A node lists those it supports in its reply to `membership.push`.
+ * `revocation` means that the node also ends the keys and tokens of revoked members, which nodes up to 0.6 do not.
  */
-export type ExtensionField = 'logins' | 'token_shares' | 'routes';
-export const extensionFields: ExtensionField[] = ['logins', 'token_shares', 'routes'];
+export type ExtensionField = 'logins' | 'token_shares' | 'routes' | 'revocation';
+export const extensionFields: ExtensionField[] = ['logins', 'token_shares', 'routes', 'revocation'];
 
 /** The snapshot payload. Unknown fields are ignored for forward compatibility. */
 export const snapshotSchema = z.object({
@@ -256,14 +256,28 @@ export class Members {
   readonly adminProof: AdminProof | undefined;
   /** The settings signed by the administrator. */
   readonly settings: Settings | undefined;
+  readonly tokenShares: TokenShares | undefined;
+  /** The public keys (`U…`) that are permanently revoked. */
+  readonly revoked: ReadonlySet<string>;
+  /**
+   * A number that grows with every revocation and hand-over, in the order of `compareSnapshots`. A node with a lower
+   * number has missed a revocation.
+   */
+  readonly revocationVersion: number;
+  /** When the membership was signed, in Unix ms. */
+  readonly issuedAtMs: number | undefined;
   readonly #byName: ReadonlyMap<string, Member>;
   readonly #byMac: ReadonlyMap<string, Member>;
 
-  constructor(snapshot: Pick<Snapshot, 'members'> & Partial<Pick<Snapshot, 'adminProof' | 'groupKey' | 'settings'>>) {
+  constructor(snapshot: Pick<Snapshot, 'members'> & Partial<Snapshot>) {
     this.all = snapshot.members;
     this.groupKey = snapshot.groupKey;
     this.adminProof = snapshot.adminProof;
     this.settings = snapshot.settings;
+    this.tokenShares = snapshot.tokenShares;
+    this.revoked = new Set(snapshot.revoked);
+    this.revocationVersion = (snapshot.adminProof?.generation ?? 0) * (revokedKeysMax + 1) + this.revoked.size;
+    this.issuedAtMs = snapshot.issuedAtNs === undefined ? undefined : Number(snapshot.issuedAtNs / 1_000_000n);
     this.validators = this.all
       .filter((member) => member.role === 'validator')
       .sort((a, b) => (b.rank ?? 0) - (a.rank ?? 0));

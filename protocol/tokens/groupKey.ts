@@ -8,7 +8,7 @@
  * copies or restarts. If an operator forgot such a step, a removed validator could keep signing. Trade-off: anyone who
  * steals a validator's `kex.key` can read its share in any snapshot.
  */
-import type { FROST, FrostPublic, FrostSecret, NonceCommitments, Nonces } from '@noble/curves/abstract/frost.js';
+import type { FROST, FrostPublic, FrostSecret } from '@noble/curves/abstract/frost.js';
 import { concatBytes, utf8 } from '../bytes.ts';
 import { ed25519Public, equalBytes, sha256 } from '../crypto.ts';
 import { IsochronError } from '../errors.ts';
@@ -271,6 +271,31 @@ export const dealTokenKey = async (
     random,
     ...(threshold === undefined ? {} : { threshold }),
   });
+  return sealShares(validators, dealing, random, routeSecret);
+};
+
+export type TokenKeyDealer = (members: readonly Member[], random: RandomBytes) => DealtTokenKey;
+
+/** Returns a synchronous `dealTokenKey` for the simulator, whose faults cannot wait for a module to load. */
+export const loadTokenKeyDealer = async (threshold: number): Promise<TokenKeyDealer> => {
+  const frost = threshold === 1 ? undefined : await loadFrost();
+  return (members, random) => {
+    const validators = validatorsOf(members);
+    const { length: count } = validators;
+    const dealing =
+      frost === undefined || count === 1
+        ? dealSeedShares(count, random)
+        : dealFrostShares(frost, count, Math.min(threshold, count), random);
+    return sealShares(validators, dealing, random, random(secretBytes));
+  };
+};
+
+const sealShares = (
+  validators: readonly Member[],
+  dealing: DealtGroupKey,
+  random: RandomBytes,
+  routeSecret: Uint8Array,
+): DealtTokenKey => {
   const shares = new Map(validators.map(({ name }, index) => [name, dealing.shares[index] ?? new Uint8Array()]));
   // The template holds the bytes that all shares have in common, so only each index and secret needs to be encrypted.
   const template = Uint8Array.from(dealing.shares[0] ?? []).subarray(0, -checksumBytes);
@@ -295,6 +320,9 @@ export const dealTokenKey = async (
     tokenShares: { template, sealed: new Map(validators.map(seal)), routes },
   };
 };
+
+/** Returns the threshold of the key whose shares a membership carries. */
+export const thresholdOfShares = ({ template }: TokenShares): number => template[magicBytes.length + 1] ?? 1;
 
 const routeSecretSealContext: SealContext = { info: utf8('isochron/route-secret/v1') };
 
@@ -327,102 +355,4 @@ export const openTokenShare = (
   share.set(indexAndSecret.subarray(0, 1), indexOffset);
   share.set(indexAndSecret.subarray(1), secretOffset);
   return withChecksum(share);
-};
-
-// ── Threshold signing ──
-
-export type ThresholdShare = Extract<GroupShare, { readonly scheme: 'frost' }>;
-
-/** A signer's commitment to two nonces. */
-export interface Commitment {
-  /** Index of the signer's share, starting at 1. */
-  readonly index: number;
-  /** The two commitments are 32-byte curve points. */
-  readonly hiding: Uint8Array;
-  readonly binding: Uint8Array;
-}
-/** A commitment with its nonces, which must stay secret like the share. Signing erases them. */
-export interface PreparedCommitment {
-  readonly nonces: Nonces;
-  readonly commitment: Commitment;
-}
-export interface SignatureShare {
-  readonly index: number;
-  /** The signature share, a 32-byte scalar. */
-  readonly part: Uint8Array;
-}
-
-/**
- * Threshold signing failed. `signers` lists those that sent an invalid signature share, and is empty if the request was
- * invalid.
- */
-export class SigningError extends IsochronError {
-  readonly signers: readonly number[];
-
-  constructor(signers: readonly number[], cause: unknown) {
-    const description =
-      signers.length === 0
-        ? 'the commitments, the message and the parts do not match'
-        : `invalid signature shares from signers ${signers.join(', ')}`;
-    super('SIGNING_FAILED', 502, description, { details: { signers: signers.map(String) }, cause });
-    this.signers = signers;
-  }
-}
-
-/** A FROST signer. Each call takes milliseconds of CPU time, so run it in a worker thread. */
-export interface ThresholdSigner {
-  /** Round one: generates nonces and their commitment. */
-  prepare(random: RandomBytes): PreparedCommitment;
-  /**
-   * Round two: computes this signer's signature share.
-   * @throws SigningError if its own commitment is missing or its nonces were already used
-   */
-  sign(prepared: PreparedCommitment, commitments: readonly Commitment[], message: Uint8Array): SignatureShare;
-  /**
-   * Aggregates the signature shares into a 64-byte Ed25519 signature.
-   * @throws SigningError that lists the signers with invalid parts
-   */
-  join(commitments: readonly Commitment[], message: Uint8Array, parts: readonly SignatureShare[]): Uint8Array;
-}
-
-/** Creates a signer for one validator's share. */
-export const createThresholdSigner = async (share: ThresholdShare): Promise<ThresholdSigner> => {
-  const frost = await loadFrost();
-  const { secret, index: ownIndex } = share;
-  const toNonceCommitments = (commitments: readonly Commitment[]): NonceCommitments[] =>
-    commitments.map(({ index, hiding, binding }) => ({
-      identifier: frost.Identifier.fromNumber(index),
-      hiding: Uint8Array.from(hiding),
-      binding: Uint8Array.from(binding),
-    }));
-  return {
-    prepare: (random) => {
-      const { nonces, commitments } = frost.commit(secret, (length = 32) => Uint8Array.from(random(length)));
-      return { nonces, commitment: { index: ownIndex, hiding: commitments.hiding, binding: commitments.binding } };
-    },
-    sign: ({ nonces }, commitments, message) => {
-      try {
-        return {
-          index: ownIndex,
-          part: frost.signShare(secret, share.public, nonces, toNonceCommitments(commitments), message),
-        };
-      } catch (cause) {
-        throw new SigningError([], cause);
-      }
-    },
-    join: (commitments, message, parts) => {
-      const partsById = Object.fromEntries(parts.map(({ index, part }) => [frost.Identifier.fromNumber(index), part]));
-      try {
-        return frost.aggregate(share.public, toNonceCommitments(commitments), message, partsById);
-      } catch (cause) {
-        throw new SigningError(findInvalidSigners(frost, cause, commitments), cause);
-      }
-    },
-  };
-};
-
-/** Maps the identifiers by which noble reports cheaters to share indices. */
-const findInvalidSigners = (frost: FROST, error: unknown, commitments: readonly Commitment[]): readonly number[] => {
-  const { cheaters = [] } = error as { readonly cheaters?: readonly string[] };
-  return commitments.map(({ index }) => index).filter((index) => cheaters.includes(frost.Identifier.fromNumber(index)));
 };

@@ -160,6 +160,9 @@ const computeCutoffPrefix = (pseudonym: Uint8Array): string =>
 export const cutoffId = (pseudonym: Uint8Array, beforeMs: number): string =>
   computeCutoffPrefix(pseudonym) + Math.floor(beforeMs).toString(16).padStart(cutoffTimeDigits, '0');
 
+/** Returns the ID of a *ban*: a cutoff that also covers the pseudonym's future tokens. */
+export const banId = (pseudonym: Uint8Array): string => cutoffId(pseudonym, 16 ** cutoffTimeDigits - 1);
+
 const parseCutoff = (id: string) => ({
   prefix: id.slice(0, -cutoffTimeDigits),
   beforeMs: Number.parseInt(id.slice(-cutoffTimeDigits), 16),
@@ -249,6 +252,14 @@ export class Revocations {
     const sizeBefore = this.#epochByTokenId.size;
     for (const [matId, entryEpoch] of this.#epochByTokenId) if (entryEpoch < oldestEpoch) this.#delete(matId);
     return this.#epochByTokenId.size < sizeBefore;
+  }
+
+  /** Returns the IDs of the entries that are relevant for the last time in `epoch`, or no longer. */
+  expiringIds(epoch: number): readonly string[] {
+    const nextOldestEpoch = oldestRelevantEpoch(epoch + 1, this.#epochTolerance);
+    const ids: string[] = [];
+    for (const [id, entryEpoch] of this.#epochByTokenId) if (entryEpoch < nextOldestEpoch) ids.push(id);
+    return ids;
   }
 
   /** Counts the entries that are relevant in `epoch`. */

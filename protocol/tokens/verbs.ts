@@ -113,8 +113,18 @@ export const tokenMethods = {
   },
   'mat.verify': {
     summary: 'Checks whether a token is currently valid, and returns the reason if it is not.',
-    request: z.object({ token: z.string().describe('Base64') }),
-    reply: z.object({ valid: z.boolean(), reason: z.enum(matReasons) }),
+    request: z.object({
+      token: z.string().describe('Base64'),
+      forwarded: z.literal(true).optional().describe('Set by a validator that lacks the previous group key.'),
+    }),
+    reply: z.object({
+      valid: z.boolean(),
+      reason: z.enum(matReasons),
+      revocationVersion: z
+        .int()
+        .optional()
+        .describe('Grows with every revocation that the sender knows of. Only in replies to `forwarded` requests.'),
+    }),
     ...publicQueryOptions,
     answeredBy: ['validator'],
   },

@@ -6,11 +6,13 @@
  * of replaced. Group keys are tracked per validator, because a new validator lacks the previous key.
  */
 import { z } from 'zod';
-import { fromHex } from '../bytes.ts';
+import { fromHex, toHex } from '../bytes.ts';
 import { epochSchema, hex, nodeName, publicQueryOptions, type RpcMethodSpec } from '../declaration.ts';
 import { IsochronError } from '../errors.ts';
+import type { RandomBytes } from '../identity/identity.ts';
+import type { Mat } from '../messages.ts';
 import { epochAt, epochsAround } from '../time/epochs.ts';
-import { decodeToken, hasClusterPrefix, type MatReason, Revocations, validateToken } from './mats.ts';
+import { hasClusterPrefix, type MatReason, Revocations, validateToken } from './mats.ts';
 
 /** Maximum number of revocations per reply. A full reply takes about a third of the default NATS message size limit. */
 export const revocationsPerReplyMax = 5_000;
@@ -20,12 +22,19 @@ const requestSchema = z.object({
     .optional()
     .describe('The hash from an earlier reply. If it is unchanged, no revocations are listed.'),
   after: hex(16).optional().describe('Lists only the revocations whose ID sorts after this one.'),
+  nonce: hex(16).optional().describe('A random value that asks for a signed reply, and proves that it is fresh.'),
+  confirmWithinMs: z
+    .number()
+    .min(0)
+    .optional()
+    .describe('If `unconfirmedMs` would be higher, the validator first compares its revocations with the others.'),
 });
 
 export const verifierStateMethod = {
   summary: 'Returns the keys, time and revocations that are needed to verify tokens offline.',
   request: requestSchema,
-  reply: z.object({
+  // Unknown fields are retained, because the signature covers them.
+  reply: z.looseObject({
     request: requestSchema.describe('The request, which determines the revocations that are omitted.'),
     validator: nodeName.describe('The validator that replied, from which any further pages must be requested.'),
     nowMs: z.number().describe('Cluster time, Unix ms.'),
@@ -41,6 +50,22 @@ export const verifierStateMethod = {
     revocationsHash: hex(32),
     revocations: z.array(z.object({ matId: hex(16), epoch: epochSchema })).max(revocationsPerReplyMax),
     more: z.boolean().describe('Whether more revocations follow.'),
+    unconfirmedMs: z
+      .number()
+      .min(0)
+      .nullable()
+      .optional()
+      .describe(
+        "The time since this validator's revocations matched those of a majority, or null if they have not since it started. Absent up to version 0.6.",
+      ),
+    membership: hex(32).optional().describe("The hash of this validator's membership. Absent up to version 0.6."),
+    revocationVersion: z
+      .int()
+      .optional()
+      .describe('Grows with every revocation in that membership. Absent up to version 0.6.'),
+    signature: hex(64)
+      .optional()
+      .describe("The validator's signature (docs/wire.md), if the request has a `nonce`. Absent up to version 0.6."),
   }),
   ...publicQueryOptions,
   answeredBy: ['validator'],
@@ -56,6 +81,12 @@ interface ReplicaOptions {
   readonly fetchPage: (to: string, request: VerifierStateRequest) => Promise<VerifierStateReply>;
   /** Maximum age of the cached state, after which all tokens are rejected. Default: half of the token lifetime. */
   readonly maxAgeMs?: number | undefined;
+  /** Authenticates the replies (`stateTrust.ts`). A copy that verifies no tokens can do without it. */
+  readonly trust?: {
+    readonly random: RandomBytes;
+    authenticate(reply: VerifierStateReply): Promise<VerifierStateReply>;
+    countKeyRevocations(): number;
+  };
 }
 
 interface TimedReply {
@@ -65,7 +96,15 @@ interface TimedReply {
   /** The same moment on the wall clock, which unlike the monotonic clock advances while the machine is suspended. */
   readonly sentAtWallMs: number;
   readonly roundTripMs: number;
+  /** The number of group key revocations that were known when the reply was accepted. */
+  readonly keyRevocations: number;
 }
+
+/**
+ * The state is refreshed at least this many times per `maxAgeMs`, so that one failed refresh does not make it stale.
+ */
+export const refreshesPerMaxAge = 4;
+const nonceBytes = 16;
 
 export class VerifierStateReplica {
   readonly #options: ReplicaOptions;
@@ -73,6 +112,8 @@ export class VerifierStateReplica {
   #latestReply: TimedReply | undefined;
   /** The latest reply from a validator that had not missed any revocation. */
   #latestCompleteReply: TimedReply | undefined;
+  /** The complete reply whose revocations a majority of the validators confirmed most recently. */
+  #bestConfirmedReply: TimedReply | undefined;
   #revocations: Revocations | undefined;
 
   constructor(options: ReplicaOptions) {
@@ -84,20 +125,30 @@ export class VerifierStateReplica {
    * @throws REPLY_INVALID or the errors of `fetchPage`, in which case the copy is unchanged
    */
   async refresh(): Promise<boolean> {
-    const { clock } = this.#options;
+    const { clock, trust } = this.#options;
     const sentAtMs = clock.elapsed();
     const sentAtWallMs = clock.now();
-    const reply = await this.#fetchPage('any', { revocationsHash: this.#latestReply?.reply.revocationsHash });
-    const timedReply = { reply, sentAtMs, sentAtWallMs, roundTripMs: clock.elapsed() - sentAtMs };
+    const { reply, roundTripMs } = await this.#fetchPage('any', {
+      revocationsHash: this.#latestReply?.reply.revocationsHash,
+      confirmWithinMs: trust && Math.min(this.maxAgeMs / refreshesPerMaxAge, Number.MAX_SAFE_INTEGER),
+    });
+    const timedReply = {
+      reply,
+      sentAtMs,
+      sentAtWallMs,
+      roundTripMs,
+      keyRevocations: trust?.countKeyRevocations() ?? 0,
+    };
     const entries = [...reply.revocations];
     for (let page = reply; page.more; ) {
-      page = await this.#fetchPage(reply.validator, { after: entries.at(-1)?.matId });
+      page = (await this.#fetchPage(reply.validator, { after: entries.at(-1)?.matId })).reply;
       entries.push(...page.revocations);
     }
 
     this.#latestReply = timedReply;
     this.#repliesByValidator.set(reply.validator, timedReply);
     if (!reply.stale) this.#latestCompleteReply = timedReply;
+    if (!reply.stale && this.#confirmedAgeMs(timedReply) <= this.ageMs) this.#bestConfirmedReply = timedReply;
     this.#revocations ??= new Revocations(reply.epochTolerance);
     const epoch = epochAt(reply.nowMs, reply);
     const revocations = entries.map((entry) => ({ ...entry, matId: fromHex(entry.matId) }));
@@ -106,11 +157,11 @@ export class VerifierStateReplica {
     return hasNewEntries || hasExpiredEntries;
   }
 
-  /** The time since a validator last confirmed that the revocations were complete. */
+  /** The time for which revocations may have been missed, here or by the validators that replied. */
   get ageMs(): number {
-    return this.#latestCompleteReply === undefined
+    return this.#bestConfirmedReply === undefined
       ? Number.POSITIVE_INFINITY
-      : this.#replyAgeMs(this.#latestCompleteReply);
+      : this.#confirmedAgeMs(this.#bestConfirmedReply);
   }
 
   get maxAgeMs(): number {
@@ -118,7 +169,11 @@ export class VerifierStateReplica {
   }
 
   get isStale(): boolean {
-    return this.#latestCompleteReply === undefined || this.ageMs > this.maxAgeMs;
+    const complete = this.#latestCompleteReply;
+    if (complete === undefined) return true;
+    // Each of two validators is meant to serve alone while the other is down, so by default it needs no confirmation.
+    const acceptsLoneValidator = this.#options.maxAgeMs === undefined && complete.reply.validatorMacs.length === 2;
+    return (acceptsLoneValidator ? this.#replyAgeMs(complete) : this.ageMs) > this.maxAgeMs;
   }
 
   /** Returns the IDs of the revoked tokens in hex. The entries that revoke a whole pseudonym are omitted. */
@@ -128,16 +183,18 @@ export class VerifierStateReplica {
     return ids.filter((matId) => hasClusterPrefix(cluster, fromHex(matId)));
   }
 
-  verify(token: Uint8Array): MatReason {
+  verify(mat: Mat | undefined): MatReason {
     const latest = this.#latestReply;
-    if (latest === undefined) return 'stale_view';
+    const keyRevocations = this.#options.trust?.countKeyRevocations() ?? 0;
+    if (latest?.keyRevocations !== keyRevocations) return 'stale_view';
     const { reply } = latest;
     // As in NTP, the validator is assumed to have read its clock halfway through the round trip.
     const nowMs = reply.nowMs + this.#replyAgeMs(latest) - latest.roundTripMs / 2;
     const recentReplies = [...this.#repliesByValidator.values()]
+      .filter((timedReply) => timedReply.keyRevocations === keyRevocations)
       .filter((timedReply) => latest.sentAtMs - timedReply.sentAtMs <= reply.ttlMs / 2)
       .map((timedReply) => timedReply.reply);
-    return validateToken(decodeToken(token), {
+    return validateToken(mat, {
       clusterId: this.#options.cluster,
       genesisMs: reply.genesisMs,
       members: { byMac: (mac) => (reply.validatorMacs.includes(mac) ? { role: 'validator' } : undefined) },
@@ -155,11 +212,23 @@ export class VerifierStateReplica {
    * Fetches a page, and checks that the reply matches this request. A client with the same credentials could redirect
    * its own reply to this client's inbox, and that reply might omit revocations.
    */
-  async #fetchPage(to: string, request: VerifierStateRequest): Promise<VerifierStateReply> {
-    const reply = await this.#options.fetchPage(to, request);
-    if (reply.request.revocationsHash === request.revocationsHash && reply.request.after === request.after)
-      return reply;
-    throw new IsochronError('REPLY_INVALID', 502, `${reply.validator} replied to a different mat.state request`);
+  async #fetchPage(to: string, pageRequest: VerifierStateRequest) {
+    const { clock, fetchPage, trust } = this.#options;
+    const request = { ...pageRequest, nonce: trust && toHex(trust.random(nonceBytes)) };
+    const sentAtMs = clock.elapsed();
+    const reply = await fetchPage(to, request);
+    const roundTripMs = clock.elapsed() - sentAtMs;
+    const { after, nonce, revocationsHash } = reply.request;
+    // Validators up to version 0.6 neither sign nor repeat the nonce.
+    const isFresh = reply.signature === undefined || nonce === request.nonce;
+    if (!isFresh || revocationsHash !== request.revocationsHash || after !== request.after)
+      throw new IsochronError('REPLY_INVALID', 502, `${reply.validator} replied to a different mat.state request`);
+    return { reply: (await trust?.authenticate(reply)) ?? reply, roundTripMs };
+  }
+
+  #confirmedAgeMs(timedReply: TimedReply): number {
+    const { unconfirmedMs = 0 } = timedReply.reply;
+    return this.#replyAgeMs(timedReply) + (unconfirmedMs ?? Number.POSITIVE_INFINITY);
   }
 
   #replyAgeMs({ sentAtMs, sentAtWallMs }: TimedReply): number {

@@ -85,8 +85,8 @@ test('every statechart has an actor that provides exactly its placeholders', () 
   const { world: empty } = createVirtualWorld();
   const identity = { ...empty.identity, name: 'validator-1', cluster: 'lab' };
   const world = { ...empty, identity, config: { ...empty.config, membership: envelopeOf(), systemKey } };
-  // No actor runs the supervisor statechart.
-  const run = Object.keys(allMachines).filter((name) => name !== 'supervisor');
+  // No actor runs the supervisor statechart, and a request handler runs that of a revocation.
+  const run = Object.keys(allMachines).filter((name) => name !== 'supervisor' && name !== 'revocation');
   expect(Object.keys(definitions).sort()).toEqual(run.sort());
   for (const [name, definition] of Object.entries(definitions)) {
     const { actions, actors } = placeholdersOf(definition.machine);

@@ -1,35 +1,73 @@
 import { expect, test } from 'vitest';
 import { revocationsStaleFact } from '../../actors/facts.ts';
+import { adoptSnapshot, loadSnapshot } from '../../actors/membership/currentSnapshot.ts';
+import { recordMatch } from '../../actors/tokens/confirmations.ts';
 import { updateGroupKeys } from '../../actors/tokens/groupKeys.ts';
 import { revocations } from '../../actors/tokens/revocations.ts';
 import { newToken } from '../../actors/tokens/signing.ts';
 import { readVerifierState } from '../../actors/tokens/verifierState.ts';
 import { verifyToken } from '../../actors/tokens/verify.ts';
-import { openTokenVerifier } from '../../client/tokenVerifier.ts';
+import { openTokenVerifier, type TokenVerifier } from '../../client/tokenVerifier.ts';
 import { fromHex, toBase64, toHex } from '../../protocol/bytes.ts';
 import { createSigner } from '../../protocol/crypto.ts';
+import { signSnapshot } from '../../protocol/membership/sign.ts';
+import { nextSnapshot, withRevokedGroupKey, withRevokedMember } from '../../protocol/membership/successor.ts';
+import type { SnapshotFields } from '../../protocol/membership/types.ts';
 import type { MatFields } from '../../protocol/messages.ts';
+import { nkeySigner } from '../../protocol/nkeys.ts';
 import { cutoffId } from '../../protocol/tokens/mats.ts';
-import { revocationsPerReplyMax, type VerifierStateRequest } from '../../protocol/tokens/verifierState.ts';
+import {
+  revocationsPerReplyMax,
+  type VerifierStateReply,
+  type VerifierStateRequest,
+} from '../../protocol/tokens/verifierState.ts';
 import { signMessage } from '../../protocol/wire.ts';
-import { filled, macOf, startMs, TestNode } from '../support/cluster/testNode.ts';
-import { settled } from '../support/cluster/tokens.ts';
+import { createSeededRandom } from '../../runtime/world/random.ts';
+import { every } from '../../timing/waiting.ts';
+import { filled, firstSnapshot, macOf, material, startMs, TestNode } from '../support/cluster/testNode.ts';
+import { grant, settled, startSimulatedCluster } from '../support/cluster/tokens.ts';
 
 const groupSigner = createSigner(filled(32, 1));
 const nextSigner = createSigner(filled(32, 2));
 
+const seededRandom = createSeededRandom(4);
+const random = (length: number) => seededRandom.bytes(length);
+
+/** Stands in for gossip, which confirms the revocations of a validator that can reach the others. */
+const confirmAlways = ({ clock, world }: TestNode): void => {
+  recordMatch(world, 'validator-3');
+  every(clock, 50, () => recordMatch(world, 'validator-3'), new AbortController().signal);
+};
+
 const setUp = async (maxAgeMs?: number) => {
   const node = new TestNode();
   const { clock, world } = node;
-  node.setMembers({ groupKey: groupSigner.publicKey });
-  updateGroupKeys(world);
+  const published = { envelope: material.membership };
+  const publish = (change: Partial<SnapshotFields>, validator = node): void => {
+    const { snapshot: base } = loadSnapshot(validator.world);
+    published.envelope = signSnapshot(
+      nextSnapshot(base, 0, change),
+      material.adminProof,
+      nkeySigner(material.admin.seed),
+    );
+    validator.setMembers(adoptSnapshot(validator.world, published.envelope, 'member')!.snapshot);
+    updateGroupKeys(validator.world);
+  };
+  publish({ groupKey: groupSigner.publicKey });
   const bus = node.connect('validator-2');
-  const source = { world, requestOverrides: {} };
+  const source = { world, requestOverrides: {}, alter: (reply: VerifierStateReply): unknown => reply };
+  confirmAlways(node);
   bus.answer('mat.state', ({ payload }) =>
-    readVerifierState(source.world, { ...(payload as VerifierStateRequest), ...source.requestOverrides }),
+    source.alter(readVerifierState(source.world, { ...(payload as VerifierStateRequest), ...source.requestOverrides })),
   );
+  for (const validator of [bus, node.connect('validator-1')]) validator.answer('membership.get', () => published);
   bus.setReady(true);
-  const opening = openTokenVerifier(node.connect('device-1'), clock, maxAgeMs);
+  const opening = openTokenVerifier(node.connect('device-1'), {
+    clock,
+    random,
+    maxAgeMs,
+    systemKey: material.system.publicKey,
+  });
   const verifier = await settled<Awaited<typeof opening>>(node, opening);
   const fields = newToken(world, { epoch: 10, devicePseudonym: 'ab'.repeat(12) }, [macOf('validator-2')]);
   const sign = (changes: Partial<MatFields> = {}, signer = groupSigner) =>
@@ -39,7 +77,7 @@ const setUp = async (maxAgeMs?: number) => {
       matIds.map((matId) => ({ matId, epoch: 11 })),
       10,
     );
-  return { node, clock, bus, source, verifier, fields, sign, revoke };
+  return { node, clock, bus, source, publish, verifier, fields, sign, revoke };
 };
 
 test('the verifier rejects a token for the same reasons as a validator', async () => {
@@ -56,19 +94,22 @@ test('the verifier rejects a token for the same reasons as a validator', async (
   };
   for (const [reason, token] of Object.entries(tokens)) {
     expect(verifyToken(node.world, token)).toBe(reason);
-    expect(verifier.verify(toBase64(token))).toEqual({ valid: reason === 'ok', reason });
+    expect(verifier.verify(toBase64(token))).toMatchObject({ valid: reason === 'ok', reason });
   }
   expect(verifier.verify('not base64!').reason).toBe('malformed');
 });
 
 test('a broadcast revocation applies before the next poll, and a lagging validator cannot undo it', async () => {
-  const { bus, clock, fields, revoke, sign, source, verifier } = await setUp();
+  const { bus, clock, fields, publish, revoke, sign, source, verifier } = await setUp();
   revoke(fields.matId);
   bus.say('gossip.revoked', filled(1, 0));
   await clock.advance(100);
   expect(verifier.verify(sign()).reason).toBe('revoked');
-  source.world = new TestNode('validator-1', { clock }).world;
+  const lagging = new TestNode('validator-1', { clock });
+  publish({ groupKey: groupSigner.publicKey }, lagging);
+  source.world = lagging.world;
   await clock.advance(1_000);
+  expect(verifier.status().error).toBeUndefined();
   expect(verifier.verify(sign()).reason).toBe('revoked');
 });
 
@@ -103,9 +144,8 @@ test('a long revocation list is fetched completely', { tags: 'slow' }, async () 
 });
 
 test('the verifier accepts a new group key, and the previous one for as long as the validator does', async () => {
-  const { clock, node, sign, verifier } = await setUp();
-  node.setMembers({ groupKey: nextSigner.publicKey });
-  updateGroupKeys(node.world);
+  const { clock, node, publish, sign, verifier } = await setUp();
+  publish({ groupKey: nextSigner.publicKey });
   await clock.advance(1_000);
   expect(verifier.verify(sign({}, nextSigner)).reason).toBe('ok');
   expect(verifier.verify(sign()).reason).toBe('ok');
@@ -140,4 +180,111 @@ test('tokens expire while the verifier is offline', async () => {
   verifier.close();
   await clock.advance(5_100);
   expect(verifier.verify(sign()).reason).toBe('expired');
+});
+
+test('only a valid token has claims', async () => {
+  const { fields, sign, verifier } = await setUp();
+  expect(verifier.verify(sign()).claims).toEqual({
+    matId: toHex(fields.matId),
+    devicePseudonym: 'ab'.repeat(12),
+    epoch: 10,
+    region: fields.region,
+    issuedAtMs: fields.issuedAtMs,
+    expiresAtMs: fields.issuedAtMs + 5_000,
+  });
+  expect(verifier.verify(sign({}, nextSigner))).toEqual({ valid: false, reason: 'bad_signature' });
+});
+
+test('with startOffline, a verifier starts without validators and works once they return', async () => {
+  const { bus, clock, node, sign } = await setUp();
+  bus.setReady(false);
+  const open = (startOffline: boolean) =>
+    settled<TokenVerifier>(node, openTokenVerifier(node.connect('device-2'), { clock, random, startOffline }));
+  await expect(open(false)).rejects.toMatchObject({ code: 'NO_RESPONDERS' });
+  const verifier = await open(true);
+  expect(verifier.verify(sign()).reason).toBe('stale_view');
+  bus.setReady(true);
+  await clock.advance(1_100);
+  expect(verifier.verify(sign()).reason).toBe('ok');
+});
+
+/** Removes the fields that version 0.6 does not send. */
+const asReleased = (reply: VerifierStateReply): object => {
+  const { membership: _m, revocationVersion: _r, signature: _s, unconfirmedMs: _u, request, ...fields } = reply;
+  return { ...fields, request: { after: request.after, revocationsHash: request.revocationsHash } };
+};
+
+test.each<[string, (reply: VerifierStateReply) => object, string]>([
+  [
+    'an added key',
+    (reply) => ({ ...reply, groupKeys: [...reply.groupKeys, toHex(nextSigner.publicKey)] }),
+    'signature is invalid',
+  ],
+  ['an added field', (reply) => ({ ...reply, future: 1 }), 'signature is invalid'],
+  ["another validator's name", (reply) => ({ ...reply, validator: 'validator-1' }), 'signature is invalid'],
+  ["a device's name", (reply) => ({ ...reply, validator: 'device-2' }), 'not a validator'],
+  ['no signature', asReleased, 'not signed'],
+])('a reply with %s is ignored', async (_, alter, error) => {
+  const { clock, sign, source, verifier } = await setUp();
+  source.alter = alter;
+  await clock.advance(2_600);
+  expect(verifier.status().error).toContain(error);
+  expect(verifier.verify(sign()).reason).toBe('stale_view');
+});
+
+test('a recorded reply cannot be replayed', async () => {
+  const { clock, source, verifier } = await setUp();
+  source.requestOverrides = { nonce: '00'.repeat(16) };
+  await clock.advance(2_600);
+  expect(verifier.status()).toMatchObject({ stale: true, error: expect.stringContaining('different') });
+});
+
+test('a verifier works with a released validator, but does not take a revoked key from it', async () => {
+  const { clock, node, publish, sign, source } = await setUp();
+  source.alter = asReleased;
+  const verifier = await settled<TokenVerifier>(node, openTokenVerifier(node.connect('device-2'), { clock, random }));
+  expect(verifier.verify(sign()).reason).toBe('ok');
+  const groupKeys = [nextSigner, groupSigner].map(({ publicKey }) => toHex(publicKey));
+  source.alter = (reply) => ({ ...asReleased(reply), groupKeys });
+  publish({ ...withRevokedMember(firstSnapshot, 'validator-1'), groupKey: nextSigner.publicKey });
+  await clock.advance(1_000);
+  expect([sign(), sign({}, nextSigner)].map((token) => verifier.verify(token).reason)).toEqual(['bad_signature', 'ok']);
+});
+
+test('a validator that has missed the revocation of a key cannot bring the key back', async () => {
+  const { clock, publish, sign, source, verifier } = await setUp();
+  const lagging = new TestNode('validator-1', { clock });
+  publish({ groupKey: groupSigner.publicKey }, lagging);
+  const upToDate = source.world;
+  source.world = lagging.world;
+  await clock.advance(700);
+  source.world = upToDate;
+  publish({
+    ...withRevokedGroupKey({ ...firstSnapshot, groupKey: groupSigner.publicKey }),
+    groupKey: nextSigner.publicKey,
+  });
+  await clock.advance(700);
+  expect(verifier.verify(sign()).reason).toBe('bad_signature');
+  source.world = lagging.world;
+  await clock.advance(700);
+  expect(verifier.verify(sign()).reason).toBe('bad_signature');
+  expect(verifier.status().error).toContain('outdated token key');
+});
+
+test.each([
+  { validators: 3, maxAgeMs: undefined, down: 1, stale: false },
+  { validators: 3, maxAgeMs: undefined, down: 2, stale: true },
+  { validators: 2, maxAgeMs: 400, down: 0, stale: false },
+  { validators: 2, maxAgeMs: 2_500, down: 1, stale: true },
+  { validators: 2, maxAgeMs: undefined, down: 1, stale: false },
+])('the age includes the time for which the validator was isolated: %o', { tags: 'slow' }, async (row) => {
+  const { down, maxAgeMs, stale, validators } = row;
+  const cluster = await startSimulatedCluster({ validators, threshold: 1, devices: 0 }, 6_000);
+  const opening = openTokenVerifier(cluster.connect('viewer', 'viewer'), { clock: cluster.clock, random, maxAgeMs });
+  const verifier = await settled<TokenVerifier>(cluster, opening);
+  for (const node of cluster.nodes.slice(0, down)) cluster.crash(node);
+  await cluster.clock.advance(12_000);
+  const { token } = await grant(cluster, `validator-${validators}`);
+  expect(verifier.verify(token).reason).toBe(stale ? 'stale_view' : 'ok');
+  expect(verifier.status().ageMs >= 12_000).toBe(validators - down === 1);
 });

@@ -11,8 +11,10 @@ import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodeOf, exitCodes } from '../../exitCodes.ts';
 import { formatCount } from '../../render/text.ts';
 import { type Device, type DeviceList, readDevices } from './fleetFile.ts';
+import { removeDevices } from './removeDevices.ts';
 
 export const run = async (context: Context, args: Arguments<'enrol'>): Promise<ExitCode | undefined> => {
+  if (args.remove) return removeDevices(context, args.file);
   const { output } = context;
   const devices = await readDevices(context, args.file);
   const connection = await connectOperator(context);

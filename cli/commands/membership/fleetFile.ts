@@ -85,6 +85,26 @@ export const readDevices = async (context: Context, file: string): Promise<Devic
   return devices;
 };
 
+/**
+ * Reads the MAC addresses of a device list. The keys are optional and ignored.
+ * @throws FileError that names the line
+ */
+export const readMacs = async (context: Context, file: string): Promise<readonly string[]> => {
+  const { source, text } = await readInput(context, file, fleetBytesMax);
+  const macs = new Set<string>();
+  for (const { lineNumber, words } of wordsByLine(text)) {
+    if (words[0]?.startsWith('#') || !words.some((word) => looksLikeMacOrKey(word) && !isKey(word))) continue;
+    const [mac, ...otherMacs] = words.flatMap((word) => readMac(word) ?? []);
+    if (mac === undefined || otherMacs.length > 0)
+      throw new FileError(source, `line ${lineNumber}`, 'expected one MAC of 12 hex digits');
+    macs.add(mac);
+  }
+  if (macs.size === 0) throw new FileError(source, '', 'expected a MAC address on each line, found none');
+  return [...macs];
+};
+
+const isKey = (word: string): boolean => /^[0-9a-f]{64}$/i.test(word);
+
 /** Yields each line as its words, without holding all lines in memory. */
 function* wordsByLine(text: string): Generator<{ readonly lineNumber: number; readonly words: readonly string[] }> {
   let lineNumber = 0;
@@ -109,7 +129,7 @@ export function* parseDevices(source: string, text: string): Generator<NumberedD
     if (words[0]?.startsWith('#') || !words.some(looksLikeMacOrKey)) continue;
     const line = incompleteEntry?.line ?? lineNumber;
     const macs = [...(incompleteEntry?.macs ?? []), ...words.flatMap((word) => readMac(word) ?? [])];
-    const [kexKey, ...extraKeys] = words.filter((word) => /^[0-9a-f]{64}$/i.test(word));
+    const [kexKey, ...extraKeys] = words.filter(isKey);
     const [deviceMac] = macs;
     if (deviceMac === undefined || macs.length > 1 || extraKeys.length > 0) throw invalidLineError(line);
     incompleteEntry = kexKey === undefined ? { macs, line } : undefined;

@@ -22,7 +22,7 @@ import { dealShares, thresholdAdvice } from '../../../cluster/files/tokenKey.ts'
 import { secretFile } from '../../../cluster/files/write.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
 import { type Membership, openMembership } from '../../../cluster/membership/members.ts';
-import { fromHex } from '../../../protocol/bytes.ts';
+import { fromHex, readMac } from '../../../protocol/bytes.ts';
 import { generateNkey } from '../../../protocol/identity/identity.ts';
 import { toPublicMember } from '../../../protocol/material.ts';
 import { envelopeSchema } from '../../../protocol/membership/envelope.ts';
@@ -174,6 +174,10 @@ const removeOrRevoke = async (
   const name = requireOperand(args, 'a member name');
   const membership = await openMembership(context);
   const { files, present: currentMembership } = membership;
+  if (readMac(name) !== undefined && currentMembership.snapshot.members.every((member) => member.name !== name))
+    throw new UsageError(
+      `expected a member name; to lock out an enrolled device, run: ${commandFor(context, files.dir, ['enrol', '--remove', name])}`,
+    );
   const fields = (isRevoked ? withRevokedMember : withoutMember)(currentMembership.snapshot, name);
   const admin = loadAdministrator(context, args, membership);
   if (currentMembership.snapshot.members.every((member) => member.name !== name || member.role !== 'validator'))

@@ -8,6 +8,7 @@ import type { Arguments } from '../../arguments.ts';
 import { confirm } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
+import { revocationWarnings } from './revocationWarnings.ts';
 import {
   checkedSigningTime,
   pushExitCode,
@@ -22,13 +23,16 @@ export const redeal = async (context: Context, args: Arguments<'mat'>): Promise<
   const clusterContext = { ...context, globals: { ...globals, dir } };
   const membership = await openMembership(clusterContext);
   await rejectIfOutdated(membership, 'routes');
-  const redealOptions = { ...membership, nowMs: checkedSigningTime(context, membership), threshold: args.threshold };
+  const nowMs = checkedSigningTime(context, membership);
+  const redealOptions = { ...membership, nowMs, threshold: args.threshold, isRevoked: args.revoke };
   const { next: nextMembership, result: redealResult } = await redealCluster(redealOptions, random);
   if (!(await confirm(context, `Create a new group key for ${dir}?`))) {
     output.message('cancelled; nothing was changed');
     return exitCodes.failure;
   }
   const { nodes: pushResults } = await replaceMembership(clusterContext, membership, nextMembership);
+  for (const warning of revocationWarnings(membership.present.snapshot, nextMembership.snapshot, pushResults))
+    output.warn(warning);
   const isRunning = membership.connection !== undefined;
   output.result({ ...redealResult, running: isRunning, nodes: pushResultsJson(pushResults) }, () =>
     redealText(context, redealResult, pushResultLines(pushResults, isRunning)),
@@ -44,10 +48,13 @@ const redealText = (
   [
     `Cluster ${cluster} has a new group key: ${threshold} of ${validators} validators must sign each token.`,
     ...pushLines,
+    ...(overlapMs === 0 ? ['Tokens signed with the previous key are no longer valid.'] : []),
     ...(nodesToRestart.length === 0
       ? ['Each validator receives its new key share with the membership.']
       : [
-          `Restart the validators within ${overlapMs / 1_000} s; until then, tokens signed with either key are valid.`,
+          overlapMs === 0
+            ? 'Restart the validators now; until then, they cannot sign tokens.'
+            : `Restart the validators within ${overlapMs / 1_000} s; until then, tokens signed with either key are valid.`,
           'Next:',
           ...nodesToRestart.map((name) => `  ${commandFor(context, dir, ['restart', name])}`),
         ]),

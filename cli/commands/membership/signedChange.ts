@@ -23,6 +23,7 @@ import { confirm } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { formatCount } from '../../render/text.ts';
+import { revocationWarnings } from './revocationWarnings.ts';
 
 /**
  * Returns the validators whose release is too old to support this membership field. The list includes `host` if the
@@ -45,12 +46,13 @@ export const rejectIfOutdated = async (membership: Membership, changedField: Ext
 
 /**
  * For each membership field, the consequence for a node that is too old to support it. Release 0.3 added `logins` and
- * `token_shares`, and release 0.4 added `routes`.
+ * `token_shares`, release 0.4 added `routes`, and release 0.7 added `revocation`.
  */
 const incompatibilityTextByField: Readonly<Record<ExtensionField, string>> = {
   logins: 'would not accept the new operator and viewer keys',
   token_shares: 'would not find its new share of the token key',
   routes: 'would not find the new nats-server route secret',
+  revocation: 'would keep accepting the keys and tokens of a revoked member until they expire',
 };
 
 const clockOffText = (localMs: number, referenceMs: number, reference: string): string =>
@@ -160,6 +162,8 @@ export const confirmAndApplyMembership = async (
     return exitCodes.failure;
   }
   const { hasHost, needsManualServerReload, nodes: pushResults } = await replaceMembership(context, membership, change);
+  for (const warning of revocationWarnings(currentMembership.snapshot, change.snapshot, pushResults))
+    output.warn(warning);
   const names = {
     added: difference.added.map(({ name }) => name),
     removed: difference.removed.map(({ name }) => name),

@@ -182,7 +182,7 @@ it('the previous group key stays valid for two more epochs, even across a restar
       config: { parameters: parseParameters('lab') },
     }) as unknown as Parameters<typeof updateGroupKeys>[0];
   const publish = (groupKey: Uint8Array, epoch: number): void => {
-    facts.state(fact('membership.members'), { groupKey });
+    facts.state(fact('membership.members'), { groupKey, revocationVersion: 0 });
     facts.state(fact('epoch.clock'), { epoch, head: 'validator-1' });
   };
   const keys = (disk = store) => acceptedGroupKeys(world(disk)).keys.map(([first]) => first);

@@ -125,9 +125,11 @@ test('a token is revoked while its issuer is down, and the issuer rejects it aft
   for (const node of ['validator-1', 'validator-2']) expect(await verdict(cluster, node, token)).toBe('revoked');
 });
 
-test('without the mat actor, an incomplete revocation is still reported', async () => {
-  const reply = new TestNode().load(gossip).request('operator', 'mat.revoke', { device: 'device-1' });
+test('without the mat actor, and without waiting for it, an incomplete revocation is still reported', async () => {
+  const node = new TestNode();
+  const reply = node.load(gossip).request('operator', 'mat.revoke', { device: 'device-1' });
   await expect(reply).rejects.toMatchObject({ code: 'REVOCATION_INCOMPLETE' });
+  expect(node.clock.elapsed()).toBeLessThan(100);
 });
 
 test.each(['mat', 'identity'])('an operator who has stopped %s can still revoke', { tags: 'slow' }, async (name) => {

@@ -28,6 +28,8 @@ const needsNewKeys = ({ before, event }: KeyStep): boolean =>
     ? event.knowsTime
     : event.epoch !== before.context.epoch || event.home !== before.context.home);
 
+const areKeysRevoked = ({ before, event }: KeyStep): boolean => event.type === 'keys.revoked' && isIn(before, 'active');
+
 export const keyRotation = model<typeof keyRotationMachine>({
   machine: keyRotationMachine,
   inputs: [
@@ -41,6 +43,7 @@ export const keyRotation = model<typeof keyRotationMachine>({
     told((epoch ?? 1) + 1, home, false),
     told(epoch ?? 1, home === 'validator-1' ? 'validator-2' : 'validator-1', true),
     { type: 'resync.forced' },
+    { type: 'keys.revoked' },
     { type: 'channel.measured' },
     { type: 'device.agreed', epoch: epoch ?? 1, entropy },
     { type: 'device.agreed', epoch: (epoch ?? 1) + 1, entropy },
@@ -61,11 +64,13 @@ export const keyRotation = model<typeof keyRotationMachine>({
   },
   invariants: [
     {
-      description: 'a new epoch or home validator starts key derivation and resets the device count',
+      description:
+        'a new epoch, a new home validator or a revocation starts key derivation and resets the device count',
       holds: (step) => {
-        const { event, after } = step;
-        if (!needsNewKeys(step)) return true;
-        const wanted = { epoch: event.epoch, home: event.home };
+        const { before, event, after } = step;
+        if (!needsNewKeys(step) && !areKeysRevoked(step)) return true;
+        const source = areKeysRevoked(step) ? before.context : event;
+        const wanted = { epoch: source.epoch, home: source.home };
         const { epoch, home, devices: known } = after.context;
         const effect = after.context.isDeviceWithRadio ? 'agreeKeys' : 'deriveKeys';
         const input = effect === 'deriveKeys' ? { ...wanted, maySubstitute: false } : wanted;
@@ -98,7 +103,7 @@ export const keyRotation = model<typeof keyRotationMachine>({
       description: 'a key agreement starts with the epoch, on a quick retry, or when a window is measured',
       holds: (step) => {
         const { before, event, after } = step;
-        const isFirst = needsNewKeys(step) && after.context.isDeviceWithRadio === true;
+        const isFirst = (needsNewKeys(step) || areKeysRevoked(step)) && after.context.isDeviceWithRadio === true;
         const isRetry = event.type.startsWith('xstate.after') && isIn(before, 'active.awaitingLeader');
         const isAsked = isFirst || isRetry || (event.type === 'channel.measured' && isIn(before, 'active.ready'));
         const wanted = { epoch: after.context.epoch, home: after.context.home };

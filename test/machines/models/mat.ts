@@ -12,7 +12,7 @@ import {
   type RoundFailure,
   type SigningRound,
 } from '../../../machines/mat.ts';
-import type { Commitment } from '../../../protocol/tokens/groupKey.ts';
+import type { Commitment } from '../../../protocol/tokens/thresholdSigner.ts';
 import { isIn, model, type Step } from './model.ts';
 
 const self = 'a';
@@ -43,19 +43,6 @@ const isNew = ({ event, before }: MatStep): boolean =>
   before.context.queue.length < queueLimitFor(event.timeoutMs);
 
 const requestId = 7;
-const storedRevocation = { type: 'revocation.stored', requestId, unreachable: [], hasOlderValidator: false } as const;
-/** The events that are decided without the queue, each with the only effect that it must have. */
-const immediateEffects = new Map<MatEvent, string>([
-  [{ type: 'revocation.requested', requestId, newEntries: 2, freeEntries: 2 }, 'storeRevocation'],
-  [{ type: 'revocation.requested', requestId, newEntries: 3, freeEntries: 2 }, 'refuseRevocation'],
-  [{ ...storedRevocation, scope: 'device' }, 'confirmRevocation'],
-  [{ ...storedRevocation, scope: 'device', unreachable: ['b'] }, 'reportIncomplete'],
-  [{ ...storedRevocation, scope: 'pseudonym', unreachable: ['b'] }, 'confirmRevocation'],
-  [{ ...storedRevocation, scope: 'pseudonym', unreachable: ['b'], hasOlderValidator: true }, 'reportIncomplete'],
-  [{ ...storedRevocation, scope: 'device', hasOlderValidator: true }, 'checkUptimes'],
-  [{ type: 'uptimes.checked', requestId, restarted: [] }, 'confirmRevocation'],
-  [{ type: 'uptimes.checked', requestId, restarted: ['b'] }, 'reportIncomplete'],
-]);
 const tokenCounts = { issued: 1, verified: 2, rejected: 3, revoked: 4 };
 const idleEvents: readonly MatEvent[] = [
   { type: 'token.requested', requestId, threshold: 1, timeoutMs: 100 },
@@ -67,9 +54,7 @@ const transient = 'It is left in the step that enters it.';
 export const mat = model<typeof matMachine>({
   machine: matMachine,
   inputs: [{ self, threshold: 2, capacity }],
-  events: ({ queue, excludedSigners, isRotationDue }) => [
-    // These conditions keep the walk short. Revocations are still tried in every state of the chart.
-    ...(queue.length <= 1 && excludedSigners.length === 0 && !isRotationDue ? immediateEffects.keys() : []),
+  events: ({ queue }) => [
     ...(queue.length === 0 ? idleEvents : []),
     { type: 'token.requested', requestId: (queue.at(-1) ?? 0) + 1, threshold: 2, timeoutMs: 5_000 },
     { type: 'token.requested', requestId: (queue.at(-1) ?? 0) + 1, threshold: 2, timeoutMs: 100 },
@@ -94,15 +79,6 @@ export const mat = model<typeof matMachine>({
   tags: { signingAlone: ['signingAlone'] },
   unreachable: { selectingSigners: transient, rotating: transient },
   invariants: [
-    {
-      description:
-        'a revocation is stored if it fits, is confirmed only if it is complete, and does not affect signing',
-      holds: ({ before, event, after, acts }) => {
-        const expectedEffect = immediateEffects.get(event as MatEvent);
-        if (expectedEffect === undefined) return true;
-        return acts.map(({ effect }) => effect).join() === expectedEffect && isDeepStrictEqual(before, after);
-      },
-    },
     {
       description: 'it signs alone exactly when the threshold is one',
       holds: (step) => text(paramsOf(step, 'signAlone')) === text(step.event.threshold === 1 ? [{ requestId }] : []),
@@ -236,13 +212,12 @@ export const mat = model<typeof matMachine>({
       holds: (step) => !hasRequestedCommitments(step) || !isIn(step.after, 'collectingCommitments'),
     },
     {
-      description: 'signer results are forwarded, and a new epoch updates the group keys',
+      description: 'signer results are forwarded',
       holds: (step) => {
         const { type } = step.event;
         return (
           text(paramsOf(step, 'settleSignerTask')) ===
-            text(type === 'signer.replied' ? [{ requestId: 9, outcome: 'done' }] : []) &&
-          paramsOf(step, 'updateGroupKeys').length === (type === 'epoch.began' ? 1 : 0)
+          text(type === 'signer.replied' ? [{ requestId: 9, outcome: 'done' }] : [])
         );
       },
     },

@@ -3,15 +3,14 @@ import { ed25519, ed25519_FROST as frost } from '@noble/curves/ed25519.js';
 import { describe, expect, it } from 'vitest';
 import { concatBytes, fromHex, toHex, utf8 } from '../../../protocol/bytes.ts';
 import { ed25519Verify } from '../../../protocol/crypto.ts';
+import { dealGroupKey, parseGroupShare } from '../../../protocol/tokens/groupKey.ts';
 import {
   type Commitment,
   createThresholdSigner,
-  dealGroupKey,
-  parseGroupShare,
   type SignatureShare,
   SigningError,
   type ThresholdShare,
-} from '../../../protocol/tokens/groupKey.ts';
+} from '../../../protocol/tokens/thresholdSigner.ts';
 import { rfc9591 } from '../../vectors/frost.ts';
 
 const owned = (hex: string): Uint8Array<ArrayBuffer> => Uint8Array.from(fromHex(hex));

@@ -1,4 +1,4 @@
-/** Revokes tokens on a `TestNode`, which involves two of the node's actors. */
+/** Revokes tokens on a `TestNode`, and lets its `mat` actor count them. */
 import { gossip } from '../../../actors/tokens/gossip.ts';
 import { mat } from '../../../actors/tokens/mat.ts';
 import type { VerbRequest } from '../../../protocol/verbs.ts';

@@ -1,0 +1,41 @@
+/** Tells the administrator which validators do not enforce a revocation, and what they still accept. */
+import type { PushResult } from '../../../cluster/membership/heldMembership.ts';
+import { equalBytes } from '../../../protocol/crypto.ts';
+import { exposesValidatorSecrets, formerDevices, trustedKeysOf } from '../../../protocol/membership/trust.ts';
+import { Members, type Snapshot } from '../../../protocol/membership/types.ts';
+import { encodeNkeyPublic } from '../../../protocol/nkeys.ts';
+
+/** Returns warnings about the validators that keep accepting what the change revokes. */
+export const revocationWarnings = (
+  before: Snapshot,
+  after: Snapshot,
+  pushResults: readonly PushResult[],
+): readonly string[] => {
+  const trustedKeys = trustedKeysOf(new Members(before));
+  const members = new Members(after);
+  const isValidatorRevoked = exposesValidatorSecrets(trustedKeys, members);
+  const hasNewGroupKey = !equalBytes(before.groupKey, after.groupKey);
+  const isGroupKeyRevoked = isValidatorRevoked || members.revoked.has(encodeNkeyPublic(before.groupKey));
+  const deviceNames = formerDevices(trustedKeys, members).map(({ name }) => name);
+  const stillAccepted = [
+    ...(isGroupKeyRevoked ? ['tokens signed with the previous token key'] : []),
+    ...(isValidatorRevoked ? ['the device keys of the current epochs'] : []),
+    ...(deviceNames.length > 0 ? [`the current keys and tokens of ${deviceNames.join(', ')}`] : []),
+  ].join(' and ');
+  if (stillAccepted === '') return [];
+  const remainingResults = pushResults.filter(({ node }) =>
+    members.validators.some(({ name, peerId }) => name === node && trustedKeys.validators[name] === peerId),
+  );
+  const listNodes = (isMatch: (result: PushResult) => boolean): string =>
+    remainingResults.flatMap((result) => (isMatch(result) ? [result.node] : [])).join(', ');
+  const outdated = listNodes(({ ignores }) => ignores?.includes('revocation') === true);
+  const uninformed = listNodes(({ error, ignores }) => error !== null && ignores === undefined);
+  return [
+    outdated && `${outdated}: an earlier release keeps accepting ${stillAccepted} until they expire; upgrade it`,
+    uninformed &&
+      `${uninformed}: did not confirm the change; until it receives it, it accepts ${stillAccepted}, and can issue tokens that the others accept`,
+    isValidatorRevoked && !hasNewGroupKey
+      ? 'the token key was not replaced; if the revoked validator can sign with it alone, upgraded validators reject all tokens until you run isochron mat redeal'
+      : '',
+  ].filter((warning) => warning !== '');
+};
