@@ -22,13 +22,14 @@ import {
   hasBlockInEpoch,
   nextValidatorSet,
   readValidatorsEntry,
+  retainUnrecordedRevocations,
   validateBlock,
   verifyReceivedMembership,
 } from './content.ts';
 import { type LedgerLostError, UselessReplyError } from './errors.ts';
 import { KeyValueMachine } from './keyValue.ts';
 import type { LossGuard } from './lossGuard.ts';
-import { activeRecovery } from './recovery.ts';
+import { activeRecovery, isAuthorisedAfterTip, isCurrentRecovery } from './recovery.ts';
 import { type Elector, Proposer } from './rounds.ts';
 import { applyAnnouncedBlock } from './sync/apply.ts';
 import type { SyncContext } from './sync/context.ts';
@@ -65,6 +66,7 @@ export class ClusterLedger {
     this.#lossGuard = lossGuard;
     const { identity, store } = world;
     this.state = new KeyValueMachine(store);
+    retainUnrecordedRevocations(nodeWorld, this.state);
     const consensus = {
       pause: () => {
         this.voter.isVoting = false;
@@ -91,6 +93,8 @@ export class ClusterLedger {
     this.context = { ...createContext(options, world), isOnlyValidator };
     this.run = new SyncRun(this.context);
     const { blocks, sets, chain } = this.context;
+    sets.isAuthorisedAt = (voters, height) =>
+      isAuthorisedAfterTip(world, { blocks, state: this.state }, voters, height);
     const onFellBehind = (): void => notify('sync', 'block.announced');
     this.voter = new Voter({
       chain,
@@ -103,6 +107,7 @@ export class ClusterLedger {
         return leader?.name === from && leader.term === termOfView(view);
       },
       validate: (block, set) => validateBlock(world, this.state, set, block),
+      isCurrentRecovery: (voters, set) => isCurrentRecovery(world, voters, set),
       applyDecided: (decision) =>
         applyAnnouncedBlock(this.context, decision, (proven, payload) =>
           this.#recordNextValidatorSet(proven, readValidatorsEntry(decodeDelta(payload))),

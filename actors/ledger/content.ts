@@ -12,7 +12,7 @@ import { type LedgerValidator, ValidatorSet } from '../../protocol/ledger/certif
 import { ledgerValidatorsOf, validatorsWithKeys } from '../../protocol/ledger/recovery.ts';
 import { decodeDelta, encodeDelta, type StateDelta } from '../../protocol/ledger/state.ts';
 import { envelopeSchema } from '../../protocol/membership/envelope.ts';
-import { Members } from '../../protocol/membership/types.ts';
+import { Members, type Snapshot } from '../../protocol/membership/types.ts';
 import { verifySnapshot } from '../../protocol/membership/verify.ts';
 import { oldestRetainedEpoch } from '../../protocol/tokens/mats.ts';
 import { clusterNow, configFact, currentEpoch, leaderFact } from '../facts.ts';
@@ -48,6 +48,12 @@ export const verifyReceivedMembership = ({ config, identity }: NodeActorWorld, e
   snapshot: verifySnapshot(envelope, { systemKey: config.systemKey, clusterId: identity.cluster }),
 });
 
+/** Returns the last membership that the ledger has recorded in full, if any. */
+export const recordedMembership = (world: NodeActorWorld, state: KeyValueMachine): Snapshot | undefined => {
+  const entry = state.get('membership.envelope');
+  return entry && verifyReceivedMembership(world, JSON.parse(fromUtf8(entry))).snapshot;
+};
+
 const encode = (value: object | number): Uint8Array => utf8(JSON.stringify(value));
 
 /** Returns the entries whose values differ from the ledger state, except for the epoch and the revocations. */
@@ -80,6 +86,11 @@ const computeChangedEntries = (
     if (envelopeBytes.length <= envelopeBytesMax) changes.set('membership.envelope', envelopeBytes);
   }
   return changes;
+};
+
+/** Keeps revocations from expiring before this state has recorded them. */
+export const retainUnrecordedRevocations = (world: NodeActorWorld, state: KeyValueMachine): void => {
+  revocations.of(world).isRecorded = (id) => state.get(revokedPrefix + id) !== undefined;
 };
 
 /** Returns the entries for the revocations that the ledger lacks. */

@@ -20,7 +20,8 @@ import type { Envelope } from '../../protocol/membership/envelope.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
 import { clusterNow } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
-import { currentMembership } from './content.ts';
+import { currentMembership, recordedMembership } from './content.ts';
+import type { KeyValueMachine } from './keyValue.ts';
 import type { SyncContext } from './sync/context.ts';
 
 const recoveryKey = 'ledger.recovery';
@@ -28,20 +29,48 @@ const nsPerMs = 1_000_000n;
 
 type Chain = Pick<SyncContext, 'chain' | 'blocks' | 'sets'>;
 
-/** Returns the reason why an authorisation does not apply under this membership, or undefined if it does. */
+/** Returns the reason why an administrator had no authority at a time and under a membership, if there is one. */
+const findAuthorityFault = ({ adminProof }: RecoveryVoters, membership: Snapshot | undefined, atMs: number) => {
+  const { generation = 0, peerId, validToNs } = adminProof;
+  if (Number(validToNs / nsPerMs) < atMs) return "the administrator's authorisation has expired";
+  const isRevoked = generation < (membership?.adminProof.generation ?? 0) || membership?.revoked?.includes(peerId);
+  return isRevoked ? 'the authorisation was signed by a former administrator' : undefined;
+};
+
+/** Returns the reason why an authorisation does not apply now, or undefined if it does. */
 const findAuthorisationMismatch = (
+  world: NodeActorWorld,
   voters: RecoveryVoters,
   set: ValidatorSet,
-  membership: Snapshot,
 ): string | undefined => {
+  const membership = currentMembership(world).snapshot;
   const currentValidators = ledgerValidatorsOf(membership);
   if (!needsRecovery(set, currentValidators)) return 'its validators still have a quorum';
   if (!equalBytes(voters.hash, new ValidatorSet(set.number, currentValidators).hash))
     return 'the authorisation does not list the current validators';
-  const { generation = 0, peerId } = voters.adminProof;
-  const isRevoked = generation < (membership.adminProof.generation ?? 0) || membership.revoked?.includes(peerId);
-  return isRevoked ? 'the authorisation was signed by a former administrator' : undefined;
+  return findAuthorityFault(voters, membership, clusterNow(world));
 };
+
+/**
+ * Checks whether this validator may vote to commit under an authorisation. Every voter checks it, because the leader
+ * may be the one who holds a former administrator's key, and the signer chooses the authorisation's date.
+ */
+export const isCurrentRecovery = (world: NodeActorWorld, voters: RecoveryVoters, set: ValidatorSet): boolean =>
+  findAuthorisationMismatch(world, voters, set) === undefined;
+
+/**
+ * Checks that the local chain does not show an authorisation to be outdated at a height. Proofs of earlier blocks must
+ * stay valid, but an administrator who had lost authority by the last local block cannot have authorised a later one.
+ */
+export const isAuthorisedAfterTip = (
+  world: NodeActorWorld,
+  { blocks, state }: Pick<Chain, 'blocks'> & { readonly state: KeyValueMachine },
+  voters: RecoveryVoters,
+  height: number,
+): boolean =>
+  blocks.last === undefined ||
+  height <= blocks.height ||
+  findAuthorityFault(voters, recordedMembership(world, state), blocks.last.timeMs) === undefined;
 
 /**
  * Verifies and stores an authorisation.
@@ -51,9 +80,7 @@ export const acceptRecovery = (world: NodeActorWorld, { chain, blocks, sets }: C
   const set = sets.following(blocks.last);
   if (set === undefined) throw new RecoveryError('this validator is still catching up');
   const voters = verifyRecovery(encodeRecovery(envelope), set, { chain, systemKey: world.config.systemKey });
-  if (Number(voters.adminProof.validToNs / nsPerMs) < clusterNow(world))
-    throw new RecoveryError("the administrator's authorisation has expired");
-  const mismatch = findAuthorisationMismatch(voters, set, currentMembership(world).snapshot);
+  const mismatch = findAuthorisationMismatch(world, voters, set);
   if (mismatch !== undefined) throw new RecoveryError(mismatch);
   world.store.put(recoveryKey, voters.authorisation);
 };
@@ -67,9 +94,7 @@ export const activeRecovery = (
   const authorisation = world.store.get(recoveryKey);
   if (!(authorisation instanceof Uint8Array)) return undefined;
   const voters = sets.recoveryVoters(authorisation, set, blocks.height + 1);
-  return voters && findAuthorisationMismatch(voters, set, currentMembership(world).snapshot) === undefined
-    ? voters
-    : undefined;
+  return voters && isCurrentRecovery(world, voters, set) ? voters : undefined;
 };
 
 /** Describes the set that votes on the next block, or returns null until it is known. */

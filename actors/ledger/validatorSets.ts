@@ -3,7 +3,7 @@
  * set.
  */
 import { equalBytes } from '../../protocol/crypto.ts';
-import type { BlockHeader } from '../../protocol/ledger/block.ts';
+import { type BlockHeader, blockHash } from '../../protocol/ledger/block.ts';
 import {
   decodeSetChanges,
   encodeSetChanges,
@@ -33,6 +33,8 @@ export class KnownSets {
   readonly #trust: RecoveryTrust | undefined;
   readonly #sets: ValidatorSet[];
   readonly #changes: SetChange[] = [];
+  /** Checks whether a verified authorisation may certify a block at this height. A cluster's ledger replaces it. */
+  isAuthorisedAt: (voters: RecoveryVoters, height: number) => boolean = () => true;
   readonly #proofCache: { readonly bytes: Uint8Array; readonly proven: ProvenHeader }[] = [];
 
   /**
@@ -93,7 +95,7 @@ export class KnownSets {
     if (this.#trust === undefined) return undefined;
     try {
       const voters = verifyRecovery(recovery, set, this.#trust);
-      return height > voters.afterHeight ? voters : undefined;
+      return height > voters.afterHeight && this.isAuthorisedAt(voters, height) ? voters : undefined;
     } catch (error) {
       if (error instanceof RecoveryError) return undefined;
       throw error;
@@ -127,6 +129,17 @@ export class KnownSets {
     this.#store.put(this.#storeKey(change.set.number), encodeSetChanges([change]));
     this.#append(change);
     return undefined;
+  }
+
+  /**
+   * Returns the known change that a valid change contradicts, if any. Each set has exactly one last block, so two
+   * different ones prove that the chain has forked.
+   */
+  findConflict(chain: string, change: SetChange): SetChange | undefined {
+    const known = this.#changes[change.set.number - 1];
+    if (known === undefined || equalBytes(blockHash(known.proven.header), blockHash(change.proven.header)))
+      return undefined;
+    return findSetChangeFault(chain, change, this.lookup, this.recoveryVoters) === undefined ? known : undefined;
   }
 
   #append(change: SetChange): void {

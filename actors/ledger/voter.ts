@@ -10,6 +10,7 @@ import {
   type ValidatorSet,
   votedBytes,
 } from '../../protocol/ledger/certificate.ts';
+import type { RecoveryVoters } from '../../protocol/ledger/recovery.ts';
 import type { RoundReply, RoundRequest } from '../../protocol/ledger/verbs.ts';
 import { WireReader } from '../../protocol/tlv.ts';
 import type { Store } from '../../storage/store.ts';
@@ -36,6 +37,8 @@ interface VoterOptions {
   readonly isLeader: (from: string, view: number) => boolean;
   /** Returns the reason why the content of an uncertified block is unacceptable, or undefined if it is acceptable. */
   readonly validate: (block: Block, set: ValidatorSet) => string | undefined;
+  /** Checks whether a recovery authorisation may be used now. Default: every valid one may. */
+  readonly isCurrentRecovery?: (voters: RecoveryVoters, set: ValidatorSet) => boolean;
   /**
    * Applies a decided block if it extends the local chain.
    * @throws IsochronError if its proof is invalid
@@ -202,6 +205,9 @@ export class Voter {
     const set = sets.following(blocks.last);
     if (set === undefined || !hasPrepareQuorum(this.#options, certificate, votedBlock.block.header, set))
       return this.#reject('bad_certificate');
+    const recoveryVoters = certificate.recovery && sets.recoveryVoters(certificate.recovery, set, height);
+    if (recoveryVoters && this.#options.isCurrentRecovery?.(recoveryVoters, set) === false)
+      return this.#reject('outdated_recovery');
     this.#persist({
       ...this.#votingState,
       view,

@@ -93,9 +93,47 @@ export const requestProvenBlock = async <T extends ChainTip>(
 
 /**
  * Parses and verifies a peer's proof. Identical proofs are verified only once.
- * @throws PeerFaultError, WireError
+ * @throws PeerFaultError, WireError, ConflictError
  */
 export const verifyProvenBlock = async (
+  context: SyncContext,
+  peer: PeerId,
+  bytes: Uint8Array,
+  signal: AbortSignal,
+): Promise<ProvenHeader> => {
+  try {
+    return await verifyProof(context, peer, bytes, signal);
+  } catch (error) {
+    if (error instanceof PeerFaultError) await checkForConflictingSets(context, peer, signal);
+    throw error;
+  }
+};
+
+/**
+ * Compares a peer's validator sets with the known ones before the peer is blamed for a proof. After recoveries on both
+ * sides of a partition, each side's honest proofs look forged to the other.
+ * @throws ConflictError
+ */
+const checkForConflictingSets = async (context: SyncContext, peer: PeerId, signal: AbortSignal): Promise<void> => {
+  const { chain, sets } = context;
+  for (let after = 0; after < sets.newest.number; ) {
+    // A peer that does not show its sets is blamed for its proof.
+    const changes = await requestFromPeer(context, peer, { want: 'sets', after }, signal).then(
+      decodeSetChanges,
+      () => [],
+    );
+    for (const change of changes) {
+      const known = sets.findConflict(chain, change);
+      if (known === undefined) continue;
+      const height = Math.min(change.proven.header.height, known.proven.header.height);
+      haltOnConflict(context, height, encodeProven(change.proven), encodeProven(known.proven));
+    }
+    if (changes.length === 0) return;
+    after += changes.length;
+  }
+};
+
+const verifyProof = async (
   context: SyncContext,
   peer: PeerId,
   bytes: Uint8Array,

@@ -1,62 +1,18 @@
 /** Ledger recovery and resumption in simulated clusters. */
 import { describe, expect, test } from 'vitest';
 import { nextRecoveryStep } from '../../../actors/ledger/recoveryStep.ts';
-import { currentSnapshot } from '../../../actors/membership/currentSnapshot.ts';
 import { ValidatorSet } from '../../../protocol/ledger/certificate.ts';
 import { ledgerParametersSchema } from '../../../protocol/ledger/config.ts';
 import { ledgerValidatorsOf, type RecoveryFields, signRecovery } from '../../../protocol/ledger/recovery.ts';
-import type { BlockSummary, LedgerStatus } from '../../../protocol/ledger/verbs.ts';
 import { issueAdminProof } from '../../../protocol/material.ts';
 import { signSnapshot } from '../../../protocol/membership/sign.ts';
 import { nextSnapshot } from '../../../protocol/membership/successor.ts';
 import { nkeySigner } from '../../../protocol/nkeys.ts';
-import type { SimulationOptions } from '../../../simulation/cluster.ts';
-import { SimulatedOperator } from '../../../simulation/operator.ts';
 import { runScenario } from '../../../simulation/run.ts';
 import { parseScenario } from '../../../simulation/scenario.ts';
 import { roundSteps } from '../../../simulation/steps.ts';
-import { ask, settled, startSimulatedCluster } from '../../support/cluster/tokens.ts';
-
-const survivor = 'validator-1';
-const lost = 'validator-2';
-
-const start = async (options: Partial<SimulationOptions> = {}, forMs = 7_000) => {
-  const cluster = await startSimulatedCluster({ ledger: true, devices: 0, threshold: 1, ...options }, forMs);
-  const operator = new SimulatedOperator(cluster);
-  const status = (node = survivor) => ask<LedgerStatus>(cluster, node, 'ledger.status', {});
-  const restart = async (node: string, whileDown = (): void => {}): Promise<void> => {
-    cluster.crash(node);
-    whileDown();
-    cluster.start(node);
-    await cluster.clock.advance(8_000);
-  };
-  return {
-    cluster,
-    operator,
-    status,
-    restart,
-    membership: () => currentSnapshot(cluster.world(survivor))!.snapshot,
-    hashAt: async (node: string, height: number) =>
-      (await ask<BlockSummary>(cluster, node, 'ledger.show', { height })).hash,
-    replace: (node: string) =>
-      restart(node, () => {
-        cluster.replaceDisk(node);
-        operator.replaceKeys(node);
-      }),
-    recover: async (): Promise<void> => {
-      await settled(cluster, operator.recoverLedger());
-      await cluster.clock.advance(3_000);
-    },
-    expectGrowth: async (nodes = cluster.nodes): Promise<void> => {
-      const before = await status();
-      await ask(cluster, survivor, 'mat.revoke', { matId: String(before.height).padStart(32, '0') });
-      await cluster.clock.advance(6_000);
-      const { height, hash } = await status();
-      expect(height).toBeGreaterThan(before.height);
-      for (const node of nodes) expect(await status(node)).toMatchObject({ hash, nextSet: { needsRecovery: false } });
-    },
-  };
-};
+import { lost, start, survivor } from '../../support/cluster/ledgerRecovery.ts';
+import { ask, settled } from '../../support/cluster/tokens.ts';
 
 test('a validator accepts only a necessary authorisation of its validators by its current administrator', async () => {
   const { cluster, operator, membership } = await start({}, 100);
