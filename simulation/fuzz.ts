@@ -10,6 +10,7 @@ import {
   type Fault,
   type FaultType,
   interruptions,
+  losesKeys,
   named,
   nodesOf,
   parseScenario,
@@ -131,15 +132,15 @@ const withoutUnrecoverableFaults = (scenario: Scenario): Scenario => {
   const hasWrongClocks =
     clocks.skewMs > clockErrorMaxMs ||
     faults.some((fault) => fault.type === 'stepClock' || (fault.type === 'powerCut' && fault.clocks === 'lose'));
-  const firstKeyLoss = faults.find(({ type }) => type === 'keyLoss');
+  const firstKeyLoss = faults.find(losesKeys);
   const firstDiskLoss = faults.find(({ type }) => type === 'diskLoss');
   const limitDiskLoss = (fault: Fault): Fault => {
     if (fault.type === 'diskLoss') {
       const isRecoverable = fault === firstDiskLoss && firstKeyLoss === undefined && scenario.validators > 1;
       return isRecoverable && !hasWrongClocks ? fault : { ...fault, type: 'crash', disk: 'keep' };
     }
-    if (fault.type !== 'crash' && fault.type !== 'keyLoss') return fault;
-    const mayDestroyLastReplica = fault.type === 'keyLoss' && (fault !== firstKeyLoss || scenario.validators === 1);
+    if (fault.type !== 'crash' && !losesKeys(fault)) return fault;
+    const mayDestroyLastReplica = losesKeys(fault) && (fault !== firstKeyLoss || scenario.validators === 1);
     return hasWrongClocks || mayDestroyLastReplica ? { ...fault, disk: 'keep' } : fault;
   };
   return { ...scenario, faults: faults.map(limitDiskLoss) };
@@ -152,7 +153,7 @@ const weightedFaultTypes: readonly FaultType[] = [
   ...(['crash', 'crash', 'crash', 'partition', 'partition', 'oneWay', 'oneWay', 'killActor', 'killActor'] as const),
   ...(['network', 'slowLink', 'stall', 'suspend', 'stepClock', 'disconnect', 'serverDown', 'fullDisk'] as const),
   'traitor',
-  'keyLoss',
+  ...(['keyLoss', 'theft', 'theft'] as const),
   ...(['powerCut', 'powerCut', 'powerCut', 'brokenLink', 'brokenLink', 'diskLoss', 'fullDisk'] as const),
   ...Array.from({ length: 12 }, () => 'interrupt' as const),
 ];
@@ -164,6 +165,7 @@ const randomFault = (random: RandomPicker, type: FaultType, nodes: readonly stri
     case 'crash':
       return { type, atMs, node, forMs, disk: random.pick(['keep', 'keep', 'lose', 'tear']) };
     case 'keyLoss':
+    case 'theft':
       return { type, atMs, node, forMs, disk: random.pick(['keep', 'lose', 'lose']) };
     case 'powerCut': {
       const affectedNodes = random.pick([[node], nodes, nodes.filter((name) => name.startsWith('validator'))]);

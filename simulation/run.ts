@@ -175,6 +175,7 @@ export class Faults {
       case 'crash':
         return this.#crash(node, fault.disk);
       case 'keyLoss':
+      case 'theft':
         return this.#loseKeys(node, fault.disk);
       case 'diskLoss': {
         const restart = this.#crash(node, 'keep');

@@ -59,6 +59,12 @@ export const faultSchema = z.discriminatedUnion('type', [
     forMs: durationSchema,
     disk: z.enum(['keep', 'lose']).default('lose'),
   }),
+  /** Like `keyLoss`, but a thief has a copy of the node, and goes on using it before and after the revocation. */
+  defineFaultSchema('theft', {
+    node: nodeNameSchema,
+    forMs: durationSchema,
+    disk: z.enum(['keep', 'lose']).default('lose'),
+  }),
   /**
    * The nodes lose power together, and with it every write that was not synced. With `clocks: 'lose'`, they have no
    * clock battery, and boot in 1970 from now on.
@@ -186,6 +192,10 @@ export const named = (fault: Fault): readonly string[] => {
       return [fault.node];
   }
 };
+
+/** Checks whether a fault ends with the revocation of a node's keys. */
+export const losesKeys = (fault: Fault): fault is Extract<Fault, { readonly type: 'keyLoss' | 'theft' }> =>
+  fault.type === 'keyLoss' || fault.type === 'theft';
 
 /** Returns the time at which a fault ends, in ms after the start of the run. */
 export const endOf = (fault: Fault): number => fault.atMs + ('forMs' in fault ? fault.forMs : 0);

@@ -123,7 +123,7 @@ export class NodeStates {
     if (phase === 'begins' && hasDuration) this.#activeFaults.push(fault);
     // Mark the node as down immediately. A crash that loses or tears a disk write really happens at the node's next
     // write, but the trace does not record that time.
-    if (phase === 'begins' && (fault.type === 'crash' || fault.type === 'keyLoss'))
+    if (phase === 'begins' && (fault.type === 'crash' || fault.type === 'keyLoss' || fault.type === 'theft'))
       this.#updateNode(fault.node, { isUp: false, leader: null, isSynchronized: false });
     if (phase === 'begins') return;
     const text = JSON.stringify(fault);
@@ -139,6 +139,7 @@ export class NodeStates {
 const faultLabels: Readonly<Record<Exclude<Fault['type'], 'traitor'>, string>> = {
   crash: 'down',
   keyLoss: 'keys lost',
+  theft: 'stolen',
   powerCut: 'no power',
   diskLoss: 'disk lost',
   brokenLink: 'broken link',

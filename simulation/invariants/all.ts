@@ -4,6 +4,7 @@ import { devicesAreServed, timeIsNeverReused } from './field.ts';
 import type { Invariant } from './invariant.ts';
 import { keysAgree } from './keys.ts';
 import { everyoneIsBack, oneHeadASide, oneHeadATerm } from './leaders.ts';
+import { revocationEndsTheft } from './theft.ts';
 import {
   acceptedBeacons,
   epochsNeverGoBack,
@@ -20,6 +21,7 @@ export * from './invariant.ts';
 export { keysAgree } from './keys.ts';
 export * from './leaders.ts';
 export * from './liveness.ts';
+export * from './theft.ts';
 export * from './time.ts';
 export * from './tokens.ts';
 
@@ -43,4 +45,5 @@ export const invariants: readonly Invariant[] = [
   oneHeadASide,
   timeIsNeverReused,
   devicesAreServed,
+  revocationEndsTheft,
 ];

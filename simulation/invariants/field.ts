@@ -29,7 +29,7 @@ class ActiveFaults {
 
 /** Checks whether a fault destroys or falsifies a validator's evidence of how much time has passed. */
 const hidesElapsedTime = (fault: Fault): boolean =>
-  ['diskLoss', 'keyLoss', 'stepClock', 'suspend', 'traitor'].includes(fault.type) ||
+  ['diskLoss', 'keyLoss', 'stepClock', 'suspend', 'theft', 'traitor'].includes(fault.type) ||
   (fault.type === 'crash' && fault.disk === 'tear');
 
 /** Checks whether every validator follows the same leader, and has therefore recorded the current time. */

@@ -131,7 +131,7 @@ class StateLossTracker {
     if (fault.type === 'diskLoss') return true;
     if (fault.type === 'powerCut') return this.#nodesWithUnsavedState.has(node);
     return (
-      (fault.type === 'crash' || fault.type === 'keyLoss') &&
+      (fault.type === 'crash' || fault.type === 'keyLoss' || fault.type === 'theft') &&
       (fault.disk !== 'keep' || this.#nodesWithUnsavedState.has(node))
     );
   }
