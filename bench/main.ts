@@ -18,6 +18,7 @@ const benchLoaders: Readonly<Record<string, () => Promise<Bench>>> = {
   presence: async () => (await import('./cluster/presence.ts')).presenceBench,
   ledger: async () => (await import('./ledger/bench.ts')).ledgerBench,
   replication: async () => (await import('./replication/bench.ts')).replicationBench,
+  revocation: async () => (await import('./cluster/revocation.ts')).revocationBench,
   scale: async () => (await import('./cluster/scale.ts')).scaleBench,
   sim: async () => (await import('./simulation/bench.ts')).simBench,
   idle: async () => (await import('./cluster/idle.ts')).idleBench,
