@@ -10,7 +10,6 @@ import {
   type Fault,
   type FaultType,
   interruptions,
-  losesKeys,
   named,
   nodesOf,
   parseScenario,
@@ -19,6 +18,7 @@ import {
   usualMs,
 } from './scenario.ts';
 import { protocolSteps, roundSteps } from './steps.ts';
+import { losesKeys } from './thief.ts';
 
 export interface FuzzOptions {
   /** Duration of the run in ms. Faults end within the first 60 % of it. Default: six minutes. */

@@ -193,10 +193,6 @@ export const named = (fault: Fault): readonly string[] => {
   }
 };
 
-/** Checks whether a fault ends with the revocation of a node's keys. */
-export const losesKeys = (fault: Fault): fault is Extract<Fault, { readonly type: 'keyLoss' | 'theft' }> =>
-  fault.type === 'keyLoss' || fault.type === 'theft';
-
 /** Returns the time at which a fault ends, in ms after the start of the run. */
 export const endOf = (fault: Fault): number => fault.atMs + ('forMs' in fault ? fault.forMs : 0);
 

@@ -20,6 +20,11 @@ import type { TokenReply } from '../protocol/tokens/verbs.ts';
 import { signMessage } from '../protocol/wire.ts';
 import { createSeededRandom } from '../runtime/world/random.ts';
 import type { SimulatedCluster } from './cluster.ts';
+import type { Fault } from './scenario.ts';
+
+/** Checks whether a fault ends with the revocation of a node's keys. */
+export const losesKeys = (fault: Fault): fault is Extract<Fault, { readonly type: 'keyLoss' | 'theft' }> =>
+  fault.type === 'keyLoss' || fault.type === 'theft';
 
 export interface StolenKeys {
   readonly epoch: number;

@@ -1,8 +1,8 @@
 /** The invariant that revoking a stolen node ends everything that its thief can do (actors/membership/enforcement.ts). */
 import { decodeToken } from '../../protocol/tokens/mats.ts';
 import type { SimulatedCluster } from '../cluster.ts';
-import { endOf, losesKeys } from '../scenario.ts';
-import { type StolenKeys, Thief } from '../thief.ts';
+import { endOf } from '../scenario.ts';
+import { losesKeys, type StolenKeys, Thief } from '../thief.ts';
 import type { Invariant } from './invariant.ts';
 import { runningValidators } from './testTokens.ts';
 
