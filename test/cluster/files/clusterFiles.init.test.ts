@@ -49,7 +49,7 @@ describe('a new cluster directory', () => {
       config,
       JSON.stringify({ ...written, newer: 1, nats: { ...written.nats, tls: { caFile: 'ca.pem' } } }),
     );
-    const { natsSeed, kexSecret, mac, ...device } = readLogin(join(dir, 'nodes', 'device-1'));
+    const { natsSeed, kexSecret, mac, systemKey, membership, ...device } = readLogin(join(dir, 'nodes', 'device-1'));
     const tls = { caFile: join(dir, 'nodes', 'device-1', 'ca.pem') };
     const validators = ['validator-1', 'validator-2'];
     expect(device).toEqual({ cluster: 'lab', name: 'device-1', role: 'device', nats: natsUrl, tls, validators });
@@ -58,6 +58,8 @@ describe('a new cluster directory', () => {
       expect.stringMatching(/^[0-9a-f]{64}$/),
       expect.objectContaining({ length: 6 }),
     ]);
+    expect(systemKey).toMatch(/^U\w{55}$/);
+    expect(membership).toEqual(JSON.parse(readFileSync(clusterPaths(dir).membership, 'utf8')));
     const operator = {
       cluster: 'lab',
       name: 'operator',
@@ -65,9 +67,9 @@ describe('a new cluster directory', () => {
       nats: natsUrl,
       natsSeed: readFileSync(clusterPaths(dir).key('operator'), 'utf8').trim(),
     };
-    expect(readLogin(dir)).toEqual({ ...operator, validators });
+    expect(readLogin(dir)).toEqual({ ...operator, validators, systemKey, membership });
     writeFileSync(clusterPaths(dir).membership, 'damaged');
-    expect(readLogin(dir), 'people need no membership').toEqual({ ...operator, validators: [] });
+    expect(readLogin(dir), 'people need no membership').toEqual({ ...operator, validators: [], systemKey });
   });
 
   it('contains every expected file', () => {
