@@ -49,7 +49,7 @@ export class DiskRecovery {
       rmSync(probe);
       return true;
     } catch {
-      // The node's own health check reports the disk, and the next check tries again.
+      // The node's own health check reports the disk, and the next check retries.
       return false;
     }
   }

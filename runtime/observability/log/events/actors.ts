@@ -109,7 +109,7 @@ export const durableActorEvents = {
   singleton_taken: info('this process now runs the singleton <unit>'),
   singleton_lost: warn('this process no longer runs the singleton <unit>'),
   singleton_state_ambiguous: warn(
-    '<unit> started afresh, because its store has states under several other system names: <names>',
+    '<unit> started from its initial state, because its store has states under several other system names: <names>',
   ),
   too_few_shards: warn(
     '<unit>: <processes> processes share <shards> shards, so some of them run no actors. Raise the count with: isochron migrate --shards',

@@ -57,6 +57,9 @@ export const identityEvents = {
   membership_changed: info('the membership <seq> has <members> members, and removes <removed>'),
   membership_refused: error('the membership failed verification, so this node trusts no other node: <reason>'),
   membership_ignored: warn('a stored membership is ignored: <reason>'),
+  membership_superseded: warn('the membership <seq> has replaced the conflicting version <lostSeq>', {
+    help: 'Repeat the change that was lost.',
+  }),
   apply_snapshot_push: info('<from> sent the membership <seq>', {
     fields: ['taken'],
     help: '`taken` says whether this node adopted it.',
