@@ -171,6 +171,8 @@ export class LogReader implements RecordSource {
     let generation = watermarks.generationOf(names.logSource);
     let recordsGeneration = shardGeneration(watermarks, names);
     let isConsistentReadRequested = false;
+    /** The head as of the last update that succeeded. A failed one may have moved the tail back without checking why. */
+    let checkedSeq = 0;
     const lastReads: ShardReadState['lastReads'] = new Map();
     const catchUp = async ({ needsProof }: ReadOptions): Promise<void> =>
       tail.refresh(needsProof ? await currentView(logs, clock).catch(undefinedIfMissing) : logs);
@@ -178,15 +180,21 @@ export class LogReader implements RecordSource {
       const needsProof = isConsistentReadRequested;
       isConsistentReadRequested = false;
       // Discard the cached entries if the log was reset after losing data, because new entries reuse the lost indexes.
-      if (generation !== watermarks.generationOf(names.logSource)) tail.clear();
+      if (generation !== watermarks.generationOf(names.logSource)) {
+        tail.clear();
+        checkedSeq = 0;
+      }
       if (recordsGeneration !== shardGeneration(watermarks, names)) lastReads.clear();
       recordsGeneration = shardGeneration(watermarks, names);
       generation = watermarks.generationOf(names.logSource);
-      const expectedSeq = Math.max(watermarks.acknowledgedSeq(names.logSource), tail.head.seq);
+      const expectedSeq = Math.max(watermarks.acknowledgedSeq(names.logSource), tail.head.seq, checkedSeq);
       await catchUp({ needsProof });
       const mayHaveLostEntries = tail.head.seq < Math.max(expectedSeq, 1);
-      if (mayHaveLostEntries && ((await watermarks.verify(names.logSource)) ?? 0) > tail.head.seq)
-        await catchUp({ needsProof: true });
+      const verifiedSeq = (mayHaveLostEntries && (await watermarks.verify(names.logSource))) || 0;
+      if (tail.head.seq < verifiedSeq) await catchUp({ needsProof: true });
+      // Another replica may have passed the check, such as a deposed leader that still has the lost entries.
+      if (tail.head.seq < verifiedSeq) throw outdatedError();
+      checkedSeq = tail.head.seq;
       checkShardCount(address, tail.head);
       await raiseCheckpointWatermark(this.#context, names, tail.head);
       if (watermarks.knownDataLoss(names.checkpointSource) !== undefined)
