@@ -500,7 +500,8 @@ export class Activation<R extends Runner> {
     const { record } = runner;
     return {
       snapshot: { ...record.snapshot(), senders: new Map(record.batches.senders) },
-      dueMs: this.dueMsOf(runner),
+      // A record with crash marks is kept, so the time at which a remnant would be deleted does not apply.
+      dueMs: record.isRemnant && !record.hasUndelivered ? runner.dueMs : this.dueMsOf(runner),
     };
   }
 
