@@ -20,6 +20,7 @@ import { subscribeToCombinedHeartbeats } from './ownership/combinedHeartbeats.ts
 import { inParallel, readMessages } from './readAll.ts';
 import { inboxStream, stateKey } from './singleton/singletonRecord.ts';
 import { createKeyedCopy, createSingletonCopy, type Spool, type StateCopy } from './stateCopies.ts';
+import { listUsedStreams } from './watermarks.ts';
 
 export interface ReadItemsOptions {
   /**
@@ -67,6 +68,8 @@ const copyStates = async (
     address: { cluster, name, shardCount: broker.shardCount, storedShardCount },
   });
   const inboxPrefix = inboxStream({ cluster, name: '' });
+  // A stream that is deleted during the copy must fail it, instead of leaving its actors out.
+  const usedStreams = await readWithRetries(clock, () => listUsedStreams(broker, cluster, clock));
   const addIfAbsent = (id: string, create: () => StateCopy) => copies.set(id, copies.get(id) ?? create());
   const findDefinitions = async (): Promise<readonly StateCopy[]> => {
     const shardCounts = await commitLogDefinitions(broker, cluster, clock);
@@ -74,7 +77,7 @@ const copyStates = async (
       addIfAbsent(`keyed ${name}`, () =>
         createKeyedCopy(createContext(name, shardCounts.get(name)), 'commit-log', spool),
       );
-    for (const stream of [...(await broker.streamNames())].sort()) {
+    for (const stream of [...new Set([...(await broker.streamNames()), ...usedStreams])].sort()) {
       const oldStream = parseStreamName(cluster, stream);
       if (oldStream?.kind === 'record')
         addIfAbsent(`keyed ${oldStream.actor}`, () =>

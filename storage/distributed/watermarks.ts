@@ -329,3 +329,12 @@ export const loadAllWatermarks = async (
   );
   return new Map(names.map((name) => [name, new Watermarks({ broker, address: { cluster, name }, clock })]));
 };
+
+/** Returns the names of the streams that must exist, because they have acknowledged data. */
+export const listUsedStreams = async (broker: Broker, cluster: string, clock: Clock): Promise<readonly string[]> => {
+  const all = [...(await loadAllWatermarks(broker, cluster, clock)).values()];
+  await Promise.all(all.map((watermarks) => watermarks.refresh()));
+  return all.flatMap((watermarks) =>
+    watermarks.sources.filter((source) => !source.includes(' ') && watermarks.acknowledgedSeq(source) > 0),
+  );
+};

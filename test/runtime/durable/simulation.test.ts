@@ -20,6 +20,13 @@ test('an actor that finishes just after a clock jump expires on time', { tags: '
 
 test('the key index catches up after a scan that overlaps a compaction', { tags: 'slow' }, () => expectSafeRun(4_879));
 
+test.each([
+  ['a crash mark on a deleted actor leaves no due time behind', 765],
+  ['a subscription ignores a rolled-back log after a failed check', 803],
+  ['a subscription ignores a rolled-back log that a deposed leader vouches for', 1_893],
+  ['a backup fails if a stream is deleted while it runs', 1_782],
+])('%s', { tags: 'slow' }, (_, seed) => expectSafeRun(seed));
+
 test('a seed determines the whole run', async () => {
   const traceOf = async (): Promise<readonly string[]> => {
     const lines: string[] = [];
