@@ -1090,7 +1090,7 @@ channels:
   ask.keys.enrol:
     address: iso.v1.{cluster}.ask.{to}.{from}.keys.enrol
     summary: "Enrols fleet devices: non-members that get their keys from this validator. Re-enrolling a device replaces its
-      key."
+      key, and ends the keys and tokens of the previous one."
     parameters:
       cluster:
         $ref: "#/components/parameters/cluster"
@@ -3409,7 +3409,7 @@ operations:
   keys.enrol:
     action: receive
     summary: "Enrols fleet devices: non-members that get their keys from this validator. Re-enrolling a device replaces its
-      key."
+      key, and ends the keys and tokens of the previous one."
     channel:
       $ref: "#/channels/ask.keys.enrol"
     messages:
@@ -6622,6 +6622,14 @@ components:
             - used
             - ignored
             - unknown
+        revocationVersion:
+          description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
+            Absent up to version 0.6.
+          type: integer
+        deviceKey:
+          description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
+          type: string
+          pattern: ^[0-9a-f]{64}$
         sealed:
           type: string
           format: base64
@@ -6720,6 +6728,14 @@ components:
             - used
             - ignored
             - unknown
+        revocationVersion:
+          description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
+            Absent up to version 0.6.
+          type: integer
+        deviceKey:
+          description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
+          type: string
+          pattern: ^[0-9a-f]{64}$
         sealed:
           type: string
           format: base64
@@ -6771,6 +6787,13 @@ components:
       properties:
         enrolled:
           type: integer
+        unknown:
+          description: If the request removes devices, those that were not enrolled. Absent up to version 0.6.
+          type: array
+          items:
+            type: string
+            pattern: ^[0-9a-f]{12}$
+            description: 6 bytes, lower-case hex
       required:
         - enrolled
     KeysEnrolledRequest:
@@ -7105,6 +7128,14 @@ components:
             - used
             - ignored
             - unknown
+        revocationVersion:
+          description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
+            Absent up to version 0.6.
+          type: integer
+        deviceKey:
+          description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
+          type: string
+          pattern: ^[0-9a-f]{64}$
         sealed:
           type: string
           format: base64
@@ -7270,6 +7301,10 @@ components:
         token:
           type: string
           description: Base64
+        forwarded:
+          description: Set by a validator that lacks the previous group key.
+          type: boolean
+          const: true
       required:
         - token
     MatVerifyReply:
@@ -7291,6 +7326,9 @@ components:
             - region
             - revoked
             - stale_view
+        revocationVersion:
+          description: Grows with every revocation that the sender knows of. Only in replies to `forwarded` requests.
+          type: integer
       required:
         - valid
         - reason
@@ -7305,6 +7343,14 @@ components:
           description: Lists only the revocations whose ID sorts after this one.
           type: string
           pattern: ^[0-9a-f]{32}$
+        nonce:
+          description: A random value that asks for a signed reply, and proves that it is fresh.
+          type: string
+          pattern: ^[0-9a-f]{32}$
+        confirmWithinMs:
+          description: If `unconfirmedMs` would be higher, the validator first compares its revocations with the others.
+          type: number
+          minimum: 0
     MatStateReply:
       type: object
       properties:
@@ -7319,6 +7365,14 @@ components:
               description: Lists only the revocations whose ID sorts after this one.
               type: string
               pattern: ^[0-9a-f]{32}$
+            nonce:
+              description: A random value that asks for a signed reply, and proves that it is fresh.
+              type: string
+              pattern: ^[0-9a-f]{32}$
+            confirmWithinMs:
+              description: If `unconfirmedMs` would be higher, the validator first compares its revocations with the others.
+              type: number
+              minimum: 0
           description: The request, which determines the revocations that are omitted.
         validator:
           type: string
@@ -7386,6 +7440,24 @@ components:
         more:
           type: boolean
           description: Whether more revocations follow.
+        unconfirmedMs:
+          description: The time since this validator's revocations matched those of a majority, or null if they have not since it
+            started. Absent up to version 0.6.
+          anyOf:
+            - type: number
+              minimum: 0
+            - type: "null"
+        membership:
+          description: The hash of this validator's membership. Absent up to version 0.6.
+          type: string
+          pattern: ^[0-9a-f]{64}$
+        revocationVersion:
+          description: Grows with every revocation in that membership. Absent up to version 0.6.
+          type: integer
+        signature:
+          description: The validator's signature (docs/wire.md), if the request has a `nonce`. Absent up to version 0.6.
+          type: string
+          pattern: ^[0-9a-f]{128}$
       required:
         - request
         - validator
@@ -7402,6 +7474,7 @@ components:
         - revocationsHash
         - revocations
         - more
+      additionalProperties: {}
     MatListRequest:
       type: object
       properties:
@@ -9632,6 +9705,9 @@ components:
         votes:
           type: boolean
           description: Whether this validator is currently voting.
+        hasVoted:
+          description: Whether the store holds a commit vote. False after the store was lost. Absent up to version 0.6.
+          type: boolean
         hash:
           anyOf:
             - type: string

@@ -509,6 +509,14 @@ paths:
                       - used
                       - ignored
                       - unknown
+                  revocationVersion:
+                    description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
+                      Absent up to version 0.6.
+                    type: integer
+                  deviceKey:
+                    description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
+                    type: string
+                    pattern: ^[0-9a-f]{64}$
                   featureKey:
                     type: string
                     pattern: ^[0-9a-f]{64}$
@@ -646,6 +654,14 @@ paths:
                       - used
                       - ignored
                       - unknown
+                  revocationVersion:
+                    description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
+                      Absent up to version 0.6.
+                    type: integer
+                  deviceKey:
+                    description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
+                    type: string
+                    pattern: ^[0-9a-f]{64}$
                   featureKey:
                     type: string
                     pattern: ^[0-9a-f]{64}$
@@ -798,6 +814,9 @@ paths:
                       - region
                       - revoked
                       - stale_view
+                  revocationVersion:
+                    description: Grows with every revocation that the sender knows of. Only in replies to `forwarded` requests.
+                    type: integer
                 required:
                   - valid
                   - reason
