@@ -499,7 +499,7 @@ export class Activation<R extends Runner> {
   checkpoint(runner: R): Checkpoint {
     const { record } = runner;
     return {
-      snapshot: { ...record.snapshot(), senders: new Map(record.batches.senders) },
+      snapshot: { ...record.snapshot(), senders: record.batches.copySenders() },
       // A record with crash marks is kept, so the time at which a remnant would be deleted does not apply.
       dueMs: record.isRemnant && !record.hasUndelivered ? runner.dueMs : this.dueMsOf(runner),
     };

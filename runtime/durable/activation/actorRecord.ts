@@ -243,7 +243,8 @@ export class ActorRecord {
 
   recordBatch(batch: Batch, outcomes: readonly EventOutcome[], results?: readonly EventResult[]): void {
     const { sender, number, fingerprint } = batch;
-    this.batches.add(sender, number, outcomes, results);
+    if (batch.sequence === undefined) this.batches.add(sender, number, outcomes, results);
+    else this.batches.cacheRequestResults(sender, results);
     if (this.#options.isPermanent || outcomes.includes(true)) {
       this.exists = true;
       this.#isChanged = true;

@@ -38,7 +38,7 @@ const senderPrefixes = { request: '#', letter: '!' } as const;
 
 /**
  * Derives a unique sender id from the id of a request or a resent dead letter. Releases up to 0.3 deduplicate only by
- * sender, and can therefore recognise the retries too.
+ * sender, and can therefore recognise the retries of requests that they have handled.
  */
 export const syntheticSenderId = (kind: keyof typeof senderPrefixes, id: string): string =>
   senderPrefixes[kind] + sha256Hex(`${kind}/${id}`).slice(0, 2 * hashBytes);

@@ -1,8 +1,9 @@
 /**
  * The last batch of each sender, by which an actor recognises a retry. `retryWindow.ts` says how long it is kept.
  *
- * A request with an id counts as a sender of its own, and is found in the request table. That table forgets old ids and
- * is deleted with the actor, so the request is also recorded here under the process that sent it (`Batch.sequence`).
+ * A request with an id is found in the request table. That table forgets old ids and is deleted with the actor, so the
+ * request is also recorded here under the process that sent it (`Batch.sequence`). Releases up to 0.6 do not name that
+ * process, so their requests count as senders of their own.
  */
 import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
@@ -26,6 +27,15 @@ const senderLifetimeMs = 300_000;
 /** Owners that never live long enough to vouch for an entry's age still drop it after this time. */
 const senderLifetimeMaxMs = 86_400_000;
 
+/** The outcomes of a group of requests, which grow in place because a group can have hundreds of them. */
+interface RequestGroup {
+  number: number;
+  atMs: number;
+  readonly answer: boolean[];
+  why?: Record<string, string>;
+  replies?: Record<string, Uint8Array>;
+}
+
 export class RecentBatches {
   /** The last batch of each sender, with the most recent sender last. */
   senders: Map<string, HandledBatch>;
@@ -33,6 +43,11 @@ export class RecentBatches {
   readonly #statusOf: (sender: string) => SenderStatus;
   /** The results of the batches that this process has handled. */
   #results: Map<string, readonly EventResult[]> | undefined;
+  #lastRequestSender: string | undefined;
+  #lastRequestResults: readonly EventResult[] | undefined;
+  /** The entry of `senders` that may be changed in place, and the size of its replies. */
+  #openGroup: RequestGroup | undefined;
+  #openGroupReplyBytes = 0;
 
   constructor(
     stored: Readonly<Record<string, HandledBatch>>,
@@ -52,7 +67,13 @@ export class RecentBatches {
 
   /** Returns the results of a sender's last batch, if this process has handled it. */
   findCachedResults(sender: string): readonly EventResult[] | undefined {
-    return this.#results?.get(sender);
+    return sender === this.#lastRequestSender ? this.#lastRequestResults : this.#results?.get(sender);
+  }
+
+  /** Returns a copy of `senders` that later batches leave unchanged. */
+  copySenders(): Map<string, HandledBatch> {
+    this.#openGroup = undefined;
+    return new Map(this.senders);
   }
 
   findStoredResults(sender: string): readonly EventResult[] {
@@ -89,13 +110,36 @@ export class RecentBatches {
   addRequest({ sender, first, number }: RequestSequence, outcome: EventOutcome, reply: Uint8Array | undefined): void {
     const lastBatch = this.senders.get(sender);
     if (lastBatch !== undefined && lastBatch.number >= number) return;
-    const group = lastBatch !== undefined && lastBatch.number >= first ? lastBatch : undefined;
-    const outcomes = group === undefined ? [] : [...decodeOutcomes(group)];
-    while (first + outcomes.length < number) outcomes.push('away');
-    outcomes.push(outcome);
-    const batch = { number, atMs: this.#clock.now(), ...encodeOutcomes(outcomes) };
-    const replies = reply === undefined ? group?.replies : withReply(group?.replies, number - first, reply);
-    this.#set(sender, replies === undefined ? batch : Object.assign(batch, { replies }));
+    const group = this.#reopen(lastBatch !== undefined && lastBatch.number >= first ? lastBatch : undefined);
+    while (first + group.answer.length < number) appendOutcome(group, 'away');
+    appendOutcome(group, outcome);
+    group.number = number;
+    group.atMs = this.#clock.now();
+    if (reply !== undefined) {
+      this.#openGroupReplyBytes += reply.length;
+      group.replies ??= {};
+      group.replies[number - first] = this.#openGroupReplyBytes > batchRepliesBytesMax ? expiredReply : reply;
+    }
+    this.#set(sender, group);
+  }
+
+  /** Returns a group that continues `stored`, and that may be changed. */
+  #reopen(stored: HandledBatch | undefined): RequestGroup {
+    if (this.#openGroup !== undefined && stored === this.#openGroup) return this.#openGroup;
+    const group: RequestGroup = { number: 0, atMs: 0, answer: stored === undefined ? [] : [...stored.answer] };
+    this.#openGroup = group;
+    this.#openGroupReplyBytes = 0;
+    if (stored?.why !== undefined) group.why = { ...stored.why };
+    if (stored?.replies === undefined) return group;
+    group.replies = { ...stored.replies };
+    for (const { length } of Object.values(stored.replies)) this.#openGroupReplyBytes += length;
+    return group;
+  }
+
+  /** Keeps the results of a request that `addRequest` has recorded, until the next one. */
+  cacheRequestResults(requestSender: string, results: readonly EventResult[] | undefined): void {
+    this.#lastRequestSender = requestSender;
+    this.#lastRequestResults = results;
   }
 
   #set(sender: string, batch: HandledBatch): void {
@@ -123,6 +167,8 @@ export class RecentBatches {
   onActorDeleted(erases: boolean): void {
     this.#removeRequests();
     this.#results = undefined;
+    this.#lastRequestSender = undefined;
+    this.#lastRequestResults = undefined;
     for (const [sender, batch] of erases ? this.senders : []) {
       if (batch.replies === undefined) continue;
       const replies = Object.fromEntries(Object.keys(batch.replies).map((index) => [index, expiredReply]));
@@ -158,9 +204,9 @@ export class RecentBatches {
   }
 }
 
-const withReply = (replies: HandledBatch['replies'], index: number, reply: Uint8Array): HandledBatch['replies'] => {
-  const bytes = Object.values(replies ?? {}).reduce((sum, { length }) => sum + length, reply.length);
-  return { ...replies, [index]: bytes > batchRepliesBytesMax ? expiredReply : reply };
+const appendOutcome = (group: RequestGroup, outcome: EventOutcome): void => {
+  if (typeof outcome === 'string') group.why = Object.assign(group.why ?? {}, { [group.answer.length]: outcome });
+  group.answer.push(outcome === true);
 };
 
 const withReplies = (batch: HandledBatch, results: readonly EventResult[]): HandledBatch => {
