@@ -277,8 +277,13 @@ export interface ActorStorage {
   readonly history: HistoryLog;
   /**
    * Runs one attempt to delete a record. If the store is too full even for that, it frees space for the next attempt.
+   * @param isDeleted tells whether a stored record is only what remains of a deleted actor
    */
-  deleteFreeingSpace?<T>(token: string, deletion: () => Promise<T>): Promise<T>;
+  deleteFreeingSpace?<T>(
+    token: string,
+    deletion: () => Promise<T>,
+    isDeleted: (data: Uint8Array) => boolean,
+  ): Promise<T>;
   join(options: JoinOptions): Promise<Placement>;
 }
 

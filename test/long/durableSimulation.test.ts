@@ -17,7 +17,9 @@ test.each(starts)('the bank stays safe under faults and recovers, from seed %i',
   onTestFinished(() => void Object.assign(Error, { stackTraceLimit }));
   const trace: string[] = [];
   for (let seed = start; seed <= Math.min(last, start + seedsPerTest - 1); seed++) {
-    const { violations } = await simulate(seed, first === last ? (line) => trace.push(line) : undefined);
+    const { violations } = await simulate(seed, first === last ? (line) => trace.push(line) : undefined).catch(
+      (error: Error) => ({ violations: [error.stack] }),
+    );
     expect.soft(violations, `seed ${seed}`).toEqual([]);
   }
   if (trace.length > 0) process.stdout.write(`${trace.join('\n')}\n`);

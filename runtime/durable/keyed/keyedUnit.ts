@@ -31,7 +31,7 @@ import { SenderSweep } from '../activation/senderSweep.ts';
 import { TimeSlices } from '../activation/timeSlices.ts';
 import { WaitMonitor } from '../activation/waitMonitor.ts';
 import { hasBroker, StorageMonitor } from '../openStorage.ts';
-import { encodeWithSizeLimit, recordBytesMax, waitingStatusText } from '../record.ts';
+import { encodeWithSizeLimit, isRemnant, recordBytesMax, waitingStatusText } from '../record.ts';
 import { decodeValue, encodeValue } from '../state/values.ts';
 import { BatchAttempts } from './batchAttempts.ts';
 import { interruptedReason, stalledClockTimeoutMs } from './draining.ts';
@@ -314,7 +314,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     const request = { do: 'forget', token, key, sender: `${this.#router.id}-${++this.#deletionCount}` } as const;
     const attempts = new BatchAttempts(clock, clock.elapsed());
     const deletion = () => this.#route(request, attempts);
-    const attempt = () => this.#resources.storage.deleteFreeingSpace?.(token, deletion) ?? deletion();
+    const attempt = () => this.#resources.storage.deleteFreeingSpace?.(token, deletion, isRemnant) ?? deletion();
     const existed = (await this.#retry(attempt)) as boolean;
     await this.#retry(() => this.letters.forget(token));
     return existed;

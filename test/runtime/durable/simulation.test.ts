@@ -24,6 +24,7 @@ test.each([
   ['a crash mark on a deleted actor leaves no due time behind', 765],
   ['a subscription ignores a rolled-back log after a failed check', 803],
   ['a subscription ignores a rolled-back log that a deposed leader vouches for', 1_893],
+  ['a failing deletion in a full store leaves an already deleted actor alone', 1_050],
   ['a backup fails if a stream is deleted while it runs', 1_782],
 ])('%s', { tags: 'slow' }, (_, seed) => expectSafeRun(seed));
 

@@ -22,7 +22,8 @@ test('writes that arrive after the erasure leave no unreadable record', () =>
     vi.spyOn(broker, 'stream').mockReturnValue(stream);
     const append = vi.spyOn(stream, 'append');
     const deleteRecord = forcedDeletion(context, () => ({ stream: config.name, subject }));
-    await expect(deleteRecord('a', () => Promise.reject(new Error('full')))).rejects.toThrow('full');
+    const fail = () => Promise.reject(new Error('full'));
+    await expect(deleteRecord('a', fail, () => false)).rejects.toThrow('full');
     const placeholder = await stream.last(subject);
     expect(placeholder?.data).toHaveLength(1);
 
