@@ -136,7 +136,7 @@ test('a leader that lacks a revocation that the others still retain does not sta
   expect((await status(cluster)).height).toBeGreaterThan(height);
 });
 
-test('a recovery that was interrupted finishes after its authorisation has expired', async () => {
+test('a recovery whose authorisation expired during a stall finishes when it is authorised again', async () => {
   const cluster = await start(2);
   const operator = new SimulatedOperator(cluster);
   cluster.crash('validator-2');
@@ -150,6 +150,17 @@ test('a recovery that was interrupted finishes after its authorisation has expir
   expect(await status(cluster)).toMatchObject({ nextSet: { needsRecovery: true } });
   stopDropping();
   await powerCycle(cluster, () => cluster.clock.advance(longStallMs));
+  expect(await status(cluster)).toMatchObject({ nextSet: { needsRecovery: true } });
+  const { admin, system } = cluster.material;
+  const nowMs = Math.floor(clusterNow(cluster.world(first)));
+  const fromNs = BigInt(nowMs) * 1_000_000n;
+  const adminProof = issueAdminProof({ cluster: 'sim', admin: admin.publicKey, fromNs }, system);
+  Object.assign(cluster.material, { adminProof });
+  const renewed = nextSnapshot(currentSnapshot(cluster.world(first))!.snapshot, nowMs, {});
+  await ask(cluster, first, 'membership.push', { envelope: signSnapshot(renewed, adminProof, nkeySigner(admin.seed)) });
+  await cluster.clock.advance(10_000);
+  await settled(cluster, operator.recoverLedger());
+  await cluster.clock.advance(10_000);
   await expectGrowth(cluster);
 });
 

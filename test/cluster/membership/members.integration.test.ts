@@ -106,9 +106,9 @@ test('rejected changes leave no files behind, and a replaced operator key no lon
   const { context, release } = commandContext({ globals: { dir, nats, yes: true } });
   const hour = 3_600_000;
   const off = (hours: number) => ({ ...context, env, clock: wrongClock(createClock(), hours * hour) });
-  // Databases and logs change on their own.
+  // Databases, logs and the ledger's height change on their own.
   const filesNow = () =>
-    readdirSync(dir, { recursive: true, encoding: 'utf8' }).filter((name) => !/sqlite|log|jetstream/.test(name));
+    readdirSync(dir, { recursive: true, encoding: 'utf8' }).filter((name) => !/sqlite|log|jetstream|ledger/.test(name));
   const membershipNow = () => readFileSync(join(dir, 'membership.json'), 'utf8');
 
   const before = [membershipNow(), filesNow()];
