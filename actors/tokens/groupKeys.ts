@@ -1,6 +1,6 @@
 /**
  * Tracks the group keys, the public keys against which admission tokens are verified. After a routine key change, the
- * previous key is accepted for a few more epochs, so that tokens that were already issued stay valid. A change that
+ * previous keys are accepted for a few more epochs, so that tokens that were already issued stay valid. A change that
  * comes with a revocation has no such grace period (actors/membership/enforcement.ts).
  */
 import { equalBytes } from '../../protocol/crypto.ts';
@@ -14,6 +14,8 @@ import { tryStore } from '../tryStore.ts';
 import type { NodeActorWorld } from '../world.ts';
 
 const storeKey = 'mat.groupKeys';
+/** Each accepted key can cost a signature check, so only this many replaced keys keep their grace period. */
+const retiringKeysMax = 4;
 
 type GroupKey = {
   readonly key: Uint8Array;
@@ -22,11 +24,14 @@ type GroupKey = {
   /** Whether the key's tokens are rejected, because a revoked validator had a share. Absent up to version 0.6. */
   readonly isRevoked?: boolean;
 };
+type RetiringKey = GroupKey & { readonly untilEpoch: number };
 type StoredGroupKeys = {
   /** The current key. */
   readonly present: GroupKey;
   /** The previous key, while its tokens are still accepted. */
-  readonly before: (GroupKey & { readonly untilEpoch: number }) | null;
+  readonly before: RetiringKey | null;
+  /** The keys before that one whose tokens are still accepted, newest first. Absent up to version 0.6. */
+  readonly earlier?: readonly RetiringKey[];
   /** The `revocationVersion` of the last membership with the current key. Absent up to version 0.6. */
   readonly revocationVersion?: number;
 };
@@ -61,15 +66,19 @@ export const peerVerificationEndEpoch = memo('mat.newUntil', () => -1);
 
 const isSameKey = (a: GroupKey, b: GroupKey): boolean => equalBytes(a.key, b.key);
 
-/** Returns the replaced key with the end of its grace period, or null if it has none. */
+const retiringKeysOf = (record: StoredGroupKeys | undefined): readonly RetiringKey[] =>
+  record?.before ? [record.before, ...(record.earlier ?? [])] : [];
+
+/** Returns the keys that have a grace period once the current key is replaced. */
 const retireKey = (world: UpdateWorld, record: StoredGroupKeys, members: Members, epoch: number) => {
   // Any new revocation counts, because this validator may have missed the membership that explains the key change.
-  if (record.present.isRevoked === true || (record.revocationVersion ?? 0) !== members.revocationVersion) return null;
+  if (record.present.isRevoked === true || (record.revocationVersion ?? 0) !== members.revocationVersion) return [];
   // If the key changed while this validator was off, its return must not start the grace period again.
   const { issuedAtMs } = members;
   const wasOff = groupKeysCache.of(world) === undefined && issuedAtMs !== undefined;
   const changedEpoch = wasOff ? Math.min(epoch, epochAt(issuedAtMs + issuerClockSkewMs, epochTiming(world))) : epoch;
-  return { ...record.present, untilEpoch: changedEpoch + groupKeyOverlapEpochs(world.config.parameters) };
+  const untilEpoch = changedEpoch + groupKeyOverlapEpochs(world.config.parameters);
+  return [{ ...record.present, untilEpoch }, ...retiringKeysOf(record)].slice(0, retiringKeysMax);
 };
 
 /** Adopts a new group key from the membership, and drops the previous one after its grace period. */
@@ -86,10 +95,11 @@ export const updateGroupKeys = (world: UpdateWorld): void => {
     return;
   }
   const hasKeyChanged = !isSameKey(record.present, activeKey);
-  const retiringKey = hasKeyChanged ? retireKey(world, record, members, epoch) : record.before;
-  const before = retiringKey !== null && retiringKey.untilEpoch >= epoch ? retiringKey : null;
-  if (hasKeyChanged || before !== record.before || revocationVersion !== record.revocationVersion)
-    storeGroupKeys(world, { present: hasKeyChanged ? activeKey : record.present, before, revocationVersion });
+  const retiringKeys = hasKeyChanged ? retireKey(world, record, members, epoch) : retiringKeysOf(record);
+  const validKeys = retiringKeys.filter(({ untilEpoch }) => untilEpoch >= epoch);
+  const [before = null, ...earlier] = validKeys;
+  if (hasKeyChanged || validKeys.length < retiringKeys.length || revocationVersion !== record.revocationVersion)
+    storeGroupKeys(world, { present: hasKeyChanged ? activeKey : record.present, before, earlier, revocationVersion });
   else groupKeysCache.set(world, record);
 };
 
@@ -103,7 +113,7 @@ export const revokeGroupKeys = (world: UpdateWorld): void => {
   if (record === undefined || activeKey === undefined) return;
   const { present } = record;
   const isRevoked = !isSameKey(present, activeKey) || present.threshold === 1;
-  storeGroupKeys(world, { ...record, present: { ...present, isRevoked }, before: null });
+  storeGroupKeys(world, { ...record, present: { ...present, isRevoked }, before: null, earlier: [] });
 };
 
 /** Checks whether the membership still names a group key that a revoked validator can sign with. */
@@ -120,11 +130,8 @@ export const isCurrentGroupKeyRevoked = (world: Pick<TokenKeyWorld, 'facts' | 'm
 export const acceptedGroupKeys = (
   world: TokenKeyWorld,
 ): { readonly keys: readonly Uint8Array[]; readonly threshold: number } => {
-  const { present: activeKey, before: retiringKey } = groupKeysCache.of(world) ?? {
-    present: currentKey(world),
-    before: loadGroupKeys(world)?.before,
-  };
-  const groupKeys = [activeKey, retiringKey].filter((groupKey) => groupKey !== undefined && groupKey !== null);
+  const activeKey = groupKeysCache.of(world)?.present ?? currentKey(world);
+  const groupKeys = [activeKey, ...retiringKeysOf(loadGroupKeys(world))].filter((groupKey) => groupKey !== undefined);
   return {
     keys: groupKeys.flatMap(({ isRevoked, key }) => (isRevoked === true ? [] : [key])),
     threshold: Math.min(...groupKeys.map(({ threshold }) => threshold)),

@@ -43,7 +43,7 @@ export const verifierStateMethod = {
     epochTolerance: z.int().min(0).max(255),
     ttlMs: z.int().positive().describe('The lifetime of new tokens.'),
     region: z.string(),
-    groupKeys: z.array(hex(32)).describe('The current group key, followed by a recently replaced one.'),
+    groupKeys: z.array(hex(32)).describe('The current group key, followed by the recently replaced ones.'),
     threshold: z.int().describe('The number of validators that must have signed a token.'),
     validatorMacs: z.array(hex(6)),
     stale: z.boolean().describe('Whether this validator may have missed a revocation.'),
