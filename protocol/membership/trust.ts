@@ -3,18 +3,22 @@
  * this way, so the result does not depend on the command or the release that signed the change.
  */
 import { toHex } from '../bytes.ts';
+import { encodeNkeyPublic } from '../nkeys.ts';
 import type { Members } from './types.ts';
 
 /** The part of a membership that later ones are compared with. It is plain data, so that it can be stored. */
 export type TrustedKeys = {
   readonly adminGeneration: number;
+  /** The token key, in the form in which a membership revokes it. */
+  readonly groupKey: string;
   /** Each validator's signing key (`U…`), by name. */
   readonly validators: Readonly<Record<string, string>>;
   /** Each device's name and X25519 key in hex, by MAC address in hex. */
   readonly devices: Readonly<Record<string, { readonly name: string; readonly kexKey: string }>>;
 };
 
-export const trustedKeysOf = ({ adminProof, devices, validators }: Members): TrustedKeys => ({
+export const trustedKeysOf = ({ adminProof, devices, groupKey, validators }: Members): TrustedKeys => ({
+  groupKey: groupKey === undefined ? '' : encodeNkeyPublic(groupKey),
   adminGeneration: adminProof?.generation ?? 0,
   validators: Object.fromEntries(validators.map(({ name, peerId }) => [name, peerId])),
   devices: Object.fromEntries(devices.map(({ kexKey, mac, name }) => [toHex(mac), { name, kexKey: toHex(kexKey) }])),
@@ -23,10 +27,11 @@ export const trustedKeysOf = ({ adminProof, devices, validators }: Members): Tru
 /**
  * Checks whether the secrets that validators share are exposed. They are if a validator was revoked or got new keys,
  * and after a hand-over, because the former administrator dealt the token key and could have added a validator. Merely
- * removing a validator is a routine change.
+ * removing a validator is a routine change, and revoking the token key declares afterwards that it was not.
  */
 export const exposesValidatorSecrets = (before: TrustedKeys, members: Members): boolean =>
   (members.adminProof?.generation ?? 0) > before.adminGeneration ||
+  members.revoked.has(before.groupKey) ||
   Object.entries(before.validators).some(
     ([name, peerId]) => members.revoked.has(peerId) || (members.byName(name)?.peerId ?? peerId) !== peerId,
   );

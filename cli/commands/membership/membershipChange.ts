@@ -34,7 +34,12 @@ import {
   withoutMember,
   withRevokedMember,
 } from '../../../protocol/membership/successor.ts';
-import type { ExtensionField, Member, Snapshot } from '../../../protocol/membership/types.ts';
+import {
+  type ExtensionField,
+  type Member,
+  MembershipError,
+  type Snapshot,
+} from '../../../protocol/membership/types.ts';
 import { isName, reservedNames } from '../../../protocol/roles.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
@@ -166,6 +171,19 @@ const planServer = async (
   return undefined;
 };
 
+/** The membership has no record of former members, so their keys cannot be revoked by name. @throws MembershipError */
+const assertStillMember = (context: Context, { files, present }: Membership, name: string): void => {
+  const names = present.snapshot.members.map((member) => member.name);
+  if (names.includes(name)) return;
+  const command = commandFor(context, files.dir, ['mat', 'redeal', '--revoke']);
+  const advice = `A revoked member and a removed device are already locked out. If a validator was only removed, and may be in the wrong hands, run: ${command}`;
+  throw new MembershipError(
+    'MEMBERSHIP_UNKNOWN_MEMBER',
+    'members',
+    `expected a member name: ${names.join(', ')}. ${advice}`,
+  );
+};
+
 const removeOrRevoke = async (
   context: Context,
   args: Arguments<'membership'>,
@@ -178,6 +196,7 @@ const removeOrRevoke = async (
     throw new UsageError(
       `expected a member name; to lock out an enrolled device, run: ${commandFor(context, files.dir, ['enrol', '--remove', name])}`,
     );
+  if (isRevoked) assertStillMember(context, membership, name);
   const fields = (isRevoked ? withRevokedMember : withoutMember)(currentMembership.snapshot, name);
   const admin = loadAdministrator(context, args, membership);
   if (currentMembership.snapshot.members.every((member) => member.name !== name || member.role !== 'validator'))
@@ -202,7 +221,12 @@ const removeOrRevoke = async (
   const { servers, url } = files.config.nats;
   const knowsRouteSecret = !disconnectsImmediately && servers !== undefined && !isLoopback(hostAndPort(url).host);
   const nextSteps = knowsRouteSecret ? [routeSecretHint(name, files.dir)] : [];
-  return confirmAndApplyMembership(context, membership, { ...signedMembership, next: nextSteps });
+  const lowerThreshold = commandFor(context, files.dir, ['mat', 'redeal', '--threshold', '1']);
+  const needsBoth = tokenKey.threshold === 2 && tokenKey.shares.size === 2;
+  const notes = needsBoth
+    ? [`Tokens now need both validators. To let each one sign alone, run: ${lowerThreshold}`]
+    : [];
+  return confirmAndApplyMembership(context, membership, { ...signedMembership, next: nextSteps, notes });
 };
 
 const hasJetStream = ({ config }: ClusterFiles, name: string): boolean =>

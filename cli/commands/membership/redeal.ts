@@ -48,13 +48,12 @@ const redealText = (
   [
     `Cluster ${cluster} has a new group key: ${threshold} of ${validators} validators must sign each token.`,
     ...pushLines,
-    ...(overlapMs === 0 ? ['Tokens signed with the previous key are no longer valid.'] : []),
+    ...(overlapMs === 0 ? ['Earlier tokens and device keys are no longer valid.'] : []),
     ...(nodesToRestart.length === 0
       ? ['Each validator receives its new key share with the membership.']
       : [
-          overlapMs === 0
-            ? 'Restart the validators now; until then, they cannot sign tokens.'
-            : `Restart the validators within ${overlapMs / 1_000} s; until then, tokens signed with either key are valid.`,
+          'Restart the validators now; until then, they cannot sign tokens.',
+          ...(overlapMs === 0 ? [] : [`Earlier tokens stay valid for up to ${overlapMs / 1_000} s.`]),
           'Next:',
           ...nodesToRestart.map((name) => `  ${commandFor(context, dir, ['restart', name])}`),
         ]),

@@ -3,7 +3,6 @@ import type { PushResult } from '../../../cluster/membership/heldMembership.ts';
 import { equalBytes } from '../../../protocol/crypto.ts';
 import { exposesValidatorSecrets, formerDevices, trustedKeysOf } from '../../../protocol/membership/trust.ts';
 import { Members, type Snapshot } from '../../../protocol/membership/types.ts';
-import { encodeNkeyPublic } from '../../../protocol/nkeys.ts';
 
 /** Returns warnings about the validators that keep accepting what the change revokes. */
 export const revocationWarnings = (
@@ -15,11 +14,11 @@ export const revocationWarnings = (
   const members = new Members(after);
   const isValidatorRevoked = exposesValidatorSecrets(trustedKeys, members);
   const hasNewGroupKey = !equalBytes(before.groupKey, after.groupKey);
-  const isGroupKeyRevoked = isValidatorRevoked || members.revoked.has(encodeNkeyPublic(before.groupKey));
   const deviceNames = formerDevices(trustedKeys, members).map(({ name }) => name);
   const stillAccepted = [
-    ...(isGroupKeyRevoked ? ['tokens signed with the previous token key'] : []),
-    ...(isValidatorRevoked ? ['the device keys of the current epochs'] : []),
+    ...(isValidatorRevoked
+      ? ['tokens signed with the previous token key', 'the device keys of the current epochs']
+      : []),
     ...(deviceNames.length > 0 ? [`the current keys and tokens of ${deviceNames.join(', ')}`] : []),
   ].join(' and ');
   if (stillAccepted === '') return [];

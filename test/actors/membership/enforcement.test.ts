@@ -137,8 +137,8 @@ describe('a change of the token key', () => {
   test.each<[string, Change, object]>([
     ['alone is routine', {}, everything],
     ['with the removal of a validator is routine', withoutMember(firstSnapshot, 'validator-1'), everything],
-    ['that revokes the key ends its tokens', withRevokedGroupKey(firstSnapshot), { ...everything, ...noToken }],
-    ['with a revoked validator ends all keys and tokens', withRevokedMember(firstSnapshot, 'validator-1'), noKeys],
+    ['that revokes the key ends all keys and tokens', withRevokedGroupKey(firstSnapshot), noKeys],
+    ['with a revoked validator does too', withRevokedMember(firstSnapshot, 'validator-1'), noKeys],
     ['with a replaced validator does too', withNewKeys('validator-1', true), noKeys],
     ['with new keys for a validator does too', withNewKeys('validator-1', false), noKeys],
     ['with a hand-over does too', handOver, noKeys],
@@ -150,6 +150,18 @@ describe('a change of the token key', () => {
     expect(await admitted()).toEqual(expected);
     expect(await admitted(restartWith(running, change))).toEqual(expected);
     expect(await admittedBeforeStop(restartWith(stopped, change))).toEqual(expected);
+  });
+
+  test('keeps its grace period through a second routine change, but not through a revocation', async () => {
+    const node = enforcing();
+    const admitted = await admit(node);
+    const thirdKey = createSigner(filled(32, 10)).publicKey;
+    node.setMembers({ groupKey: otherKey });
+    node.setMembers({ groupKey: thirdKey });
+    expect(await admitted()).toEqual(everything);
+    expect(await admitted(restartWith(node, { groupKey: thirdKey }))).toEqual(everything);
+    node.setMembers({ ...withRevokedMember(firstSnapshot, 'validator-1'), groupKey: thirdKey });
+    expect(await admitted()).toEqual(noKeys);
   });
 
   test('loses its grace period if a validator is revoked during it', async () => {

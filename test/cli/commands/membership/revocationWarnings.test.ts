@@ -25,7 +25,11 @@ test.each<[string, Partial<Snapshot>, readonly RegExp[]]>([
     { ...withRevokedMember(firstSnapshot, 'validator-3'), groupKey },
     [/previous token key and the device keys/],
   ],
-  ['the token key', { ...withRevokedGroupKey(firstSnapshot), groupKey }, [/previous token key until/, /^validator-3/]],
+  [
+    'the token key',
+    { ...withRevokedGroupKey(firstSnapshot), groupKey },
+    [/previous token key and the device keys/, /^validator-3/],
+  ],
   [
     'a validator but not its token key',
     withRevokedMember(firstSnapshot, 'validator-3'),
