@@ -147,6 +147,15 @@ describe.each(cases)('$host on $kind', ({ kind, key }) => {
     expect((await settle(refOf(system, worker).snapshot())).context.ids).toEqual(['waiting']);
   });
 
+  test('a singleton reports its waiting outbox event too', slow, async () => {
+    const { start, settle, clock } = createDeployment(kind);
+    const { system, logged } = await start([singleton(relay)]);
+    await settle(system.actor(relay).send({ type: 'forward', key, event: { type: 'work', id: 'waiting' } }));
+    await clock.advance(120_000);
+    expect(logged('events_waiting')).toHaveLength(1);
+    expect(JSON.stringify(system.tree())).toContain("does not define the receiver 'worker'");
+  });
+
   test('a new event waits for a receiver that this version lacks, and reaches no other actor', slow, async () => {
     const { start, settle, clock } = createDeployment(kind);
     // This singleton is named like the key.

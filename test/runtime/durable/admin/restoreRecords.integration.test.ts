@@ -34,9 +34,19 @@ const clerk = defineActor({
 const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [singleton(clerk)] });
 
 /** Starts a system, and expects the sum to be `sum` after one more event. */
-const expectSumAfterAdding = async (location: string, sum: number, failsFirst = false): Promise<void> => {
+const expectSumAfterAdding = async (
+  location: string,
+  sum: number,
+  { failsFirst = false, ...options } = {},
+): Promise<void> => {
   const storage = location === server.url ? { nats: { servers: location } } : { store: location };
-  const system = await createSystem({ tree, ...storage, log: testWorld().world.log, attributeErrors: false });
+  const system = await createSystem({
+    tree,
+    ...storage,
+    ...options,
+    log: testWorld().world.log,
+    attributeErrors: false,
+  });
   onTestFinished(async () => void (await system.stop()));
   const ref = system.actor(clerk);
   if (failsFirst) await ref.send({ type: 'fail' });
@@ -58,7 +68,7 @@ const move = async (from: string, to: string): Promise<void> => {
 
 test('a singleton moves from SQLite to NATS and back, and handles the events that were still in its inbox', async () => {
   const [first, second] = [join(cli.root, 'first.db'), join(cli.root, 'second.db')];
-  await expectSumAfterAdding(first, 1, true);
+  await expectSumAfterAdding(first, 1, { failsFirst: true });
   await move(first, server.url);
   await expectSumAfterAdding(server.url, 2);
 
@@ -67,4 +77,13 @@ test('a singleton moves from SQLite to NATS and back, and handles the events tha
   await connection.close();
   await move(server.url, second);
   await expectSumAfterAdding(second, 4);
+});
+
+test('--namespace moves the actors of a database into a namespace', async () => {
+  const [database, file] = [join(cli.root, 'shop.db'), join(cli.root, 'shop.backup')];
+  await expectSumAfterAdding(database, 1, { failsFirst: true });
+  expect((await cli.call('backup', file, '--from', database)).code).toBe(0);
+  expect(await cli.call('restore', file, server.url, '--namespace', 'a.b')).toMatchObject({ code: 2 });
+  expect(await cli.call('restore', file, server.url, '--namespace', 'shop')).toMatchObject({ code: 0, stderr: '' });
+  await expectSumAfterAdding(server.url, 2, { namespace: 'shop' });
 });
