@@ -43,6 +43,7 @@ import { DiskLockFiles } from './lockFiles.ts';
 import { MaskTracker, readMountPoints } from './masks.ts';
 import { DiskSpelling } from './spelling.ts';
 import { StagingArea } from './staging.ts';
+import { UnicodeTwins } from './unicodeTwins.ts';
 
 const ownerExecuteBit = 0o100;
 const executeBits = 0o111;
@@ -80,6 +81,7 @@ export class NodeDisk implements Disk {
   rulesRevision = 0;
   readonly #masks: MaskTracker;
   readonly #spelling: DiskSpelling;
+  readonly twins: UnicodeTwins;
 
   readonly isReadOnly: boolean;
 
@@ -94,6 +96,7 @@ export class NodeDisk implements Disk {
   ) {
     this.#root = root;
     this.#spelling = new DiskSpelling(root);
+    this.twins = new UnicodeTwins(this.#spelling);
     this.locks = new DiskLockFiles((path) => this.#absolutePath(path));
     this.#masks = new MaskTracker(root, (path) => this.#absolutePath(path), listMountPoints ?? readMountPoints);
     this.isReadOnly = isReadOnly;
@@ -118,7 +121,8 @@ export class NodeDisk implements Disk {
       throw new ReplicationError('FOLDER_AWAY', `${this.#root} does not exist, or its disk is not mounted`);
     this.#spelling.refresh();
     const haveRulesChanged = this.#ignoreRules.reload();
-    if (this.#masks.refresh() || haveRulesChanged) this.rulesRevision++;
+    const haveTwinsChanged = this.twins.refresh();
+    if (this.#masks.refresh() || haveRulesChanged || haveTwinsChanged) this.rulesRevision++;
   }
 
   get pendingRulesDelayMs(): number {
@@ -138,7 +142,7 @@ export class NodeDisk implements Disk {
   }
 
   isMasked(path: string): boolean {
-    return this.#masks.has(path);
+    return this.#masks.has(path) || this.twins.covers(path);
   }
 
   acceptDisk(path: string): void {
@@ -161,18 +165,21 @@ export class NodeDisk implements Disk {
     const entries = this.#readEntries(folder, report);
     const rawNames = new Set(entries.map(({ name }) => name));
     this.locks.recordListing(folder, rawNames);
+    this.twins.recordListing(folder, rawNames);
     const onDiskNames = new Map<string, string>();
     for (const entry of entries) {
       const { name } = entry;
       const normalisedName = name.normalize('NFC');
       const path = joinPath(folder, normalisedName);
-      if (this.isIgnored(path, entry.isDirectory())) continue;
+      if (this.#isExcluded(path, entry.isDirectory())) continue;
       const problem = name.includes('\ufffd') ? 'is not valid UTF-8' : pathProblem(path);
-      const onDiskName = this.#spelling.onDiskNameOf(path);
+      const twinProblem = this.twins.describe(path);
       if (problem !== undefined) report(path, `its name ${problem}`);
-      else if (names.has(normalisedName) || (name !== onDiskName && rawNames.has(onDiskName)))
-        report(path, 'two files differ only in the Unicode form of their names');
-      else {
+      else if (twinProblem !== undefined) {
+        if (!onDiskNames.has(path)) report(path, twinProblem);
+        // Queued uploads keep reading the entry that was scanned.
+        onDiskNames.set(path, this.#spelling.onDiskNameOf(path));
+      } else {
         names.add(normalisedName);
         if (normalisedName !== name) onDiskNames.set(path, name);
       }
@@ -192,6 +199,7 @@ export class NodeDisk implements Disk {
   }
 
   isDeleted(path: string): boolean {
+    if (this.twins.covers(path)) return false;
     try {
       if (
         lstatSync(this.#absolutePath(path), { throwIfNoEntry: false }) === undefined &&
@@ -243,7 +251,11 @@ export class NodeDisk implements Disk {
   }
 
   isIgnored(path: string, isFolder = this.stat(path)?.kind === 'folder'): boolean {
-    return isWithin(path, privateDirName) || this.isMasked(path) || this.#ignoreRules.isIgnored(path, isFolder);
+    return this.#isExcluded(path, isFolder) || this.twins.covers(path);
+  }
+
+  #isExcluded(path: string, isFolder: boolean): boolean {
+    return isWithin(path, privateDirName) || this.#masks.has(path) || this.#ignoreRules.isIgnored(path, isFolder);
   }
 
   read(path: string, offset: number, length: number): Uint8Array {

@@ -16,8 +16,8 @@ import { tryLstat } from './fileOperations.ts';
 /** A directory's names in NFC, by their case-folded form. */
 type Listing = Map<string, readonly string[]>;
 
-const nameOf = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
-const isAscii = (text: string): boolean => /^[\0-\x7f]*$/.test(text);
+export const nameOf = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
+export const isAscii = (text: string): boolean => /^[\0-\x7f]*$/.test(text);
 const foldCase = (name: string): string => name.toUpperCase().toLowerCase().normalize('NFC');
 /** Only ASCII letters are swapped, because file systems disagree about the case of other letters. */
 const swapAsciiCase = (name: string): string =>
@@ -58,6 +58,11 @@ export class DiskSpelling {
     else this.#onDiskNames.delete(folder);
   }
 
+  setOnDiskName(path: string, name: string): void {
+    const names = this.#onDiskNames.get(parentOf(path)) ?? new Map<string, string>();
+    this.#onDiskNames.set(parentOf(path), names.set(path, name));
+  }
+
   /**
    * Looks for the path in another Unicode normalisation form. The file may have been saved or renamed in that form
    * since the last listing.
@@ -72,8 +77,7 @@ export class DiskSpelling {
       (nameVariant) => tryLstat(join(this.absolutePath(parent), nameVariant)) !== undefined,
     );
     if (variant === undefined) return false;
-    const names = this.#onDiskNames.get(parent) ?? new Map<string, string>();
-    this.#onDiskNames.set(parent, names.set(path, variant));
+    this.setOnDiskName(path, variant);
     return true;
   }
 

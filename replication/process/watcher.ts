@@ -61,7 +61,8 @@ export const watchFolder =
         // For a name that is not valid NFC, rescan the directory to learn its on-disk spelling.
         const isNormalised = name !== '' && name === name.normalize('NFC') && !name.includes('\ufffd');
         const path = [folder, isNormalised ? name : ''].filter(Boolean).join('/');
-        if (disk.locks.trackIfLockFile(path) || !disk.isIgnored(path)) onChange(path);
+        // A path with Unicode twins counts as ignored, but the scan must learn when they appear or disappear.
+        if (disk.locks.trackIfLockFile(path) || !disk.isIgnored(path) || disk.twins.covers(path)) onChange(path);
       }).on('error', disableNewWatches);
     disk.onList = (folder, absolutePath) => {
       if (isRecursiveWatch && folder !== '') return;

@@ -121,6 +121,7 @@ export interface Disk {
   setKnownDisks(disks: Iterable<readonly [path: string, disk: string]>): void;
   /** The mounts and symlinks that currently hide synced files. Paths below them are ignored. */
   readonly masks: readonly Mask[];
+  /** Whether a mask hides the path, or its name or an ancestor's name exists in several Unicode forms. */
   isMasked(path: string): boolean;
   /** Accepts the disk mounted at this path as part of the folder. */
   acceptDisk(path: string): void;
