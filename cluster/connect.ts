@@ -59,11 +59,19 @@ const connectOverNats = async (caller: Caller): Promise<OperatorConnection> => {
   if (location instanceof NoClusterError) return connectToApplications(caller, location);
   const { config } = readClusterFiles(location.dir);
   const { members } = readMembership(clusterPaths(location.dir).membership, config).snapshot;
-  const { bus, seed } = await authenticate(caller, location, validatorNamesOf({ members })).catch((error: unknown) => {
-    const isLocalServer = location.nats === config.nats.url && isLoopback(new URL(location.nats).hostname);
-    if (location.record !== undefined || !isLocalServer || !(error instanceof BusUnavailableError)) throw error;
-    throw new ClusterStoppedError(error.message, { cluster: config.cluster, start: commandText(['up', location.dir]) });
-  });
+  const { bus, seed } = await authenticate(caller, location, validatorNamesOf({ members })).catch(
+    async (error: unknown) => {
+      const isLocalServer = location.nats === config.nats.url && isLoopback(new URL(location.nats).hostname);
+      if (location.record !== undefined || !isLocalServer || !(error instanceof BusUnavailableError)) throw error;
+      // The module is loaded lazily, because commands that connect successfully do not need SQLite.
+      const hiddenCluster = (await import('./status/localNode.ts')).findHiddenCluster(location.dir);
+      if (hiddenCluster !== undefined) throw hiddenCluster;
+      throw new ClusterStoppedError(error.message, {
+        cluster: config.cluster,
+        start: commandText(['up', location.dir]),
+      });
+    },
+  );
   const close = (): Promise<void> => bus.drain();
   caller.onExit(close);
   return {

@@ -40,6 +40,24 @@ export class UnmanagedNodeError extends ClusterUnavailableError {
   }
 }
 
+/** A local cluster is unreachable from here, but there is no proof that it has stopped. Exit code 6. */
+export class ClusterHiddenError extends ClusterUnavailableError {
+  readonly dir: string;
+
+  /** @param evidence why the cluster may be running */
+  constructor(dir: string, evidence: string) {
+    super(
+      `the cluster in ${dir} is not visible from here, but ${evidence}; run this command as the user and in the container that started it, or use the service manager that runs its nodes`,
+    );
+    this.dir = dir;
+  }
+
+  /** Returns the error for a command that would otherwise report a stop. */
+  toRefusal(): IsochronError {
+    return new IsochronError('PROCESS_NOT_VISIBLE', 409, this.message, { details: { dir: this.dir } });
+  }
+}
+
 /** A local cluster is not running. Exit code 6, or 3 for `status`. */
 export class ClusterStoppedError extends ClusterUnavailableError {
   readonly cluster: string;

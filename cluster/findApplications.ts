@@ -3,7 +3,7 @@
  * processes that were started with `ISOCHRON_INSPECT`, which commands reach through Unix sockets.
  */
 import { isInspectionRequested } from '../runtime/world/inspection.ts';
-import { ClusterStoppedError, ClusterUnavailableError, messageOf, UsageError } from './errors.ts';
+import { ClusterHiddenError, ClusterStoppedError, ClusterUnavailableError, messageOf, UsageError } from './errors.ts';
 import type { Caller } from './findCluster.ts';
 import type { LocalApplications } from './localApplications.ts';
 
@@ -16,7 +16,9 @@ const hasExplicitTarget = ({ globals }: Caller): boolean => globals.dir !== unde
  * cluster or server.
  */
 export const canFallBackToApplications = (caller: Caller, error: ClusterUnavailableError): boolean =>
-  !hasExplicitTarget(caller) && !caller.env.ISOCHRON_DIR && !(error instanceof ClusterStoppedError);
+  !hasExplicitTarget(caller) &&
+  !caller.env.ISOCHRON_DIR &&
+  !(error instanceof ClusterStoppedError || error instanceof ClusterHiddenError);
 
 /**
  * Calls `runAgainstApplications` if `ISOCHRON_INSPECT` is set, or if `runAgainstServer` finds neither a cluster nor a server.

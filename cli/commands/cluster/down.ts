@@ -4,8 +4,9 @@ import { resolve } from 'node:path';
 import { type ClusterRecord, ClusterRecords } from '../../../cluster/clusterRecords.ts';
 import { ClusterUnavailableError } from '../../../cluster/errors.ts';
 import { resolveRealDir } from '../../../cluster/files/clusterFiles.ts';
-import { locateCluster } from '../../../cluster/findCluster.ts';
+import { type FoundCluster, locateCluster } from '../../../cluster/findCluster.ts';
 import { findRecordedProcess } from '../../../cluster/processIdentity.ts';
+import { findHiddenCluster } from '../../../cluster/status/localNode.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { pollUntil } from '../../../timing/waiting.ts';
@@ -14,11 +15,14 @@ import type { Context } from '../../context.ts';
 import { type ExitCode, WaitTimeoutError } from '../../exitCodes.ts';
 
 const pollIntervalMs = 50;
+/** How long to wait for the nodes of a killed `up`, which exit by themselves. */
+const orphanExitMs = 3_000;
 
 export const down = async (context: Context, args: Arguments<'down'>): Promise<ExitCode | undefined> => {
   const { clock, output, signal } = context;
-  const record = findRecord(context, args.dir);
+  const { dir: targetDir, record } = findTarget(context, args.dir);
   if (record === undefined) {
+    if (targetDir !== undefined) await confirmStopped(context, targetDir, args.timeout);
     const runningDirs = new ClusterRecords(context.env).live().map(({ dir }) => dir);
     output.result({ stopped: false, dir: null, pid: null }, () =>
       runningDirs.length === 0
@@ -39,15 +43,29 @@ export const down = async (context: Context, args: Arguments<'down'>): Promise<E
 };
 
 /** Finds the cluster to stop, even one that is still starting, so that `down` works right after `up -d`. */
-const findRecord = (context: Context, dir: string | undefined): ClusterRecord | undefined => {
+const findTarget = (context: Context, dirOption: string | undefined): Partial<Pick<FoundCluster, 'dir' | 'record'>> => {
   const records = new ClusterRecords(context.env);
-  if (dir !== undefined) return records.recordOf(resolveRealDir(resolve(context.cwd, dir)));
+  if (dirOption !== undefined) {
+    const dir = resolveRealDir(resolve(context.cwd, dirOption));
+    return { dir, record: records.recordOf(dir) };
+  }
   try {
-    return locateCluster(context).record;
+    return locateCluster(context);
   } catch (error) {
-    if (error instanceof ClusterUnavailableError) return records.live()[0];
+    if (error instanceof ClusterUnavailableError) return { record: records.live()[0] };
     throw error;
   }
+};
+
+/**
+ * Checks that no node runs in a cluster directory that has no record.
+ * @throws IsochronError `PROCESS_NOT_VISIBLE`
+ */
+const confirmStopped = async ({ clock, signal }: Context, dir: string, timeoutMs: number): Promise<void> => {
+  const options = { intervalMs: pollIntervalMs, timeoutMs: Math.min(timeoutMs, orphanExitMs), signal };
+  if (await pollUntil(clock, () => findHiddenCluster(dir) === undefined, options)) return;
+  const hiddenCluster = findHiddenCluster(dir);
+  if (hiddenCluster !== undefined) throw hiddenCluster.toRefusal();
 };
 
 /**

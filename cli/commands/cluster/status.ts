@@ -3,7 +3,13 @@
 import { findInTree, parseActorAddress, unknownIdError } from '../../../cluster/actorRouting.ts';
 import { commandText } from '../../../cluster/commandText.ts';
 import { type ClusterObserver, connectObserver, type OperatorConnection } from '../../../cluster/connect.ts';
-import { ClusterStoppedError, messageOf, UnknownIdError, UsageError } from '../../../cluster/errors.ts';
+import {
+  ClusterHiddenError,
+  ClusterStoppedError,
+  messageOf,
+  UnknownIdError,
+  UsageError,
+} from '../../../cluster/errors.ts';
 import { nodeConfigSchema } from '../../../cluster/files/configSchema.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
 import { readValidatedJson } from '../../../cluster/files/read.ts';
@@ -50,7 +56,7 @@ export const run = async (context: Context, args: Arguments<'status'>): Promise<
   const { id } = args;
   const observer = await connectObserver(context).catch((error: unknown) => {
     if (error instanceof ClusterStoppedError) return error;
-    throw error;
+    throw error instanceof ClusterHiddenError ? error.toRefusal() : error;
   });
   if (observer instanceof ClusterStoppedError) return showStopped(context, observer, id);
   const { connection, gatherer } = observer;
