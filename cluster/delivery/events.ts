@@ -1,11 +1,12 @@
 /** Reads the secret-sharing audit log from the database of a stopped validator, or from a backup of it. */
-import { copyFileSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { listEvents } from '../../actors/delivery/auditLog.ts';
 import { deliverySchema } from '../../actors/delivery/storage/schema.ts';
 import type { DeliveryEvent } from '../../protocol/delivery/verbs.ts';
 import type { VerbRequest } from '../../protocol/verbs.ts';
+import { copyUntilEof } from '../../storage/copyUntilEof.ts';
 import { StoreError } from '../../storage/errors.ts';
 import { openTables } from '../../storage/sqlite/tables.ts';
 import type { Clock } from '../../timing/clock.ts';
@@ -24,7 +25,7 @@ export const readDeliveryEvents = (
   try {
     const copy = join(folder, 'delivery.sqlite');
     for (const suffix of ['', '-wal'])
-      if (existsSync(`${file}${suffix}`)) copyFileSync(`${file}${suffix}`, `${copy}${suffix}`);
+      if (existsSync(`${file}${suffix}`)) copyUntilEof(`${file}${suffix}`, `${copy}${suffix}`);
     const tables = openTables(copy, { clock, schema: deliverySchema });
     try {
       // A database from release 0.2 or 0.3 has no audit log.

@@ -14,6 +14,7 @@ import {
   utimesSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { copyUntilEof } from '../../storage/copyUntilEof.ts';
 import { systemCodeOf } from '../errors.ts';
 
 /** The temporary name of a file being copied across file systems. Files with this name are never replicated. */
@@ -55,7 +56,12 @@ export const moveIfAbsent = (from: string, to: string): boolean => {
 export const copyFile = (from: string, to: string): void => {
   const { atimeMs, mode, mtimeMs } = statSync(from);
   rmSync(to, { force: true });
-  copyFileSync(from, to, constants.COPYFILE_FICLONE);
+  try {
+    copyFileSync(from, to, constants.COPYFILE_FICLONE_FORCE);
+  } catch {
+    // Most file systems cannot clone a file. Any other problem makes the copy fail too.
+    copyUntilEof(from, to);
+  }
   chmodSync(to, mode);
   utimesSync(to, new Date(atimeMs), new Date(mtimeMs));
   const fd = openSync(to, 'r');

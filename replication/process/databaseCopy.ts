@@ -1,8 +1,9 @@
 /** Temporary copies of a replica's database, for dry runs and for queries that must not take its lock. */
 
-import { copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync, statSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { copyUntilEof } from '../../storage/copyUntilEof.ts';
 import { privateDirName } from '../messages/paths.ts';
 import { isDiskFull } from '../replica/disk.ts';
 import { replicaDatabaseName } from '../replica/records.ts';
@@ -44,7 +45,7 @@ const copyDatabaseInto = (folder: string, tempDir: string): string => {
       lastFingerprint = readFingerprint();
       for (const suffix of databaseSuffixes) {
         rmSync(`${copyPath}${suffix}`, { force: true });
-        if (existsSync(`${sourcePath}${suffix}`)) copyFileSync(`${sourcePath}${suffix}`, `${copyPath}${suffix}`);
+        if (existsSync(`${sourcePath}${suffix}`)) copyUntilEof(`${sourcePath}${suffix}`, `${copyPath}${suffix}`);
       }
     }
     return tempDir;

@@ -7,7 +7,6 @@
  */
 import {
   closeSync,
-  copyFileSync,
   existsSync,
   mkdtempSync,
   openSync,
@@ -20,6 +19,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { copyUntilEof } from '../copyUntilEof.ts';
 import { StoreError } from '../errors.ts';
 import type { Store } from '../store.ts';
 import { pauseRequestPath } from './checkpointPause.ts';
@@ -115,8 +115,8 @@ const copyConsistently = (file: string, copy: string): void => {
       isPauseRequested = requestPause(file);
       for (const suffix of journalSuffixes) rmSync(copy + suffix, { force: true });
       const fingerprintBefore = fingerprint();
-      copyFileSync(file, copy);
-      for (const suffix of journalSuffixes) if (existsSync(file + suffix)) copyFileSync(file + suffix, copy + suffix);
+      copyUntilEof(file, copy);
+      for (const suffix of journalSuffixes) if (existsSync(file + suffix)) copyUntilEof(file + suffix, copy + suffix);
       if (fingerprint() === fingerprintBefore) return;
     }
   } finally {

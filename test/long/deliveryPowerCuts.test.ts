@@ -3,7 +3,7 @@
  * loses the writes that JetStream acknowledged but had not synced, so every server restarts in its state of a few
  * seconds earlier. No acknowledged delivery may be lost, and the cluster must recover by itself.
  */
-import { cpSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
 import { deliverySchema } from '../../actors/delivery/storage/schema.ts';
@@ -17,6 +17,7 @@ import { backupHpkeInfo } from '../../protocol/delivery/seal.ts';
 import { sealFor } from '../../protocol/identity/seal.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
+import { copyUntilEof } from '../../storage/copyUntilEof.ts';
 import { openTables } from '../../storage/sqlite/tables.ts';
 import { delay } from '../../timing/waiting.ts';
 import { killProcessesInFolder } from '../support/alive.ts';
@@ -90,7 +91,7 @@ const work = async (dir: string, bus: Bus, power: AbortSignal, answered: Map<str
 /** Dumps everything that a validator has stored, except its log position. */
 const tablesOf = (dir: string, validator: string): string => {
   const copy = join(cli.root, 'copy.sqlite');
-  for (const end of ['', '-wal']) cpSync(join(dir, 'nodes', validator, `delivery.sqlite${end}`), `${copy}${end}`);
+  for (const end of ['', '-wal']) copyUntilEof(join(dir, 'nodes', validator, `delivery.sqlite${end}`), `${copy}${end}`);
   const tables = openTables(copy, { clock, schema: deliverySchema });
   const rows = ['client', 'backup', 'delivery', 'history'].map((name) =>
     tables.rows(`SELECT * FROM ${name} ORDER BY 1, 2`),

@@ -1,5 +1,5 @@
 /** Models an attacker who has every file of the validators and the shares of some holders. */
-import { copyFileSync, existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { decode } from 'cbor-x';
 import type { ServerKeys } from '../../actors/delivery/keys.ts';
@@ -11,6 +11,7 @@ import type { Share } from '../../protocol/delivery/limits.ts';
 import { openShare } from '../../protocol/delivery/seal.ts';
 import { combineShares, readShare } from '../../protocol/delivery/share.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
+import { copyUntilEof } from '../../storage/copyUntilEof.ts';
 import { openTables } from '../../storage/sqlite/tables.ts';
 import type { SqlValue } from '../../storage/store.ts';
 import { temporaryDirectory } from './temporary.ts';
@@ -52,7 +53,7 @@ export const recoverableSecrets = async (
   for (const file of files.filter((path) => path.endsWith('.sqlite'))) {
     const copy = join(temporaryDirectory(), 'copy.sqlite');
     for (const suffix of ['', '-wal'])
-      if (existsSync(`${file}${suffix}`)) copyFileSync(`${file}${suffix}`, `${copy}${suffix}`);
+      if (existsSync(`${file}${suffix}`)) copyUntilEof(`${file}${suffix}`, `${copy}${suffix}`);
     const tables = openTables(copy, { clock: createClock(), schema: deliverySchema });
     const names = tables
       .rows("SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite_%'")

@@ -1,12 +1,13 @@
 /** Shares that the validators have deleted are also erased from JetStream, and deliveries continue afterwards. */
 // @module-tag slow
-import { cpSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from 'nats';
 import { expect, onTestFinished, test } from 'vitest';
 import { deliverySchema } from '../../../../actors/delivery/storage/schema.ts';
 import { utf8 } from '../../../../protocol/bytes.ts';
 import { createClock } from '../../../../runtime/clock/clock.ts';
+import { copyUntilEof } from '../../../../storage/copyUntilEof.ts';
 import { JetStreamLog } from '../../../../storage/jetstream/changeLog.ts';
 import { openTables } from '../../../../storage/sqlite/tables.ts';
 import { createCli } from '../../../support/cli.ts';
@@ -17,7 +18,7 @@ import { until } from '../../../support/until.ts';
 /** A sample of each sealed share and reshare part on a validator. A whole share may span several SQLite pages. */
 const waitingShares = (node: string): Buffer[] => {
   const copy = join(temporaryDirectory(), 'copy.sqlite');
-  for (const end of ['', '-wal']) cpSync(join(node, `delivery.sqlite${end}`), `${copy}${end}`);
+  for (const end of ['', '-wal']) copyUntilEof(join(node, `delivery.sqlite${end}`), `${copy}${end}`);
   const tables = openTables(copy, { clock: createClock(), schema: deliverySchema });
   const cells = tables.rows('SELECT encrypted_share, kept_share FROM delivery UNION SELECT sealed, NULL FROM part');
   tables.close();
