@@ -152,6 +152,7 @@ export class Replica {
     const reconciledRecord = record === undefined ? undefined : reconcileIfUnchanged(record, scannedFile);
     if (reconciledRecord !== undefined) {
       this.records.put(reconciledRecord);
+      this.#clearObsoleteWriteErrors(record, reconciledRecord.writeState);
       return undefined;
     }
     const clock = this.#nextClock(record === undefined ? {} : baseClockOf(record), record);
@@ -246,6 +247,13 @@ export class Replica {
       writeState,
       disk,
     });
+    this.#clearObsoleteWriteErrors(record, writeState);
+  }
+
+  /** Clears a path's errors if its pending write has become unnecessary, because no later attempt would clear them. */
+  #clearObsoleteWriteErrors(previous: FileRecord | undefined, writeState: FileRecord['writeState']): void {
+    if (previous !== undefined && previous.writeState !== 'done' && writeState === 'done')
+      this.records.rejections.clear(previous.path);
   }
 
   // ── Remote changes

@@ -107,6 +107,20 @@ describe('two names that differ only in case', { tags: 'case-sensitive-disk' }, 
     expect(macProblems()).toEqual([]);
   });
 
+  it('are no longer reported once the user has renamed one back', async () => {
+    const { linux, mac, sync, macProblems } = linuxAndMac();
+    linux.write('d/a');
+    await sync();
+    mac.rename('d', 'D');
+    linux.write('d/a', 'edited');
+    await sync();
+    expect(macProblems()).toContain('PATH_INVALID d');
+    mac.rename('D', 'd');
+    await sync();
+    expect(mac.files()).toEqual(linux.files());
+    expect(macProblems()).toEqual([]);
+  });
+
   it('do not let a link replace a file', async () => {
     const { linux, mac, sync } = linuxAndMac();
     linux.write('README');
