@@ -7,6 +7,7 @@ import {
   listServerProblems,
   type ServerProblem,
   serverVersionMin,
+  suggestedServerVersion,
   versionWithout,
 } from '../../bus/nats/versions.ts';
 import { messageOf } from '../../cluster/errors.ts';
@@ -47,18 +48,21 @@ export const localServerChecks = async (
   }
 };
 
+const installAdvice = (versionMin: string): string =>
+  `install ${suggestedServerVersion} (recommended), or at least ${versionMin}`;
+
 const describeProblems = (problems: readonly ServerProblem[]): string =>
-  `${problems.map(({ risk }) => risk).join(', and ')}; install ${versionWithout(problems)} or newer`;
+  `${problems.map(({ risk }) => risk).join(', and ')}; ${installAdvice(versionWithout(problems))}`;
 
 export const serverVersionCheck = (binary: string, version: string, serverCount = 1): CheckResult => {
   const server = `${binary} v${version}`;
   if (!isAtLeast(version, serverVersionMin))
-    return fail('nats-server', `${server}; install ${serverVersionMin} or newer`);
+    return fail('nats-server', `${server}; ${installAdvice(serverVersionMin)}`);
   const problems = listServerProblems(version, 'replicated');
   if (problems.length === 0) return ok('nats-server', `${server} (supports any number of servers)`);
   if (serverCount >= replicatedServersMin)
     return warn('nats-server', `${server} is too old for three or more servers: ${describeProblems(problems)}`);
-  const advice = `for three, install ${versionWithout(problems)} or newer`;
+  const advice = `for three, ${installAdvice(versionWithout(problems))}`;
   return ok('nats-server', `${server} (supports one or two servers; ${advice})`);
 };
 

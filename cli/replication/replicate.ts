@@ -2,7 +2,7 @@
 
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { shellQuote } from '../../cluster/commandText.ts';
+import { commandText, shellQuote } from '../../cluster/commandText.ts';
 import { UsageError } from '../../cluster/errors.ts';
 import { selectedSubfolders } from '../../replication/disk/selectiveSync.ts';
 import { loadConflictStrategy } from '../../replication/process/conflictStrategy.ts';
@@ -177,7 +177,11 @@ const replicate = async (
     clock,
     random,
     metrics,
-    log: createDefaultLog(clock, (line) => output.warn(line)),
+    log: createDefaultLog(
+      clock,
+      (line) => output.warn(line),
+      `list the affected files with: ${commandText(['replicate', 'status', folder])}`,
+    ),
     isOnce: args.once,
     allowsManyDeletions: args.allowDeletions,
     onProgress: (progress) => reporter.reportProgress(progress),

@@ -41,7 +41,7 @@ const statusByCode = {
 type ReplicationCode = keyof typeof statusByCode;
 
 /** Suggested fixes for a rejected file, by error code. */
-export const remedies: Readonly<Record<string, string>> = {
+const remedies: Readonly<Record<string, string>> = {
   ENOSPC: 'free some space on this disk',
   EDQUOT: 'free some space on this disk',
   EACCES: 'give this user write access',
@@ -55,6 +55,17 @@ export const remedies: Readonly<Record<string, string>> = {
   PATH_INVALID: 'rename it',
   CONTENT_MISSING: 'start a computer that has a copy of the file',
 };
+
+/** Ends the message about a letter case collision. The status shows it as the remedy. */
+export const collisionRemedy = 'rename one of the two';
+const collisionSuffix = `; ${collisionRemedy}`;
+
+export const remedyFor = ({ code, reason }: Readonly<Record<'code' | 'reason', string>>): string | undefined =>
+  reason.endsWith(collisionSuffix) ? collisionRemedy : remedies[code];
+
+/** Removes the path from the start of a reason, for a message that already names the path. */
+export const withoutPathPrefix = (reason: string, path: string): string =>
+  reason.startsWith(`${path}: `) ? reason.slice(path.length + 2) : reason;
 
 /** Plain-language descriptions of error codes. */
 const descriptions: Readonly<Record<string, string>> = {
@@ -95,7 +106,8 @@ export const explainSyncFailure = ({
 }: Readonly<Record<'code' | 'path' | 'reason' | 'region', string>>) => {
   const description = descriptions[code];
   if (description !== undefined) return `the version from ${region} cannot be stored here: ${description}`;
-  return simplifyErrorText(reason.startsWith(`${path}: `) ? reason.slice(path.length + 2) : reason);
+  const cause = reason.endsWith(collisionSuffix) ? reason.slice(0, -collisionSuffix.length) : reason;
+  return simplifyErrorText(withoutPathPrefix(cause, path));
 };
 
 export class ReplicationError extends IsochronError {

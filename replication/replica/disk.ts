@@ -6,7 +6,7 @@
  */
 import type { FileKind, FileMetadata } from '../messages/change.ts';
 import { contentHash, hashOf, pieceBytes, releasePieceBuffer } from '../messages/content.ts';
-import { ReplicationError } from '../messages/errors.ts';
+import { collisionRemedy, ReplicationError } from '../messages/errors.ts';
 import type { Yielder } from './yielder.ts';
 
 /** The current state of a path on disk. */
@@ -192,7 +192,7 @@ export interface Disk {
 export const collisionError = (path: string, collidingPath: string): ReplicationError =>
   new ReplicationError(
     'PATH_INVALID',
-    `${path}: this disk is case-insensitive and already has ${collidingPath}; rename one of the two`,
+    `${path}: this disk is case-insensitive and already has ${collidingPath}; ${collisionRemedy}`,
   );
 
 const diskFullCodes: readonly unknown[] = ['ENOSPC', 'EDQUOT', 'STORE_FULL'];

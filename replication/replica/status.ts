@@ -1,7 +1,7 @@
 /** Builds a replica's sync status, and defines the views and metrics in which users see it. */
 
 import type { MetricTable } from '../../runtime/observability/metrics/metricsTable.ts';
-import { explainSyncFailure, remedies, simplifyErrorText } from '../messages/errors.ts';
+import { explainSyncFailure, remedyFor, simplifyErrorText } from '../messages/errors.ts';
 import type { AccessLevel } from '../messages/hosting.ts';
 import { isOnline, type ReplicaState } from '../messages/regionState.ts';
 import type { ReplicaContext, TransferProgress } from './context.ts';
@@ -158,11 +158,10 @@ export const buildReplicaStatus = (context: StatusContext, nowMs: number): Regio
     ),
     failures: [...new Set(context.failures?.values())].map(simplifyErrorText),
     doubted: context.deletionGuard?.heldCount ?? 0,
-    troubles: replica.records.rejections.list(problemsMax).map((rejection) => ({
-      ...rejection,
-      text: explainSyncFailure(rejection),
-      ...(remedies[rejection.code] === undefined ? {} : { remedy: remedies[rejection.code] }),
-    })),
+    troubles: replica.records.rejections.list(problemsMax).map((rejection) => {
+      const remedy = remedyFor(rejection);
+      return { ...rejection, text: explainSyncFailure(rejection), ...(remedy === undefined ? {} : { remedy }) };
+    }),
   };
 };
 

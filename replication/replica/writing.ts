@@ -6,6 +6,7 @@ import { errorText } from '../../protocol/errors.ts';
 import type { ActorWorld } from '../../runtime/core/definition/define.ts';
 import type { ChangeEvent, FileMetadata } from '../messages/change.ts';
 import { isLarge, takeBatch } from '../messages/content.ts';
+import { withoutPathPrefix } from '../messages/errors.ts';
 import { gitWriteOrder, isGitObject, parentOf, repositoryOf } from '../messages/paths.ts';
 import { CaseRenames } from './caseRenames.ts';
 import type { FolderContext } from './context.ts';
@@ -337,7 +338,7 @@ class FolderWriter {
     const code = (error as { readonly code?: string }).code ?? 'FAILED';
     const reason = errorText(error);
     this.#world.metrics.count('sync_failures_total', { region: replica.region });
-    this.#world.log.warn('file_not_written', { path, code, reason });
+    this.#world.log.warn('file_not_written', { path, code, reason: withoutPathPrefix(reason, path) });
     await replica.recordRejection({ region, path, code, reason });
   }
 }

@@ -38,6 +38,7 @@ const writeToStderr = (line: string): void => {
 class RateLimitedWriter {
   readonly #clock: Pick<Clock, 'elapsed'>;
   readonly #write: (line: string) => void;
+  readonly #advice: string;
   readonly #writtenAtMs = new Map<string, number>();
   /** The events that have been written in this period. */
   readonly #actions = new Set<string>();
@@ -45,9 +46,10 @@ class RateLimitedWriter {
   #lineCount = 0;
   #isSuppressing = false;
 
-  constructor(clock: Pick<Clock, 'elapsed'>, write: (line: string) => void) {
+  constructor(clock: Pick<Clock, 'elapsed'>, write: (line: string) => void, advice: string) {
     this.#clock = clock;
     this.#write = write;
+    this.#advice = advice;
   }
 
   add(action: string, line: string, isRepeating: boolean): void {
@@ -70,7 +72,7 @@ class RateLimitedWriter {
     const isFirst = eventsByName.has(action) && !this.#actions.has(action);
     if (isFirst) this.#actions.add(action);
     if (++this.#lineCount <= linesMax || isFirst) return true;
-    if (!this.#isSuppressing) this.#write('further failures are suppressed; use createSystem({ log }) to see them all');
+    if (!this.#isSuppressing) this.#write(`further failures are suppressed; ${this.#advice}`);
     this.#isSuppressing = true;
     return false;
   }
@@ -117,6 +119,12 @@ class DefaultLog implements Log {
   }
 }
 
-/** @param write receives each line, without secrets or control characters */
-export const createDefaultLog = (clock: Pick<Clock, 'elapsed'>, write = writeToStderr): Log =>
-  new DefaultLog(new RateLimitedWriter(clock, write), {});
+/**
+ * @param write receives each line, without secrets or control characters
+ * @param advice tells the user where to find the lines that the rate limit suppresses
+ */
+export const createDefaultLog = (
+  clock: Pick<Clock, 'elapsed'>,
+  write = writeToStderr,
+  advice = 'use createSystem({ log }) to see them all',
+): Log => new DefaultLog(new RateLimitedWriter(clock, write, advice), {});

@@ -8,10 +8,10 @@ import { withServerVersions } from '../../../scripts/reference/serverVersions.ts
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 it.each([
-  ['2.8.4', 1, 'fail', '2.9.0 or newer'],
-  ['2.9.20', 2, 'ok', 'for three, install 2.12.0 or newer'],
+  ['2.8.4', 1, 'fail', `${suggestedServerVersion} (recommended), or at least 2.9.0`],
+  ['2.9.20', 2, 'ok', `for three, install ${suggestedServerVersion} (recommended), or at least 2.12.0`],
   ['2.9.20', 3, 'warn', 'a failover between servers can lose'],
-  ['2.10.27', 3, 'warn', 'install 2.12.0 or newer'],
+  ['2.10.27', 3, 'warn', `install ${suggestedServerVersion} (recommended), or at least 2.12.0`],
   ['2.12.0', 3, 'ok', 'any number of servers'],
 ])('nats-server %s in a cluster of %i servers is reported as %s: %s', (version, servers, status, detail) => {
   expect(serverVersionCheck('nats-server', version, servers)).toMatchObject({

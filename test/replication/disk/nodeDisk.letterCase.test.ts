@@ -1,7 +1,8 @@
 /** Tests a replica whose disk ignores letter case and Unicode normalisation, as on macOS, beside one on Linux. */
 import { mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { buildReplicaStatus } from '../../../replication/replica/status.ts';
 import { imitateMacDisk } from '../../support/faults/macDisk.mjs';
 import { resolvingPair } from '../../support/replication/members.ts';
 import { treeOf } from '../../support/trees.ts';
@@ -28,6 +29,7 @@ const linuxAndMac = () => {
     linux: machine(here),
     mac: machine(there),
     sync: exchangeAll,
+    macReplica: us,
     macProblems: () => records.rejections.list(9).map(({ code, path }) => `${code} ${path}`),
     macArchiveNames: () => [...history.archivedStamps().keys()],
   };
@@ -119,6 +121,24 @@ describe('two names that differ only in case', { tags: 'case-sensitive-disk' }, 
     await sync();
     expect(mac.files()).toEqual(linux.files());
     expect(macProblems()).toEqual([]);
+  });
+
+  it('are reported without repeating the path or the advice', async () => {
+    const { linux, sync, macReplica } = linuxAndMac();
+    const warn = vi.fn();
+    Object.assign(macReplica.world, { log: { warn, info: () => {}, debug: () => {} } });
+    linux.write('A');
+    await sync();
+    linux.write('a');
+    await sync();
+    const text = 'this disk is case-insensitive and already has A';
+    const remedy = 'rename one of the two';
+    expect(warn).toHaveBeenCalledWith('file_not_written', {
+      path: 'a',
+      code: 'PATH_INVALID',
+      reason: `${text}; ${remedy}`,
+    });
+    expect(buildReplicaStatus(macReplica.site, 0).troubles).toMatchObject([{ path: 'a', text, remedy }]);
   });
 
   it('do not let a link replace a file', async () => {

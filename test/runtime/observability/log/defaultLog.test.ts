@@ -54,6 +54,13 @@ it('a line that every retry logs is repeated only after ten minutes', () => {
   expect(lines).toHaveLength(2);
 });
 
+it('a command can replace the advice about suppressed lines', () => {
+  const lines: string[] = [];
+  const log = createDefaultLog(createVirtualClock(), (line) => lines.push(line), 'see the status');
+  for (let index = 0; index < 21; index++) log.warn('file_refused', { path: String(index), reason: 'unreadable' });
+  expect(lines.at(-1)).toBe('further failures are suppressed; see the status');
+});
+
 it('a flood of one event does not hide another', () => {
   const { lines, log } = collect();
   for (let index = 0; index < 50; index++) log.warn('conflict', { path: String(index), winner: 'eu' });
