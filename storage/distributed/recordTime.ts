@@ -35,6 +35,12 @@ export const copyTimestamp = (message: StoredMessage): Timestamp => {
   return { storedMs: originalStoredMs(message), header: (name) => headers[name] || undefined };
 };
 
+/** Dates a write anew when it is resent. Otherwise, its delay would count as clock skew and postpone its timers. */
+export const withAdvancedClock = (headers: MessageHeaders, delayMs: number): MessageHeaders =>
+  headers[clockHeader] === undefined
+    ? headers
+    : { ...headers, [clockHeader]: String(Math.round(Number(headers[clockHeader]) + delayMs)) };
+
 export class ClockSkewCorrector {
   readonly #clock: Clock;
   readonly #claimId: string;

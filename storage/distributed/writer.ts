@@ -16,6 +16,7 @@ import { isBrokerFailure, type NewMessage, type StoredMessage, type Stream } fro
 import { type FailureReporter, retry } from '../retry.ts';
 import type { AckReceiver } from './acks.ts';
 import { currentView } from './provenRead.ts';
+import { withAdvancedClock } from './recordTime.ts';
 
 export interface FencedWriterOptions {
   readonly stream: Stream;
@@ -69,7 +70,8 @@ export class FencedWriter {
    * @throws BrokerError if the server has definitely not stored the message
    */
   write(message: NewMessage, waiter?: CommitWaiter): Promise<number> {
-    return this.#enqueue(() => this.#write(message, waiter));
+    const createdMs = this.#options.clock.elapsed();
+    return this.#enqueue(() => this.#write(message, waiter, createdMs));
   }
 
   /**
@@ -103,21 +105,26 @@ export class FencedWriter {
     return result;
   }
 
-  async #write({ subject, data, headers }: NewMessage, waiter?: CommitWaiter): Promise<number> {
+  async #write(
+    { subject, data, headers }: NewMessage,
+    waiter?: CommitWaiter,
+    createdMs = this.#options.clock.elapsed(),
+  ): Promise<number> {
     const { clock, mayWrite, reporter } = this.#options;
     const isWanted = (): boolean => !this.#hasEnded && mayWrite();
     if (!isWanted()) return this.#throwFenced();
     const id = `${this.#options.id}.${++this.#writeCount}`;
-    const message = { subject, data, headers: { ...headers, [writeIdHeader]: id } };
+    const allHeaders = { ...headers, [writeIdHeader]: id };
+    const message = () => ({ subject, data, headers: withAdvancedClock(allHeaders, clock.elapsed() - createdMs) });
     try {
-      this.#lastSeq = await this.#send(message, waiter);
+      this.#lastSeq = await this.#send(message(), waiter);
       reporter.succeeded('write');
     } catch (error) {
       // A refusal of the first attempt proves that nothing was stored. Other errors leave the outcome open, so look for
       // the write.
       if (isBrokerFailure(error, 'full', 'overflow', 'rejected')) throw error;
       if (!isBrokerFailure(error, 'conflict')) reporter.failed('write', error);
-      const findOrResend = async (): Promise<number> => (await this.#findUnackedWrite(id)) ?? this.#send(message);
+      const findOrResend = async (): Promise<number> => (await this.#findUnackedWrite(id)) ?? this.#send(message());
       const isTransient = (failure: unknown): boolean => !isBrokerFailure(failure, 'missing');
       this.#lastSeq = await retry(findOrResend, { clock, isWanted, isTransient }).catch((cause) =>
         this.#throwFenced(cause),

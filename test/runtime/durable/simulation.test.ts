@@ -25,6 +25,7 @@ test.each([
   ['a subscription ignores a rolled-back log after a failed check', 803],
   ['a subscription ignores a rolled-back log that a deposed leader vouches for', 1_893],
   ['a failing deletion in a full store leaves an already deleted actor alone', 1_050],
+  ['a write that is resent does not postpone its timer', 859],
   ['a backup fails if a stream is deleted while it runs', 1_782],
 ])('%s', { tags: 'slow' }, (_, seed) => expectSafeRun(seed));
 

@@ -37,7 +37,7 @@ const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: 
 const expectSumAfterAdding = async (
   location: string,
   sum: number,
-  { failsFirst = false, ...options } = {},
+  { failsFirst = false, ...options }: { failsFirst?: boolean; namespace?: string } = {},
 ): Promise<void> => {
   const storage = location === server.url ? { nats: { servers: location } } : { store: location };
   const system = await createSystem({
