@@ -32,4 +32,12 @@ export const ignoreIsochronError = (error: unknown): undefined => {
 };
 
 /** Returns the message of any thrown value. */
-export const errorText = (error: unknown): string => (error instanceof Error ? error.message : String(error));
+export const errorText = (error: unknown): string => {
+  if (error instanceof Error) return error.message;
+  try {
+    return String(error);
+  } catch {
+    // User code can throw anything, including an object without a prototype.
+    return 'a value that cannot be converted to text';
+  }
+};

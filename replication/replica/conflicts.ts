@@ -138,7 +138,8 @@ export const createConflictEffects = (world: ActorWorld, context: ReplicaContext
     keepAllVersions: () => queue.decide(0, (record) => replica.resolveByForking(record)),
     callResolver: async (): Promise<VersionChoice> => {
       const { path, versions } = queue.current;
-      const candidateVersions = versions.map(toConflictSide);
+      // The resolver gets copies, so that it cannot change the content that is about to be published.
+      const candidateVersions = structuredClone(versions.map(toConflictSide));
       if (typeof strategy === 'string') return { index: -1 };
       const choose = async () => strategy.choose(path, [...candidateVersions]);
       const chosenVersion = await deadline(world.clock, chooseTimeoutMs, choose, { what: 'choose' });

@@ -63,10 +63,24 @@ it('an async resolver chooses the winner', async () => {
   expect(await resolveWith(async (_path, versions) => versions.at(-1))).toEqual({ winner: 'deleted', errors: [] });
 });
 
+it('a resolver cannot change the content of the version that it chooses', async () => {
+  const { world, site } = await replicaWithConflicts('a');
+  const readContent = () => site.replica.records.file('a')?.versions[0].file.data;
+  const content = Uint8Array.from(readContent() ?? []);
+  const choose: CustomStrategy['choose'] = (_path, [version]) => {
+    version?.data?.fill(0xff);
+    return version;
+  };
+  await resolveAllConflicts(world, { ...site, strategy: { name: 'custom', choose } });
+  expect(content).not.toHaveLength(0);
+  expect(Uint8Array.from(readContent() ?? [])).toEqual(content);
+});
+
 it.each<[string, CustomStrategy['choose'], string]>([
   ['returns nothing', () => undefined, 'returned undefined'],
   ['returns a copy', (_path, [, version]) => version && { ...version }, 'returned another object'],
   ['rejects', () => Promise.reject(new Error('no rule')), 'no rule'],
+  ['throws an object without a prototype', () => Promise.reject(Object.create(null)), 'cannot be converted'],
   ['never settles', () => new Promise(() => {}), 'choose'],
 ])('a resolver that %s is reported, and the newest version wins', async (_behaviour, choose, text) => {
   expect(await resolveWith(choose)).toEqual({ winner: 'file', errors: [expect.stringContaining(text)] });
