@@ -31,6 +31,13 @@ export interface ServerUse {
   readonly websockets?: readonly WebsocketListener[];
 }
 
+/** @throws if this machine has no working nats-server */
+export const inspectLocalServer = async (env: Env) => {
+  const binary = findNatsServer(env);
+  const { stdout } = await promisify(execFile)(binary, ['--version'], { timeout: versionTimeoutMs });
+  return { binary, version: /v(\d+\.\d+\.\d+)/.exec(stdout)?.[1] };
+};
+
 /** Checks this machine's nats-server. The first result is about the binary itself. */
 export const localServerChecks = async (
   env: Env,
@@ -38,9 +45,7 @@ export const localServerChecks = async (
 ): Promise<readonly CheckResult[]> => {
   if (serverCount === 0) return [ok('nats-server', "not needed here: the cluster's servers run on other machines")];
   try {
-    const binary = findNatsServer(env);
-    const { stdout } = await promisify(execFile)(binary, ['--version'], { timeout: versionTimeoutMs });
-    const version = /v(\d+\.\d+\.\d+)/.exec(stdout)?.[1];
+    const { binary, version } = await inspectLocalServer(env);
     if (version === undefined) return [warn('nats-server', `${binary} does not report its version`)];
     return [serverVersionCheck(binary, version, serverCount), ...websocketChecks(version, websockets)];
   } catch (error) {

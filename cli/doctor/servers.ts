@@ -18,7 +18,7 @@ import { formatCount } from '../render/text.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';
 import { clusterHealthChecks } from './nodes.ts';
 import { secretsCheck } from './secrets.ts';
-import { serverVersionCheck, websocketChecks } from './serverVersion.ts';
+import { inspectLocalServer, serverVersionCheck, websocketChecks } from './serverVersion.ts';
 import { clusterStorageChecks } from './storage.ts';
 
 /** How long to wait for the server to reject a forbidden message. This normally takes one round trip. */
@@ -60,10 +60,12 @@ const serversCheck = async (context: Context, { dir, record }: OperatorConnectio
   // The `routes` check reports whether the servers are connected to each other.
   const reachableResults =
     servers.length === 1 ? [] : [ok('servers', `all ${servers.length} can be reached from this machine`)];
-  // Only remote servers have their version checked here, because `machineChecks` covers the local binary.
+  // `machineChecks` covers the local binary and reports its errors, but a running server may have started from another.
+  const localBinary = await inspectLocalServer(context.env).catch(() => undefined);
   const websockets = listWebsocketAddresses(files);
   const versionResults = servers.flatMap(({ name, url, version }) => {
-    if (version === null || url === null || isThisMachine(hostAndPort(url).host)) return [];
+    if (version === null || url === null) return [];
+    if (version === localBinary?.version && isThisMachine(hostAndPort(url).host)) return [];
     const ownWebsockets = websockets.filter(({ host }) => host === hostAndPort(url).host);
     return [serverVersionCheck(`${name} runs`, version, servers.length), ...websocketChecks(version, ownWebsockets)];
   });
