@@ -68,14 +68,26 @@ export const fetchNewestMembership = async (
 export interface ClusterTime {
   readonly fromMs: number;
   readonly toMs: number;
+  /**
+   * Whether the leader has run since the cluster was created and its system clock agrees, so that no outage can have left
+   * the time behind. It is checked only if this machine's clock disagrees.
+   */
+  readonly isUninterrupted?: boolean;
 }
 
 /** Returns undefined if no validator currently knows the time. */
-export const fetchClusterTime = async (bus: Requester): Promise<ClusterTime | undefined> => {
+export const fetchClusterTime = async (bus: Requester, localMs: number): Promise<ClusterTime | undefined> => {
   const epoch = await askVerb(bus, 'any', 'epoch.get', {}).catch(ignoreIsochronError);
   if (epoch === undefined) return undefined;
-  const { epochDurationMs, epochStartMs: fromMs } = epoch;
-  return { fromMs, toMs: fromMs + epochDurationMs };
+  const { clusterHead, epochDurationMs, epochStartMs: fromMs } = epoch;
+  const time = { fromMs, toMs: fromMs + epochDurationMs };
+  if (Math.abs(localMs - signingTime(localMs, time)) <= issuerClockSkewMs) return time;
+  const leader = clusterHead && (await askVerb(bus, clusterHead, 'supervisor.tree', {}).catch(ignoreIsochronError));
+  const isUninterrupted =
+    !!leader &&
+    epoch.epoch * epochDurationMs <= leader.uptimeMs + issuerClockSkewMs &&
+    Math.abs(epoch.offsetMs) <= issuerClockSkewMs;
+  return { ...time, isUninterrupted };
 };
 
 /**

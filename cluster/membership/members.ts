@@ -64,7 +64,7 @@ export const openMembership = async (caller: Caller): Promise<Membership> => {
   const stored = storedMembership.snapshot;
   if (connection === undefined) return { files, present: storedMembership, stored, connection, time: undefined };
   const expectations = { systemKey: files.config.systemKey, clusterId: files.config.cluster };
-  const time = await fetchClusterTime(connection.bus);
+  const time = await fetchClusterTime(connection.bus, caller.clock.now());
   return {
     files,
     present: await fetchNewestMembership(connection.bus, storedMembership, expectations, time),

@@ -1,4 +1,5 @@
 /** The steps common to all membership changes: sign, show the difference, confirm, distribute and report the result. */
+
 import { resolve } from 'node:path';
 import { callerName } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
@@ -13,6 +14,7 @@ import { commandFor } from '../../../cluster/findCluster.ts';
 import { listOutdatedNodes, type PushResult, signingTime } from '../../../cluster/membership/heldMembership.ts';
 import { type Membership, replaceMembership } from '../../../cluster/membership/members.ts';
 import { formatClockOffset, problemSentences } from '../../../cluster/status/view.ts';
+import { IsochronError } from '../../../protocol/errors.ts';
 import { ValidatorSet } from '../../../protocol/ledger/certificate.ts';
 import { ledgerValidatorsOf, needsRecovery } from '../../../protocol/ledger/recovery.ts';
 import { diffMemberships, type MembershipDiff } from '../../../protocol/membership/successor.ts';
@@ -58,15 +60,22 @@ const incompatibilityTextByField: Readonly<Record<ExtensionField, string>> = {
 const clockOffText = (localMs: number, referenceMs: number, reference: string): string =>
   `this machine's clock reads ${new Date(localMs).toISOString().slice(0, 16)} UTC, ${formatClockOffset(localMs - referenceMs)} ${reference}`;
 
-/** Returns the signing time in Unix ms, and tells the user if the local clock disagrees with the cluster. */
+/**
+ * Returns the signing time in Unix ms, and tells the user if the local clock disagrees with the cluster.
+ * @throws IsochronError with the code `CLOCK_OFF` if no outage can explain the difference
+ */
 export const checkedSigningTime = (
   { clock, output }: Context,
   { present: currentMembership, time: clusterTime }: Membership,
 ): number => {
   const localMs = clock.now();
   const nowMs = signingTime(localMs, clusterTime);
-  if (Math.abs(localMs - nowMs) > issuerClockSkewMs)
-    output.message(clockOffText(localMs, nowMs, 'the cluster time; the change is dated in cluster time'));
+  const isClockOff = Math.abs(localMs - nowMs) > issuerClockSkewMs;
+  if (isClockOff && clusterTime?.isUninterrupted) {
+    const message = clockOffText(localMs, nowMs, 'the cluster; nothing was signed. Set the clock, then try again');
+    throw new IsochronError('CLOCK_OFF', 409, message, { details: { offMs: localMs - nowMs } });
+  }
+  if (isClockOff) output.message(clockOffText(localMs, nowMs, 'the cluster time; the change is dated in cluster time'));
   const lastIssuedAtMs = Number(currentMembership.snapshot.issuedAtNs / 1_000_000n);
   if (clusterTime === undefined && lastIssuedAtMs > nowMs + issuerClockSkewMs)
     output.message(clockOffText(localMs, lastIssuedAtMs, 'the last membership change'));

@@ -1,9 +1,11 @@
 /** Tests adding and removing members of a running cluster without restarting the others. */
 // @module-tag slow
+
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
 import { askVerb } from '../../../bus/requester.ts';
+import { checkedSigningTime } from '../../../cli/commands/membership/signedChange.ts';
 import { readAdministrator, signNextMembership } from '../../../cluster/files/nextMembership.ts';
 import { openMembership, replaceMembership } from '../../../cluster/membership/members.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
@@ -112,6 +114,9 @@ test('rejected changes leave no files behind, and a replaced operator key no lon
   const membershipNow = () => readFileSync(join(dir, 'membership.json'), 'utf8');
 
   const before = [membershipNow(), filesNow()];
+  await expect(async () => checkedSigningTime(off(8), await openMembership(off(8)))).rejects.toMatchObject({
+    code: 'CLOCK_OFF',
+  });
   const membership = await openMembership(off(0));
   const admin = readAdministrator(join(dir, 'keys/admin.nk'));
   const future = signNextMembership({ ...membership, admin, nowMs: Date.now() + 8 * hour }, {});
