@@ -7403,7 +7403,7 @@ components:
             type: string
             pattern: ^[0-9a-f]{64}$
             description: 32 bytes, lower-case hex
-          description: The current group key, followed by a recently replaced one.
+          description: The current group key, followed by the recently replaced ones.
         threshold:
           type: integer
           description: The number of validators that must have signed a token.
