@@ -74,7 +74,7 @@ const publish = async (): Promise<void> => {
   isSending = true;
   errorMessage = '';
   try {
-    const nowMs = signingTime(Date.now(), await fetchClusterTime(bus));
+    const nowMs = signingTime(Date.now(), await fetchClusterTime(bus, Date.now()));
     const editedMembership = applyEdits(membership.snapshot, edits);
     const removesValidator = removedValidators(membership.snapshot, editedMembership).length > 0;
     const outdatedNodes = removesValidator
