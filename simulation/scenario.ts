@@ -59,7 +59,7 @@ export const faultSchema = z.discriminatedUnion('type', [
     forMs: durationSchema,
     disk: z.enum(['keep', 'lose']).default('lose'),
   }),
-  /** Like `keyLoss`, but a thief has a copy of the node, and goes on using it before and after the revocation. */
+  /** Like `keyLoss`, but a thief has a copy of the node, and keeps using it before and after the revocation. */
   defineFaultSchema('theft', {
     node: nodeNameSchema,
     forMs: durationSchema,

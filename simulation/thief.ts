@@ -1,5 +1,5 @@
 /**
- * The attacker of a `theft` fault. It has a copy of a node's keys and memory, and goes on using it after the
+ * The attacker of a `theft` fault. It has a copy of a node's keys and memory, and keeps using it after the
  * revocation: it fetches device keys from every validator that still admits it, presents them to every validator's
  * application as if by radio, and signs tokens itself if its share is the whole token key.
  */

@@ -1,4 +1,4 @@
-/** Judges a version of nats-server by the table in bus/nats/versions.ts, for `doctor` and `init`. */
+/** Checks a version of nats-server against the table in bus/nats/versions.ts, for `doctor` and `init`. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { isLoopback } from '../../bus/nats/servers.ts';

@@ -35,7 +35,7 @@ export const copyTimestamp = (message: StoredMessage): Timestamp => {
   return { storedMs: originalStoredMs(message), header: (name) => headers[name] || undefined };
 };
 
-/** Dates a write anew when it is resent. Otherwise, its delay would count as clock skew and postpone its timers. */
+/** Updates a write's time when it is resent. Otherwise, its delay would count as clock skew and postpone its timers. */
 export const withAdvancedClock = (headers: MessageHeaders, delayMs: number): MessageHeaders =>
   headers[clockHeader] === undefined
     ? headers

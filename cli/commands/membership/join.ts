@@ -119,7 +119,7 @@ const fetchClusterName = async ({ clock }: Context, servers: readonly string[]):
   );
 };
 
-/** Parses a fingerprint, also in the form that `openssl x509 -fingerprint -sha256` prints. */
+/** Parses a fingerprint, including the form that `openssl x509 -fingerprint -sha256` prints. */
 const parseFingerprint = (text: string): string => {
   const hex = text.replace(/^\s*sha-?256( fingerprint)?[=:]/i, '').replace(/[\s:]/g, '');
   if (/^[0-9a-f]{64}$/i.test(hex)) return hex.toLowerCase();

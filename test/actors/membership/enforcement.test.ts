@@ -72,7 +72,7 @@ describe.each<[string, Change]>([
   ['replaced and revoked', withNewKeys('device-1', true)],
   ['replaced with new keys', withNewKeys('device-1', false)],
 ])('a device that is %s', (_, change) => {
-  test('loses its keys and tokens, also after a restart, and other devices keep theirs', async () => {
+  test('loses its keys and tokens, even after a restart, and other devices keep theirs', async () => {
     const node = enforcing();
     const [stolen, honest] = [await admit(node), await admit(node, toHex(macOf('device-2')))];
     expect(await stolen()).toEqual(everything);
