@@ -201,10 +201,10 @@ export type WatchdogReportSettings =
 export type BrokerWatchdogSettings = Extract<WatchdogReportSettings, { kind: 'shared' }>;
 
 /**
- * A stored flag which says that the retention period `JoinOptions.keepMs` has been applied to all finished actors.
- * While the flag is set, a new owner need not scan all records to shorten their retention.
+ * A stored flag which says that one of the `JoinOptions` has been applied to all records of the owned partitions. While
+ * the flag is set, a new owner need not scan them.
  */
-export interface RetentionMarker {
+export interface ScanMarker {
   readonly isApplied: boolean;
   markApplied(): void;
 }
@@ -213,7 +213,10 @@ export interface RetentionMarker {
 export interface Placement extends Liveness, PartitionOwner {
   readonly records: RecordSource;
   readonly standIn: WatchdogReportSettings | undefined;
-  readonly retention?: RetentionMarker;
+  /** Whether no finished actor is retained for longer than `JoinOptions.keepMs`. */
+  readonly retention?: ScanMarker;
+  /** Whether all actors follow `JoinOptions.deployment`. */
+  readonly deployment: ScanMarker;
   /** Returns the name of a record's partition, even if another process owns it. */
   partitionOf(token: string): string;
   /** Sends a request to the owner of a record. @throws if there is no owner, or it does not respond */
@@ -266,6 +269,8 @@ export interface JoinOptions {
   readonly version: number;
   /** How long this process retains finished actors. */
   readonly keepMs?: number | undefined;
+  /** A signature of the schedules and the migration in this process. An owner with another signature clears the marker. */
+  readonly deployment?: string | undefined;
   readonly listener: PlacementListener;
   /** Called if the shard count has changed since the storage was opened. The caller must leave and open it again. */
   readonly onResharded?: (error: Error) => void;

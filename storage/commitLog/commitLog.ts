@@ -23,6 +23,7 @@ export const commitLog = (
   context: LayoutContext,
   historyMs: number | undefined,
   keepMs = Number.POSITIVE_INFINITY,
+  deployment?: string,
 ): Layout => {
   const { address } = context;
   const records = new LogReader(context);
@@ -45,7 +46,14 @@ export const commitLog = (
       if (Number.isFinite(historyMs)) stopExpiry ??= startHistoryExpiry(context, Number(historyMs));
       return records.observeOwnedShard(number);
     };
-    return LogShard.open(context, { ...options, pair, onLoaded, erasure: pair.erasure, keepMs: Math.max(0, keepMs) });
+    return LogShard.open(context, {
+      ...options,
+      pair,
+      onLoaded,
+      erasure: pair.erasure,
+      keepMs: Math.max(0, keepMs),
+      deployment,
+    });
   };
 
   return {

@@ -64,6 +64,7 @@ interface LogShardOptions extends ShardStoreOptions {
   readonly pair: StreamPair;
   /** How long this owner retains finished actors. */
   readonly keepMs: number;
+  readonly deployment?: string | undefined;
   /** `erasure` and `onLoaded` are omitted if the shard is opened only to checkpoint its log. */
   readonly erasure?: ShardErasure;
   readonly onLoaded?: () => LogObserver | undefined;
@@ -215,7 +216,8 @@ export class LogShard implements ShardStore {
     const hints = hintsForClaim(isEmpty ? emptyShardHints : head, options.keepMs);
     const usesTombstones = await markLegacyDeletions(context, names, head);
     const shardCount = address.storedShardCount;
-    const shard = new LogShard(context, options, { ...head, ...hints, usesTombstones, shardCount });
+    const deployment = isEmpty || head.deployment === options.deployment ? options.deployment : undefined;
+    const shard = new LogShard(context, options, { ...head, ...hints, deployment, usesTombstones, shardCount });
     // Raise the watermarks to the stored positions, because the previous owner may have died before saving them.
     if (head.changedIndex > 0) shard.#raiseLogWatermarks(head.seq);
     shard.#raiseCheckpointWatermarks(checkpointSeq ?? 0);
@@ -305,6 +307,14 @@ export class LogShard implements ShardStore {
 
   get isRetentionApplied(): boolean {
     return (this.#log.head.keepMs ?? Number.POSITIVE_INFINITY) <= this.#options.keepMs;
+  }
+
+  get isDeploymentApplied(): boolean {
+    return this.#log.head.deployment === this.#options.deployment;
+  }
+
+  async markDeploymentApplied(): Promise<void> {
+    if (!this.isDeploymentApplied) await this.#log.update({ deployment: this.#options.deployment });
   }
 
   async markRetentionApplied(): Promise<void> {

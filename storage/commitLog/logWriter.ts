@@ -31,7 +31,10 @@ export interface LogWriterOptions {
 
 /** The fields of the log that an entry can set. */
 type LogUpdate = Partial<
-  Pick<LogEntry, 'owner' | 'savedIndex' | 'savedSeq' | 'shardCount' | 'dueIndex' | 'keepMs' | 'tombstones'>
+  Pick<
+    LogEntry,
+    'owner' | 'savedIndex' | 'savedSeq' | 'shardCount' | 'dueIndex' | 'keepMs' | 'deployment' | 'tombstones'
+  >
 >;
 
 interface QueuedWrite<T> {
@@ -203,7 +206,7 @@ export class LogWriter {
     const head = this.#head;
     const index = head.index + 1;
     const rows = changes.flatMap(expandPageChanges);
-    const { owner, savedIndex, savedSeq, shardCount, dueIndex, keepMs, tombstones, usesTombstones } = {
+    const { owner, savedIndex, savedSeq, shardCount, dueIndex, keepMs, deployment, tombstones, usesTombstones } = {
       ...head,
       ...update,
     };
@@ -219,6 +222,7 @@ export class LogWriter {
       shardCount,
       ...(dueIndex && { dueIndex }),
       ...(keepMs !== undefined && { keepMs }),
+      ...(deployment !== undefined && { deployment }),
       ...(tombstones && { tombstones }),
       ...(usesTombstones && { usesTombstones }),
       changedIndex: changes.length > 0 ? index : head.changedIndex,

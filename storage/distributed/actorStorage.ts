@@ -81,7 +81,7 @@ export const createSharedActorStorage = async ({
       Shards.join({
         ...options,
         ...joinOptions,
-        layout: (context) => commitLog(context, historyMs, joinOptions.keepMs),
+        layout: (context) => commitLog(context, historyMs, joinOptions.keepMs, joinOptions.deployment),
         detectResharding: () => new LayoutRegistry(broker, address, clock).detectResharding(),
       }),
   };

@@ -73,6 +73,9 @@ export interface ShardStore {
   /** See `Placement.retention`. */
   readonly isRetentionApplied?: boolean;
   markRetentionApplied?(): Promise<void>;
+  /** See `Placement.deployment`. */
+  readonly isDeploymentApplied?: boolean;
+  markDeploymentApplied?(): Promise<void>;
   erased(): Promise<void>;
   /** Ends the background work before a graceful release. */
   finish(): Promise<void>;

@@ -25,8 +25,8 @@ export const createLocalActorStorage = ({ random, ...settings }: LocalStorageOpt
   return {
     deadLetters: new LocalDeadLetterLog(options.store, options.name),
     history: new LocalHistoryLog(options),
-    join: async ({ listener, keepMs }) => {
-      const partition = new LocalPartition({ ...options, listener, keepMs, processId: randomId(random) });
+    join: async ({ listener, keepMs, deployment }) => {
+      const partition = new LocalPartition({ ...options, listener, keepMs, deployment, processId: randomId(random) });
       listener.acquired(partition);
       return partition;
     },

@@ -1,19 +1,21 @@
 /**
  * The store entry `holder.keyed.<actor>`, which the next process reads at its start. If it still contains a process id,
- * that process crashed. Its `keepMs` is the retention period that has been applied to all finished actors, which saves
- * a scan.
+ * that process crashed. Its other fields each save a scan: `keepMs` is the retention period that has been applied to all
+ * finished actors, and `deployment` is the signature that all actors follow.
  *
- * A restore, or release 0.4 or 0.5, may add actors with a longer retention. Each of them also overwrites this entry,
- * which invalidates `keepMs`.
+ * A restore, or an earlier release, may add actors to which neither applies. Each of them also overwrites this entry,
+ * which invalidates the fields that it does not know.
  */
-import type { RetentionMarker } from '../actorStorage.ts';
+import type { ScanMarker } from '../actorStorage.ts';
 import type { FailureReporter } from '../retry.ts';
 import type { Store, StoreValue } from '../store.ts';
 
 const ownerPrefix = 'holder.keyed.';
 
-/** Without a retention, the entry is just the process id, and a graceful stop deletes it. */
-type StoredOwner = string | { readonly processId?: string; readonly keepMs: number };
+type AppliedOptions = { readonly keepMs?: number; readonly deployment?: string };
+
+/** Without applied options, the entry is just the process id, and a graceful stop deletes it. */
+type StoredOwner = string | (AppliedOptions & { readonly processId?: string });
 
 export interface OwnerOptions {
   readonly store: Store;
@@ -21,45 +23,55 @@ export interface OwnerOptions {
   readonly name: string;
   readonly processId: string;
   readonly keepMs?: number | undefined;
+  readonly deployment?: string | undefined;
   readonly reporter: FailureReporter;
 }
 
-export class OwnerEntry implements RetentionMarker {
+export class OwnerEntry {
   readonly hasPreviousOwnerCrashed: boolean;
-  isApplied: boolean;
-  /**
-   * The owner entry, if writing it failed. The next commit must include it, because the stored `keepMs` may be too low.
-   */
+  /** The owner entry, if writing it failed. The next commit must include it, because the stored one may be outdated. */
   unsavedEntries: Readonly<Record<string, StoreValue>> | undefined;
   readonly #options: OwnerOptions;
   readonly #key: string;
-  readonly #keepMs: number;
+  #applied: AppliedOptions;
 
   constructor(options: OwnerOptions, hasRecords: boolean) {
-    const { store, name, keepMs = Number.POSITIVE_INFINITY } = options;
+    const { store, name, keepMs = Number.POSITIVE_INFINITY, deployment } = options;
     this.#options = options;
     this.#key = ownerPrefix + name;
-    this.#keepMs = keepMs;
     const previousOwner = store.get(this.#key) as StoredOwner | undefined;
     this.hasPreviousOwnerCrashed = typeof previousOwner === 'string' || previousOwner?.processId !== undefined;
-    const isRetentionUnchangedOrLonger = typeof previousOwner === 'object' && keepMs >= previousOwner.keepMs;
-    this.isApplied = Number.isFinite(keepMs) && (isRetentionUnchangedOrLonger || !hasRecords);
+    const previous = typeof previousOwner === 'object' ? previousOwner : {};
+    const isRetentionUnchangedOrLonger = previous.keepMs !== undefined && keepMs >= previous.keepMs;
+    this.#applied = {
+      ...(Number.isFinite(keepMs) && (isRetentionUnchangedOrLonger || !hasRecords) && { keepMs }),
+      ...(deployment !== undefined && (deployment === previous.deployment || !hasRecords) && { deployment }),
+    };
     this.#saveAsRunning();
   }
 
-  markApplied(): void {
-    this.isApplied = true;
-    this.#saveAsRunning();
+  markerOf(option: keyof AppliedOptions): ScanMarker {
+    return {
+      isApplied: option in this.#applied,
+      markApplied: () => {
+        this.#applied = { ...this.#applied, [option]: this.#options[option] };
+        this.#saveAsRunning();
+      },
+    };
+  }
+
+  get #hasAppliedOptions(): boolean {
+    return Object.keys(this.#applied).length > 0;
   }
 
   release(): void {
     const { store } = this.#options;
-    this.#tryWrite(() => (this.isApplied ? store.put(this.#key, { keepMs: this.#keepMs }) : store.delete(this.#key)));
+    this.#tryWrite(() => (this.#hasAppliedOptions ? store.put(this.#key, this.#applied) : store.delete(this.#key)));
   }
 
   #saveAsRunning(): void {
     const { store, processId } = this.#options;
-    const owner: StoredOwner = this.isApplied ? { processId, keepMs: this.#keepMs } : processId;
+    const owner: StoredOwner = this.#hasAppliedOptions ? { processId, ...this.#applied } : processId;
     const isSaved = this.#tryWrite(() => store.put(this.#key, owner));
     this.unsavedEntries = isSaved ? undefined : { [this.#key]: owner };
   }

@@ -12,7 +12,7 @@ import {
   type Placement,
   type PlacementListener,
   type RecordChange,
-  type RetentionMarker,
+  type ScanMarker,
   type StoredRecord,
   type WatchdogReportSettings,
 } from '../actorStorage.ts';
@@ -73,8 +73,12 @@ export class LocalPartition implements Partition, Placement {
     this.hungDispatch = verdictFile ? takeHungDispatch(verdictFile) : undefined;
   }
 
-  get retention(): RetentionMarker {
-    return this.#ownerEntry;
+  get retention(): ScanMarker {
+    return this.#ownerEntry.markerOf('keepMs');
+  }
+
+  get deployment(): ScanMarker {
+    return this.#ownerEntry.markerOf('deployment');
   }
 
   get hasUnreadDueTimes(): boolean {

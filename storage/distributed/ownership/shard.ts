@@ -265,7 +265,19 @@ export class Shard implements Partition {
   }
 
   markRetentionApplied(): void {
-    this.#store.markRetentionApplied?.().catch((error: unknown) => {
+    this.#saveMarker(this.#store.markRetentionApplied?.());
+  }
+
+  get isDeploymentApplied(): boolean {
+    return this.#store.isDeploymentApplied === true;
+  }
+
+  markDeploymentApplied(): void {
+    this.#saveMarker(this.#store.markDeploymentApplied?.());
+  }
+
+  #saveMarker(write: Promise<void> | undefined): void {
+    write?.catch((error: unknown) => {
       if (!(error instanceof LeaseLostError)) this.#options.reporter.failed('write', error);
     });
   }

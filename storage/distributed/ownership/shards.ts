@@ -21,7 +21,7 @@ import type {
   PartitionOwner,
   Placement,
   RecordSource,
-  RetentionMarker,
+  ScanMarker,
   StorageObserver,
   WatchdogReportSettings,
 } from '../../actorStorage.ts';
@@ -137,7 +137,17 @@ export class Shards implements Placement {
     return credentials && { kind: 'shared', credentials, ...address, processId: this.processId, version, hungSubjects };
   }
 
-  get retention(): RetentionMarker {
+  get deployment(): ScanMarker {
+    const shards = Array.from(this.#ownedShards.values(), ({ shard }) => shard);
+    return {
+      isApplied: shards.every(({ isDeploymentApplied }) => isDeploymentApplied),
+      markApplied: () => {
+        for (const shard of shards) shard.markDeploymentApplied();
+      },
+    };
+  }
+
+  get retention(): ScanMarker {
     const shards = Array.from(this.#ownedShards.values(), ({ shard }) => shard);
     return {
       isApplied: shards.every(({ isRetentionApplied }) => isRetentionApplied),
