@@ -15,6 +15,7 @@ import type { View } from '../core/machine/view.ts';
 import { assign, setup } from '../core/machine/xstate.ts';
 import type { KeyedActors } from '../core/messaging/keyedActors.ts';
 import { restartableTag } from '../durable/activation/deadLetters.ts';
+import { syntheticSenderId } from '../durable/activation/outcomes.ts';
 import { lateEventsMeta } from '../durable/evolution/eventHandlers.ts';
 import { keyed } from '../durable/keyed/keyed.ts';
 import { encodeWithSizeLimit, recordBytesMax, tokenOf } from '../durable/record.ts';
@@ -238,6 +239,20 @@ const waitForEnd = (ref: DurableJob['ref'], withinMs: number, signal: AbortSigna
     .catch((error: unknown) => {
       if (!(error instanceof DeadlineError) || signal?.aborted) throw error;
     });
+
+/** Starts a job again with its stored input if it has failed, and removes the dead letters of that failure. */
+export const restartFailedJob = async (actors: KeyedActors, id: string, clock: Clock): Promise<void> => {
+  const token = tokenOf(actors.definition.name, id);
+  const { value, context } = await actors.lookAt(token, id);
+  if (value !== 'failed') return;
+  // The list is read first, because the new run may add a dead letter of its own.
+  const { letters } = await actors.letters.list(token);
+  const atMs = clock.now();
+  // Only a resent dead letter can restart a finished actor.
+  const sender = syntheticSenderId('letter', `${id}/${atMs}`);
+  const outcome = await actors.request(token, id, submitEvent((context as JobContext).input, atMs), sender);
+  if (outcome === true) for (const { number } of letters) await actors.letters.remove(number);
+};
 
 /** Cancels a job. Returns false if it is not running. */
 export const cancelDurableJob = async (ref: ActorRef<DurableJobMachine>): Promise<boolean> =>

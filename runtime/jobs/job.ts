@@ -26,6 +26,18 @@ export interface RunOptions {
   readonly id?: string;
 }
 
+/** This option is a symbol, because only the runtime sets it. */
+const retriesFailedJob = Symbol('retriesFailedJob');
+
+/** @internal Makes `run` start a durable job again if it has failed. */
+export const withRetryOfFailedJob = (options: RunOptions): RunOptions => ({
+  ...options,
+  ...{ [retriesFailedJob]: true },
+});
+
+/** @internal */
+export const isRetryOfFailedJob = (options: RunOptions): boolean => retriesFailedJob in options;
+
 /** The current status of a pool. */
 export interface PoolStatus {
   readonly waiting: number;

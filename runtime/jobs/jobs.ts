@@ -16,8 +16,8 @@ import {
 } from '../supervisor/tree.ts';
 import type { ActorRef } from '../system/ref.ts';
 import { workerDefinition } from './defineJob.ts';
-import { cancelDurableJob, type DurableJobMachine, runDurableJob } from './durableJobs.ts';
-import type { JobDefinition, Pool } from './job.ts';
+import { cancelDurableJob, type DurableJobMachine, restartFailedJob, runDurableJob } from './durableJobs.ts';
+import { isRetryOfFailedJob, type JobDefinition, type Pool } from './job.ts';
 import { JobPool } from './pool.ts';
 import { PoolStoppedError } from './task.ts';
 
@@ -102,6 +102,7 @@ export const createPoolHandle = <Input, Output>(
       const { id: jobId } = options;
       const findLocalAttemptEnd = () => pool.runningDurableJobs.attemptEndsById.get(jobId);
       try {
+        if (isRetryOfFailedJob(options)) await restartFailedJob(pool.byKey, jobId, pool.clock);
         return (await runDurableJob(
           { ref: getJobActor(jobId), clock: pool.clock, findLocalAttemptEnd },
           input,

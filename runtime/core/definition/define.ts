@@ -23,7 +23,12 @@ import type { Bus, BusMessage, BusRequest } from '../../../bus/bus.ts';
 import type { Topic } from '../../../protocol/topics.ts';
 import type { GivenReply, Verb, VerbRequest } from '../../../protocol/verbs.ts';
 import { checkRenamedStates } from '../../durable/evolution/stateNames.ts';
-import { checkSchedules, type EventSchedules, type ScheduleTime, type TimesIn } from '../../durable/schedules.ts';
+import {
+  checkSchedules,
+  type EventSchedules,
+  type ScheduleTime,
+  type TimesIn,
+} from '../../durable/schedules/declared.ts';
 import {
   checkMisplacedOptions,
   checkRestoreOptions,
@@ -31,6 +36,7 @@ import {
   type RestoreOptions,
   type RestorePolicy,
 } from '../../durable/state/restore.ts';
+import { warnAboutUnknownFields } from '../../durable/state/unstoredFields.ts';
 import { registerDefinition } from '../../isolation/builtModule.ts';
 import { checkOptions } from '../../options/check.ts';
 import { optionTable } from '../../options/table.ts';
@@ -490,6 +496,9 @@ const checkDefinition = (definition: AnyDefinition): void => {
       'needs `durable`, because missed schedule times are tracked in the store',
     );
   checkSchedules(definition.name, definition.every as EventSchedules | undefined, eventTypesOf(definition.machine));
+  const { context } = definition.machine.config;
+  // The fields of a context function are checked when it first runs with a real input.
+  if (typeof context !== 'function') warnAboutUnknownFields(definition.machine, definition.durable?.except, context);
   checkRenamedStates(definition.name, definition.machine, definition.durable?.renamed);
   checkRestoreOptions(definition.name, definition.machine, definition.restore as RestoreOptions);
   registerDefinition(definition);

@@ -37,7 +37,9 @@ export type ReplyFunctions<M extends AnyStateMachine, Result> = M extends AnySta
  */
 export type DeclaredError = Omit<RequestError, 'code'> & { readonly code: '' | (string & {}) };
 
+/** The replies of a definition whose event types are unknown. */
 export type AnyReplies = Readonly<Record<string, unknown>>;
+/** The errors of a definition whose event types are unknown. */
 export type AnyErrors = Readonly<Record<string, RequestError | undefined>>;
 
 /** The part of a definition that answers requests. The type parameters map event types to results. */
@@ -120,7 +122,8 @@ export interface Requestable<
    * `REPLY_EXPIRED` if an earlier attempt was handled, but its reply is no longer stored
    */
   request<Type extends string = EventFromLogic<M>['type']>(
-    event: EventFromLogic<M> & { readonly type: Type },
+    // A mistyped event makes the intersection `never`, so the second member gives the compiler something to explain.
+    event: (EventFromLogic<M> & { readonly type: Type }) | NoInfer<EventFromLogic<M>>,
     options?: RequestOptions<M>,
   ): Promise<RequestOutcome<M, (Replies & AnyReplies)[Type], (Errors & AnyErrors)[Type]>>;
 }

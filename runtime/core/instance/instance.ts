@@ -81,6 +81,7 @@ export interface DeliveryListener {
 export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner {
   readonly id: string;
   readonly definition: AnyDefinition;
+  readonly deployedAtMs: number | undefined;
   /** The event being handled, for crash reports. */
   currentEvent: AnyEventObject | undefined;
   /** The effect that is running synchronously: a task's path, or `''` for an action. */
@@ -117,6 +118,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   ) {
     this.id = id;
     this.definition = definition;
+    this.deployedAtMs = options.deployedAtMs;
     const log = world.log.child({ actor: id.slice(id.indexOf('/') + 1) });
     const { inbox, key, keyFor, forgetKey, reach: router, storesResult, isTransactional = false } = options;
     this.#environment = { world, log, inbox, key, keyFor, forgetKey, reach: router, storesResult, isTransactional };
@@ -636,6 +638,10 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   get isResuming(): boolean {
     return this.#parts.engine.isResuming;
+  }
+
+  claimJobRetry(job: string): boolean {
+    return this.#parts?.engine.claimJobRetry(job) === true;
   }
 
   // ── Dispatch and exit ─────────────────────────────────────────────────────

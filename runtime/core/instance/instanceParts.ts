@@ -6,6 +6,7 @@ import type { AnyEventObject } from 'xstate';
 import { type StateToRestore, withRenewedContext } from '../../durable/state/restoration.ts';
 import { StateSaver } from '../../durable/state/stateSaver.ts';
 import { findTaskSlots } from '../../durable/state/taskSlots.ts';
+import { withRetryOfFailedJob } from '../../jobs/job.ts';
 import type { ChildHooks } from '../../supervisor/tree.ts';
 import type { RuntimeWorld } from '../../world/runtimeWorld.ts';
 import type { Log } from '../../world/world.ts';
@@ -14,7 +15,7 @@ import { UnitStateError } from '../errors.ts';
 import { type Effects, Engine, type EngineHost, withBoundEffects } from '../machine/engine.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import type { MachineView } from '../machine/view.ts';
-import { type ActorRouter, createRecipients, nullRouter } from '../messaging/recipient.ts';
+import { type ActorRouter, createRecipients, nullRouter, type PoolFinder } from '../messaging/recipient.ts';
 import { runAttributedTo } from './attribution.ts';
 import { Scope, type ScopeOwner } from './scope.ts';
 import type { Subscriber, SubscriberParts } from './subscriptions.ts';
@@ -49,6 +50,8 @@ export interface StartOptions {
   readonly isTransactional?: boolean | undefined;
   /** The key of a keyed actor. */
   readonly key?: string | undefined;
+  /** When this definition took over a stored actor. New and edited schedules start then. The default is now. */
+  readonly deployedAtMs?: number | undefined;
   /**
    * Returns the idempotency key for an action, or for the task with the path `taskPath`. `isRetry` is true if the task
    * had already started before a restart.
@@ -74,6 +77,8 @@ type Incarnation = Subscriber &
     /** Whether a restore is in progress, in which case any task that starts now is a retry. */
     readonly isResuming: boolean;
     readonly wantsEmitted: boolean;
+    /** See `Engine.claimJobRetry`. */
+    claimJobRetry(job: string): boolean;
   };
 
 const noEffects: Effects = {};
@@ -139,10 +144,23 @@ const createActorWorld = (
     clock: scope,
     log,
     ...recipients,
+    pool: withJobRetries(recipients.pool, owner),
     idempotencyKey: () => idempotencyKey(owner, getIdempotencyKey),
   };
   return actorWorld as unknown as SubscriberParts['world'];
 };
+
+/** A task that is retried by its dead letter would otherwise get the stored error of its durable job again. */
+const withJobRetries =
+  (findPool: PoolFinder, owner: Incarnation): PoolFinder =>
+  (job, name) => {
+    const pool = findPool(job, name);
+    const run: typeof pool.run = (input, options) => {
+      const isRetry = options?.id !== undefined && owner.claimJobRetry(`${pool.id}/${options.id}`);
+      return pool.run(input, isRetry ? withRetryOfFailedJob(options) : options);
+    };
+    return { ...pool, run };
+  };
 
 const idempotencyKey = async (owner: Incarnation, getIdempotencyKey: StartOptions['keyFor']): Promise<string> => {
   const { id, effect } = owner;

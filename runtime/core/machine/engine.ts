@@ -120,6 +120,12 @@ interface StepOptions {
   readonly isResuming: boolean;
 }
 
+/** A task that a resent dead letter has started again, with the durable jobs that it has retried. */
+interface RetriedTask {
+  readonly task: AnyActorRef;
+  readonly jobs: Set<string>;
+}
+
 export class Engine {
   readonly #actor: AnyActor;
   readonly #host: EngineHost;
@@ -141,6 +147,7 @@ export class Engine {
   #relay: Relay | undefined;
   #state: MachineState | undefined;
   #emitSubscription: Subscription | undefined;
+  #retriedTasks: readonly RetriedTask[] | undefined;
 
   /**
    * Creates the actor without starting it. An error from the machine's context factory surfaces in `start()`.
@@ -266,9 +273,25 @@ export class Engine {
   repair(repair: Repair): boolean {
     let isRepaired = true;
     this.#runStep({ isResuming: 'rerun' in repair }, () => {
-      isRepaired = applyRepair(repair);
+      isRepaired = applyRepair(repair, (task) => {
+        this.#retriedTasks = [...this.#runningRetriedTasks, { task, jobs: new Set() }];
+      });
     });
     return isRepaired;
+  }
+
+  get #runningRetriedTasks(): readonly RetriedTask[] {
+    return this.#retriedTasks?.filter(({ task }) => task.getSnapshot().status === 'active') ?? [];
+  }
+
+  /**
+   * Returns whether this durable job should run again if it has failed. That is so while a task runs whose dead letter
+   * was resent, and only once for each job, so that a task which polls its job cannot restart it endlessly.
+   */
+  claimJobRetry(job: string): boolean {
+    const retriedTask = this.#runningRetriedTasks.find(({ jobs }) => !jobs.has(job));
+    retriedTask?.jobs.add(job);
+    return retriedTask !== undefined;
   }
 
   /** @param source the activity that sent the event */

@@ -4,6 +4,7 @@
  */
 import type { AnyStateMachine } from 'xstate';
 import { originalMachines } from '../../durable/state/actorSources.ts';
+import { warnAboutUnknownFields } from '../../durable/state/unstoredFields.ts';
 import { isStorable } from '../../durable/state/values.ts';
 import { warnOnce } from '../../options/warnings.ts';
 import { isMachine, stateNodesOf } from '../definition/machineNames.ts';
@@ -49,20 +50,21 @@ export const copyWithSafetyChecks = (
     ...copy.options,
     maxIterations: Math.min(copy.options.maxIterations ?? microstepsMax, microstepsMax),
   };
-  if (unstoredFields !== undefined) isolateInitialContexts(copy, unstoredFields, bindEffects);
+  if (unstoredFields !== undefined) isolateInitialContexts(machine, copy, unstoredFields, bindEffects);
   originalMachines.set(copy, machine);
   return copy;
 };
 
 /** Gives each instance of the machine, and of the machines that it spawns, its own copy of the initial context. */
 const isolateInitialContexts = (
+  machine: AnyStateMachine,
   copy: AnyStateMachine,
   unstoredFields: readonly string[],
   bindEffects?: EffectBinder,
 ): void => {
   const guard = (logic: unknown): unknown => wrapSpawnedMachine(logic, bindEffects);
   const { getInitialSnapshot, restoreSnapshot } = copy;
-  copy.config = { ...copy.config, context: createContextFactory(copy.config.context, unstoredFields) };
+  copy.config = { ...copy.config, context: createContextFactory(machine, unstoredFields) };
   copy.getInitialSnapshot = (scope, input) => {
     mapLogicOfChildren(scope.self, guard);
     return getInitialSnapshot(scope, input);
@@ -88,11 +90,14 @@ const wrapSpawnedMachine = (logic: unknown, bindEffects?: EffectBinder): unknown
  * those that cannot be stored, and `durable.except` fields that come from the machine's own factory.
  */
 const createContextFactory =
-  (context: unknown, unstoredFields: readonly string[]) =>
+  (machine: AnyStateMachine, unstoredFields: readonly string[]) =>
   (args: unknown): Fields => {
+    const context: unknown = machine.config.context;
     const isFactory = typeof context === 'function';
     const copies = new Map<unknown, unknown>();
-    return mapFields((isFactory ? context(args) : context) ?? {}, (value, name) => {
+    const fields = (isFactory ? context(args) : context) ?? {};
+    if (isFactory) warnAboutUnknownFields(machine, unstoredFields, fields);
+    return mapFields(fields, (value, name) => {
       const isShared = typeof value !== 'object' || (isFactory && unstoredFields.includes(name)) || !isStorable(value);
       return isShared ? value : deepCopy(value, copies);
     });

@@ -50,7 +50,7 @@ export interface PersistedChild {
   readonly retry?: RetryState;
   /** Identifies the `invoke` that started the child, even after the machine has changed. */
   readonly origin?: string;
-  /** For a child spawned from inline logic, which has no name: a signature by which a restore finds that logic. */
+  /** For a child spawned from an inline machine, which has no name: a signature by which a restore finds it. */
   readonly logic?: string;
   readonly failure?: TaskFailure;
   /** The task's idempotency key, which a migration must keep. */
@@ -82,6 +82,11 @@ export interface PersistedState {
    * by version 0.5 or earlier.
    */
   readonly fields?: string;
+  /**
+   * Signatures of the assigned context fields, and of the entry actions and eventless transitions of the active states.
+   * It is missing from states written by version 0.6 or earlier.
+   */
+  readonly outline?: string;
   /**
    * The timers that have already fired and the invokes that have finished in the active states, so that a restore does
    * not start them again. A migration can add an entry to skip a newly added timer or invoke.

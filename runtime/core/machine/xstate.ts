@@ -16,6 +16,7 @@ export const requireXStateParts = (missingNames: readonly string[]): void => {
 };
 
 const functions = {
+  and: xstate.and,
   assign: xstate.assign,
   createActor: xstate.createActor,
   createMachine: xstate.createMachine,
@@ -30,6 +31,7 @@ const functions = {
 requireXStateParts(Object.entries(functions).flatMap(([name, value]) => (typeof value === 'function' ? [] : name)));
 
 export const {
+  and,
   assign,
   createActor,
   createMachine,

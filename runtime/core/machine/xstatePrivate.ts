@@ -195,6 +195,18 @@ export const restoreEntryOrder = ({ _nodes }: AnyMachineSnapshot, order: readonl
   if (order !== undefined) _nodes.sort((a, b) => order.indexOf(a.id) - order.indexOf(b.id));
 };
 
+/** Returns the branches of a state's `onDone`. */
+export const doneTransitionsOf = ({ id, transitions }: AnyStateMachine['root']): readonly AnyTransitionDefinition[] =>
+  transitions.get(`xstate.done.state.${id}`) ?? [];
+
+/** Evaluates a guard that `and`, `or` or `not` has created, without taking a transition. */
+export const evaluateBuiltInGuard = (guard: object, snapshot: AnyMachineSnapshot, event: AnyEventObject): boolean =>
+  (guard as { check(...args: readonly object[]): boolean }).check(
+    snapshot,
+    { context: snapshot.context, event },
+    guard,
+  );
+
 /** Returns whether the machine has a state with this id. */
 export const hasStateId = (machine: AnyStateMachine, id: string): boolean =>
   (machine as unknown as { readonly idMap: ReadonlyMap<string, unknown> }).idMap.has(id);
@@ -258,11 +270,20 @@ export const logicOf = (actor: AnyActorRef): AnyActorLogic => internalsOf(actor)
 
 export const parentActorOf = (actor: AnyActorRef): AnyActorRef | undefined => actor._parent;
 
-/** The logic of a `spawnChild` action, if it is given inline instead of by name. */
-export const spawnedLogicOf = (action: unknown): AnyActorLogic | undefined => {
-  const { type, src } = (action ?? {}) as { readonly type?: string; readonly src?: unknown };
-  return type === 'xstate.spawnChild' && typeof src === 'object' ? (src as AnyActorLogic) : undefined;
-};
+/** XState's own actions are functions that keep the user's arguments in these properties. */
+export interface BuiltInAction {
+  readonly type: string;
+  /** The argument of `assign`: an object or a function. */
+  readonly assignment?: object;
+  /** The event of `raise` or `sendTo`. */
+  readonly event?: unknown;
+  /** The logic of `spawnChild`, or its name. */
+  readonly src?: unknown;
+  readonly id?: unknown;
+}
+
+export const builtInActionOf = (action: unknown): BuiltInAction | undefined =>
+  typeof action === 'function' && 'resolve' in action ? (action as unknown as BuiltInAction) : undefined;
 
 const isPromiseLogicCache = new WeakMap<AnyActorLogic, boolean>();
 

@@ -9,14 +9,18 @@ import { errorText } from '../../../protocol/errors.ts';
 import type { SingletonItem, StoredItem } from '../../../storage/actorStorage.ts';
 import { withoutNamespace } from '../../../storage/distributed/layout.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
+import type { Store } from '../../../storage/store.ts';
+import { now } from '../../core/instance/attribution.ts';
 import { type Finding, findBlockingFinding } from '../evolution/findings.ts';
 import { matchFinalState, matchStoredState, type StateEntry, type StoredFinalState } from '../evolution/matchStored.ts';
-import { matchRecord, type NamedDefinition } from '../keyed/queries/storedActor.ts';
-import { decodeRecord, keyOf } from '../record.ts';
+import { entriesOf, matchRecord, type NamedDefinition, readRecordEntry } from '../keyed/queries/storedActor.ts';
+import { attemptingProcessesKey, decodeRecord, keyOf, tryDecodeRecord } from '../record.ts';
+import { checkStoredSchedules } from '../schedules/preview.ts';
 import { finishedKey } from '../state/finished.ts';
 import { decodeState } from '../state/values.ts';
 import { isActorState } from './backup.ts';
 
+/** The stored actors that share one finding. */
 export interface IncompatibleActors {
   /** The reason why these actors do not match the definition. */
   readonly why: string;
@@ -37,9 +41,13 @@ export interface CheckResult {
   readonly warnings?: readonly IncompatibleActors[];
 }
 
+/** The result of `checkStore`. */
 export interface StoreCheck {
   readonly checked: readonly CheckResult[];
-  /** The names of stored actors for which no definition was given. */
+  /**
+   * The names of the stored actors that were not checked: no definition was given for them, or they seem to belong to
+   * another service, in which case the name is `<namespace>=<name>`. Durable jobs need no check, and are not listed.
+   */
   readonly unknown: readonly string[];
 }
 
@@ -55,28 +63,63 @@ interface ServiceCheckResult {
   readonly warnings: KeysByReason;
 }
 
-/** Checks the stored state of a singleton or a plain durable actor, which have the same format. */
-const checkSingleton = (definition: NamedDefinition, data: Uint8Array): readonly Finding[] => {
-  const { name, durable } = definition;
+/** The entries of a singleton or a plain durable actor, which have the same format. */
+const openSingleton = (data: Uint8Array): Pick<Store, 'get'> => {
   const { entries } = decodeCborKeepingBigints(data) as SingletonItem;
-  const store = createMemoryStore({ image: new Map(Object.entries(entries)) });
-  const finalState = store.get(finishedKey(name));
-  if (finalState !== undefined)
-    return matchFinalState(definition, decodeState(finalState) as unknown as StoredFinalState).findings;
-  const entry = store.get(`actor.${name}.v${durable?.version}`) ?? store.get(`actor.${name}`);
-  return entry === undefined ? [] : matchStoredState(definition, entry as Partial<StateEntry>).findings;
+  return createMemoryStore({ image: new Map(Object.entries(entries)) });
 };
 
-const checkItem = (definition: NamedDefinition, { kind, name, data, damage }: StoredItem): readonly Finding[] => {
+const checkSingleton = (definition: NamedDefinition, id: string, data: Uint8Array): readonly Finding[] => {
+  const store = openSingleton(data);
+  const finalState = store.get(finishedKey(id));
+  if (finalState !== undefined)
+    return matchFinalState(definition, decodeState(finalState) as unknown as StoredFinalState).findings;
+  const entry = store.get(`actor.${id}.v${definition.durable?.version}`) ?? store.get(`actor.${id}`);
+  if (entry === undefined) return [];
+  const { state, findings } = matchStoredState(definition, entry as Partial<StateEntry>);
+  if (state === undefined) return findings;
+  return [...findings, ...checkStoredSchedules(definition, state, { store, id, nowMs: now() }, false)];
+};
+
+const checkRecord = (definition: NamedDefinition, token: string, data: Uint8Array): readonly Finding[] => {
+  const record = decodeRecord(data);
+  const { running, findings } = matchRecord(definition, token, record, matchStoredState);
+  if (running === undefined || findBlockingFinding(findings) !== undefined) return findings;
+  const { version } = readRecordEntry(definition, token, record) as Partial<StateEntry>;
+  const site = { store: entriesOf(record), id: `${definition.name}/${token}`, nowMs: now() };
+  return [...findings, ...checkStoredSchedules(definition, running, site, version === definition.durable?.version)];
+};
+
+const checkItem = (
+  definition: NamedDefinition,
+  { kind, actor, name, data, damage }: StoredItem,
+): readonly Finding[] => {
   if (damage !== undefined) return [{ severity: 'unreadable', why: damage }];
   try {
     return kind === 'record'
-      ? matchRecord(definition, name, decodeRecord(data)).findings
-      : checkSingleton(definition, data);
+      ? checkRecord(definition, name, data)
+      : checkSingleton(definition, withoutNamespace(actor), data);
   } catch (error) {
     return [{ severity: 'unreadable', why: errorText(error) }];
   }
 };
+
+/** Returns the definition name that an actor has stored because it runs under another child name. */
+const readDefinitionName = ({ kind, actor, data }: StoredItem): string | undefined => {
+  if (kind !== 'singleton') return undefined;
+  const id = withoutNamespace(actor);
+  try {
+    const store = openSingleton(data);
+    return ((store.get(finishedKey(id)) ?? store.get(`actor.${id}`)) as Partial<StateEntry> | undefined)?.definition;
+  } catch {
+    // The actor is then looked up by its child name, and is reported as unreadable or as not checked.
+    return undefined;
+  }
+};
+
+/** The runtime owns the machine of a durable job, so no deployment can make its state incompatible. */
+const isDurableJob = ({ kind, data }: StoredItem): boolean =>
+  kind === 'record' && tryDecodeRecord(data)?.entries[attemptingProcessesKey] !== undefined;
 
 const addActor = (service: ServiceCheckResult, key: string, findings: readonly Finding[]): void => {
   const addKey = (byReason: KeysByReason, why: string): void => {
@@ -106,19 +149,22 @@ export const checkStoredActors = async (
   for await (const item of items) {
     const { kind, actor, name } = item;
     if (!isActorState(item)) continue;
-    const definitionName = withoutNamespace(actor);
-    const definition = definitionsByName.get(definitionName);
-    const services = resultsByName.get(definitionName);
+    const childName = withoutNamespace(actor);
+    const definition = definitionsByName.get(readDefinitionName(item) ?? childName) ?? definitionsByName.get(childName);
+    const services = definition && resultsByName.get(definition.name);
     if (definition === undefined || services === undefined) {
-      unknownNames.add(definitionName);
+      if (!unknownNames.has(childName) && !isDurableJob(item)) unknownNames.add(childName);
       continue;
     }
-    const service = services.get(actor) ?? { total: 0, unreadable: 0, stuck: new Map(), warnings: new Map() };
-    services.set(actor, service);
-    addActor(service, kind === 'record' ? keyOf(name) : definitionName, checkItem(definition, item));
+    const qualifiedName = actor.slice(0, -childName.length) + definition.name;
+    const service = services.get(qualifiedName) ?? { total: 0, unreadable: 0, stuck: new Map(), warnings: new Map() };
+    services.set(qualifiedName, service);
+    addActor(service, kind === 'record' ? keyOf(name) : childName, checkItem(definition, item));
   }
   const results = [...resultsByName].map(([actor, services]) => {
     const matchingServices = withoutUnrelatedServices([...services.values()]);
+    for (const [qualifiedName, service] of services)
+      if (!matchingServices.includes(service)) unknownNames.add(qualifiedName);
     const warnings = matchingServices.flatMap((service) => summarize(service.warnings));
     return {
       actor,

@@ -1,119 +1,12 @@
-/**
- * Finds the context fields that a machine has gained since a state was stored. Each state is stored with a *signature*,
- * which is a checksum of the field names in the machine's initial context.
- *
- * An actor's input is not stored, so a context function is called with a placeholder proxy that accepts any access.
- * Counting the accesses also shows whether the function depends on its arguments.
- */
+/** Finds the context fields that a machine has gained, lost or renamed since a state was stored. */
 import type { AnyStateMachine } from 'xstate';
 import { deepCopy } from '../../core/machine/deepCopy.ts';
-import { originalOf } from '../state/actorSources.ts';
-import { isPlainObject, isStorable } from '../state/values.ts';
+import { isPlainObject } from '../state/values.ts';
 import type { ReportFinding } from './findings.ts';
-import { signatureOf } from './signature.ts';
-
-type Fields = Readonly<Record<string, unknown>>;
-
-interface InitialContext {
-  /** The initial context. Undefined if the context function cannot run without a real input. */
-  readonly values: Fields | undefined;
-  readonly usesArguments: boolean;
-  readonly signature: string;
-}
-
-/** Limits the reads of the placeholder proxy. Every property of the proxy exists, so a loop over it might never end. */
-const proxyReadsMax = 10_000;
-
-const hashFieldNames = (names: readonly string[]): string => signatureOf(names.toSorted().join());
-
-/** Returns a value on which every property read and every call succeeds. */
-const createPlaceholderProxy = (onRead: () => void): unknown => {
-  const get = (_: unknown, name: string | symbol): unknown => {
-    onRead();
-    if (name === Symbol.toPrimitive) return () => 1;
-    if (name === Symbol.iterator) return () => [].values();
-    return typeof name === 'symbol' || name === 'then' ? undefined : placeholderProxy;
-  };
-  const placeholderProxy: unknown = new Proxy(() => {}, { get, apply: () => placeholderProxy });
-  return placeholderProxy;
-};
-
-const evaluateInitialContext = (machine: AnyStateMachine, hasUnstoredFields: boolean): InitialContext => {
-  const context: unknown = originalOf(machine).config.context;
-  const isFunction = typeof context === 'function';
-  const unevaluatedContext = {
-    values: undefined,
-    usesArguments: true,
-    signature: signatureOf(isFunction ? String(context) : ''),
-  };
-  // Do not call the function if it sets `durable.except` fields, because it might open real connections with a fake
-  // input.
-  if (isFunction && hasUnstoredFields) return unevaluatedContext;
-  let readCount = 0;
-  const standIn = createPlaceholderProxy(() => {
-    if (++readCount > proxyReadsMax) throw new RangeError('the context function does not end');
-  });
-  try {
-    const values: Fields = { ...(isFunction ? context(standIn) : context) };
-    return { values, usesArguments: readCount > 0, signature: hashFieldNames(Object.keys(values)) };
-  } catch {
-    // The function has rejected the fake input. `matchContext` then warns that it could not compare the fields.
-    return unevaluatedContext;
-  }
-};
-
-const initialContextCaches = {
-  complete: new WeakMap<AnyStateMachine, InitialContext>(),
-  partial: new WeakMap<AnyStateMachine, InitialContext>(),
-};
-
-const initialContextOf = (machine: AnyStateMachine, except: readonly string[]): InitialContext => {
-  const cache = except.length === 0 ? initialContextCaches.complete : initialContextCaches.partial;
-  const original = originalOf(machine);
-  const cached = cache.get(original);
-  if (cached !== undefined) return cached;
-  const initialContext = evaluateInitialContext(original, except.length > 0);
-  cache.set(original, initialContext);
-  return initialContext;
-};
-
-/** Returns the signature of the machine's initial context fields, which is stored as `PersistedState.fields`. */
-export const fieldsSignatureOf = (machine: AnyStateMachine, except: readonly string[] = []): string =>
-  initialContextOf(machine, except).signature;
-
-/**
- * Like `fieldsSignatureOf`, for a child machine. Returns undefined for an unstorable context, which needs no signature,
- * to avoid running a context function that may have side effects.
- */
-export const childFieldsSignatureOf = (machine: AnyStateMachine, context: unknown): string | undefined =>
-  initialContextCaches.complete.has(originalOf(machine)) || isStorable(context)
-    ? fieldsSignatureOf(machine)
-    : undefined;
-
-/** Matches `name: value` in source text, where the value is a primitive literal or an empty collection. */
-const literalFieldPattern =
-  /[{,\n]\s*['"]?([\w$]+)['"]?\s*:\s*(?:[-!]?\d[\d_.en]*|true|false|null|undefined|void 0|'[^']*'|"[^"]*"|\[\]|\{\}|new (?:Map|Set)(?:\(\))?)\s*(?=[,}]|\/\/)/g;
-
-/**
- * Whether the context function's source sets a field to a literal. Its evaluated value cannot prove that it is
- * constant, because `input.plan === 'pro'` also yields an ordinary boolean.
- */
-const isLiteralField = (machine: AnyStateMachine, name: string): boolean => {
-  const source = String(machine.config.context);
-  const isMentionedOnce = source.split(/[^\w$]+/).filter((word) => word === name).length === 1;
-  const literal = [...source.matchAll(literalFieldPattern)].find(([, field]) => field === name);
-  return isMentionedOnce && literal !== undefined && !isInConditionalObject(source, literal.index);
-};
-
-/** Whether the object literal around this position is an operand, as in `...(input.isTrial && { days: 30 })`. */
-const isInConditionalObject = (source: string, position: number): boolean => {
-  let depth = 0;
-  for (let index = position; index >= 0; index--) {
-    if (source[index] === '}') depth++;
-    else if (source[index] === '{' && depth-- === 0) return /[&|?:][\s(]*$/.test(source.slice(0, index));
-  }
-  return false;
-};
+import { evaluateInitialContext, type Fields, hashFieldNames, initialContextOf } from './initialContext.ts';
+import { findConstantFields } from './inputDependence.ts';
+import { assignedFieldsOf, evaluateAssignedFields } from './machineActions.ts';
+import { outlinePrefixOf, wasAssignedField } from './outline.ts';
 
 /** Limits the search in `findFieldNamesForSignature`. Each further name doubles both its cost and the chance of a false match. */
 const candidateNamesMax = 8;
@@ -139,6 +32,7 @@ const isEmpty = (value: unknown): boolean => !value || (typeof value === 'object
 export interface StoredContext {
   readonly context?: unknown;
   readonly fields?: string;
+  readonly outline?: string;
 }
 
 export interface ContextOptions {
@@ -147,7 +41,12 @@ export interface ContextOptions {
    * Whether the restore has the actor's real input, from which it can compute the new fields that depend on the input.
    */
   readonly hasInput?: boolean;
+  /** Whether this is a check before a deployment, which may run guards and `assign` functions. */
+  readonly isCheck?: boolean;
 }
+
+const describeRename = (name: string, removedName: string): string =>
+  `the context field '${name}' is new and may replace '${removedName}': set it in \`migrate\``;
 
 /**
  * Adds the initial values of new fields to a stored context. The signature is updated only if no field can still be
@@ -155,44 +54,100 @@ export interface ContextOptions {
  */
 export const matchContext = (
   machine: AnyStateMachine,
-  { context = {}, fields }: StoredContext,
-  { except = [], hasInput = false }: ContextOptions,
+  { context = {}, fields, outline }: StoredContext,
+  { except = [], hasInput = false, isCheck = false }: ContextOptions,
   report: ReportFinding,
 ): StoredContext => {
-  const { values, usesArguments, signature } = initialContextOf(machine, except);
-  if (fields === signature || typeof context !== 'object' || context === null || !isPlainObject(context)) return {};
+  const { values, spreadsInput, signature } = initialContextOf(machine, except);
+  if (typeof context !== 'object' || context === null || !isPlainObject(context)) return {};
   if (values === undefined) {
-    if (fields !== undefined && !hasInput)
-      report('warning', 'the context function has changed, and new fields cannot be found without a real input');
+    if (!hasInput && (isCheck || (fields !== undefined && fields !== signature)))
+      report('warning', 'the context function rejects a dummy input, so new fields cannot be found');
     return {};
   }
+  const stored = context as Fields;
+  const isOutlineCurrent = outline?.startsWith(outlinePrefixOf(machine, except)) !== false;
+  const droppedName = isOutlineCurrent ? undefined : matchAssignedFields(machine, stored, outline ?? '', report);
+  if (isCheck && !spreadsInput) reportUnusedFields(machine, stored, report);
+  if (fields === signature) return {};
+  return addNewFields(machine, { stored, fields, droppedName }, { except, hasInput }, report);
+};
+
+const findUndeclaredNames = (machine: AnyStateMachine, stored: Fields, assignedNames: readonly string[]): string[] => {
+  const { values = {} } = initialContextOf(machine);
+  return Object.keys(stored).filter((name) => !Object.hasOwn(values, name) && !assignedNames.includes(name));
+};
+
+/** Reports a renamed field that only `assign` sets. Returns a stored field that no `assign` names any more. */
+const matchAssignedFields = (
+  machine: AnyStateMachine,
+  stored: Fields,
+  outline: string,
+  report: ReportFinding,
+): string | undefined => {
+  const { values = {} } = initialContextOf(machine);
+  const assignedNames = assignedFieldsOf(machine);
+  const droppedName = findUndeclaredNames(machine, stored, assignedNames).find((name) =>
+    wasAssignedField(outline, name),
+  );
+  if (droppedName === undefined) return undefined;
+  for (const name of assignedNames)
+    if (!Object.hasOwn(stored, name) && !Object.hasOwn(values, name) && !wasAssignedField(outline, name))
+      report('ambiguous', describeRename(name, droppedName));
+  return droppedName;
+};
+
+/** This is only a warning, because an `assign` function may set a field in a branch that the dummies do not reach. */
+const reportUnusedFields = (machine: AnyStateMachine, stored: Fields, report: ReportFinding): void => {
+  if (findUndeclaredNames(machine, stored, assignedFieldsOf(machine)).length === 0) return;
+  const assignedNames = evaluateAssignedFields(machine);
+  for (const name of assignedNames === undefined ? [] : findUndeclaredNames(machine, stored, assignedNames))
+    report(
+      'warning',
+      `the machine no longer seems to use the stored context field '${name}': if it was renamed, move its value in \`migrate\``,
+    );
+};
+
+interface OutdatedContext {
+  readonly stored: Fields;
+  readonly fields: string | undefined;
+  readonly droppedName: string | undefined;
+}
+
+const addNewFields = (
+  machine: AnyStateMachine,
+  { stored, fields, droppedName }: OutdatedContext,
+  { except = [], hasInput }: ContextOptions,
+  report: ReportFinding,
+): StoredContext => {
+  const { values = {}, usesArguments, signature } = initialContextOf(machine);
   const names = Object.keys(values);
-  const absentNames = names.filter((name) => !Object.hasOwn(context, name) && !except.includes(name));
+  const absentNames = names.filter((name) => !Object.hasOwn(stored, name) && !except.includes(name));
   if (absentNames.length === 0) return fields === undefined ? {} : { fields: signature };
   const storedFieldNames = names.filter((name) => !absentNames.includes(name));
-  const extraNames = Object.keys(context).filter((name) => !names.includes(name));
+  const extraNames = Object.keys(stored).filter((name) => !names.includes(name));
   const candidateNames = [...absentNames, ...extraNames].slice(0, candidateNamesMax);
   const previousFieldNames =
     fields === undefined ? undefined : findFieldNamesForSignature(fields, storedFieldNames, candidateNames);
   const newNames = absentNames.filter((name) => !previousFieldNames?.includes(name));
-  const removedName = extraNames.find((name) => previousFieldNames?.includes(name) ?? true);
+  const removedName = droppedName ?? extraNames.find((name) => previousFieldNames?.includes(name) ?? true);
   // Evaluate the context again instead of using the cache, because a value such as a random id must differ between
   // actors.
-  const initialValues = usesArguments ? values : (evaluateInitialContext(machine, false).values ?? values);
+  const constants = usesArguments
+    ? findConstantFields(machine, stored)
+    : (evaluateInitialContext(machine).values ?? values);
   const addedFields: Record<string, unknown> = {};
   for (const name of newNames) {
-    const value = initialValues[name];
-    const isConstant = !usesArguments || isLiteralField(machine, name);
+    const isConstant = Object.hasOwn(constants, name);
     const field = `the context field '${name}'`;
     if (fields === undefined) {
       // Releases up to 0.4 omitted fields that were `undefined`, so the actor may have cleared this one.
-      if (isConstant && isEmpty(value)) addedFields[name] = deepCopy(value);
+      if (isConstant && isEmpty(constants[name])) addedFields[name] = deepCopy(constants[name]);
       else report('warning', `${field} is not stored: if it is new, set it in \`migrate\``);
-    } else if (removedName !== undefined)
-      report('ambiguous', `${field} is new and may replace '${removedName}': set it in \`migrate\``);
-    else if (isConstant) addedFields[name] = deepCopy(value);
+    } else if (removedName !== undefined) report('ambiguous', describeRename(name, removedName));
+    else if (isConstant) addedFields[name] = deepCopy(constants[name]);
     else if (!hasInput) report('ambiguous', `${field} is new and may depend on the input: set it in \`migrate\``);
   }
   const isComplete = fields !== undefined && Object.keys(addedFields).length === newNames.length;
-  return { context: { ...context, ...addedFields }, ...(isComplete && { fields: signature }) };
+  return { context: { ...stored, ...addedFields }, ...(isComplete && { fields: signature }) };
 };

@@ -4,9 +4,17 @@
  * or logic, the signature of its transitions, and the path of its state.
  */
 import type { AnyStateMachine, AnyStateNode, AnyTransitionDefinition } from 'xstate';
-import { stateNodesOf } from '../../core/definition/machineNames.ts';
+import { isMachine, stateNodesOf } from '../../core/definition/machineNames.ts';
+import { isTaskLogic } from '../../core/machine/taskLogic.ts';
+import { builtInActionOf } from '../../core/machine/xstatePrivate.ts';
 import { findLogic, isInlineSource, originalOf } from '../state/actorSources.ts';
-import { logicSignature, signatureLength, signatureOf, transitionsSignature } from './signature.ts';
+import {
+  inlineFunctionSignature,
+  machineSignature,
+  signatureLength,
+  signatureOf,
+  transitionsSignature,
+} from './signature.ts';
 
 export interface Origin {
   /** The signature of the delay or the logic. */
@@ -29,6 +37,10 @@ export interface Declaration extends Origin {
    * waiting for it.
    */
   readonly exitsState: boolean;
+  /** Whether the transitions mention a state, an action or a field. Only then does their signature identify anything. */
+  readonly hasNamedHandlers: boolean;
+  /** For an inline function, what its signature is computed from. */
+  readonly inlineFunction?: { readonly isTask: boolean; readonly targets: readonly AnyStateNode[] } | undefined;
   readonly systemId?: string | undefined;
   readonly syncSnapshot?: boolean;
 }
@@ -50,18 +62,27 @@ const collectDeclarations = (node: AnyStateNode): readonly Declaration[] => {
     source,
     ...createOrigin(signatureOf(source), transitionsSignature(transitionsOn(id))),
     exitsState: alwaysExitsState(node, transitionsOn(id)),
+    hasNamedHandlers: transitionsOn(id).some(mentionsName),
   }));
   const invokes = node.invoke.map(({ id, src, input, systemId, onSnapshot }) => {
     const source = String(src);
     const inlineLogic = isInlineSource(source) ? findLogic(node.machine, source) : undefined;
     const onDone = transitionsOn(`xstate.done.actor.${id}`);
-    const handlers = transitionsSignature([...onDone, ...transitionsOn(`xstate.error.actor.${id}`)], input);
+    const transitions = [...onDone, ...transitionsOn(`xstate.error.actor.${id}`)];
+    const targets = transitions.flatMap(({ target = [] }) => target);
+    const inlineFunction =
+      inlineLogic === undefined || isMachine(inlineLogic) ? undefined : { isTask: isTaskLogic(inlineLogic), targets };
+    const logicName = isMachine(inlineLogic) ? machineSignature(inlineLogic) : signatureOf(source);
+    const targetKeys = targets.map(({ key }) => key);
+    const name = inlineFunction ? inlineFunctionSignature(inlineFunction.isTask, targetKeys) : logicName;
     return {
       kind: 'invoke' as const,
       id,
       source,
-      ...createOrigin(inlineLogic === undefined ? signatureOf(source) : logicSignature(inlineLogic), handlers),
+      ...createOrigin(name, transitionsSignature(transitions, input)),
       exitsState: alwaysExitsState(node, onDone),
+      hasNamedHandlers: transitions.some(mentionsName),
+      inlineFunction,
       systemId,
       syncSnapshot: onSnapshot !== undefined,
     };
@@ -69,7 +90,15 @@ const collectDeclarations = (node: AnyStateNode): readonly Declaration[] => {
   return [...timers, ...invokes];
 };
 
-const alwaysExitsState = (node: AnyStateNode, branches: readonly AnyTransitionDefinition[]): boolean =>
+const isNamedAction = (action: unknown): boolean => {
+  const { assignment, event } = builtInActionOf(action) ?? {};
+  return typeof action !== 'function' || typeof (assignment ?? event) === 'object';
+};
+
+const mentionsName = ({ target, actions }: AnyTransitionDefinition): boolean =>
+  target !== undefined || actions.some(isNamedAction);
+
+export const alwaysExitsState = (node: AnyStateNode, branches: readonly AnyTransitionDefinition[]): boolean =>
   branches.some(({ guard }) => guard === undefined) &&
   branches.every(({ target = [] }) => target.some((state) => !stateNodesOf(node).includes(state)));
 

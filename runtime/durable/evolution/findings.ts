@@ -3,7 +3,7 @@ export interface Finding {
   /**
    * - `unreadable`: the state is damaged, cannot be migrated, or names a state that the machine does not have.
    * - `ambiguous`: a timer, a child or a context field cannot be carried over without a migration.
-   * - `stalled`: the actor resumes as it did in release 0.5, which stored it, but would wait forever or misroute a result.
+   * - `stalled`: the actor resumes, but has missed a step, and may wait forever or fail on later events.
    * - `warning`: the actor resumes, but part of its state could not be verified.
    */
   readonly severity: 'unreadable' | 'ambiguous' | 'stalled' | 'warning';

@@ -6,7 +6,8 @@
  * completed although its state is still active.
  *
  * Releases up to 0.5 stored neither origins nor `spent`, so a newly declared timer looks like a timer that has fired. A
- * state from such a release resumes if that release would have resumed it, and any mismatch is only reported.
+ * state from such a release resumes if that release would have resumed it, and any mismatch is only reported,
+ * unless a pending deadline would be lost.
  */
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { hasEventType, isMachine, stateNodesOf } from '../../core/definition/machineNames.ts';
@@ -14,7 +15,7 @@ import type { PersistedChild, PersistedState } from '../../core/machine/persiste
 import { getStateNodes } from '../../core/machine/xstate.ts';
 import { afterEventPrefix } from '../../core/machine/xstatePrivate.ts';
 import { type ActorPath, moveRefs, pathKey } from '../state/actorRefs.ts';
-import { findLogic, isInlineSource, logicByName, unnamedSource } from '../state/actorSources.ts';
+import { findLogic, isInlineSource, unnamedSource } from '../state/actorSources.ts';
 import {
   childrenOf,
   collectTimers,
@@ -28,7 +29,8 @@ import { type ContextOptions, matchContext } from './contextFields.ts';
 import { type Declaration, declarationsOf } from './declarations.ts';
 import type { ReportFinding } from './findings.ts';
 import { matchToDeclarations, type StoredTimerOrChild } from './pairing.ts';
-import { logicSignature } from './signature.ts';
+import { reportSkippedSteps } from './skippedSteps.ts';
+import { findSpawnedSource } from './spawnedSources.ts';
 import { type RenamedStates, StateResolver } from './stateNames.ts';
 
 export interface MatchOptions extends ContextOptions {
@@ -37,7 +39,8 @@ export interface MatchOptions extends ContextOptions {
 }
 
 /** The parts that the stored forms of a root machine and a child machine share. */
-interface StoredMachineState extends Pick<PersistedState, 'value' | 'history' | 'entryOrder' | 'fields' | 'spent'> {
+interface StoredMachineState
+  extends Pick<PersistedState, 'value' | 'history' | 'entryOrder' | 'fields' | 'outline' | 'spent'> {
   readonly context?: unknown;
   readonly children: readonly PersistedChild[];
 }
@@ -121,14 +124,17 @@ class TreeMatcher {
     if (isFinal && !stored.spent?.some(({ id }) => id === value))
       report(isLegacy ? 'stalled' : 'ambiguous', `the state '${value}' is now final, but the actor has not finished`);
     const entryOrder = stored.entryOrder && matchEntryOrder(resolver, stored.entryOrder, states);
-    return {
+    const { isCheck = false } = this.#options;
+    const matched = {
       ...stored,
       value,
       history: matchHistory(level, stored.history),
       ...(entryOrder && { entryOrder }),
-      ...matchContext(machine, stored, isRoot ? this.#options : {}, report),
+      ...matchContext(machine, stored, isRoot ? this.#options : { isCheck }, report),
       children: this.#matchTimersAndChildren(level, stored, declarationsOf(machine, states)),
     };
+    reportSkippedSteps({ ...matched, machine, states, isCheck }, report);
+    return matched;
   }
 
   /** Matches the timers and children of one machine, and returns the children. */
@@ -154,9 +160,10 @@ class TreeMatcher {
     );
     for (const [work, declaration] of pairs)
       if (declaration === undefined && work.isPending) reportUndeclaredWork(level, work);
+    const hasUnpairedTimer = timers.some((timer) => pairs.get(timer) === undefined);
     for (const declaration of declarations)
       if (!pairedIds.has(declaration.id) && !unchangedIds.includes(declaration.id))
-        reportUnstartedDeclaration(level, declaration);
+        reportUnstartedDeclaration(level, declaration, hasUnpairedTimer);
     for (const timer of timers)
       this.#movedTimers.set(pathKey([...level.path, timer.id]), pairs.get(timer)?.id ?? timer.id);
     return [...children].flatMap(([work, child]) => {
@@ -167,7 +174,8 @@ class TreeMatcher {
       // Rename a removed invoke whose id now belongs to another invoke, so that its result does not reach the wrong
       // handler.
       const id = pairedIds.has(child.id) ? `removed.${child.id}` : child.id;
-      return this.#matchChild(level, withResolvedLogicName(level, { ...child, id }), child.id);
+      const source = findSpawnedSource(level.machine, level.resolver, child);
+      return this.#matchChild(level, { ...child, id, source }, child.id);
     });
   }
 
@@ -223,12 +231,15 @@ const reportUndeclaredWork = (
 const reportUnstartedDeclaration = (
   { isLegacy, report }: MachineTreeNode,
   { kind, id, source, path, exitsState }: Declaration,
+  hasUnpairedTimer: boolean,
 ): void => {
   if (isLegacy && !exitsState) return;
+  // The unpaired timer may be this one with an edited delay, whose deadline would be lost if the actor resumed.
+  const mayResume = isLegacy && !(kind === 'timer' && hasUnpairedTimer);
   const kindName = kind === 'timer' ? 'delay' : 'invoke';
   const listName = kind === 'timer' ? 'delayed' : 'invoked';
   report(
-    isLegacy ? 'stalled' : 'ambiguous',
+    mayResume ? 'stalled' : 'ambiguous',
     `the ${kindName} '${source}' of the state '${path}' would never end: it is new, so add it to \`${listName}\`, or skip it in \`spent\`, with the id '${id}'`,
   );
 };
@@ -243,17 +254,6 @@ const applyDeclaration = (
   // If the invoke now runs different logic, drop the stored failure, whose input was meant for the old logic.
   const isReplaced = child.source !== source && !isInlineSource(source);
   return { ...rest, id, source, ...(failure && !isReplaced && { failure }) };
-};
-
-/**
- * Updates the source name of a spawned child with inline logic. That name is a position in the machine, which an edit
- * may shift, so the logic is looked up by its signature.
- */
-const withResolvedLogicName = ({ machine }: MachineTreeNode, child: PersistedChild): PersistedChild => {
-  if (child.logic === undefined) return child;
-  const matches = new Map([...logicByName(machine)].filter(([, logic]) => logicSignature(logic) === child.logic));
-  const [source = child.source] = matches.keys();
-  return matches.has(child.source) || new Set(matches.values()).size > 1 ? child : { ...child, source };
 };
 
 /**

@@ -27,6 +27,8 @@ export interface MatchedDefinition {
 export interface StateEntry {
   readonly version: number;
   readonly state: PersistedState;
+  /** The name of the definition, if the actor runs under another child name. */
+  readonly definition?: string;
 }
 
 /** The result of `matchStoredState`. */
@@ -37,19 +39,31 @@ export interface StateMatch {
   readonly findings: readonly Finding[];
 }
 
-const contextOptionsOf = ({ durable, restore }: MatchedDefinition): ContextOptions => ({
+export const contextOptionsOf = ({ durable, restore }: MatchedDefinition): ContextOptions => ({
   except: durable?.except,
   hasInput: (durable?.except ?? restore?.renew) !== undefined,
 });
 
 /**
- * Migrates a stored state and matches it against a definition, exactly as a restore and `isochron check` do.
+ * Migrates a stored state and matches it against a definition, as `isochron check` does. It may run guards and `assign`
+ * functions, and it does not evaluate schedules.
  * @param keys the idempotency keys of the stored tasks, by task id
  */
 export const matchStoredState = (
   definition: MatchedDefinition,
   stored: Partial<StateEntry>,
   keys?: TaskKeys,
+): StateMatch => match(definition, stored, keys, { isCheck: true });
+
+/** Like `matchStoredState`, with the same resulting state. It runs no guard or `assign`, and omits their findings. */
+export const matchForRestore: typeof matchStoredState = (definition, stored, keys) =>
+  match(definition, stored, keys, { isCheck: false });
+
+const match = (
+  definition: MatchedDefinition,
+  stored: Partial<StateEntry>,
+  keys: TaskKeys | undefined,
+  { isCheck }: { readonly isCheck: boolean },
 ): StateMatch => {
   const { machine, durable = { version: 0 } } = definition;
   const findings: Finding[] = [];
@@ -65,6 +79,7 @@ export const matchStoredState = (
         : migrateKeepingIdempotencyKeys(attachIdempotencyKeys(decodedState, keys), migrate, report);
     const state = matchMachine(machine, migratedState, {
       ...contextOptionsOf(definition),
+      isCheck,
       renamed: durable.renamed,
       report,
     });

@@ -3,12 +3,12 @@
  * them (pairing.ts). An *origin* is a fingerprint of the `after` or `invoke` that started them (declarations.ts).
  */
 import type { AnyMachineSnapshot, Snapshot } from 'xstate';
-import { hasEventType } from '../../core/definition/machineNames.ts';
+import { hasEventType, isMachine } from '../../core/definition/machineNames.ts';
 import type { PersistedChild, PersistedState } from '../../core/machine/persistedState.ts';
 import { activeStatesOf, afterEventPrefix } from '../../core/machine/xstatePrivate.ts';
 import { findLogic, isInlineSource } from '../state/actorSources.ts';
 import { type Declaration, declarationsOf } from './declarations.ts';
-import { logicSignature } from './signature.ts';
+import { machineSignature } from './signature.ts';
 
 const activeDeclarations = (snapshot: AnyMachineSnapshot): readonly Declaration[] =>
   declarationsOf(snapshot.machine, activeStatesOf(snapshot));
@@ -31,7 +31,7 @@ export const findChildOrigin = (
   const declaration = activeDeclarations(owner).find(({ id, source }) => id === child.id && source === child.source);
   if (declaration !== undefined) return { origin: declaration.origin };
   const logic = isInlineSource(child.source) ? findLogic(owner.machine, child.source) : undefined;
-  return logic === undefined ? {} : { logic: logicSignature(logic) };
+  return isMachine(logic) ? { logic: machineSignature(logic) } : {};
 };
 
 /**

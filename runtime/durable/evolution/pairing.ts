@@ -2,12 +2,15 @@
  * Pairs the stored timers and invoked children of one machine with the declarations of its active states. Like a
  * structural diff, it applies rules from the strongest evidence to the weakest, and accepts only one-to-one matches.
  *
+ * Every rule needs something that the stored work and the declaration have in common. Being the only timer or invoke of
+ * a state is not enough, because a replacement looks the same.
+ *
  * *Work* means a timer or a child. declarations.ts defines *declarations* and *origins*.
  */
 import { afterEventPrefix } from '../../core/machine/xstatePrivate.ts';
 import { isInlineSource } from '../state/actorSources.ts';
 import { type Declaration, parseOrigin } from './declarations.ts';
-import { signatureOf } from './signature.ts';
+import { inlineFunctionMarker, inlineFunctionSignature, signatureOf } from './signature.ts';
 import type { StateResolver } from './stateNames.ts';
 
 export interface StoredTimerOrChild {
@@ -37,6 +40,16 @@ type PairingRule = (stored: Candidate, declared: Declaration) => boolean;
 /** XState's id for an invoke that has none is `<index>.<state id>`. */
 const generatedIdPattern = /^(\d+)\.(.+)$/s;
 
+/** Returns the signatures that an inline function had before the targets of its transitions were renamed. */
+const formerSignaturesOf = ({ inlineFunction }: Declaration, resolver: StateResolver): readonly string[] => {
+  if (inlineFunction === undefined) return [];
+  const keyLists = inlineFunction.targets.reduce<readonly (readonly string[])[]>(
+    (lists, target) => lists.flatMap((keys) => resolver.keysOf(target).map((key) => [...keys, key])),
+    [[]],
+  );
+  return keyLists.slice(1).map((keys) => inlineFunctionSignature(inlineFunction.isTask, keys));
+};
+
 /** Prepares stored work for pairing. Returns undefined for a spawned child, which has no declaration. */
 const toCandidate = (
   work: StoredTimerOrChild,
@@ -46,8 +59,9 @@ const toCandidate = (
   const { id, source = '', origin } = work;
   const kind = id.startsWith(afterEventPrefix) ? 'timer' : 'invoke';
   if (origin !== undefined) {
-    const parsed = parseOrigin(origin);
-    return { work, kind, ...parsed, path: resolver.findByPath(parsed.path)?.path.join('.') };
+    const { name, handlers, path } = parseOrigin(origin);
+    const renamed = declared.find((declaration) => formerSignaturesOf(declaration, resolver).includes(name));
+    return { work, kind, name: renamed?.name ?? name, handlers, path: resolver.findByPath(path)?.path.join('.') };
   }
   const [delayOrIndex = '', ...stateId] = id.replace(afterEventPrefix, '').split('.');
   const isGenerated = kind === 'timer' || generatedIdPattern.test(id);
@@ -83,8 +97,15 @@ const isCompatible: PairingRule = ({ kind, work: { source, isPending } }, declar
   kind === declared.kind &&
   (source === undefined || source === declared.source || !isPending || [source, declared.source].every(isInlineSource));
 
+/**
+ * The signature of inline logic is not compared if it can differ for the same logic: a child machine may have gained a
+ * state, and release 0.6 signed a function's source text.
+ */
 const isSameLogic: PairingRule = (stored, declared) =>
-  stored.work.source === undefined || isInlineSource(declared.source) || sameName(stored, declared);
+  stored.kind === 'timer' ||
+  sameName(stored, declared) ||
+  (isInlineSource(declared.source) &&
+    (hasExplicitId(stored, declared) || !stored.name.startsWith(inlineFunctionMarker)));
 
 /**
  * Maps each stored timer and invoked child to its `after` or `invoke`, or to undefined. Spawned children are left out.
@@ -120,17 +141,33 @@ export const matchToDeclarations = (
     storedSiblings(target).every((sibling) =>
       declaredSiblings(stored).some((rival) => samePosition(sibling, rival) && (pairs.get(sibling) ?? rival) === rival),
     );
-  const hasNoSiblings: PairingRule = (stored, target) =>
-    storedSiblings(target).length === 1 && declaredSiblings(stored).length === 1;
+  const findLookalikes = (stored: Candidate, target: Declaration, ...rules: readonly PairingRule[]) => ({
+    before: storedSiblings(target).filter((sibling) => rules.every((rule) => rule(sibling, target))),
+    now: declaredSiblings(stored).filter((rival) => rules.every((rule) => rule(stored, rival))),
+  });
+  /** Identical invokes differ only in their positions, which mean nothing once one of them has moved. */
+  const areTwinsInPlace: PairingRule = (stored, target) => {
+    const { before, now } = findLookalikes(stored, target, sameName, sameHandlers);
+    return before.length === now.length && before.every((twin) => now.some((rival) => samePosition(twin, rival)));
+  };
+  const hasDistinctHandlers: PairingRule = (stored, target) => {
+    const { before, now } = findLookalikes(stored, target, sameHandlers);
+    return target.hasNamedHandlers && before.length === 1 && now.length === 1;
+  };
+  /** An inserted invoke takes the position of the one after it. */
+  const hasNoNewRival: PairingRule = (stored, target) => {
+    const { before, now } = findLookalikes(stored, target, isCompatible, isSameLogic);
+    const rivals = now.filter((rival) => unpairedDeclarations.has(rival));
+    return stored.kind === 'timer' || rivals.length <= before.filter((sibling) => !pairs.has(sibling)).length;
+  };
 
   pairBy(sameId, hasNoOrigin, isPending);
-  pairBy(sameState, sameName, sameHandlers, samePosition);
+  pairBy(sameState, sameName, sameHandlers, samePosition, areTwinsInPlace);
   pairBy(sameId, hasExplicitId, isSameLogic);
   pairBy(sameState, sameName, sameHandlers);
   pairBy(sameState, sameName, isNamed);
-  pairBy(sameState, sameHandlers);
-  pairBy(sameState, samePosition, isSameLogic, isLayoutUnchanged);
-  pairBy(sameState, isPending, hasNoSiblings);
+  pairBy(sameState, sameHandlers, hasDistinctHandlers);
+  pairBy(sameState, samePosition, isSameLogic, isLayoutUnchanged, hasNoNewRival);
   // These rules cover a hand-written migration that renamed a state, but not the state's timers and invokes.
   pairBy(isStateMissing, sameName, sameHandlers, samePosition);
   pairBy(isStateMissing, sameName, samePosition);

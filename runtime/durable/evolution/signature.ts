@@ -1,9 +1,8 @@
 /**
- * Signatures are short checksums of parts of a machine. Equal signatures identify a part that has moved. Different
- * signatures do not prove an edit, because they cover source text, which a bundler may change.
+ * Signatures are short checksums of parts of a machine. They cover names, targets and plain values, which survive
+ * bundling and minification. They never cover a function's source text or name, so all inline functions look alike.
  */
-import type { AnyActorLogic, AnyTransitionDefinition } from 'xstate';
-import { isMachine } from '../../core/definition/machineNames.ts';
+import type { AnyStateMachine, AnyTransitionDefinition } from 'xstate';
 import { isPlainObject } from '../state/values.ts';
 
 export const signatureLength = 4;
@@ -23,6 +22,7 @@ export const signatureOf = (text: string): string => {
 const toCanonicalText = (value: unknown, depth = 0): string => {
   // XState's built-in actions and guards are functions that keep the user's arguments in their properties.
   const isBuiltIn = typeof value === 'function' && ('resolve' in value || 'check' in value);
+  if (typeof value === 'function' && !isBuiltIn) return 'function';
   if (!isBuiltIn && (typeof value !== 'object' || value === null)) return String(value).replace(/\s/g, '');
   if (depth > depthMax || !(isBuiltIn || Array.isArray(value) || isPlainObject(value))) return '';
   const fields = Object.entries(value).filter(([name]) => !isBuiltIn || !xstateMethods.includes(name));
@@ -40,12 +40,14 @@ export const transitionsSignature = (transitions: readonly AnyTransitionDefiniti
   return signatureOf(`${parts} ${toCanonicalText(input)}`);
 };
 
-const logicSignatures = new WeakMap<AnyActorLogic, string>();
+export const actionSignature = (action: unknown): string => signatureOf(toCanonicalText(action));
 
-export const logicSignature = (logic: AnyActorLogic): string => {
-  const signature =
-    logicSignatures.get(logic) ??
-    signatureOf(isMachine(logic) ? `${logic.id} ${Object.keys(logic.states)}` : toCanonicalText(logic.config));
-  logicSignatures.set(logic, signature);
-  return signature;
-};
+export const machineSignature = ({ id, states }: AnyStateMachine): string =>
+  signatureOf(`${id} ${Object.keys(states)}`);
+
+/** Release 0.6 signed an inline function by its source text. This character tells the current signatures from those. */
+export const inlineFunctionMarker = '~';
+
+/** Identifies an invoked inline function, which has no name, by the keys of the states that its results lead to. */
+export const inlineFunctionSignature = (isTask: boolean, targetKeys: readonly string[]): string =>
+  inlineFunctionMarker + signatureOf(`${isTask} ${targetKeys}`).slice(1);

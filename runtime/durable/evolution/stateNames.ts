@@ -89,6 +89,12 @@ export class StateResolver {
     return rename === undefined || conflictingRename !== undefined ? undefined : this.findByPath(rename.to);
   }
 
+  /** Returns the keys that a state has or has had. */
+  keysOf(node: AnyStateNode): readonly string[] {
+    const formerPaths = this.#renames.filter(({ from }) => this.findByPath(from) === node);
+    return [node.key, ...formerPaths.map(({ from }) => from.slice(from.lastIndexOf('.') + 1))];
+  }
+
   /** Returns a complete state value of the machine, or undefined if the stored value corresponds to none. */
   resolveValue(stored: unknown): unknown {
     const { root } = this.#machine;

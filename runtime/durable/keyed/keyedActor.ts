@@ -234,6 +234,21 @@ export class KeyedActor implements DrainableActor {
     await wakeUp.catch(() => undefined);
   }
 
+  /**
+   * Starts the machine, which stores its migrated state and its current schedules.
+   * @throws if the state cannot be loaded or committed
+   */
+  async followDeployment(): Promise<void> {
+    await this.activation.execute((machine) => (machine.record.exists ? machine.prepare() : undefined));
+  }
+
+  /** Passivates the actor without waiting for `idleMs`, unless it has work to do. */
+  passivateIfIdle(): void {
+    if (this.activation.hasEnded) return;
+    this.#lastUsedMs = Number.NEGATIVE_INFINITY;
+    this.#checkIdleAfter(0);
+  }
+
   #expireRemnant(record: ActorRecord): void {
     if (record.hasUndelivered || record.crashMarks.hasSuspects) return;
     const neededForMs = record.evidenceNeededForMs;

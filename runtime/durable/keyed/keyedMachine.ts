@@ -47,6 +47,8 @@ export interface MachineHost extends ActivationHost {
   readonly keepMs: number | undefined;
   readonly backoff: Backoff;
   readonly hangWatch: HangWatchdog;
+  /** Returns when this process took over a partition, on the partition's clock. */
+  readonly deployedAtMsOf: (partition: Partition) => number;
   readonly reportUnreadable: (id: string, reason: string) => void;
 }
 
@@ -290,6 +292,7 @@ export class KeyedMachine implements Runner, ChildHooks {
       const instance = new Instance(definition, id, world, this, {
         reach: record.outbox.createRouter(() => this.#instance?.effect),
         key: record.key,
+        deployedAtMs: record.store.has(record.stateKey) ? host.deployedAtMsOf(partition) : undefined,
         keyFor: (task, isResumed) => this.#getIdempotencyKey(task, isResumed),
         forgetKey: (task) => this.stored.forgetIdempotencyKey(task),
         storesResult: (view) => this.#storeResult(view),

@@ -40,6 +40,7 @@ import { HangWatchdog } from './hangWatch.ts';
 import { withDeadLettersForIgnoredEvents } from './ignoredEvents.ts';
 import { openKeyedStorage } from './keyedStorage.ts';
 import { LocalActors } from './localActors.ts';
+import { deploymentSignatureOf } from './outdatedActors.ts';
 import { StoredActorReader } from './queries/storedActorReader.ts';
 import { decodeView } from './remoteViews.ts';
 import { retryRequest } from './retryBudget.ts';
@@ -191,15 +192,18 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
       this.#monitor,
     );
     const version = definition.durable?.version ?? 1;
+    const deployment = deploymentSignatureOf(definition);
     const placement = await storage.join({
       ownsPartitions: runsHere,
       version,
       keepMs: this.#settings.keepMs,
+      deployment,
       listener: actors,
       // The supervisor restarts this child, which then opens the storage with the new shard count.
       onResharded: (error) => this.#abort(toExitReason(error)),
     });
     actors.startRetentionSweep(placement);
+    if (deployment !== undefined) actors.startDeploymentPass(placement);
     return {
       storage,
       actors,
@@ -259,7 +263,8 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   view(): ChildView {
     const activeActors = this.#openResources?.actors.active ?? [];
     const unreadableReasons = activeActors.flatMap(({ unreadable }) => unreadable ?? []);
-    const text = `${activeActors.length} awake`;
+    const deploymentStatus = this.#openResources?.actors.deploymentStatus;
+    const text = `${activeActors.length} awake${deploymentStatus === undefined ? '' : `; ${deploymentStatus}`}`;
     const state =
       unreadableReasons[0] === undefined
         ? text

@@ -14,6 +14,7 @@ import { Fifo } from '../../core/messaging/fifo.ts';
 import { evidenceClockOf } from '../activation/retryWindow.ts';
 import { keyOf } from '../record.ts';
 import { type BundledRequestHandler, decodeBundle, serveBundle } from './bundles.ts';
+import { DeploymentPass } from './deploymentPass.ts';
 import { createTaskStartPredicate, TaskDrainer } from './draining.ts';
 import { DueTimes, preloadMs } from './dueTimes.ts';
 import { KeyedActor, type KeyedHost } from './keyedActor.ts';
@@ -54,9 +55,16 @@ export class LocalActors implements PlacementListener {
   #stopDeadlineMs = Number.POSITIVE_INFINITY;
   #runningWakeCount = 0;
   #retentionSweep: RetentionSweep | undefined;
+  #deploymentPass: DeploymentPass | undefined;
+  /** When each partition was acquired, on the monotonic clock, because the wall clock may be corrected later. */
+  readonly #acquiredElapsedMs = new WeakMap<Partition, number>();
 
-  constructor(host: Omit<KeyedHost, 'onEnded'>, reporter: FailureReporter) {
-    this.#host = { ...host, onEnded: (actor, dueMs) => this.#onActorEnded(actor, dueMs) };
+  constructor(host: Omit<KeyedHost, 'onEnded' | 'deployedAtMsOf'>, reporter: FailureReporter) {
+    this.#host = {
+      ...host,
+      onEnded: (actor, dueMs) => this.#onActorEnded(actor, dueMs),
+      deployedAtMsOf: (partition) => this.#acquiredAtMsOf(partition),
+    };
     this.#reporter = reporter;
     this.#mayStartTask = createTaskStartPredicate(host.definition.machine);
   }
@@ -144,7 +152,46 @@ export class LocalActors implements PlacementListener {
     if (this.#partitions.size > 0) this.#retentionSweep.scheduleScan();
   }
 
+  /** Starts the background pass that gives passivated actors their new schedules and migrated timers. */
+  startDeploymentPass(placement: Placement): void {
+    const { id, definition, world } = this.#host;
+    this.#deploymentPass = new DeploymentPass({
+      id,
+      definition,
+      world,
+      placement,
+      reporter: this.#reporter,
+      isOwnershipSettled: () =>
+        this.#partitions.size > 0 &&
+        [...this.#partitions].every(([{ isHeld }, { drainer }]) => isHeld && drainer === undefined),
+      update: (token) => this.#followDeployment(placement.owned(token), token),
+    });
+    this.#deploymentPass.onOwnershipChanged(this.#partitions.size > 0);
+  }
+
+  get deploymentStatus(): string | undefined {
+    return this.#deploymentPass?.status;
+  }
+
+  async #followDeployment(partition: Partition | undefined, token: string): Promise<void> {
+    const partitionActors = partition && this.#partitions.get(partition);
+    const wasActive = partitionActors?.active.has(token) === true;
+    const mayStart = partition?.isHeld === true && partitionActors?.drainer === undefined;
+    const actor = mayStart ? this.#activate(partition, token, keyOf(token)) : undefined;
+    if (actor === undefined) throw new UnitStateError(this.#host.id, 'is not running this actor');
+    await actor.followDeployment();
+    if (!wasActive) actor.passivateIfIdle();
+  }
+
+  #acquiredAtMsOf(partition: Partition): number {
+    const { clock } = partition;
+    const elapsedMs = clock.elapsed();
+    return Math.round(clock.now() - elapsedMs + (this.#acquiredElapsedMs.get(partition) ?? elapsedMs));
+  }
+
   acquired(partition: Partition): void {
+    this.#acquiredElapsedMs.set(partition, partition.clock.elapsed());
+    this.#deploymentPass?.onOwnershipChanged(true);
     this.#retentionSweep?.scheduleScan();
     // The clock vouches for the age of evidence only from its first use.
     evidenceClockOf(partition);
@@ -228,6 +275,7 @@ export class LocalActors implements PlacementListener {
   }
 
   paused(partition: Partition): void {
+    this.#deploymentPass?.onOwnershipChanged(this.#partitions.size > 0);
     for (const actor of this.#partitions.get(partition)?.active.values() ?? []) actor.activation.pause();
   }
 
@@ -243,6 +291,7 @@ export class LocalActors implements PlacementListener {
     if (partitionActors === undefined) return [];
     this.#partitions.delete(partition);
     if (this.#partitions.size === 0) this.#retentionSweep?.cancel();
+    this.#deploymentPass?.onOwnershipChanged(this.#partitions.size > 0);
     partitionActors.dueTimes.close();
     partitionActors.nextDueScan.cancel();
     const actors = [...partitionActors.active.values()];

@@ -12,10 +12,11 @@ import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { PersistedChild, PersistedState } from '../../core/machine/persistedState.ts';
 import type { ActorRecord } from '../activation/actorRecord.ts';
 import { findBlockingFinding } from '../evolution/findings.ts';
-import { matchStoredState, type StateEntry } from '../evolution/matchStored.ts';
+import { matchForRestore, type StateEntry } from '../evolution/matchStored.ts';
 import { taskKeysSuffix } from '../evolution/taskKeys.ts';
 import { attemptingProcessesKey } from '../record.ts';
-import { dueScheduledEvent, type EventSchedules, nextScheduledMs, skipScheduledEvent } from '../schedules.ts';
+import type { EventSchedules } from '../schedules/declared.ts';
+import { dueScheduledEvent, nextScheduledMs, skipScheduledEvent } from '../schedules/pending.ts';
 import type { StagingStore } from '../state/durable.ts';
 import {
   collectTimers,
@@ -100,7 +101,7 @@ export class StoredMachine {
   get mismatchReason(): string | undefined {
     const entry = this.#stateEntry;
     if (entry.state === undefined || this.#record.finalState !== undefined) return undefined;
-    return findBlockingFinding(matchStoredState(this.#definition, entry, this.idempotencyKeys).findings)?.why;
+    return findBlockingFinding(matchForRestore(this.#definition, entry, this.idempotencyKeys).findings)?.why;
   }
 
   #put(key: string, value: StoreValue, bytesMax: number | undefined): void {
@@ -200,7 +201,7 @@ export class StoredMachine {
   /** Removes a due event from the stored state. For tasks, the machine receives an `InterruptedError` instead. */
   skipDueEvent({ type }: AnyEventObject): void {
     const nowMs = this.#clock.now();
-    skipScheduledEvent(this.store, this.#id, type, nowMs);
+    skipScheduledEvent((this.#definition.every ?? {}) as EventSchedules, this.store, this.#id, type, nowMs);
     const { state: encoded, version = 0 } = this.#stateEntry;
     if (encoded === undefined) return;
     const state = decodeState(encoded);
@@ -258,7 +259,8 @@ export class StoredMachine {
 
 const wallClockOffsetOf = (clock: Clock): number => clock.now() - clock.elapsed();
 
-const earliestDueMs = (state: PersistedState): number | undefined => {
+/** Returns the due time of a state's earliest timer, or 0 if a task is running. */
+export const earliestDueMs = (state: PersistedState): number | undefined => {
   if (state.invoked.length + state.delayed.length === 0 && state.timers === undefined) return undefined;
   if (runningTasksOf(state).length > 0) return 0;
   const timers = collectTimers(state);

@@ -4,7 +4,7 @@
  */
 import type { AnyActorLogic, AnyActorRef, AnyStateMachine } from 'xstate';
 import { stateNodesOf } from '../../core/definition/machineNames.ts';
-import { spawnedLogicOf } from '../../core/machine/xstatePrivate.ts';
+import { builtInActionOf } from '../../core/machine/xstatePrivate.ts';
 
 /** The source of a child whose logic was created or chosen inside a function, where no later process can find it. */
 export const unnamedSource = 'inline';
@@ -18,6 +18,35 @@ export const originalOf = (machine: AnyStateMachine): AnyStateMachine =>
 /** Whether a source names inline logic by its position in the machine. */
 export const isInlineSource = (source: string): boolean => source.startsWith('xstate.');
 
+interface InlineSpawn {
+  readonly source: string;
+  readonly logic: AnyActorLogic;
+  /** The `id` option of the action. */
+  readonly id: unknown;
+}
+
+/** Returns the `spawnChild` actions with inline logic, which is named after the action's position. */
+export const inlineSpawnsOf = (machine: AnyStateMachine): readonly InlineSpawn[] => {
+  const spawnsIn = (position: string, actions: readonly unknown[]): readonly InlineSpawn[] =>
+    actions
+      .flatMap((action) => builtInActionOf(action) ?? [])
+      .filter(({ type, src }) => type === 'xstate.spawnChild' && typeof src === 'object')
+      .map(({ src, id }, index) => ({ source: `xstate.spawn.${index}.${position}`, logic: src as AnyActorLogic, id }));
+  return [
+    ...Object.entries(machine.implementations.actions).flatMap(([name, action]) => spawnsIn(name, [action])),
+    ...stateNodesOf(machine.root).flatMap(({ id, entry, exit, transitions, always = [] }) => [
+      ...spawnsIn(`${id}.entry`, entry),
+      ...spawnsIn(`${id}.exit`, exit),
+      ...[...transitions, ['always', always] as const].flatMap(([type, branches]) =>
+        spawnsIn(
+          `${id}.on.${type}`,
+          branches.flatMap(({ actions }) => actions),
+        ),
+      ),
+    ]),
+  ];
+};
+
 const logicByNameCache = new WeakMap<AnyStateMachine, ReadonlyMap<string, AnyActorLogic>>();
 
 /** The registered actors, and the inline logic of `invoke` and `spawnChild`, which is named after its position. */
@@ -25,23 +54,11 @@ export const logicByName = (machine: AnyStateMachine): ReadonlyMap<string, AnyAc
   const cached = logicByNameCache.get(machine);
   if (cached !== undefined) return cached;
   const logics = new Map(Object.entries(machine.implementations.actors as Record<string, AnyActorLogic>));
-  const addSpawned = (position: string, actions: readonly unknown[]): void => {
-    for (const [index, logic] of actions.flatMap((action) => spawnedLogicOf(action) ?? []).entries())
-      logics.set(`xstate.spawn.${index}.${position}`, logic);
-  };
-  for (const [name, action] of Object.entries(machine.implementations.actions)) addSpawned(name, [action]);
-  for (const { id, config, entry, exit, transitions, always = [] } of stateNodesOf(machine.root)) {
-    // XState itself gives an inline `invoke` this name.
+  for (const { source, logic } of inlineSpawnsOf(machine)) logics.set(source, logic);
+  // XState itself gives an inline `invoke` this name.
+  for (const { id, config } of stateNodesOf(machine.root))
     for (const [index, { src }] of [config.invoke ?? []].flat().entries())
       if (typeof src !== 'string') logics.set(`xstate.invoke.${index}.${id}`, src);
-    addSpawned(`${id}.entry`, entry);
-    addSpawned(`${id}.exit`, exit);
-    for (const [type, branches] of [...transitions, ['always', always] as const])
-      addSpawned(
-        `${id}.on.${type}`,
-        branches.flatMap(({ actions }) => actions),
-      );
-  }
   logicByNameCache.set(machine, logics);
   return logics;
 };

@@ -5,7 +5,8 @@
  *
  * Format: the entry `actor.<id>` holds `{version, state}`. `version` is that of the definition, and `state` is a
  * `PersistedState` (restore.ts), encoded as values.ts describes. Releases up to 0.4 wrote only its fields `value`,
- * `context`, `history`, `delayed` and `invoked`. `actor.<id>.v<version>` holds the state of a later version after a
+ * `context`, `history`, `delayed` and `invoked`. An actor that runs under another child name adds the name of its
+ * `definition` to the entry, which releases up to 0.6 drop. `actor.<id>.v<version>` holds the state of a later version after a
  * rollback, and setAside.ts describes the states that were set aside. `actor.<id>.deferred` lists the deferred
  * events, each as `{event, attempts}` and encoded like a state.
  */
@@ -20,7 +21,7 @@ import type { PersistedState } from '../../core/machine/persistedState.ts';
 import type { VisibleState } from '../../core/machine/view.ts';
 import type { World } from '../../world/world.ts';
 import { type Finding, findBlockingFinding } from '../evolution/findings.ts';
-import { matchStoredState, type StateEntry, type StateMatch } from '../evolution/matchStored.ts';
+import { matchForRestore, type StateEntry, type StateMatch } from '../evolution/matchStored.ts';
 import { currentIdempotencyKeys, type TaskKeys, taskKeysSuffix } from '../evolution/taskKeys.ts';
 import { finishedKey, versionOf } from './finished.ts';
 import { type DurableOptions, findInvalidStateField } from './restore.ts';
@@ -36,7 +37,7 @@ class StateUnreadableError extends IsochronError {
 
 const keyPrefix = 'actor.';
 /** The bytes that an entry needs besides its state. */
-const envelopeBytesMax = 32;
+const envelopeBytesMax = 192;
 
 /** A store that buffers its entries until a commit, and therefore needs to serialise only the last state. */
 export interface StagingStore extends Store {
@@ -90,6 +91,8 @@ export class DurableState {
   readonly #key: string;
   readonly #options: DurableOptions;
   readonly #world: DurableWorld;
+  /** Lets `isochron check` find the definition of an actor that runs under another child name. */
+  readonly #nameField: { readonly definition: string } | undefined;
   #isStoreFailing = false;
   /** The idempotency keys under the current ids of their tasks, to write together with the next state. */
   #stagedIdempotencyKeys: TaskKeys | undefined;
@@ -100,6 +103,10 @@ export class DurableState {
     this.#definition = definition;
     this.#key = `${keyPrefix}${id}`;
     this.#options = options;
+    // An id is `<process>/<child name>`, and has a third part for a keyed actor, whose child name is its definition's.
+    const [, childName, token] = id.split('/');
+    this.#nameField =
+      childName === definition.name || token !== undefined ? undefined : { definition: definition.name };
     this.#world = world;
   }
 
@@ -138,7 +145,7 @@ export class DurableState {
       .filter(isRecoverable)
       .flatMap((entry) => {
         // Match a copy, because a migration may mutate its argument, and the entry may be written back to the store.
-        const { state } = matchStoredState(this.#definition, deepCopy(entry.stored) as Partial<StateEntry>);
+        const { state } = matchForRestore(this.#definition, deepCopy(entry.stored) as Partial<StateEntry>);
         return state === undefined ? [] : { entry, state };
       });
     return usableStates.find(({ entry }) => this.#isRollbackTo(entry)) ?? usableStates.at(-1);
@@ -219,10 +226,10 @@ export class DurableState {
     const isStored =
       this.#stagedDeferredEvents === undefined &&
       isStaging(store) &&
-      store.putPlainState({ version, state: retainedState });
+      store.putPlainState({ version, state: retainedState, ...this.#nameField });
     if (!isStored) {
       const { value, bytesMax } = this.#copyState(retainedState);
-      this.#put(this.#key, { version, state: value }, bytesMax + envelopeBytesMax);
+      this.#put(this.#key, { version, state: value, ...this.#nameField }, bytesMax + envelopeBytesMax);
     }
     if (this.#stagedIdempotencyKeys === undefined) return;
     this.#put(this.#key + taskKeysSuffix, this.#stagedIdempotencyKeys);
@@ -236,7 +243,7 @@ export class DurableState {
   saveFinal(state: VisibleState): void {
     this.#put(
       finishedKey(this.#key.slice(keyPrefix.length)),
-      this.#copyState({ ...state, ...versionOf(this.#definition) }).value,
+      this.#copyState({ ...state, ...versionOf(this.#definition), ...this.#nameField }).value,
     );
   }
 
@@ -328,7 +335,7 @@ export class DurableState {
     const { store } = this.#world;
     try {
       const stored = this.#recoverRolledBackState() ?? (store.get(this.#key) as Partial<StateEntry> | undefined);
-      if (stored !== undefined) return matchStoredState(this.#definition, stored, keys);
+      if (stored !== undefined) return matchForRestore(this.#definition, stored, keys);
       // The store reads a damaged entry as undefined, so a key that exists without a value indicates damage.
       if (store.keys(this.#key).includes(this.#key)) throw new Error('the stored state is damaged');
       return { state: undefined, findings: [] };
@@ -355,8 +362,7 @@ export class DurableState {
     const stateWrittenAfterRollback = store.get(this.#key) ?? null;
     const isMigrated =
       isFromScratch === true &&
-      matchStoredState(this.#definition, deepCopy(stateWrittenAfterRollback) as Partial<StateEntry>).state !==
-        undefined;
+      matchForRestore(this.#definition, deepCopy(stateWrittenAfterRollback) as Partial<StateEntry>).state !== undefined;
     const resumedState = isMigrated ? stateWrittenAfterRollback : retainedState;
     const stored = isMigrated ? retainedState : stateWrittenAfterRollback;
     const isOriginal = isFromScratch === true && !isMigrated;

@@ -19,9 +19,12 @@ import { reinvoke } from './restoration.ts';
 import type { IdempotentTasks } from './restore.ts';
 import { taskEventPrefix } from './storedTree.ts';
 
+/** Called for each task just before it starts again. */
+type RerunListener = (task: AnyActorRef) => void;
+
 export type Repair =
   /** Starts the failed tasks again, and returns false if none could be started. */
-  | { readonly rerun: () => boolean }
+  | { readonly rerun: (onRerun: RerunListener) => boolean }
   | { readonly target: AnyActorRef; readonly event: AnyEventObject; readonly completedTask?: AnyActorRef | undefined };
 
 export interface RepairOptions {
@@ -33,8 +36,8 @@ export interface RepairOptions {
 }
 
 /** Carries out a repair, and returns false if it had no effect. */
-export const applyRepair = (repair: Repair): boolean => {
-  if ('rerun' in repair) return repair.rerun();
+export const applyRepair = (repair: Repair, onRerun: RerunListener): boolean => {
+  if ('rerun' in repair) return repair.rerun(onRerun);
   if (repair.completedTask !== undefined) stopChildSilently(repair.completedTask, { status: 'done' });
   repair.target.send(repair.event);
   return true;
@@ -100,13 +103,17 @@ const planRerun = (
   const mayRun = (task: CapturedChild): boolean =>
     state.failures.get(task.actor)?.isIncomplete === true || isIdempotent(task, captured, idempotent);
   const tasks = failedTasks.filter(mayRun).slice(0, limit);
-  const start = ({ actor, parent }: CapturedChild): boolean => {
+  const start = ({ actor, parent }: CapturedChild, onRerun: RerunListener): boolean => {
     const owner = parent?.actor ?? root;
     const failure = state.failures.get(actor);
     const src = sourceOfChild((owner.getSnapshot() as AnyMachineSnapshot).machine, actor);
     const task = reinvoke({ owner, actor }, failure?.hasInput ? { src, input: () => failure.input } : undefined);
-    task?.start();
-    return task !== undefined;
+    if (task === undefined) return false;
+    onRerun(task);
+    task.start();
+    return true;
   };
-  return tasks.length === 0 ? undefined : { rerun: () => tasks.map(start).includes(true) };
+  return tasks.length === 0
+    ? undefined
+    : { rerun: (onRerun) => tasks.map((task) => start(task, onRerun)).includes(true) };
 };

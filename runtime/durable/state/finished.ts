@@ -10,7 +10,7 @@ import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { CompletionPolicy } from '../../core/machine/persistedState.ts';
 import { type MachineView, storedStateToView, type VisibleState } from '../../core/machine/view.ts';
 import type { ChildHandle, ChildHooks } from '../../supervisor/tree.ts';
-import { fieldsSignatureOf } from '../evolution/contextFields.ts';
+import { fieldsSignatureOf } from '../evolution/initialContext.ts';
 import { matchFinalState, type StoredFinalState } from '../evolution/matchStored.ts';
 import { withoutLiveRefs } from './actorRefs.ts';
 import { decodeState } from './values.ts';

@@ -40,7 +40,7 @@ import {
 } from '../../core/machine/xstatePrivate.ts';
 import { hideCaller } from '../../core/messaging/caller.ts';
 import { warnOnce } from '../../options/warnings.ts';
-import { fieldsSignatureOf } from '../evolution/contextFields.ts';
+import { type InitialContext, initialContextOf } from '../evolution/initialContext.ts';
 import { isCompleteStateValue } from '../evolution/stateNames.ts';
 import { type ActorPath, pathKey, restoreRefs, type StoredRef } from './actorRefs.ts';
 import { findLogic } from './actorSources.ts';
@@ -388,9 +388,10 @@ export const withRenewedContext = (
   const { except = [] } = durable ?? {};
   const { state } = stateToRestore;
   let context = state.context as Readonly<Record<string, unknown>>;
-  // An outdated signature means that the machine has new context fields whose values can only be computed from the real
-  // input.
-  const mayLackFields = state.fields !== undefined && state.fields !== fieldsSignatureOf(machine, except);
+  // New fields have to be computed from the real input if the signature is outdated, or if their names are unknown.
+  const isOutdated = ({ values, signature }: InitialContext): boolean =>
+    values === undefined ? except.length > 0 || input !== undefined : state.fields !== signature;
+  const mayLackFields = state.fields !== undefined && isOutdated(initialContextOf(machine, except));
   if (except.length > 0 || mayLackFields) {
     const initialContext: Readonly<Record<string, unknown>> = getInitialSnapshot(machine, input).context;
     context = {

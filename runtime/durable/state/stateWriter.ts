@@ -13,6 +13,7 @@ import type {
   TaskFailure,
 } from '../../core/machine/persistedState.ts';
 import {
+  activeStatesOf,
   entryOrderOf,
   hasUnguardedOnError,
   isInvokedChild,
@@ -21,8 +22,10 @@ import {
   syncsSnapshots,
 } from '../../core/machine/xstatePrivate.ts';
 import { exposeCaller } from '../../core/messaging/caller.ts';
-import { childFieldsSignatureOf, fieldsSignatureOf, type StoredContext } from '../evolution/contextFields.ts';
+import type { StoredContext } from '../evolution/contextFields.ts';
+import { childFieldsSignatureOf, fieldsSignatureOf } from '../evolution/initialContext.ts';
 import { findChildOrigin, findCompletedWork, findTimerOrigin } from '../evolution/origins.ts';
+import { outlineOf } from '../evolution/outline.ts';
 import { type ActorPath, type StoredRef, serializeRefs, toStoredRef } from './actorRefs.ts';
 import { sourceOfChild, unnamedSource } from './actorSources.ts';
 import { type CapturedChild, type CapturedState, isActive, isIdempotent } from './capturedState.ts';
@@ -189,9 +192,13 @@ export class StateWriter {
     const timers = this.#captured.delayed.flatMap(({ send }) => (send.source === actor ? send : []));
     const spent = findCompletedWork(child.snapshot as AnyMachineSnapshot, timers, children);
     const fields = this.#options.except && childFieldsSignatureOf(logic, (snapshot as StoredContext).context);
+    const signatures = fields && {
+      fields,
+      outline: outlineOf(logic, activeStatesOf(child.snapshot as AnyMachineSnapshot)),
+    };
     return {
       ...identity,
-      snapshot: { ...snapshot, ...(fields && { fields }), ...(spent && { spent }), children: nestChildren(children) },
+      snapshot: { ...snapshot, ...signatures, ...(spent && { spent }), children: nestChildren(children) },
     };
   }
 
@@ -263,7 +270,10 @@ export const rootStateOf = (
     delayed,
     invoked,
   };
-  if (except !== undefined) state.fields = fieldsSignatureOf(snapshot.machine, except);
+  if (except !== undefined) {
+    state.fields = fieldsSignatureOf(snapshot.machine, except);
+    state.outline = outlineOf(snapshot.machine, activeStatesOf(snapshot), except);
+  }
   const spent = findCompletedWork(snapshot, delayed, invoked, finished);
   if (spent !== undefined) state.spent = spent;
   return hasEventlessTransitions(snapshot.machine) ? { ...state, ...entryOrderField(snapshot) } : state;

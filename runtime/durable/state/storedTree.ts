@@ -7,7 +7,7 @@
 import type { DelayedEvent, PersistedChild, PersistedState } from '../../core/machine/persistedState.ts';
 
 /** The snapshot of a child machine, in XState's persisted format. */
-export interface ChildMachineSnapshot extends Pick<PersistedState, 'fields' | 'spent'> {
+export interface ChildMachineSnapshot extends Pick<PersistedState, 'fields' | 'outline' | 'spent'> {
   readonly status: string;
   readonly value: unknown;
   readonly context?: unknown;

@@ -2,7 +2,7 @@
  * Edits generated machines as a developer would. Each edit also says how an actor that is never interrupted behaves
  * once the edit is deployed, so that plain XState can serve as the reference.
  */
-import { fromPromise } from 'xstate';
+import { assign, fromPromise, spawnChild } from 'xstate';
 import type { DurableOptions } from '../../../runtime/durable/state/restore.ts';
 import { type Draft, tickMs, type Untyped } from './randomMachines.ts';
 
@@ -49,6 +49,7 @@ export const makeRealistic = (draft: Draft): void => {
     for (const [index, transition] of listTransitions(state).entries())
       transition.actions = [...(transition.actions ?? []), `${name} action ${index}`];
   }
+  draft.config.entry = [assign({ note: 1 }), ...draft.config.entry];
 };
 
 /** Replaces most explicit state ids with generated ones, which change with the state's name and the machine's id. */
@@ -71,6 +72,10 @@ export interface Edit {
   readonly invokes?: (list: Untyped[]) => unknown;
   /** `continues` holds for every actor, and `reported` for one that is in the edited state. */
   readonly expected?: 'continues' | 'reported';
+  /** Whether only `check` fails, while a deployment would resume the actor. */
+  readonly failsOnlyCheck?: boolean;
+  /** The schedules of the edited definition. */
+  readonly every?: object;
 }
 
 /** A delay so long that its timer never fires during a test, which emulates removing the timer. */
@@ -123,7 +128,10 @@ const endless = () => fromPromise(() => new Promise(() => {}));
 export const edits: Readonly<Record<string, Edit>> = {
   'no change': { expected: 'continues' },
   'no change, stored by 0.5': {
-    durable: () => ({ version: 2, migrate: (old) => mapStored(old, String, ['origin', 'logic', 'fields', 'spent']) }),
+    durable: () => ({
+      version: 2,
+      migrate: (old) => mapStored(old, String, ['origin', 'logic', 'fields', 'outline', 'spent']),
+    }),
     expected: 'continues',
   },
   'edit every action': {
@@ -210,9 +218,75 @@ export const edits: Readonly<Record<string, Edit>> = {
     appliesTo: isRoot,
     apply: ({ state }) => {
       const { context } = state;
-      state.context = (args: Untyped) => ({ ...context(args), limit: args.input?.name === 'pro' ? 100 : 10 });
+      state.context = (args: Untyped) => ({ ...context(args), limit: args.input?.plan === 'pro' ? 100 : 10 });
     },
     expected: 'reported',
+  },
+  'add a nested constant next to the input': {
+    appliesTo: isRoot,
+    apply: ({ state }) => {
+      const { context } = state;
+      state.context = (args: Untyped) => ({ ...context(args), totals: { net: 1 / 2 } });
+    },
+    expected: 'continues',
+  },
+  'rename a field that only `assign` sets': {
+    appliesTo: isRoot,
+    apply: ({ state }) => Object.assign(state, { entry: state.entry.with(0, assign({ remark: 1 })) }),
+    expected: 'reported',
+  },
+  'replace a timer': {
+    appliesTo: hasTimers(1),
+    apply: (site) => {
+      const { [listDelays(site)[0] as number]: _, ...others } = site.state.after;
+      site.state.after = { ...others, [neverMs]: misrouted(site) };
+    },
+    expected: 'reported',
+  },
+  'replace an invoke by a named one': {
+    appliesTo: (site) => hasInvokes(1)(site) && site.state.invoke[0].id === undefined,
+    apply: (site) => {
+      site.draft.actors.endless = endless();
+      site.state.invoke[0] = { src: 'endless', onDone: misrouted(site) };
+    },
+    expected: 'reported',
+  },
+  'replace an invoke by an inline one': {
+    appliesTo: (site) => hasInvokes(1)(site) && site.state.invoke[0].id === undefined,
+    apply: (site) => {
+      site.state.invoke[0] = { src: endless(), onDone: { target: `#${site.draft.config.id}`, ...misrouted(site) } };
+    },
+    expected: 'reported',
+  },
+  'make a substate final': {
+    appliesTo: ({ state, parent, path }) => path.length > 1 && parent.initial && !state.type && !state.states,
+    apply: ({ state, parent, draft }) => {
+      state.type = 'final';
+      parent.onDone = { target: `#${draft.config.id}` };
+    },
+    expected: 'reported',
+    failsOnlyCheck: true,
+  },
+  'add an enabled `always`': {
+    appliesTo: ({ parent }) => parent?.initial !== undefined,
+    apply: ({ state, parent }) => {
+      parent.states.elsewhere = { id: 'elsewhere' };
+      state.always = { guard: ({ context }: Untyped) => context.count > 0, target: 'elsewhere' };
+    },
+    expected: 'reported',
+    failsOnlyCheck: true,
+  },
+  'spawn a child on entry': {
+    apply: ({ state }) =>
+      Object.assign(state, { entry: [...(state.entry ?? []), spawnChild('reducer', { id: 'new' })] }),
+    expected: 'reported',
+    failsOnlyCheck: true,
+  },
+  'add a schedule': { every: { alarm: '0 0 29 2 *' }, expected: 'continues' },
+  'add a schedule that throws': {
+    every: { alarm: ({ context }: Untyped) => context.plan.renewsAt },
+    expected: 'reported',
+    failsOnlyCheck: true,
   },
   'raise the version without `migrate`': { durable: () => ({ version: 2 }), expected: 'reported' },
 };

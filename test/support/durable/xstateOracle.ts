@@ -96,6 +96,7 @@ export const plainRunner = (seed: number, revise?: Revise): Runner & { readonly 
 export interface Release {
   readonly revise?: Revise;
   readonly durable?: Partial<DurableOptions>;
+  readonly every?: object | undefined;
 }
 
 export const isochronRunner = async (
@@ -111,12 +112,18 @@ export const isochronRunner = async (
   const world = { ...virtual.world, store: store ?? virtual.store };
   let system: ActorSystem;
   const ref = () => system.actor(kind === 'keyed' ? `node-1/m${seed}/key` : `m${seed}`);
-  const defineRelease = ({ revise, durable }: Release) => {
+  const defineRelease = ({ revise, durable, every }: Release) => {
     // A new process has new machine objects, so nothing can be found by identity.
     const { machine, hasOnError } = randomMachine(seed, outside, revise);
     const restore = hasOnError ? ({ idempotent: true } as const) : ({ delays: { '*': 'deadline' } } as const);
     return anyDefinition(
-      defineActor({ name: `m${seed}`, machine, durable: { version: 1, ...durable }, restore } as never),
+      defineActor({
+        name: `m${seed}`,
+        machine,
+        durable: { version: 1, ...durable },
+        restore,
+        ...(every && { every }),
+      } as never),
     );
   };
   const open = async (release = first): Promise<void> => {

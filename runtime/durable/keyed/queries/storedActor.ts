@@ -7,7 +7,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { CborItem, toByteString } from '../../../../storage/cborItem.ts';
 import { checksumBytes, decodeEntry } from '../../../../storage/entries.ts';
-import type { StoreValue } from '../../../../storage/store.ts';
+import type { Store, StoreValue } from '../../../../storage/store.ts';
 import type { AnyDefinition } from '../../../core/definition/define.ts';
 import type { PersistedState } from '../../../core/machine/persistedState.ts';
 import { type MachineView, storedStateToView, type VisibleState } from '../../../core/machine/view.ts';
@@ -16,11 +16,12 @@ import { type Finding, findBlockingFinding } from '../../evolution/findings.ts';
 import {
   type MatchedDefinition,
   matchFinalState,
-  matchStoredState,
+  matchForRestore,
   type StateEntry,
   type StateMatch,
   type StoredFinalState,
 } from '../../evolution/matchStored.ts';
+import { outlinePrefixOf } from '../../evolution/outline.ts';
 import { type TaskKeys, taskKeysSuffix } from '../../evolution/taskKeys.ts';
 import { decodeRecord, type KeyedRecord } from '../../record.ts';
 import { versionOf } from '../../state/finished.ts';
@@ -35,19 +36,21 @@ export interface StoredActor extends VisibleState {
 
 export interface NamedDefinition extends MatchedDefinition {
   readonly name: string;
+  readonly every?: object | undefined;
 }
+
+/** Reads a record's entries like a store. A damaged entry counts as missing. */
+export const entriesOf = ({ entries }: KeyedRecord): Pick<Store, 'get'> => ({
+  get: (key) => entries[key] && decodeEntry(key, entries[key], () => {}),
+});
 
 /** Returns the entry of a record whose key has this suffix. */
 export const readRecordEntry = (
   { name }: NamedDefinition,
   token: string,
-  { entries }: KeyedRecord,
+  record: KeyedRecord,
   suffix = '',
-): StoreValue | undefined => {
-  const key = `actor.${name}/${token}${suffix}`;
-  const entry = entries[key];
-  return entry && decodeEntry(key, entry, () => {});
-};
+): StoreValue | undefined => entriesOf(record).get(`actor.${name}/${token}${suffix}`);
 
 /**
  * The result of comparing a record with the current machine. The state is migrated to the current version if it is
@@ -59,7 +62,12 @@ export interface RecordMatch {
   readonly done?: VisibleState;
 }
 
-export const matchRecord = (definition: NamedDefinition, token: string, record: KeyedRecord): RecordMatch => {
+export const matchRecord = (
+  definition: NamedDefinition,
+  token: string,
+  record: KeyedRecord,
+  matchState = matchForRestore,
+): RecordMatch => {
   if (record.done !== undefined) {
     const { state, findings } = matchFinalState(definition, decodeValue(record.done) as StoredFinalState);
     return { done: state, findings };
@@ -77,7 +85,7 @@ export const matchRecord = (definition: NamedDefinition, token: string, record: 
   const keys = readRecordEntry(definition, token, record, taskKeysSuffix) as TaskKeys | undefined;
   const versionProblem = describeNewerVersion(definition, entry.version ?? 0);
   const { state, findings } =
-    versionProblem === undefined ? matchStoredState(definition, entry, keys) : unreadableMatch(versionProblem);
+    versionProblem === undefined ? matchState(definition, entry, keys) : unreadableMatch(versionProblem);
   // A failed migration may have changed the entry in place, so it is decoded again.
   return { running: state ?? decodeState(readEntry()?.state), findings };
 };
@@ -181,7 +189,7 @@ const perActorFields = new Set(['input', 'output', 'error', 'dueMs', 'delayMs', 
 const shapeKeyOf = (entry: CborItem, state: CborItem, { status, value, fields }: ListedActor): string => {
   const absentFields = Object.keys(fields).filter((field) => fields[field] === undefined);
   let outline = `${status} ${entry.field('version')?.decode()} ${JSON.stringify(value)} ${absentFields}`;
-  outline += state.field('fields')?.decode() ?? '';
+  outline += `${state.field('fields')?.decode()} ${state.field('outline')?.decode()}`;
   // Read only the identifying fields of timers. Most actors have timers, and decoding them in full is several times
   // slower.
   for (const timer of state.field('delayed')?.items() ?? [])
@@ -205,8 +213,11 @@ const withoutActorData = (name: string, part: unknown): unknown => {
  */
 const hasCurrentVersion = (definition: AnyDefinition, entry: CborItem, state: CborItem): boolean => {
   const { version, fields } = versionOf(definition);
+  const outlinePrefix = outlinePrefixOf(definition.machine, definition.durable?.except);
   return (
-    (entry.field('version')?.decode() ?? version) === version && (state.field('fields')?.decode() ?? fields) === fields
+    (entry.field('version')?.decode() ?? version) === version &&
+    (state.field('fields')?.decode() ?? fields) === fields &&
+    String(state.field('outline')?.decode() ?? outlinePrefix).startsWith(outlinePrefix)
   );
 };
 

@@ -69,6 +69,11 @@ export const durableActorEvents = {
   state_resumed: warn(
     '<actor> resumes from the state that version <version> saved earlier. The state that an older version has written since was set aside as <key>',
   ),
+  deployment_progress: info('<unit> is applying the deployment to its idle actors: <progress>'),
+  deployment_applied: info('<unit> has applied the deployment: it read <read> stored actors, and updated <updated>'),
+  deployment_incomplete: warn(
+    '<unit> could not apply the deployment to <count> stored actors. Run isochron check to list them',
+  ),
   actor_not_stored: warn('the state of <unit> could not be stored: <reason>', { repeats: true }),
   child_not_stored: warn(
     "could not persist the state of <actor>'s child '<child>', which will start over after a restart: <why>",

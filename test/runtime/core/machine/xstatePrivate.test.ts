@@ -14,6 +14,7 @@ import {
   spawnChild,
 } from 'xstate';
 import {
+  builtInActionOf,
   collectMicrosteps,
   createErrorEvent,
   createSandboxScope,
@@ -31,7 +32,6 @@ import {
   resumeSnapshotSync,
   runningActorsOf,
   sendLater,
-  spawnedLogicOf,
   stopChildSilently,
   stopDescendants,
   syncsSnapshots,
@@ -102,7 +102,11 @@ test('a system registers its running actors, which can be stopped after their pa
   expect([isRunning, runningActorsOf(actor).map(isActorRef)]).toEqual([true, [true]]);
   stopDescendants(actor, fail);
   expect([isRunning, runningActorsOf(actor)]).toEqual([false, []]);
-  expect([spawnedLogicOf(spawnChild(ticker)), spawnedLogicOf(spawnChild('ticker'))]).toEqual([ticker, undefined]);
+  expect(builtInActionOf(spawnChild(ticker, { id: 'a' }))).toMatchObject({
+    type: 'xstate.spawnChild',
+    src: ticker,
+    id: 'a',
+  });
 });
 
 test('a system numbers its anonymous actors: `_bookId`', () => {

@@ -1,10 +1,10 @@
 /** Changes to a machine either continue correctly or leave the stored state for a rollback. */
 import { describe, expect, test } from 'vitest';
-import { type AnyStateMachine, assign, createMachine, fromPromise, raise, setup } from 'xstate';
+import { type AnyStateMachine, assign, createMachine, fromPromise, raise, setup, spawnChild } from 'xstate';
 import { type ActorWorld, defineActor } from '../../../../runtime/core/definition/define.ts';
 import { task } from '../../../../runtime/core/definition/placeholder.ts';
 import type { PersistedState } from '../../../../runtime/core/machine/persistedState.ts';
-import { fieldsSignatureOf } from '../../../../runtime/durable/evolution/contextFields.ts';
+import { fieldsSignatureOf } from '../../../../runtime/durable/evolution/initialContext.ts';
 import { matchFinalState, matchStoredState } from '../../../../runtime/durable/evolution/matchStored.ts';
 import { kinds, restartable } from '../../../support/durable/restarts.ts';
 import { testWorld } from '../../../support/runtime/runtime.ts';
@@ -73,6 +73,14 @@ test.each([
     { after: { 8000: {}, 7000: 'blocked' } },
     'matches no',
   ],
+  ['a replaced only timer', { after: { 4000: {} } }, { after: { 90000: 'blocked' } }, 'matches no'],
+  [
+    'a replaced inline task',
+    { invoke: { src: endless, onDone: 'renewed' } },
+    { invoke: { src: endless, onDone: 'blocked' } },
+    'matches no `invoke`',
+  ],
+  ['a renamed assigned field', { entry: assign({ total: 1 }) }, { entry: assign({ sum: 1 }) }, "may replace 'total'"],
   ['another logic', { invoke: { src: 'watch' } }, { invoke: { src: 'audit' } }, 'matches no `invoke`'],
   ['a state that became final', {}, { type: 'final' }, 'is now final'],
   [
@@ -150,6 +158,39 @@ test('removing the only history state needs no migration', () => {
   expect(match(plan({}), stored).findings).toEqual([]);
 });
 
+test.each([
+  [
+    'a final substate',
+    { initial: 'a', states: { a: { type: 'final' } }, onDone: 'renewed' },
+    { active: 'a' },
+    'onDone',
+  ],
+  ['an enabled `always`', { always: { guard: () => true, target: 'renewed' } }, 'active', 'always'],
+  ['a new `spawnChild`', { entry: spawnChild('watch') }, 'active', "spawns the child 'watch'"],
+  ['a new `spawn`', { entry: assign({ ref: ({ spawn }) => spawn('watch' as never) }) }, 'active', 'spawns the child'],
+])('%s fails the check', (_, state, value, why) => {
+  const { findings } = match(plan(state), { value, fields: fieldsSignatureOf(plan({})), outline: ' ' });
+  expect(findings).toEqual([{ severity: 'stalled', why: expect.stringContaining(why) }]);
+});
+
+test('a stored field that no `assign` function sets any more causes a warning', () => {
+  const stored = { context: { total: 1 }, fields: fieldsSignatureOf(plan({})), outline: ' ' };
+  const findingsFor = (name: string) => match(plan({ exit: assign(() => ({ [name]: 1 })) }), stored).findings;
+  expect(findingsFor('total')).toEqual([]);
+  expect(findingsFor('sum')).toEqual([{ severity: 'warning', why: expect.stringContaining("field 'total'") }]);
+});
+
+test('inline work that release 0.6 signed by its source text needs no migration', () => {
+  const state = { after: { 1000: { actions: () => {} } }, invoke: { src: endless, onDone: { actions: () => {} } } };
+  const origin = 'aaaabbbbactive';
+  const { findings } = match(plan(state), {
+    fields: fieldsSignatureOf(plan({})),
+    delayed: [{ ...timerOf('xstate.after.1000.plan.active'), origin }],
+    invoked: [{ id: '0.plan.active', source: 'xstate.invoke.0.plan.active', origin }],
+  });
+  expect(findings).toEqual([]);
+});
+
 const movedTask = { id: '0.plan.paying', source: 'charge' };
 
 test.each([
@@ -195,6 +236,8 @@ describe('a new context field', () => {
     ['in an object', { id: '', credit: 5 }],
     ['in a function without input', () => ({ id: '', credit: Math.max(5, 1) })],
     ['that is a literal next to the input', ({ input }: Args) => ({ id: input.id, credit: 5 })],
+    ['that is computed from constants', ({ input }: Args) => ({ id: input.id, credit: 10 / 2 })],
+    ['next to a computed field', ({ input }: Args) => ({ id: `order ${input.id}`, credit: 5 })],
   ])('%s gets its initial value', (_, context) => {
     expect(match(plan({}, { context }), stored).state?.context).toEqual({ id: 'a', credit: 5 });
   });
@@ -203,7 +246,8 @@ describe('a new context field', () => {
     ['may replace', { name: '' }, 'ambiguous'],
     ['may depend on the input', ({ input }: Args) => ({ id: '', credit: input.tier === 'pro' ? 9 : 5 }), 'ambiguous'],
     ['may depend on the input', ({ input }: Args) => ({ id: '', ...(input.tier && { credit: 5 }) }), 'ambiguous'],
-    ['cannot be found without a real input', ({ input }: Args) => ({ url: new URL(input.id).href }), 'warning'],
+    ['may depend on the input', ({ input: { id } }: Args) => ({ id, credit: id === 'a' ? 9 : 5 }), 'ambiguous'],
+    ['new fields cannot be found', ({ input }: Args) => ({ url: new URL(input.id).href }), 'warning'],
   ])('that %s is reported', (why, context, severity) => {
     expect(match(plan({}, { context }), stored).findings).toEqual([{ severity, why: expect.stringContaining(why) }]);
   });
@@ -227,10 +271,14 @@ describe('a state of release 0.5', () => {
   const delayed = [timerOf('xstate.after.1000.plan.active')];
   const invoked = [{ id: '0.plan.active', source: 'watch' }];
 
-  test('carries over its only timer and a moved invoke', () => {
-    const machine = plan({ after: { 2000: 'renewed' }, invoke: [{ src: 'audit' }, { src: 'watch' }] });
+  test('is refused if its timer would be lost', () => {
+    expect(match(plan({ after: { 2000: 'renewed' } }), { delayed }).state).toBeUndefined();
+  });
+
+  test('carries over its timer and a moved invoke', () => {
+    const machine = plan({ after: { 1000: 'renewed' }, invoke: [{ src: 'audit' }, { src: 'watch' }] });
     expect(match(machine, { delayed, invoked }).state).toMatchObject({
-      delayed: [{ event: { type: 'xstate.after.2000.plan.active' } }],
+      delayed: [{ event: { type: 'xstate.after.1000.plan.active' } }],
       invoked: [{ id: '1.plan.active' }],
     });
   });

@@ -1,0 +1,72 @@
+/** Decides which deployments concern passivated actors, and which of those actors must be activated to follow one. */
+import type { AnyStateMachine } from 'xstate';
+import { sha256Hex } from '../../../protocol/crypto.ts';
+import type { AnyDefinition } from '../../core/definition/define.ts';
+import { createDummy } from '../evolution/dummies.ts';
+import { findBlockingFinding } from '../evolution/findings.ts';
+import type { StateEntry } from '../evolution/matchStored.ts';
+import { tryDecodeRecord } from '../record.ts';
+import { type EventSchedules, resolveSchedules } from '../schedules/declared.ts';
+import { getProcessTimeZone } from '../schedules/occurrences.ts';
+import { previewSchedules } from '../schedules/preview.ts';
+import { entriesOf, matchRecord, readRecordEntry } from './queries/storedActor.ts';
+import { earliestDueMs } from './storedMachine.ts';
+
+/** Every log entry of a shard repeats the signature, so it is short. */
+const signatureLength = 8;
+
+/**
+ * Returns a signature of everything in a definition that can give a passivated actor an earlier due time: its schedules
+ * and its migration. Returns undefined if it has neither.
+ */
+export const deploymentSignatureOf = ({ machine, durable, every = {} }: AnyDefinition): string | undefined => {
+  const schedules = Object.entries(every as EventSchedules).map(
+    ([type, time = '']) => `${type} ${typeof time === 'function' ? sampleTimes(machine, time) : JSON.stringify(time)}`,
+  );
+  if (schedules.length === 0 && durable?.migrate === undefined) return undefined;
+  const timeZone = schedules.length === 0 ? '' : getProcessTimeZone();
+  return sha256Hex([durable?.version, timeZone, ...schedules.sort()].join('\n')).slice(0, signatureLength);
+};
+
+/** A date may have been computed from the clock, and would then change the signature at every start. */
+const datePattern = /^\d{4}-\d\d-\d\d/;
+
+/** Returns what a schedule function yields for a dummy context in each top-level state. This reveals most edits. */
+const sampleTimes = (machine: AnyStateMachine, time: NonNullable<EventSchedules[string]>): readonly string[] => {
+  const samples = [...Object.keys(machine.states), createDummy()].flatMap((value) => {
+    try {
+      const times = resolveSchedules(time, { value, context: createDummy() });
+      return times.map(({ at, timeZone }) => `${datePattern.test(at) ? 'date' : at} ${timeZone}`);
+    } catch {
+      // The function needs a real context. docs/schedules.md explains how to announce an edit then.
+      return [];
+    }
+  });
+  return [...new Set(samples)].sort();
+};
+
+/** `incompatible` means that this definition cannot run the actor, but a corrected one with the same signature might. */
+export type ActorCurrency = 'current' | 'outdated' | 'incompatible';
+
+/** Compares a record with the definition. It starts nothing and writes nothing. */
+export const findCurrency = (
+  definition: AnyDefinition,
+  token: string,
+  data: Uint8Array,
+  nowMs: number,
+): ActorCurrency => {
+  const record = tryDecodeRecord(data);
+  // No deployment can change a damaged record or a finished actor.
+  if (record === undefined || record.done !== undefined) return 'current';
+  const { state: storedState, version } = (readRecordEntry(definition, token, record) ?? {}) as Partial<StateEntry>;
+  const { every, durable, name } = definition;
+  if (storedState === undefined || (every === undefined && version === durable?.version)) return 'current';
+  const { running, findings } = matchRecord(definition, token, record);
+  if (running === undefined || findBlockingFinding(findings) !== undefined) return 'incompatible';
+  const schedules = previewSchedules(definition, running, { store: entriesOf(record), id: `${name}/${token}`, nowMs });
+  if (schedules.failure?.severity === 'ambiguous') return 'incompatible';
+  const never = Number.POSITIVE_INFINITY;
+  // An actor whose timers the migration leaves alone keeps its old version, so that a rollback can still run it.
+  const isDueEarlier = (earliestDueMs(running) ?? never) < (earliestDueMs(storedState) ?? never);
+  return isDueEarlier || schedules.isChanged ? 'outdated' : 'current';
+};

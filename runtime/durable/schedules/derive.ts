@@ -1,0 +1,141 @@
+/**
+ * Derives an actor's pending schedules from its state, and carries them over when a deployment has edited them.
+ *
+ * An edited schedule starts at the deployment. An occurrence of the old pattern that was due before then is still sent.
+ * The first occurrence of the new pattern is skipped if it would repeat the last one of the old pattern, as when a
+ * monthly invoice moves from 06:00 to 07:00 at half past six.
+ */
+import { type EventSchedules, resolveSchedules, type ScheduleState, withDefinitionErrors } from './declared.ts';
+import { isOneTime, lastPassedOccurrence, nextOccurrenceAfter, type ZonedSchedule } from './occurrences.ts';
+import { nextDueMs, type PendingSchedule } from './pending.ts';
+
+interface Derivation {
+  readonly actorName: string;
+  readonly state: ScheduleState;
+  readonly previous: readonly PendingSchedule[];
+  readonly nowMs: number;
+  /**
+   * When the current definition took over. Pass it if `previous` was stored together with this very state, because any
+   * difference is then an edit of the definition.
+   */
+  readonly deployedAtMs?: number | undefined;
+}
+
+const isSameTime = (a: ZonedSchedule, b: ZonedSchedule): boolean => a.at === b.at && a.timeZone === b.timeZone;
+
+/** @throws DefinitionError if the state yields an invalid time */
+export const deriveSchedules = (times: EventSchedules, derivation: Derivation): readonly PendingSchedule[] =>
+  Object.entries(times).flatMap(([type, time = '']) =>
+    withDefinitionErrors(derivation.actorName, type, () => deriveForEvent(type, time, derivation)),
+  );
+
+const deriveForEvent = (
+  type: string,
+  time: NonNullable<EventSchedules[string]>,
+  { state, previous, nowMs, deployedAtMs }: Derivation,
+): readonly PendingSchedule[] => {
+  const zonedTimes = resolveSchedules(time, state).filter(
+    (zonedTime, index, all) => all.findIndex((other) => isSameTime(other, zonedTime)) === index,
+  );
+  const stored = previous.filter((schedule) => schedule.type === type);
+  const replaced = stored.filter((schedule) => !zonedTimes.some((zonedTime) => isSameTime(schedule, zonedTime)));
+  let addedCount = 0;
+  const add = ({ at, timeZone }: ZonedSchedule): PendingSchedule => {
+    const zonedTime = { at, ...(timeZone !== undefined && { timeZone }) };
+    const isComputedDate = typeof time === 'function' && isOneTime(zonedTime);
+    const schedule = { type, ...zonedTime, sinceMs: isComputedDate ? 0 : (deployedAtMs ?? nowMs) };
+    const predecessor = replaced[addedCount++] ?? replaced.at(-1);
+    if (deployedAtMs === undefined || predecessor === undefined) return schedule;
+    return succeed(predecessor, schedule, deployedAtMs, { inheritsMissed: addedCount <= replaced.length });
+  };
+  return zonedTimes.map((zonedTime) => {
+    const schedule = stored.find((candidate) => isSameTime(candidate, zonedTime)) ?? add(zonedTime);
+    // Only the search for an occurrence reveals an unknown time zone.
+    nextDueMs(schedule, nowMs);
+    return schedule;
+  });
+};
+
+const succeed = (
+  predecessor: PendingSchedule,
+  schedule: PendingSchedule,
+  deployedAtMs: number,
+  { inheritsMissed }: { readonly inheritsMissed: boolean },
+): PendingSchedule => {
+  const sinceMs = Math.max(deployedAtMs, predecessor.sinceMs);
+  const dueMs = nextDueMs(predecessor, sinceMs);
+  const isMissed = dueMs <= deployedAtMs;
+  const sentMs = isMissed ? lastPassedOccurrence(predecessor, dueMs, deployedAtMs) : lastSentMsOf(predecessor);
+  if (sentMs === undefined) return schedule;
+  const firstMs = nextOccurrenceAfter(schedule, sinceMs);
+  const isRepeat =
+    firstMs !== undefined && isSamePeriod({ ...predecessor, atMs: sentMs }, { ...schedule, atMs: firstMs });
+  return {
+    ...schedule,
+    sinceMs,
+    sentMs,
+    ...(isMissed && inheritsMissed && { missedMs: dueMs }),
+    ...(isRepeat && { skippedMs: firstMs }),
+  };
+};
+
+const minuteMs = 60_000;
+const dayMs = 24 * 60 * minuteMs;
+
+/** Releases up to 0.6 stored no `sentMs`, but an event that was sent on time left a `sinceMs` just after it. */
+const lastSentMsOf = (schedule: PendingSchedule): number | undefined => {
+  const { sentMs, sinceMs } = schedule;
+  const occurrenceMs = nextOccurrenceAfter(schedule, isOneTime(schedule) ? 0 : sinceMs - minuteMs);
+  return sentMs ?? (occurrenceMs !== undefined && occurrenceMs <= sinceMs ? occurrenceMs : undefined);
+};
+
+type Occurrence = ZonedSchedule & { readonly atMs: number };
+
+/** This many intervals include the shortest one of a pattern such as `0 6 * * 1-5`. */
+const sampledIntervalCount = 4;
+
+/** Returns the shortest time between the next occurrences. A date counts as daily. */
+const shortestIntervalMs = (occurrence: Occurrence): number => {
+  if (isOneTime(occurrence)) return dayMs;
+  let shortestMs = Number.POSITIVE_INFINITY;
+  for (let count = 0, { atMs } = occurrence; count < sampledIntervalCount; count++) {
+    const nextMs = nextOccurrenceAfter(occurrence, atMs);
+    if (nextMs === undefined) break;
+    shortestMs = Math.min(shortestMs, nextMs - atMs);
+    atMs = nextMs;
+  }
+  return shortestMs;
+};
+
+const dateFormats = new Map<string | undefined, Intl.DateTimeFormat>();
+
+/** Returns the calendar date of an occurrence in its own time zone, as midnight in UTC. */
+const localDateOf = ({ atMs, timeZone }: Occurrence): Date => {
+  const format = dateFormats.get(timeZone) ?? new Intl.DateTimeFormat('en-US', { timeZone });
+  dateFormats.set(timeZone, format);
+  const parts = format.formatToParts(atMs);
+  const numberOf = (name: string): number => Number(parts.find(({ type }) => type === name)?.value);
+  return new Date(Date.UTC(numberOf('year'), numberOf('month') - 1, numberOf('day')));
+};
+
+/** Day 0 of the Unix epoch was a Thursday, and weeks begin on Monday. */
+const epochWeekday = 3;
+
+/** The calendar periods, longest first. Daylight saving time can make each of them an hour shorter. */
+const periods: readonly { readonly daysMin: number; readonly numberOf: (date: Date) => number }[] = [
+  { daysMin: 365, numberOf: (date) => date.getUTCFullYear() },
+  { daysMin: 28, numberOf: (date) => 12 * date.getUTCFullYear() + date.getUTCMonth() },
+  { daysMin: 7, numberOf: (date) => Math.floor((date.getTime() / dayMs + epochWeekday) / 7) },
+  { daysMin: 1, numberOf: (date) => date.getTime() },
+];
+
+/**
+ * Whether two occurrences belong to the longest calendar period in which both patterns fire at most once. For patterns
+ * that fire several times a day, they must be at most half an interval apart.
+ */
+const isSamePeriod = (sent: Occurrence, next: Occurrence): boolean => {
+  const intervalMs = Math.min(shortestIntervalMs(sent), shortestIntervalMs(next));
+  const period = periods.find(({ daysMin }) => intervalMs >= daysMin * dayMs - 60 * minuteMs);
+  if (period === undefined) return next.atMs - sent.atMs <= intervalMs / 2;
+  return period.numberOf(localDateOf(next)) <= period.numberOf(localDateOf(sent));
+};

@@ -1,0 +1,170 @@
+/**
+ * The schedules that an actor is waiting for, and their stored form.
+ *
+ * Format: the entry `actor.<id>.every` maps the event type of each fixed schedule to its `sinceMs`, and its field
+ * `$patterns` holds the rest of each `PendingSchedule`. Releases up to 0.6 drop that field, and a schedule without it is
+ * assumed to be unchanged. `actor.<id>.times` lists the computed schedules. Release 0.3 preserves that entry. A
+ * schedule without a time zone is stored with the zone of its process, as `processTimeZone`.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import type { AnyEventObject } from 'xstate';
+import { ownValue } from '../../../protocol/ownValue.ts';
+import type { Store, StoreValue } from '../../../storage/store.ts';
+import { type EventSchedules, toZonedSchedule } from './declared.ts';
+import { getProcessTimeZone, lastPassedOccurrence, nextOccurrenceAfter, type ZonedSchedule } from './occurrences.ts';
+
+export type PendingSchedule = ZonedSchedule & {
+  readonly type: string;
+  /** When the event was last sent, or when the actor began to wait for it. With 0, even a past date is due. */
+  readonly sinceMs: number;
+  /** The occurrence for which the event was last sent. */
+  readonly sentMs?: number;
+  /** An occurrence of the previous pattern that was due before the deployment, and whose event is still to be sent. */
+  readonly missedMs?: number;
+  /** An occurrence that would repeat the last one of the previous pattern. */
+  readonly skippedMs?: number;
+};
+
+type StoredSchedule = PendingSchedule & { readonly processTimeZone?: string };
+type ReadableStore = Pick<Store, 'get'>;
+
+/** A last-sent time further in the future than this came from a wrong clock, and is replaced by the current time. */
+const clockAheadMaxMs = 600_000;
+
+const isFromWrongClock = ({ sinceMs }: PendingSchedule, nowMs: number): boolean => sinceMs > nowMs + clockAheadMaxMs;
+
+export const withoutFutureTimes = (schedules: readonly PendingSchedule[], nowMs: number): readonly PendingSchedule[] =>
+  schedules.some((schedule) => isFromWrongClock(schedule, nowMs))
+    ? schedules.map((schedule) => (isFromWrongClock(schedule, nowMs) ? { ...schedule, sinceMs: nowMs } : schedule))
+    : schedules;
+
+/** Returns `Infinity` if the schedule has no further occurrence. */
+export const nextDueMs = (schedule: PendingSchedule, nowMs: number): number => {
+  if (schedule.missedMs !== undefined) return Math.min(schedule.missedMs, nowMs);
+  const nextAfter = (afterMs: number): number => nextOccurrenceAfter(schedule, afterMs) ?? Number.POSITIVE_INFINITY;
+  const nextMs = nextAfter(isFromWrongClock(schedule, nowMs) ? nowMs : schedule.sinceMs);
+  return nextMs === schedule.skippedMs ? nextAfter(nextMs) : nextMs;
+};
+
+const isDue = (schedule: PendingSchedule, nowMs: number): boolean => nextDueMs(schedule, nowMs) <= nowMs;
+
+export const earliestDueMs = (schedules: readonly PendingSchedule[], nowMs: number): number =>
+  Math.min(...schedules.map((schedule) => nextDueMs(schedule, nowMs)));
+
+/** Returns a due schedule as it is once its event has been sent. */
+export const afterSending = (
+  schedule: PendingSchedule,
+  nowMs: number,
+): PendingSchedule & { readonly sentMs: number } => {
+  const { missedMs, ...rest } = schedule;
+  const sentMs = missedMs ?? lastPassedOccurrence(schedule, nextDueMs(schedule, nowMs), nowMs);
+  return { ...rest, sinceMs: nowMs, sentMs };
+};
+
+const fixedKey = (id: string): string => `actor.${id}.every`;
+const computedKey = (id: string): string => `actor.${id}.times`;
+
+export const scheduleKeysOf = (id: string): readonly string[] => [fixedKey(id), computedKey(id)];
+
+type FixedEntry = Readonly<Record<string, number>> & {
+  readonly $patterns?: Readonly<Record<string, Omit<StoredSchedule, 'type' | 'sinceMs'>>>;
+};
+
+const readFixed = (store: ReadableStore, id: string) => (store.get(fixedKey(id)) ?? {}) as FixedEntry;
+const readComputed = (store: ReadableStore, id: string) =>
+  (store.get(computedKey(id)) ?? []) as readonly StoredSchedule[];
+
+const toStored = (schedule: PendingSchedule): StoredSchedule =>
+  schedule.timeZone === undefined ? { ...schedule, processTimeZone: getProcessTimeZone() } : schedule;
+
+/** A schedule that followed another default time zone keeps that zone, so that it counts as edited. */
+const fromStored = ({ processTimeZone, ...schedule }: StoredSchedule): PendingSchedule =>
+  processTimeZone && processTimeZone !== getProcessTimeZone() ? { ...schedule, timeZone: processTimeZone } : schedule;
+
+/** Returns the stored schedules for the event types in `times`, with the patterns under which they were stored. */
+export const readPendingSchedules = (
+  times: EventSchedules,
+  store: ReadableStore,
+  id: string,
+): readonly PendingSchedule[] => {
+  const fixedEntry = readFixed(store, id);
+  const computedEntry = readComputed(store, id);
+  return Object.entries(times).flatMap(([type, time = '']) => {
+    const computed = computedEntry.filter((schedule) => schedule.type === type);
+    const sinceMs = ownValue<number>(fixedEntry, type);
+    const assumedPattern = typeof time === 'function' ? undefined : toZonedSchedule(time);
+    const pattern = ownValue(fixedEntry.$patterns ?? {}, type) ?? assumedPattern;
+    const isFixed = sinceMs !== undefined && pattern !== undefined;
+    return (isFixed ? [{ ...pattern, type, sinceMs }] : computed).map(fromStored);
+  });
+};
+
+/** Whether release 0.6 or earlier stored this fixed schedule, without its pattern. */
+export const lacksStoredPattern = (store: ReadableStore, id: string, type: string): boolean => {
+  const fixedEntry = readFixed(store, id);
+  return Object.hasOwn(fixedEntry, type) && fixedEntry.$patterns === undefined;
+};
+
+/** Returns the entries that must be written to store these schedules, or undefined if they are stored already. */
+export const findChangedEntries = (
+  times: EventSchedules,
+  store: ReadableStore,
+  id: string,
+  schedules: readonly PendingSchedule[],
+): Readonly<Record<string, StoreValue>> | undefined => {
+  const isComputed = ({ type }: PendingSchedule): boolean => typeof times[type] === 'function';
+  const fixed = schedules.filter((schedule) => !isComputed(schedule)).map(toStored);
+  const $patterns = Object.fromEntries(fixed.map(({ type, sinceMs: _, ...pattern }) => [type, pattern]));
+  const fixedEntry = {
+    ...Object.fromEntries(fixed.map(({ type, sinceMs }) => [type, sinceMs])),
+    ...(fixed.length > 0 && { $patterns }),
+  };
+  // Keep the schedules of event types that this version lacks, in case the version that stored them is deployed again.
+  const storedComputed = readComputed(store, id);
+  const computedEntry = [
+    ...storedComputed.filter(({ type }) => !Object.hasOwn(times, type)),
+    ...schedules.filter(isComputed).map(toStored),
+  ];
+  const entries = {
+    ...(!isDeepStrictEqual(fixedEntry, readFixed(store, id)) && { [fixedKey(id)]: fixedEntry }),
+    ...(!isDeepStrictEqual(computedEntry, storedComputed) && { [computedKey(id)]: computedEntry }),
+  };
+  return Object.keys(entries).length === 0 ? undefined : entries;
+};
+
+/** Returns when a passivated actor's next scheduled event is due, if it has one. */
+export const nextScheduledMs = (
+  times: EventSchedules,
+  store: ReadableStore,
+  id: string,
+  nowMs: number,
+): number | undefined => {
+  const dueMs = earliestDueMs(readPendingSchedules(times, store, id), nowMs);
+  return Number.isFinite(dueMs) ? dueMs : undefined;
+};
+
+/** Returns the first scheduled event that is due. */
+export const dueScheduledEvent = (
+  times: EventSchedules,
+  store: ReadableStore,
+  id: string,
+  nowMs: number,
+): AnyEventObject | undefined => {
+  const schedule = readPendingSchedules(times, store, id).find((schedule) => isDue(schedule, nowMs));
+  return schedule && { type: schedule.type };
+};
+
+/** Skips the missed occurrences of an event. */
+export const skipScheduledEvent = (
+  times: EventSchedules,
+  store: Pick<Store, 'get' | 'putAll'>,
+  id: string,
+  type: string,
+  nowMs: number,
+): void => {
+  const isMissed = (schedule: PendingSchedule): boolean => schedule.type === type && isDue(schedule, nowMs);
+  const schedules = readPendingSchedules(times, store, id);
+  if (!schedules.some(isMissed)) return;
+  const skipped = schedules.map((schedule) => (isMissed(schedule) ? afterSending(schedule, nowMs) : schedule));
+  store.putAll(findChangedEntries(times, store, id, skipped) ?? {});
+};
