@@ -37,7 +37,7 @@ export const maintenanceCommands = [
     name: 'check',
     summary: 'check that stored actor state is compatible with new code',
     description:
-      'Tests whether the given modules can load each stored actor, checking migrations, states, timers, invokes, child machines and context fields. It changes nothing, so the application can keep running. Exits 1 if an actor could not be resumed.',
+      'Tests whether the given modules can load each stored actor, checking migrations, states, timers, invokes, child machines, context fields and schedules. It changes nothing, so the application can keep running. Exits 1 if an actor could not be resumed, or if actors are stored and none of them was checked.',
     json: '{ok, actors: [{actor, total, stuck: [{why, count, keys}], warnings}], notChecked}',
     args: [
       {
@@ -54,10 +54,17 @@ export const maintenanceCommands = [
         summary: "a database file, NATS server URL or actor backup, or a cluster's or node's directory",
         value: text('place', 'file'),
       },
+      { name: 'strict', summary: 'fail if any stored actor is not checked' },
+      {
+        name: 'ignore',
+        summary: 'stored actors that need no definition, such as those of another service; may be repeated',
+        value: text('name'),
+        repeatable: true,
+      },
     ],
     examples: {
       'isochron check order.mjs --against shop.db': 'check a new version before starting it',
-      'isochron check order.mjs --against nats://127.0.0.1:4222 && deploy': 'gate a deployment in a script',
+      'isochron check actors.mjs --strict --against nats://127.0.0.1:4222 && deploy': 'gate a deployment in a script',
     },
   },
   {

@@ -34,16 +34,27 @@ export const run = async (context: Context, args: Arguments<'check'>): Promise<E
     definitions,
     await resolveStoreLocation(context, location),
   );
-  const uncheckedNames = unknownNames.filter((name) => !jobNames.has(name));
+  const uncheckedNames = unknownNames.filter((name) => !jobNames.has(name) && !args.ignore?.includes(name));
   const hasIncompatibleActors = checkResults.some(({ stuck: incompatibleGroups }) => incompatibleGroups.length > 0);
-  output.result({ ok: !hasIncompatibleActors, actors: checkResults, notChecked: uncheckedNames }, () =>
-    [
-      ...checkResults.flatMap(formatCheckResult),
-      ...uncheckedNames.map((name) => `${plain(name)}: not checked, because no exported definition has this name`),
-    ].join('\n'),
+  const hasCheckedNone = checkResults.every(({ total }) => total === 0);
+  const failsOnUnchecked = uncheckedNames.length > 0 && (hasCheckedNone || args.strict === true);
+  const isOk = !hasIncompatibleActors && !failsOnUnchecked;
+  output.result({ ok: isOk, actors: checkResults, notChecked: uncheckedNames }, () =>
+    [...checkResults.flatMap(formatCheckResult), ...formatUnchecked(uncheckedNames, failsOnUnchecked)].join('\n'),
   );
-  return hasIncompatibleActors ? exitCodes.failure : exitCodes.ok;
+  return isOk ? exitCodes.ok : exitCodes.failure;
 };
+
+const formatUnchecked = (names: readonly string[], isFailure: boolean): readonly string[] =>
+  names.length === 0
+    ? []
+    : [
+        ...names.map(
+          (name) =>
+            `${isFailure ? '' : 'warning for '}${plain(name)}: not checked, because no exported definition matches`,
+        ),
+        "Export their definitions, or skip them with --ignore NAME. For a renamed definition or a child name, export { ...definition, name: 'NAME' }.",
+      ];
 
 /** Checks every store of a location, and adds up the results for each definition. */
 const checkLocation = async (definitions: readonly AnyDefinition[], location: StoreLocation) => {
