@@ -11,8 +11,17 @@
  */
 
 export { IsochronError } from './protocol/errors.ts';
+export type { FeatureKeys } from './protocol/identity/featureKeys.ts';
 export type { EngineKeys, EngineLink, KeyEngine } from './protocol/identity/keyEngine.ts';
+export type { HistoryStep, TreeNode } from './protocol/supervisor/verbs.ts';
 export { createClock } from './runtime/clock/clock.ts';
+export type {
+  AnyDefinition,
+  HearsEntry,
+  PublishedFact,
+  ReceiversOf,
+  Refusal,
+} from './runtime/core/definition/define.ts';
 export {
   type ActorDefinition,
   type ActorWorld,
@@ -23,8 +32,10 @@ export {
   refuse,
   type Send,
 } from './runtime/core/definition/define.ts';
-export { action, activity, task } from './runtime/core/definition/placeholder.ts';
+export { action, activity, type Placeholder, task } from './runtime/core/definition/placeholder.ts';
 export type {
+  AnyErrors,
+  AnyReplies,
   RefusalOf,
   ReplyArguments,
   Replying,
@@ -46,7 +57,8 @@ export {
   UnitStateError,
 } from './runtime/core/errors.ts';
 export { now } from './runtime/core/instance/attribution.ts';
-export type { Projection, View } from './runtime/core/machine/view.ts';
+export type { PersistedState } from './runtime/core/machine/persistedState.ts';
+export type { MachineView, Projection, View } from './runtime/core/machine/view.ts';
 export { callerOf, withCaller } from './runtime/core/messaging/caller.ts';
 export type { DeadLettersPage, DeadLettersQuery, StoredDeadLetter } from './runtime/core/messaging/deadLetterQueue.ts';
 export { type Fact, fact } from './runtime/core/messaging/facts.ts';
@@ -60,7 +72,8 @@ export {
 export type { Recipient } from './runtime/core/messaging/recipient.ts';
 export * from './runtime/deprecated.ts';
 export { checkStore } from './runtime/durable/admin/checkStore.ts';
-export type { CheckResult } from './runtime/durable/admin/checkStored.ts';
+export type { CheckResult, IncompatibleActors, StoreCheck } from './runtime/durable/admin/checkStored.ts';
+export type { Finding } from './runtime/durable/evolution/findings.ts';
 export { matchStoredState, type StateMatch } from './runtime/durable/evolution/matchStored.ts';
 export { type KeyedOptions, keyed } from './runtime/durable/keyed/keyed.ts';
 export type {
@@ -68,6 +81,7 @@ export type {
   ResendAllOptions,
   ResendOutcome,
 } from './runtime/durable/requests.ts';
+export type { ScheduleTime } from './runtime/durable/schedules/declared.ts';
 export { timesOf } from './runtime/durable/schedules.ts';
 export { type SingletonOptions, singleton } from './runtime/durable/singleton/singleton.ts';
 export type { Access, AccessGrant } from './runtime/gateway/access.ts';
@@ -85,6 +99,7 @@ export {
   type HealthServer,
   serveHealth,
 } from './runtime/observability/health.ts';
+export type { NodeLog } from './runtime/observability/log/log.ts';
 export { createLog } from './runtime/observability/log/log.ts';
 export { createMetrics } from './runtime/observability/metrics/metrics.ts';
 export { type MetricTable, runtimeMetrics } from './runtime/observability/metrics/metricsTable.ts';
@@ -103,6 +118,7 @@ export {
 export type {
   ActorChild,
   ActorOptions,
+  ChildDefinition,
   ChildHandle,
   ChildHooks,
   ChildOptions,
@@ -119,7 +135,7 @@ export type { CreateSystemOptions } from './runtime/system/createSystemOptions.t
 export type { DeadLetterReason, RecentDeadLetters } from './runtime/system/deadLetters.ts';
 export type { DeadLetterNotice, EndedNotice, Notice, StartedNotice } from './runtime/system/notices.ts';
 export type { ActorRef } from './runtime/system/ref.ts';
-export type { Schema } from './runtime/system/userVerbs.ts';
+export type { HandlerBinding, Schema } from './runtime/system/userVerbs.ts';
 export {
   ask,
   defineMessage,
@@ -133,7 +149,7 @@ export {
 export type { WaitOptions } from './runtime/system/waits.ts';
 export { createVirtualWorld, type VirtualWorld, type VirtualWorldOptions } from './runtime/world/libraryWorld.ts';
 export type { ProgramWorld as World } from './runtime/world/programWorld.ts';
-export type { Log, Metrics } from './runtime/world/world.ts';
-export type { Store } from './storage/store.ts';
-export type { Clock } from './timing/clock.ts';
+export type { Counter, Histogram, Log, MetricFamily, Metrics, Sample } from './runtime/world/world.ts';
+export type { Store, StoreEntry, StoreValue, Tables } from './storage/store.ts';
+export type { Clock, Timer } from './timing/clock.ts';
 export { DeadlineError, deadline, delay, every } from './timing/waiting.ts';

@@ -9,5 +9,5 @@ export { type IqCsiOptions, iqCsi, isOwnPilot } from './iq/iqCsi.ts';
 export { openSamples, type SourceWorld } from './iq/open.ts';
 export { type PilotFile, type PilotFileOptions, pilotFile } from './iq/pilotFile.ts';
 export { pilotSamples } from './iq/preamble.ts';
-export type { CsiFrame, CsiSource, SampleBlock, SampleSource } from './ports.ts';
+export type { CsiFrame, CsiSource, SampleBlock, SampleSource, Tuning } from './ports.ts';
 export { SourceError } from './ports.ts';

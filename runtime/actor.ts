@@ -4,7 +4,10 @@
  */
 
 export { IsochronError } from '../protocol/errors.ts';
+export type { FeatureKeys } from '../protocol/identity/featureKeys.ts';
+export type { Tables } from '../storage/store.ts';
 export { deadline, delay, every } from '../timing/waiting.ts';
+export type { AnyDefinition, HearsEntry, PublishedFact, ReceiversOf } from './core/definition/define.ts';
 export {
   type ActorDefinition,
   type ActorWorld,
@@ -17,15 +20,19 @@ export {
   refuse,
   type Send,
 } from './core/definition/define.ts';
-export { action, activity, task } from './core/definition/placeholder.ts';
+export { action, activity, type Placeholder, task } from './core/definition/placeholder.ts';
+export type { AnyErrors, AnyReplies, Requestable } from './core/definition/replies.ts';
 export { StartDeclinedError } from './core/errors.ts';
 export { now } from './core/instance/attribution.ts';
+export type { PersistedState } from './core/machine/persistedState.ts';
 export { callerOf } from './core/messaging/caller.ts';
 export { type Fact, fact } from './core/messaging/facts.ts';
+export type { SendResult } from './core/messaging/mailbox.ts';
 export type { Recipient } from './core/messaging/recipient.ts';
 export type { OwnMessage, OwnVerb } from './deprecated.ts';
 export { transfer } from './isolation/transfer.ts';
 export { defineJob, type JobOptions, type JobRun } from './jobs/defineJob.ts';
-export type { JobDefinition } from './jobs/job.ts';
+export type { JobDefinition, Pool } from './jobs/job.ts';
 export type { Notice } from './system/notices.ts';
+export type { HandlerBinding } from './system/userVerbs.ts';
 export { ask, defineMessage, defineVerb, type MessageType, type RpcMethod, say } from './system/userVerbs.ts';

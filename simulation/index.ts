@@ -1,4 +1,16 @@
 /** Entry point of `isochron/simulation`: deterministic simulation of a cluster in virtual time on a virtual network. */
+
+export type { Bus } from '../bus/bus.ts';
+export type { DatagramTransport } from '../bus/udp.ts';
+export type { NodeMaterial } from '../protocol/material.ts';
+export type { TreeNode } from '../protocol/supervisor/verbs.ts';
+export type { DealtTokenKey } from '../protocol/tokens/groupKey.ts';
+export type { MatReason } from '../protocol/tokens/mats.ts';
+export type { NodeClock } from '../runtime/clock/virtualClock.ts';
+export type { FactBoard } from '../runtime/core/messaging/facts.ts';
+export type { System } from '../runtime/system/system.ts';
+export type { Sample } from '../runtime/world/world.ts';
+export type { MemoryStore } from '../storage/memory/store.ts';
 export * from './cluster.ts';
 export * from './deprecated.ts';
 export * from './fuzz.ts';

@@ -14,6 +14,7 @@ export {
   noStateRoot,
   originOf,
 } from '../../protocol/ledger/block.ts';
+export type { ProofFault } from '../../protocol/ledger/certificate.ts';
 export {
   type Ballot,
   type Certificate,
@@ -29,6 +30,7 @@ export {
   votedBytes,
 } from '../../protocol/ledger/certificate.ts';
 export type { StrategyName, SyncConfig, SyncConfigInput } from '../../protocol/ledger/config.ts';
+export type { Piece } from '../../protocol/ledger/state.ts';
 export {
   decodeDelta,
   encodeDelta,
@@ -64,6 +66,7 @@ export {
   type TestChainOptions,
   type TestPeer,
 } from '../../simulation/ledger/testChain.ts';
+export type { StoreValue } from '../../storage/store.ts';
 export type {
   BlockAnnouncement,
   BlockFormat,
@@ -79,6 +82,7 @@ export * from './deprecated.ts';
 export type { BlacklistReason } from './errors.ts';
 export { SyncArgumentError } from './errors.ts';
 export { KeyValueMachine } from './keyValue.ts';
+export type { DownloadTask, TaskId } from './library.ts';
 export {
   DownloadCoordinator,
   SyncBlockValidator,

@@ -39,8 +39,10 @@ import type { SyncPeerManager } from './sync/peers.ts';
 
 // ── Downloads ───────────────────────────────────────────────────────────────
 
+/** The id of a `DownloadTask`. */
 export type TaskId = number;
 
+/** A download that a `DownloadCoordinator` has assigned to a peer. */
 export interface DownloadTask {
   readonly id: TaskId;
   readonly range: BlockRange;

@@ -2,10 +2,19 @@
 export type { HolderSet } from '../../protocol/delivery/holderSet.ts';
 export type { Share } from '../../protocol/delivery/limits.ts';
 export { combineShares, shareFromText, shareToText } from '../../protocol/delivery/share.ts';
-export type { ContributionReply, DeliveryRecord } from '../../protocol/delivery/verbs.ts';
+export type {
+  BatchReply,
+  ConfirmationReply,
+  ContributionReply,
+  DeliveryRecord,
+  ShareReply,
+} from '../../protocol/delivery/verbs.ts';
 export { IsochronError } from '../../protocol/errors.ts';
+export type { VerbReply } from '../../protocol/verbs.ts';
 export * from './client.ts';
+export type { Reshared } from './dealer.ts';
 export { Dealer, type DealerOptions, type HolderKey, type SharedSecret } from './dealer.ts';
+export type { KeptDealing } from './dealings.ts';
 export { Dealings } from './dealings.ts';
 export * from './deprecated.ts';
 export { overGrpc, overRest, pinOf, type ServerTrust } from './httpTransports.ts';

@@ -122,6 +122,7 @@ export interface ActorChild<M extends AnyStateMachine = AnyStateMachine> {
   readonly [machineTypeBrand]?: M;
 }
 
+/** A supervised child, as `actor`, `keyed`, `singleton`, `jobs`, `program` and `supervisor` return it. */
 export type ChildDefinition =
   | ActorChild
   | { readonly kind: 'supervisor'; readonly definition: SupervisorDefinition; readonly options: ChildOptions }

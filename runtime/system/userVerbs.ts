@@ -137,6 +137,7 @@ export interface HandlerBuilder<M extends AnyStateMachine> {
 
 type ReceivedMessage<Payload> = Omit<BusMessage, 'payload'> & { readonly payload: Payload };
 
+/** One entry in the list that `serves` returns. */
 export type HandlerBinding =
   | { readonly verb: RpcMethod; readonly answer: unknown }
   | { readonly message: MessageType; readonly event: unknown };

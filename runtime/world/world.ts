@@ -64,6 +64,7 @@ type LogMethods = LogChecks extends { readonly events: unknown }
   : UncheckedLog;
 
 export type Labels = Readonly<Record<string, string>>;
+/** One value of a metric, with its labels. */
 export interface Sample {
   readonly name: string;
   readonly labels: Labels;

@@ -115,9 +115,21 @@ const buildEnvironment = (folder: string, env: Readonly<Record<string, string>>)
 
 const tsc = join(root, 'node_modules', 'typescript-7', 'bin', 'tsc');
 
-/** Type-checks listings in strict mode, and compiles each `.mts` file to `.mjs`. */
+/** Type-checks listings in strict mode, and compiles each `.mts` file to `.mjs` with its declarations. */
 const emitTypes = (folder: string, ...names: readonly string[]): Promise<string> =>
-  runNode(folder, tsc, '--strict', '--module', 'nodenext', '--target', 'es2023', '--types', 'node', ...names);
+  runNode(
+    folder,
+    tsc,
+    '--strict',
+    '--declaration',
+    '--module',
+    'nodenext',
+    '--target',
+    'es2023',
+    '--types',
+    'node',
+    ...names,
+  );
 
 /** Runs one listing and returns its output. */
 export const runListing = async (
