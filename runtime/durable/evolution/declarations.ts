@@ -62,7 +62,7 @@ const collectDeclarations = (node: AnyStateNode): readonly Declaration[] => {
     source,
     ...createOrigin(signatureOf(source), transitionsSignature(transitionsOn(id))),
     exitsState: alwaysExitsState(node, transitionsOn(id)),
-    hasNamedHandlers: transitionsOn(id).some(mentionsName),
+    hasNamedHandlers: transitionsOn(id).some(mentionsName) || transitionsOn(id).every(doesNothing),
   }));
   const invokes = node.invoke.map(({ id, src, input, systemId, onSnapshot }) => {
     const source = String(src);
@@ -94,6 +94,10 @@ const isNamedAction = (action: unknown): boolean => {
   const { assignment, event } = builtInActionOf(action) ?? {};
   return typeof action !== 'function' || typeof (assignment ?? event) === 'object';
 };
+
+/** A timer without any effect cannot be mistaken for one that does something else. */
+const doesNothing = ({ target, actions }: AnyTransitionDefinition): boolean =>
+  target === undefined && actions.length === 0;
 
 const mentionsName = ({ target, actions }: AnyTransitionDefinition): boolean =>
   target !== undefined || actions.some(isNamedAction);

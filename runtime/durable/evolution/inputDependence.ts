@@ -97,7 +97,7 @@ interface Analysis {
 const analyse = (machine: AnyStateMachine): Analysis | undefined => {
   const { values, reads, conversionCount } = trace(machine);
   const copies = locateReads(values, reads);
-  const isAccountedFor = (read: Read): boolean => read.isUsed || copies.some((copy) => copy.read === read);
+  const isAccountedFor = (read: Read): boolean => read.isUsed || copies.some((copy) => copy.read.path === read.path);
   if (conversionCount > conversionsMax || ![...reads.values()].every(isAccountedFor)) return undefined;
   const plainFields = Object.keys(values).filter((name) => locateReads(values[name], reads).length === 0);
   const findChanges = (options: TraceOptions): readonly string[] => {
@@ -134,11 +134,9 @@ export const findConstantFields = (machine: AnyStateMachine, context: Fields): F
     const isStored = (name = ''): boolean => Object.hasOwn(context, name);
     if (analysis === undefined || !analysis.computedFields.every((names) => names.some(isStored))) return {};
     const { values, copies, computedFields } = analysis;
-    if (!copies.every(({ read, keys }) => read.isUsed || isStored(keys[0]))) return {};
     // The function may also have compared a value that it copied, so it runs again with this actor's own values.
-    const storedCopies = copies.filter(({ keys }) => isStored(keys[0]));
     const realValues = new Map(
-      storedCopies.map(({ read, keys }) => [
+      copies.map(({ read, keys }) => [
         read.path,
         keys.reduce<unknown>((part, key) => partsOf(part)[key], context),
       ]),

@@ -71,7 +71,8 @@ const chooseEdit = (seed: number, activeIds: readonly string[]) => {
     allSites.push(...listEditSites(draft));
   });
   const sites = random.fraction() < 0.85 ? allSites.filter(({ name }) => activeIds.includes(name)) : allSites;
-  const sitesFor = ({ appliesTo = () => true }: Edit) => sites.filter(appliesTo);
+  const sitesFor = ({ appliesTo = () => true, needsActiveState }: Edit) =>
+    sites.filter((site) => appliesTo(site) && (!needsActiveState || activeIds.includes(site.name)));
   const [name, edit] = pick(Object.entries(edits).filter(([, candidate]) => sitesFor(candidate).length > 0));
   return { name, edit, site: pick(sitesFor(edit)) };
 };

@@ -74,6 +74,8 @@ export interface Edit {
   readonly expected?: 'continues' | 'reported';
   /** Whether only `check` fails, while a deployment would resume the actor. */
   readonly failsOnlyCheck?: boolean;
+  /** Whether the reference cannot imitate the edit, so that it is made only where it must be reported. */
+  readonly needsActiveState?: boolean;
   /** The schedules of the edited definition. */
   readonly every?: object;
 }
@@ -236,6 +238,7 @@ export const edits: Readonly<Record<string, Edit>> = {
     expected: 'reported',
   },
   'replace a timer': {
+    needsActiveState: true,
     appliesTo: hasTimers(1),
     apply: (site) => {
       const { [listDelays(site)[0] as number]: _, ...others } = site.state.after;
@@ -244,6 +247,7 @@ export const edits: Readonly<Record<string, Edit>> = {
     expected: 'reported',
   },
   'replace an invoke by a named one': {
+    needsActiveState: true,
     appliesTo: (site) => hasInvokes(1)(site) && site.state.invoke[0].id === undefined,
     apply: (site) => {
       site.draft.actors.endless = endless();
@@ -252,6 +256,7 @@ export const edits: Readonly<Record<string, Edit>> = {
     expected: 'reported',
   },
   'replace an invoke by an inline one': {
+    needsActiveState: true,
     appliesTo: (site) => hasInvokes(1)(site) && site.state.invoke[0].id === undefined,
     apply: (site) => {
       site.state.invoke[0] = { src: endless(), onDone: { target: `#${site.draft.config.id}`, ...misrouted(site) } };
@@ -259,6 +264,7 @@ export const edits: Readonly<Record<string, Edit>> = {
     expected: 'reported',
   },
   'make a substate final': {
+    needsActiveState: true,
     appliesTo: ({ state, parent, path }) => path.length > 1 && parent.initial && !state.type && !state.states,
     apply: ({ state, parent, draft }) => {
       state.type = 'final';
@@ -268,6 +274,7 @@ export const edits: Readonly<Record<string, Edit>> = {
     failsOnlyCheck: true,
   },
   'add an enabled `always`': {
+    needsActiveState: true,
     appliesTo: ({ parent }) => parent?.initial !== undefined,
     apply: ({ state, parent }) => {
       parent.states.elsewhere = { id: 'elsewhere' };

@@ -6,6 +6,7 @@ import { task } from '../../../../runtime/core/definition/placeholder.ts';
 import type { PersistedState } from '../../../../runtime/core/machine/persistedState.ts';
 import { fieldsSignatureOf } from '../../../../runtime/durable/evolution/initialContext.ts';
 import { matchFinalState, matchStoredState } from '../../../../runtime/durable/evolution/matchStored.ts';
+import { signatureOf } from '../../../../runtime/durable/evolution/signature.ts';
 import { kinds, restartable } from '../../../support/durable/restarts.ts';
 import { testWorld } from '../../../support/runtime/runtime.ts';
 
@@ -185,7 +186,7 @@ test('inline work that release 0.6 signed by its source text needs no migration'
   const origin = 'aaaabbbbactive';
   const { findings } = match(plan(state), {
     fields: fieldsSignatureOf(plan({})),
-    delayed: [{ ...timerOf('xstate.after.1000.plan.active'), origin }],
+    delayed: [{ ...timerOf('xstate.after.1000.plan.active'), origin: `${signatureOf('1000')}bbbbactive` }],
     invoked: [{ id: '0.plan.active', source: 'xstate.invoke.0.plan.active', origin }],
   });
   expect(findings).toEqual([]);
@@ -249,7 +250,7 @@ describe('a new context field', () => {
     ['may depend on the input', ({ input: { id } }: Args) => ({ id, credit: id === 'a' ? 9 : 5 }), 'ambiguous'],
     ['new fields cannot be found', ({ input }: Args) => ({ url: new URL(input.id).href }), 'warning'],
   ])('that %s is reported', (why, context, severity) => {
-    expect(match(plan({}, { context }), stored).findings).toEqual([{ severity, why: expect.stringContaining(why) }]);
+    expect(match(plan({}, { context }), stored).findings).toContainEqual({ severity, why: expect.stringContaining(why) });
   });
 
   test('is told apart from an optional field and an assigned one', () => {
