@@ -18,9 +18,12 @@ export { createClock } from './runtime/clock/clock.ts';
 export type {
   AnyDefinition,
   HearsEntry,
+  LooseEventBasedHandler,
   PublishedFact,
   ReceiversOf,
   Refusal,
+  StateFact,
+  StoredStateView,
 } from './runtime/core/definition/define.ts';
 export {
   type ActorDefinition,
@@ -84,6 +87,7 @@ export type {
 export type { ScheduleTime } from './runtime/durable/schedules/declared.ts';
 export { timesOf } from './runtime/durable/schedules.ts';
 export { type SingletonOptions, singleton } from './runtime/durable/singleton/singleton.ts';
+export type { DurableOptions, RestoreOptions } from './runtime/durable/state/restore.ts';
 export type { Access, AccessGrant } from './runtime/gateway/access.ts';
 export { type ExposedActors, type HttpHandlerOptions, httpHandler } from './runtime/gateway/http.ts';
 export { transfer } from './runtime/isolation/transfer.ts';
@@ -135,7 +139,7 @@ export type { CreateSystemOptions } from './runtime/system/createSystemOptions.t
 export type { DeadLetterReason, RecentDeadLetters } from './runtime/system/deadLetters.ts';
 export type { DeadLetterNotice, EndedNotice, Notice, StartedNotice } from './runtime/system/notices.ts';
 export type { ActorRef } from './runtime/system/ref.ts';
-export type { HandlerBinding, Schema } from './runtime/system/userVerbs.ts';
+export type { HandlerBinding, HandlerBuilder, Schema } from './runtime/system/userVerbs.ts';
 export {
   ask,
   defineMessage,

@@ -7,7 +7,15 @@ export { IsochronError } from '../protocol/errors.ts';
 export type { FeatureKeys } from '../protocol/identity/featureKeys.ts';
 export type { Tables } from '../storage/store.ts';
 export { deadline, delay, every } from '../timing/waiting.ts';
-export type { AnyDefinition, HearsEntry, PublishedFact, ReceiversOf } from './core/definition/define.ts';
+export type {
+  AnyDefinition,
+  HearsEntry,
+  LooseEventBasedHandler,
+  PublishedFact,
+  ReceiversOf,
+  StateFact,
+  StoredStateView,
+} from './core/definition/define.ts';
 export {
   type ActorDefinition,
   type ActorWorld,
@@ -30,9 +38,10 @@ export { type Fact, fact } from './core/messaging/facts.ts';
 export type { SendResult } from './core/messaging/mailbox.ts';
 export type { Recipient } from './core/messaging/recipient.ts';
 export type { OwnMessage, OwnVerb } from './deprecated.ts';
+export type { DurableOptions, RestoreOptions } from './durable/state/restore.ts';
 export { transfer } from './isolation/transfer.ts';
 export { defineJob, type JobOptions, type JobRun } from './jobs/defineJob.ts';
 export type { JobDefinition, Pool } from './jobs/job.ts';
 export type { Notice } from './system/notices.ts';
-export type { HandlerBinding } from './system/userVerbs.ts';
+export type { HandlerBinding, HandlerBuilder } from './system/userVerbs.ts';
 export { ask, defineMessage, defineVerb, type MessageType, type RpcMethod, say } from './system/userVerbs.ts';

@@ -264,7 +264,8 @@ export type AnswersOf<M extends AnyStateMachine> = M extends AnyStateMachine
 interface LooseRequestHandler<M extends AnyStateMachine> {
   answer(snapshot: SnapshotFrom<M>, request: BusRequest, runtimeInfo: ActorRuntimeInfo): unknown;
 }
-interface LooseEventBasedHandler<M extends AnyStateMachine> {
+/** An event-based handler of a built-in RPC method, with loosely typed requests and replies. */
+export interface LooseEventBasedHandler<M extends AnyStateMachine> {
   event(request: BusRequest): EventFromLogic<M>;
   reply(snapshot: SnapshotFrom<M>, request: BusRequest): unknown;
   readonly withinMs: number;
@@ -277,7 +278,7 @@ type AnyAnswersOf<M extends AnyStateMachine> = M extends AnyStateMachine
   : never;
 
 /** The part of an actor's state that is available even while the actor is passivated. */
-interface StoredStateView<M extends AnyStateMachine> {
+export interface StoredStateView<M extends AnyStateMachine> {
   readonly value: SnapshotFrom<M>['value'];
   readonly context: SnapshotFrom<M>['context'];
 }

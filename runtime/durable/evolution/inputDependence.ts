@@ -136,10 +136,7 @@ export const findConstantFields = (machine: AnyStateMachine, context: Fields): F
     const { values, copies, computedFields } = analysis;
     // The function may also have compared a value that it copied, so it runs again with this actor's own values.
     const realValues = new Map(
-      copies.map(({ read, keys }) => [
-        read.path,
-        keys.reduce<unknown>((part, key) => partsOf(part)[key], context),
-      ]),
+      copies.map(({ read, keys }) => [read.path, keys.reduce<unknown>((part, key) => partsOf(part)[key], context)]),
     );
     const replayed = trace(originalOf(machine), { realValues }).values;
     const dependentNames = [...computedFields.flat(), ...copies.map(({ keys }) => keys[0])];

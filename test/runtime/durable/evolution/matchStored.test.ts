@@ -250,7 +250,10 @@ describe('a new context field', () => {
     ['may depend on the input', ({ input: { id } }: Args) => ({ id, credit: id === 'a' ? 9 : 5 }), 'ambiguous'],
     ['new fields cannot be found', ({ input }: Args) => ({ url: new URL(input.id).href }), 'warning'],
   ])('that %s is reported', (why, context, severity) => {
-    expect(match(plan({}, { context }), stored).findings).toContainEqual({ severity, why: expect.stringContaining(why) });
+    expect(match(plan({}, { context }), stored).findings).toContainEqual({
+      severity,
+      why: expect.stringContaining(why),
+    });
   });
 
   test('is told apart from an optional field and an assigned one', () => {
