@@ -102,7 +102,7 @@ test('a system registers its running actors, which can be stopped after their pa
   expect([isRunning, runningActorsOf(actor).map(isActorRef)]).toEqual([true, [true]]);
   stopDescendants(actor, fail);
   expect([isRunning, runningActorsOf(actor)]).toEqual([false, []]);
-  expect(builtInActionOf(spawnChild(ticker, { id: 'a' }))).toMatchObject({
+  expect({ ...builtInActionOf(spawnChild(ticker, { id: 'a' })) }).toMatchObject({
     type: 'xstate.spawnChild',
     src: ticker,
     id: 'a',
