@@ -10,6 +10,7 @@
  * ```
  */
 
+export type { BusRequest } from './bus/bus.ts';
 export { IsochronError } from './protocol/errors.ts';
 export type { FeatureKeys } from './protocol/identity/featureKeys.ts';
 export type { EngineKeys, EngineLink, KeyEngine } from './protocol/identity/keyEngine.ts';
@@ -19,6 +20,7 @@ export type {
   AnyDefinition,
   HearsEntry,
   LooseEventBasedHandler,
+  MessageReceiver,
   PublishedFact,
   ReceiversOf,
   Refusal,
@@ -84,7 +86,7 @@ export type {
   ResendAllOptions,
   ResendOutcome,
 } from './runtime/durable/requests.ts';
-export type { ScheduleTime } from './runtime/durable/schedules/declared.ts';
+export type { ScheduleTime, TimesIn } from './runtime/durable/schedules/declared.ts';
 export { timesOf } from './runtime/durable/schedules.ts';
 export { type SingletonOptions, singleton } from './runtime/durable/singleton/singleton.ts';
 export type { DurableOptions, RestoreOptions } from './runtime/durable/state/restore.ts';
@@ -139,7 +141,7 @@ export type { CreateSystemOptions } from './runtime/system/createSystemOptions.t
 export type { DeadLetterReason, RecentDeadLetters } from './runtime/system/deadLetters.ts';
 export type { DeadLetterNotice, EndedNotice, Notice, StartedNotice } from './runtime/system/notices.ts';
 export type { ActorRef } from './runtime/system/ref.ts';
-export type { HandlerBinding, HandlerBuilder, Schema } from './runtime/system/userVerbs.ts';
+export type { ActorRuntimeInfo, HandlerBinding, HandlerBuilder, Schema } from './runtime/system/userVerbs.ts';
 export {
   ask,
   defineMessage,

@@ -3,6 +3,7 @@
  * again on every start, so this entry point omits the bus, the store and the logger that `isochron` loads.
  */
 
+export type { BusRequest } from '../bus/bus.ts';
 export { IsochronError } from '../protocol/errors.ts';
 export type { FeatureKeys } from '../protocol/identity/featureKeys.ts';
 export type { Tables } from '../storage/store.ts';
@@ -11,6 +12,7 @@ export type {
   AnyDefinition,
   HearsEntry,
   LooseEventBasedHandler,
+  MessageReceiver,
   PublishedFact,
   ReceiversOf,
   StateFact,
@@ -38,10 +40,11 @@ export { type Fact, fact } from './core/messaging/facts.ts';
 export type { SendResult } from './core/messaging/mailbox.ts';
 export type { Recipient } from './core/messaging/recipient.ts';
 export type { OwnMessage, OwnVerb } from './deprecated.ts';
+export type { TimesIn } from './durable/schedules/declared.ts';
 export type { DurableOptions, RestoreOptions } from './durable/state/restore.ts';
 export { transfer } from './isolation/transfer.ts';
 export { defineJob, type JobOptions, type JobRun } from './jobs/defineJob.ts';
-export type { JobDefinition, Pool } from './jobs/job.ts';
+export type { JobDefinition, Pool, PoolStatus } from './jobs/job.ts';
 export type { Notice } from './system/notices.ts';
-export type { HandlerBinding, HandlerBuilder } from './system/userVerbs.ts';
+export type { ActorRuntimeInfo, HandlerBinding, HandlerBuilder } from './system/userVerbs.ts';
 export { ask, defineMessage, defineVerb, type MessageType, type RpcMethod, say } from './system/userVerbs.ts';

@@ -8,7 +8,6 @@ export type { DealtTokenKey } from '../protocol/tokens/groupKey.ts';
 export type { MatReason } from '../protocol/tokens/mats.ts';
 export type { NodeClock } from '../runtime/clock/virtualClock.ts';
 export type { FactBoard } from '../runtime/core/messaging/facts.ts';
-export type { System } from '../runtime/system/system.ts';
 export type { Sample } from '../runtime/world/world.ts';
 export type { MemoryStore } from '../storage/memory/store.ts';
 export * from './cluster.ts';

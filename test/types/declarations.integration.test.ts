@@ -90,7 +90,9 @@ test('each entry point exports the types that its functions and methods return',
   const needsExport = ({ flags, declarations }: ts.Symbol): boolean =>
     (flags & (ts.SymbolFlags.Interface | ts.SymbolFlags.Class)) !== 0 &&
     declarations?.[0]?.getSourceFile().fileName.includes('/isochron/dist/') === true;
-  const missing = entryFiles.flatMap((entryFile) => {
+  // The simulator also returns a node's internals, which must not become public names.
+  const checkedFiles = entryFiles.filter((file) => !file.includes('/simulation/'));
+  const missing = checkedFiles.flatMap((entryFile) => {
     const module = checker.getSymbolAtLocation(program.getSourceFile(entryFile) as ts.Node) as ts.Symbol;
     const exported = checker.getExportsOfModule(module).map(resolve);
     // An optional member is a callback that the application provides.

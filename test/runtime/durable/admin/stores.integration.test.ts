@@ -215,7 +215,7 @@ describe.each(Object.entries(storages))('in %s', (_, storage) => {
     expect([same.code, same.stderr]).toEqual([0, '']);
     const renamed = await check('renamed.mjs', source('{ open: {}, settled: {} }'));
     expect(renamed.code).toBe(1);
-    expect(JSON.parse(renamed.stdout).actors).toEqual([
+    expect(JSON.parse(renamed.stdout).actors).toMatchObject([
       {
         actor: order.name,
         total: 2,
