@@ -10,6 +10,7 @@ import { builtInActionOf } from '../../core/machine/xstatePrivate.ts';
 import { findLogic, isInlineSource, originalOf } from '../state/actorSources.ts';
 import {
   inlineFunctionSignature,
+  inlineMachineMarker,
   machineSignature,
   signatureLength,
   signatureOf,
@@ -72,7 +73,9 @@ const collectDeclarations = (node: AnyStateNode): readonly Declaration[] => {
     const targets = transitions.flatMap(({ target = [] }) => target);
     const inlineFunction =
       inlineLogic === undefined || isMachine(inlineLogic) ? undefined : { isTask: isTaskLogic(inlineLogic), targets };
-    const logicName = isMachine(inlineLogic) ? machineSignature(inlineLogic) : signatureOf(source);
+    const logicName = isMachine(inlineLogic)
+      ? inlineMachineMarker + machineSignature(inlineLogic).slice(1)
+      : signatureOf(source);
     const targetKeys = targets.map(({ key }) => key);
     const name = inlineFunction ? inlineFunctionSignature(inlineFunction.isTask, targetKeys) : logicName;
     return {

@@ -10,7 +10,7 @@
 import { afterEventPrefix } from '../../core/machine/xstatePrivate.ts';
 import { isInlineSource } from '../state/actorSources.ts';
 import { type Declaration, parseOrigin } from './declarations.ts';
-import { inlineFunctionMarker, inlineFunctionSignature, signatureOf } from './signature.ts';
+import { inlineFunctionMarker, inlineFunctionSignature, inlineMachineMarker, signatureOf } from './signature.ts';
 import type { StateResolver } from './stateNames.ts';
 
 export interface StoredTimerOrChild {
@@ -97,6 +97,11 @@ const isCompatible: PairingRule = ({ kind, work: { source, isPending } }, declar
   kind === declared.kind &&
   (source === undefined || source === declared.source || !isPending || [source, declared.source].every(isInlineSource));
 
+const mayBeSameInlineLogic: PairingRule = ({ name, work: { source } }, { inlineFunction }) => {
+  if (source !== undefined && !isInlineSource(source)) return false;
+  return name.startsWith(inlineMachineMarker) ? inlineFunction === undefined : !name.startsWith(inlineFunctionMarker);
+};
+
 /**
  * The signature of inline logic is not compared if it can differ for the same logic: a child machine may have gained a
  * state, and release 0.6 signed a function's source text.
@@ -104,8 +109,7 @@ const isCompatible: PairingRule = ({ kind, work: { source, isPending } }, declar
 const isSameLogic: PairingRule = (stored, declared) =>
   stored.kind === 'timer' ||
   sameName(stored, declared) ||
-  (isInlineSource(declared.source) &&
-    (hasExplicitId(stored, declared) || !stored.name.startsWith(inlineFunctionMarker)));
+  (isInlineSource(declared.source) && (hasExplicitId(stored, declared) || mayBeSameInlineLogic(stored, declared)));
 
 /**
  * Maps each stored timer and invoked child to its `after` or `invoke`, or to undefined. Spawned children are left out.

@@ -48,6 +48,9 @@ export const machineSignature = ({ id, states }: AnyStateMachine): string =>
 /** Release 0.6 signed an inline function by its source text. This character tells the current signatures from those. */
 export const inlineFunctionMarker = '~';
 
+/** Begins the signature of an invoked inline machine, so that a function cannot be taken for it. */
+export const inlineMachineMarker = '^';
+
 /** Identifies an invoked inline function, which has no name, by the keys of the states that its results lead to. */
 export const inlineFunctionSignature = (isTask: boolean, targetKeys: readonly string[]): string =>
   inlineFunctionMarker + signatureOf(`${isTask} ${targetKeys}`).slice(1);
