@@ -36,8 +36,6 @@ export interface NodeOptions extends Omit<SystemOptions, 'tree' | 'world'> {
   readonly world: NodeWorld;
   readonly role: MemberRole;
   readonly replace?: DefinitionOverride;
-  /** Where `signer` runs. A thread keeps the event loop free, but is unavailable in virtual time. Default: inline. */
-  readonly signerIn?: 'inline' | 'thread';
   /** The actor from `radio/sampler.ts`, for nodes with a radio. The caller imports it, because it is slow to load. */
   readonly sampler?: AnyDefinition | undefined;
   /** Where `sampler` runs. Default: inline. */
@@ -68,7 +66,7 @@ const timeSupervisor = (role: MemberRole, overrideDefinition: DefinitionOverride
  * needed only for threshold signing.
  */
 const identitySupervisor = (
-  { role, world, signerIn: signerIsolation, sampler, samplerIn: samplerIsolation }: TreeOptions,
+  { role, world, sampler, samplerIn: samplerIsolation }: TreeOptions,
   overrideDefinition: DefinitionOverride,
 ): ChildDefinition => {
   const share = world.identity.groupShare();
@@ -78,12 +76,12 @@ const identitySupervisor = (
     ...(sampler === undefined ? [] : [actor(overrideDefinition(sampler), { isolation: samplerIsolation })]),
     actor(overrideDefinition(anyDefinition(keyRotation))),
     ...(role === 'validator' ? [actor(overrideDefinition(anyDefinition(mat)))] : []),
-    ...(usesThresholdSigning ? [actor(overrideDefinition(anyDefinition(signer)), { isolation: signerIsolation })] : []),
+    ...(usesThresholdSigning ? [actor(overrideDefinition(anyDefinition(signer)))] : []),
   ];
   return supervisor(defineRestartGroup('identity', 'rest_for_one', children));
 };
 
-type TreeOptions = Required<Pick<NodeOptions, 'world' | 'role' | 'signerIn' | 'samplerIn'>> &
+type TreeOptions = Required<Pick<NodeOptions, 'world' | 'role' | 'samplerIn'>> &
   Pick<NodeOptions, 'sampler' | 'ledger' | 'beneath' | 'application'>;
 
 const nodeTree = (options: TreeOptions, overrideDefinition: DefinitionOverride): SupervisorDefinition => {
@@ -110,7 +108,6 @@ const nodeTree = (options: TreeOptions, overrideDefinition: DefinitionOverride):
  */
 export const createNode = ({
   role,
-  signerIn: signerIsolation = 'inline',
   sampler,
   samplerIn: samplerIsolation = 'inline',
   ledger,
@@ -123,7 +120,6 @@ export const createNode = ({
   const treeOptions = {
     role,
     world,
-    signerIn: signerIsolation,
     sampler: world.config.hardware && sampler,
     samplerIn: samplerIsolation,
     ledger,

@@ -18,7 +18,7 @@ export interface NodeIdentity extends Identity {
   readonly rank: number | undefined;
   /**
    * Returns this validator's share of the group key (see `parseGroupShare`), or undefined on other nodes. It is the
-   * only secret that is exposed, because signing with it takes milliseconds and therefore runs in a separate thread.
+   * only secret that is exposed, because the `signer` actor computes with it directly.
    */
   groupShare(): Uint8Array | undefined;
 }

@@ -1,10 +1,11 @@
 /**
  * Statechart of the admission token service (`mat`), which issues and verifies tokens.
  *
- * With a threshold of one, this validator signs on its own. Otherwise it coordinates FROST threshold signatures (RFC
- * 9591), one token at a time. Nonce commitments are collected in advance, so a token takes one round. A signer that
- * does not reply is excluded until it provides new commitments. A signer that returns an invalid signature share is
- * excluded until the next epoch.
+ * It coordinates FROST threshold signatures (RFC 9591). Each round signs a batch: as many queued tokens as the chosen
+ * co-signers have unused nonce commitments. Commitments are collected in advance, so a batch takes one round trip. A
+ * co-signer that leaves a token unsigned is excluded until it provides new commitments, and the token is retried apart
+ * from later ones. A co-signer that returns an invalid signature share is excluded until the next epoch. With a
+ * threshold of one, a validator signs on its own, and the statechart only counts its tokens.
  *
  * The queue sheds load: it refuses a request that could not be signed before its caller's timeout, and drops one whose
  * timeout has passed.
@@ -14,21 +15,24 @@ import type { Commitment } from '../protocol/tokens/thresholdSigner.ts';
 import { action, task } from '../runtime/core/definition/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
 
-export type ChosenSigner = { readonly name: string; readonly commitment: Commitment };
-/** One attempt to sign a token. The token itself stays in the effects, because operators can inspect the context. */
-export type SigningRound = { readonly requestId: number; readonly signers: readonly ChosenSigner[] };
-/** Unused commitments by validator. */
+/** A co-signer, with one commitment for each token of the round. */
+export type ChosenSigner = { readonly name: string; readonly commitments: readonly Commitment[] };
+/** One attempt to sign a batch. The tokens stay in the effects, because operators can inspect the context. */
+export type SigningRound = { readonly requestIds: readonly number[]; readonly signers: readonly ChosenSigner[] };
+/** The unused commitments of the other validators, by name. */
 export type CommitmentPool = Readonly<Record<string, readonly Commitment[]>>;
 
-/** Why a signing round failed. If `unresponsive` and `faulty` are both empty, the token itself was the cause. */
-export type RoundFailure = {
-  readonly message: string;
+export type SignedToken = { readonly requestId: number; readonly token: Uint8Array };
+export type RoundResult = {
+  readonly signed: readonly SignedToken[];
+  /** The co-signers that did not reply, or refused a token. */
   readonly unresponsive: readonly string[];
+  /** The co-signers that sent an invalid commitment or signature share. */
   readonly faulty: readonly string[];
+  readonly tookMs: number;
 };
 
 export type MatInput = {
-  readonly self: string;
   /** Number of validators that must sign together. */
   readonly threshold: number;
   /** Maximum number of queued tokens. Further requests are rejected, and the device tries another validator. */
@@ -44,29 +48,25 @@ export type MatContext = MatInput & {
   readonly epoch: number;
   /** Whether an epoch has begun since the last rotation. */
   readonly isRotationDue: boolean;
-  /** Request IDs of the queued tokens. The first one is being signed. */
+  /** Request IDs of the queued tokens, including those that are being signed. */
   readonly queue: readonly number[];
-  /** Moving average of the time that it takes to sign one token. */
+  /** The queued tokens that the last round left unsigned. The next round is limited to them. */
+  readonly retries: readonly number[];
+  /** Moving average of the time that a signing round takes. */
   readonly signingMs: number;
+  /** The number of tokens that one round can sign, according to the last commitments. */
+  readonly batchSize: number;
   readonly commitmentPool: CommitmentPool;
   readonly excludedSigners: readonly string[];
   /** Whether commitments were requested from all validators for the first token in the queue. */
   readonly hasRequestedCommitments: boolean;
-  /**
-   * The last signing round for the first token in the queue, or null if no round has run since commitments were
-   * collected.
-   */
-  readonly round: SigningRound | null;
+  /** The last round for the first token in the queue. It is empty if none has run since commitments were collected. */
+  readonly round: SigningRound;
 };
 
 export type MatEvent =
-  /** A device has proved its keys, or an operator grants a token. `threshold` validators must sign it. */
-  | {
-      readonly type: 'token.requested';
-      readonly requestId: number;
-      readonly threshold: number;
-      readonly timeoutMs: number;
-    }
+  /** A device has proved its keys, or an operator grants a token, and several validators must sign it. */
+  | { readonly type: 'token.requested'; readonly requestId: number; readonly timeoutMs: number }
   /** The caller's timeout has passed. */
   | { readonly type: 'token.abandoned'; readonly requestId: number }
   /** The `signer` actor has completed a task, or the task has failed. */
@@ -76,17 +76,15 @@ export type MatEvent =
   /** A new epoch has begun, or this validator has just learned the epoch. */
   | { readonly type: 'epoch.began'; readonly epoch: number };
 
-export type SignedToken = { readonly token: Uint8Array; readonly tookMs: number };
-export type DeliverTokenParams = { readonly requestId: number; readonly token: Uint8Array };
 export type RejectTokensParams = { readonly requestIds: readonly number[]; readonly reason: string };
 export type SignerResultParams = { readonly requestId: number; readonly outcome: unknown };
-type RequestParams = { readonly requestId: number };
-type ExcludeSignersParams = Pick<RoundFailure, 'unresponsive' | 'faulty'>;
 
-/** The assumed time per token until it has been measured. */
+const noRound: SigningRound = { requestIds: [], signers: [] };
+/** The assumed time and size of a round until they have been measured. */
 const initialSigningMs = 50;
+const initialBatchSize = 8;
 /**
- * Weight of the latest sample in the moving average `signingMs`. It is low, so that one slow signature does not make
+ * Weight of the latest sample in the moving average `signingMs`. It is low, so that one slow round does not make
  * the queue refuse requests.
  */
 const signingTimeSmoothingFactor = 1 / 8;
@@ -96,43 +94,72 @@ const signingTimeSmoothingFactor = 1 / 8;
  */
 const queueWaitFractionMax = 0.8;
 
-/** Returns the validators that can sign now: this one first, then those with the most unused commitments. */
-export const availableSigners = ({ self, commitmentPool, excludedSigners }: MatContext): readonly ChosenSigner[] =>
+/** Returns the co-signers for the next round: those with the most unused commitments. There may be too few. */
+const chooseSigners = ({ commitmentPool, excludedSigners, threshold }: MatContext): readonly ChosenSigner[] =>
   Object.entries(commitmentPool)
-    .filter(([name]) => !excludedSigners.includes(name))
-    .sort(
-      ([nameA, commitmentsA], [nameB, commitmentsB]) =>
-        Number(nameB === self) - Number(nameA === self) || commitmentsB.length - commitmentsA.length,
-    )
-    .flatMap(([name, [commitment]]) => (commitment === undefined ? [] : [{ name, commitment }]));
+    .map(([name, commitments]) => ({ name, commitments }))
+    .filter(({ name, commitments }) => commitments.length > 0 && !excludedSigners.includes(name))
+    .sort((a, b) => b.commitments.length - a.commitments.length)
+    .slice(0, threshold - 1);
 
-const withoutValidators = (commitmentPool: CommitmentPool, names: readonly string[]): CommitmentPool =>
-  Object.fromEntries(Object.entries(commitmentPool).filter(([name]) => !names.includes(name)));
+/** Returns the number of tokens that these co-signers can sign together. */
+const batchSizeOf = (signers: readonly ChosenSigner[]): number => signers.at(-1)?.commitments.length ?? 1;
 
-/** Removes the commitments of a round. A commitment is never reused, even if the round fails. */
-const withoutUsedCommitments = (commitmentPool: CommitmentPool, signers: readonly ChosenSigner[]): CommitmentPool => ({
-  ...commitmentPool,
-  ...Object.fromEntries(signers.map(({ name }) => [name, (commitmentPool[name] ?? []).slice(1)])),
-});
+const without = (requestIds: readonly number[], removed: readonly number[]): readonly number[] =>
+  requestIds.filter((requestId) => !removed.includes(requestId));
 
-const currentRequestId = ({ context }: { context: MatContext }): number => context.queue[0] ?? 0;
+/** Starts a round. Its commitments are never used again, even if the round fails. */
+const startRound = (context: MatContext): Partial<MatContext> => {
+  const { commitmentPool, queue, retries } = context;
+  const signers = chooseSigners(context);
+  const requestIds = (retries.length > 0 ? retries : queue).slice(0, batchSizeOf(signers));
+  const { length } = requestIds;
+  const remaining = signers.map(({ name, commitments }) => [name, commitments.slice(length)] as const);
+  return {
+    round: {
+      requestIds,
+      signers: signers.map(({ name, commitments }) => ({ name, commitments: commitments.slice(0, length) })),
+    },
+    commitmentPool: { ...commitmentPool, ...Object.fromEntries(remaining) },
+  };
+};
+
+/** The context from which the attempts for the next batch start. */
+const firstAttempt = { retries: [], hasRequestedCommitments: false, round: noRound } as const;
+
+/** Dequeues the signed tokens, and excludes the co-signers that are to blame for the others. */
+const finishRound = (context: MatContext, result: RoundResult): Partial<MatContext> => {
+  const { signed, unresponsive, faulty, tookMs } = result;
+  const signedIds = signed.map(({ requestId }) => requestId);
+  const queue = without(context.queue, signedIds);
+  const retries = context.round.requestIds.filter((requestId) => queue.includes(requestId));
+  const isKept = ([name]: readonly [string, unknown]): boolean =>
+    !unresponsive.includes(name) && !faulty.includes(name);
+  // A round that waited for an unresponsive co-signer says nothing about the next one.
+  const sampleMs = unresponsive.length === 0 ? tookMs : context.signingMs;
+  return {
+    queue,
+    ...(retries.length === 0 ? firstAttempt : { retries }),
+    commitmentPool: Object.fromEntries(Object.entries(context.commitmentPool).filter(isKept)),
+    excludedSigners: [...context.excludedSigners, ...faulty],
+    signingMs: Math.round(context.signingMs + signingTimeSmoothingFactor * (sampleMs - context.signingMs)),
+  };
+};
 
 const matSetup = setup({
   types: {
     input: {} as MatInput,
     context: {} as MatContext,
     events: {} as MatEvent,
-    tags: {} as 'signingAlone',
   },
   actors: {
-    runSigningRound: task<SignedToken, SigningRound | null>(),
+    runSigningRound: task<RoundResult, SigningRound>(),
     collectCommitments: task<CommitmentPool>(),
   },
   actions: {
-    deliverToken: action<DeliverTokenParams>(),
+    deliverTokens: action<Pick<RoundResult, 'signed'>>(),
     rejectTokens: action<RejectTokensParams>(),
     settleSignerTask: action<SignerResultParams>(),
-    signAlone: action<RequestParams>(),
     dropExpiredTokens: action(),
 
     addCounts: assign(({ context: { tokens }, event }) => {
@@ -151,35 +178,22 @@ const matSetup = setup({
     enqueue: assign(({ context, event }) => ({
       queue: [...context.queue, narrowEvent(event, 'token.requested').requestId],
     })),
-    dequeue: assign(({ context }) => ({ queue: context.queue.slice(1), hasRequestedCommitments: false, round: null })),
-    /**
-     * Removes a timed-out request from the queue, unless it is the first one, whose signing round is already running.
-     */
-    dropAbandoned: assign(({ context, event }) => ({
-      queue: context.queue.filter(
-        (requestId, position) => position === 0 || requestId !== narrowEvent(event, 'token.abandoned').requestId,
-      ),
+    dequeueRound: assign(({ context }) => ({
+      queue: without(context.queue, context.round.requestIds),
+      ...firstAttempt,
     })),
-    recordDuration: assign(({ context }, { tookMs }: Pick<SignedToken, 'tookMs'>) => ({
-      signingMs: Math.round(context.signingMs + signingTimeSmoothingFactor * (tookMs - context.signingMs)),
-    })),
-    clearQueue: assign({ queue: [], hasRequestedCommitments: false, round: null }),
-    selectSigners: assign(({ context }) => {
-      const signers = availableSigners(context).slice(0, context.threshold);
-      return {
-        round: { requestId: currentRequestId({ context }), signers },
-        commitmentPool: withoutUsedCommitments(context.commitmentPool, signers),
-      };
+    dropAbandoned: assign(({ context, event }) => {
+      const abandoned = [narrowEvent(event, 'token.abandoned').requestId];
+      return { queue: without(context.queue, abandoned), retries: without(context.retries, abandoned) };
     }),
-    storeCommitments: assign((_, { commitmentPool }: { readonly commitmentPool: CommitmentPool }) => ({
-      commitmentPool,
-      hasRequestedCommitments: true,
-      round: null,
-    })),
-    excludeSigners: assign(({ context }, { unresponsive, faulty }: ExcludeSignersParams) => ({
-      commitmentPool: withoutValidators(context.commitmentPool, [...unresponsive, ...faulty]),
-      excludedSigners: [...context.excludedSigners, ...faulty],
-    })),
+    clearQueue: assign({ queue: [], ...firstAttempt }),
+    selectSigners: assign(({ context }) => startRound(context)),
+    finishRound: assign(({ context }, result: RoundResult) => finishRound(context, result)),
+    storeCommitments: assign(({ context }, { commitmentPool }: { readonly commitmentPool: CommitmentPool }) => {
+      const signers = chooseSigners({ ...context, commitmentPool });
+      const batchSize = signers.length === 0 ? context.batchSize : batchSizeOf(signers);
+      return { commitmentPool, batchSize, hasRequestedCommitments: true, round: noRound };
+    }),
     /**
      * Readmits excluded signers. A validator may have signed incorrectly because its key share was outdated, and may
      * have a new one by now.
@@ -187,31 +201,39 @@ const matSetup = setup({
     readmitSigners: assign({ excludedSigners: [] }),
   },
   guards: {
-    /** The threshold comes with the request, because the key share can be replaced while this actor is running. */
-    isThresholdOne: ({ event }) => narrowEvent(event, 'token.requested').threshold === 1,
     isRotationDue: ({ context }) => context.isRotationDue,
     isQueueEmpty: ({ context }) => context.queue.length === 0,
-    hasEnoughSigners: ({ context }) => availableSigners(context).length >= context.threshold,
+    hasEnoughSigners: ({ context }) => chooseSigners(context).length === Math.max(1, context.threshold - 1),
     /** Too few validators can sign, although all were just asked for commitments. */
     areSignersUnavailable: ({ context }) => context.hasRequestedCommitments,
     /**
-     * Enough validators provided commitments but then declined to sign. The token itself is at fault, so it is
-     * rejected.
+     * Enough validators provided commitments but then declined to sign. The tokens themselves are at fault, so
+     * they are rejected.
      */
-    wasRefusedBySigners: ({ context }) => context.hasRequestedCommitments && context.round !== null,
+    wasRefusedBySigners: ({ context }) => context.hasRequestedCommitments && context.round.requestIds.length > 0,
     isQueueFull: ({ context }) => context.queue.length >= context.capacity,
     wouldTimeOut: ({ context, event }) =>
-      (context.queue.length + 1) * context.signingMs >
+      Math.ceil((context.queue.length + 1) / context.batchSize) * context.signingMs >
       queueWaitFractionMax * narrowEvent(event, 'token.requested').timeoutMs,
-    hasFaultySigners: (_, { unresponsive, faulty }: ExcludeSignersParams) => unresponsive.length + faulty.length > 0,
+    /** A token is unsigned although no co-signer is to blame, so another round would fail in the same way. */
+    isUnexplainedFailure: ({ context }, { signed, unresponsive, faulty }: RoundResult) =>
+      signed.length < context.round.requestIds.length && unresponsive.length + faulty.length === 0,
   },
-  delays: { burstWindow: 500 },
 });
 
-const roundFailure = ({ event }: { event: { readonly error: unknown } }): RoundFailure => event.error as RoundFailure;
-const requestParams = ({ event }: { event: RequestParams }): RequestParams => ({ requestId: event.requestId });
-const signAloneIfAllowed = { guard: 'isThresholdOne', actions: { type: 'signAlone', params: requestParams } } as const;
-const startThresholdSigning = { target: 'selectingSigners', actions: 'enqueue' } as const;
+const roundResult = ({ event }: { event: { readonly output: RoundResult } }): RoundResult => event.output;
+const finishRoundActions = [
+  { type: 'deliverTokens', params: roundResult },
+  { type: 'finishRound', params: roundResult },
+] as const;
+const rejectRound = (reason: string) =>
+  ({
+    type: 'rejectTokens',
+    params: ({ context }: { context: MatContext }) => ({
+      requestIds: context.round.requestIds.filter((requestId) => context.queue.includes(requestId)),
+      reason,
+    }),
+  }) as const;
 const refuseToken = {
   type: 'rejectTokens',
   params: ({ event }: { event: { readonly requestId: number } }) => ({
@@ -223,7 +245,7 @@ const refuseToken = {
 export const matMachine = matSetup.createMachine({
   id: 'mat',
   description:
-    'Issues admission tokens (MATs). If one signature is enough, `signingAlone` issues tokens at once. Otherwise, requests are queued, and several validators sign each token together. Each signer must first supply a commitment, which is a single-use random value (`collectingCommitments`). When `signing` is done, the caller receives the token. After an error, the failed signer is replaced, or the request is rejected if too few signers remain. At each new epoch, `rotating` drops expired tokens.',
+    'Issues admission tokens (MATs) that several validators sign together. Requests are queued, and signed in batches. Each co-signer must first supply one commitment per token, which is a single-use random value (`collectingCommitments`). When `signing` is done, the callers receive their tokens. Unsigned tokens are retried with another co-signer, or rejected if too few remain. A validator that signs alone needs no queue, and stays `idle`. At each new epoch, `rotating` drops expired tokens.',
   context: ({ input }) => ({
     tokens: zeroTokenCounts,
     epoch: 0,
@@ -231,10 +253,10 @@ export const matMachine = matSetup.createMachine({
     isRotationDue: false,
     queue: [],
     signingMs: initialSigningMs,
+    batchSize: initialBatchSize,
     commitmentPool: {},
     excludedSigners: [],
-    hasRequestedCommitments: false,
-    round: null,
+    ...firstAttempt,
   }),
   initial: 'idle',
   on: {
@@ -255,18 +277,10 @@ export const matMachine = matSetup.createMachine({
   },
   states: {
     idle: {
-      description: 'No token is being issued.',
+      description: 'No token is waiting for a threshold signature.',
       always: { guard: 'isRotationDue', target: 'rotating' },
-      on: {
-        'token.requested': [{ ...signAloneIfAllowed, target: 'signingAlone' }, startThresholdSigning],
-      },
-    },
-    signingAlone: {
-      description:
-        'Issuing with a threshold of one: signs each token as its request arrives and returns it to the caller. The state lasts half a second, so that it covers a burst of requests.',
-      tags: 'signingAlone',
-      after: { burstWindow: 'idle' },
-      on: { 'token.requested': [signAloneIfAllowed, startThresholdSigning] },
+      entry: 'clearQueue',
+      on: { 'token.requested': { target: 'selectingSigners', actions: 'enqueue' } },
     },
     rotating: {
       description: 'After an epoch boundary, drops the records of expired tokens and readmits excluded signers.',
@@ -276,7 +290,7 @@ export const matMachine = matSetup.createMachine({
     },
     selectingSigners: {
       description:
-        'Threshold issuing, first step: chooses the validators that will sign the next queued token, or rejects the request if too few can sign.',
+        'Threshold issuing, first step: chooses the validators that will sign the next batch of queued tokens, or rejects the requests if too few can sign.',
       always: [
         { guard: 'isQueueEmpty', target: 'idle' },
         { guard: 'isRotationDue', target: 'rotating' },
@@ -284,16 +298,7 @@ export const matMachine = matSetup.createMachine({
         {
           guard: 'wasRefusedBySigners',
           target: 'selectingSigners',
-          actions: [
-            {
-              type: 'rejectTokens',
-              params: ({ context }) => ({
-                requestIds: [currentRequestId({ context })],
-                reason: 'too few validators agreed to sign the token',
-              }),
-            },
-            'dequeue',
-          ],
+          actions: [rejectRound('too few validators agreed to sign the token'), 'dequeueRound'],
         },
         {
           guard: 'areSignersUnavailable',
@@ -303,7 +308,6 @@ export const matMachine = matSetup.createMachine({
               type: 'rejectTokens',
               params: ({ context }) => ({ requestIds: context.queue, reason: 'too few validators can sign now' }),
             },
-            'clearQueue',
           ],
         },
         { target: 'collectingCommitments' },
@@ -311,7 +315,7 @@ export const matMachine = matSetup.createMachine({
     },
     collectingCommitments: {
       description:
-        'Threshold issuing, when too few nonce commitments are left: requests more from every validator, for this token and the following ones.',
+        'Threshold issuing, when too few nonce commitments are left: requests more from every other validator, for the following batches.',
       invoke: {
         id: 'preparation',
         src: 'collectCommitments',
@@ -327,42 +331,32 @@ export const matMachine = matSetup.createMachine({
     },
     signing: {
       description:
-        'Threshold issuing, last step: combines the signature shares of the chosen validators and returns the token to the caller. If a signer fails, others are chosen.',
+        'Threshold issuing, last step: combines the signature shares of the chosen validators and returns the tokens to their callers. If a signer fails, others are chosen.',
       invoke: {
         id: 'round',
         src: 'runSigningRound',
         input: ({ context }) => context.round,
-        onDone: {
+        onDone: [
+          {
+            guard: { type: 'isUnexplainedFailure', params: roundResult },
+            target: 'selectingSigners',
+            actions: [...finishRoundActions, rejectRound('the signature shares do not match'), 'dequeueRound'],
+          },
+          { target: 'selectingSigners', actions: finishRoundActions },
+        ],
+        onError: {
           target: 'selectingSigners',
           actions: [
             {
-              type: 'deliverToken',
-              params: ({ context, event }) => ({ requestId: currentRequestId({ context }), token: event.output.token }),
+              type: 'rejectTokens',
+              params: ({ context, event }) => ({
+                requestIds: context.round.requestIds,
+                reason: (event.error as Error).message,
+              }),
             },
-            { type: 'recordDuration', params: ({ event }) => ({ tookMs: event.output.tookMs }) },
-            'dequeue',
+            'dequeueRound',
           ],
         },
-        onError: [
-          {
-            guard: { type: 'hasFaultySigners', params: roundFailure },
-            target: 'selectingSigners',
-            actions: { type: 'excludeSigners', params: roundFailure },
-          },
-          {
-            target: 'selectingSigners',
-            actions: [
-              {
-                type: 'rejectTokens',
-                params: ({ context, event }) => ({
-                  requestIds: [currentRequestId({ context })],
-                  reason: roundFailure({ event }).message,
-                }),
-              },
-              'dequeue',
-            ],
-          },
-        ],
       },
     },
   },

@@ -1,6 +1,6 @@
 /**
- * Statechart of the FROST signer (RFC 9591), which signs with this validator's share of the group key. Each task blocks
- * its thread for a few milliseconds.
+ * Statechart of the FROST signer (RFC 9591), which signs with this validator's share of the group key. Each task covers
+ * a batch of tokens.
  *
  * The key share is loaded for the first task, and tasks that arrive in the meantime are queued. Operators can inspect
  * the machine's context, so it holds neither the key share nor any secret derived from it.
@@ -11,21 +11,21 @@ import { action, task } from '../runtime/core/definition/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
 
 /**
- * An operation that needs the key share. Inspection redacts `unsignedToken` because of its name. Otherwise, a viewer
- * could combine it with the signature in the reply, and obtain a valid token.
+ * One token to sign. Inspection redacts `unsignedToken` because of its name. Otherwise, a viewer could combine it with
+ * the signature in the reply, and obtain a valid token.
  */
+export type SigningItem = {
+  readonly commitments: readonly Commitment[];
+  readonly unsignedToken: Uint8Array;
+  /** The other signers' shares, if this validator is the coordinator. The result is then the whole signature. */
+  readonly otherShares?: readonly SignatureShare[];
+};
+/** An operation that needs the key share. */
 export type SignerTask =
   /** Round one: generate nonce commitments. */
   | { readonly type: 'prepare'; readonly count: number }
-  /** Round two: compute this validator's signature share. */
-  | { readonly type: 'sign'; readonly commitments: readonly Commitment[]; readonly unsignedToken: Uint8Array }
-  /** Aggregate the signature shares into a signature. */
-  | {
-      readonly type: 'join';
-      readonly commitments: readonly Commitment[];
-      readonly unsignedToken: Uint8Array;
-      readonly parts: readonly SignatureShare[];
-    };
+  /** Round two: compute this validator's signature shares. */
+  | { readonly type: 'sign'; readonly items: readonly SigningItem[] };
 export type SignerRequest = {
   /** The request ID, which is repeated in the reply. */
   readonly requestId: number;
@@ -36,7 +36,7 @@ export type SignerRequest = {
 
 export type SignerContext = { readonly queue: readonly SignerRequest[]; readonly reason: string | null };
 export type SignerEvent =
-  /** The `mat` actor needs nonce commitments, a signature share or an aggregated signature. */
+  /** The `mat` actor needs nonce commitments, signature shares or aggregated signatures. */
   | { readonly type: 'task.requested'; readonly request: SignerRequest }
   /** An operator requests another attempt to load the key share. */
   | { readonly type: 'operator.open' };

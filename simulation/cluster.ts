@@ -25,6 +25,7 @@ import type { Role } from '../protocol/roles.ts';
 import type { TreeNode } from '../protocol/supervisor/verbs.ts';
 import { defaultThreshold, loadTokenKeyDealer, type TokenKeyDealer } from '../protocol/tokens/groupKey.ts';
 import type { MatReason } from '../protocol/tokens/mats.ts';
+import { loadSodium } from '../protocol/tokens/sodium.ts';
 import { type Topic, topics } from '../protocol/topics.ts';
 import type { Verb } from '../protocol/verbs.ts';
 import { enableVerificationCache, withTrustedSignatures } from '../protocol/wire.ts';
@@ -186,7 +187,10 @@ export class SimulatedCluster {
       deltaTMs: parseParameters(options.preset, options.parameters).epochDurationMs,
       random: (length) => random.bytes(length),
     });
-    const dealTokenKey = await loadTokenKeyDealer(options.threshold ?? defaultThreshold(options.validators ?? 2));
+    const threshold = options.threshold ?? defaultThreshold(options.validators ?? 2);
+    const dealTokenKey = await loadTokenKeyDealer(threshold);
+    // Loading takes real time, so it must not happen during the run.
+    if (threshold > 1) await loadSodium();
     return new SimulatedCluster(options, material, random, clock, dealTokenKey);
   }
 

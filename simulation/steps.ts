@@ -13,7 +13,7 @@ const roundPhases = ['lock', 'prepare', 'commit', 'decided'] as const satisfies 
 
 const requestMethods = [
   ...(['config.get', 'election.get', 'epoch.get', 'presence.ping'] as const),
-  ...(['keys.derive', 'keys.enrolled', 'keys.get'] as const),
+  ...(['keys.derive', 'keys.enrolled', 'keys.get', 'keys.replicate'] as const),
   ...(['mat.grant', 'mat.issue', 'mat.list', 'mat.revoke', 'mat.verify', 'signer.prepare', 'signer.sign'] as const),
   ...(['membership.get', 'membership.offer', 'membership.push', 'membership.status'] as const),
   ...(['ledger.fetch', 'ledger.origin'] as const),

@@ -21,11 +21,12 @@ import { confirmAgreedBits, handleAgree } from '../radio/links.ts';
 import { checkNonceReplay } from '../signedMessages.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { findEnrolled, isRemoved } from './enrolled.ts';
-import { estimateFleetCapacity, findDeviceKey, toEnrolledDevice } from './fleet.ts';
+import { estimateFleetCapacity, toEnrolledDevice } from './fleet.ts';
+import { describeKeys, receiveKeyBatch, replicateKeys } from './keyReplication.ts';
 import { type KeyMaterial, keyring } from './keyring.ts';
 import { assertAgreementAllowed, assertChannelAllowed, awaitAgreement, needsNewKeys } from './keyUse.ts';
 import { replaceEnrolments } from './lockOut.ts';
-import { announceKeys, fetchCurrentKeys, fetchKeysByPseudonym } from './peerKeys.ts';
+import { fetchCurrentKeys, fetchKeysByPseudonym } from './peerKeys.ts';
 import { handleFleetComparison, type KeyMethod } from './sharedFleet.ts';
 import { deriveAndReplaceKeys, isDerivedFrom, type KeySpec, parseChannelBits } from './validatorKeys.ts';
 
@@ -113,17 +114,16 @@ const requireOwnKeys = (world: NodeActorWorld, { deviceMac, epoch }: KeyRequest)
 };
 
 /** Records that an application receives these keys, and copies them to the other validators the first time. */
-const markInUseAndAnnounce = async (world: NodeActorWorld, keys: KeyMaterial): Promise<void> => {
+const markInUseAndReplicate = async (world: NodeActorWorld, keys: KeyMaterial): Promise<void> => {
   assertChannelAllowed(world, keys);
   const epochKeys = keyring.of(world).keysForEpoch(keys.epoch);
   const mac = toHex(keys.deviceMac);
   if (epochKeys.isInUse(mac)) return;
   epochKeys.markInUse(mac);
+  const replicated = replicateKeys(world, keys);
   // Keys from an application's own channel bits replace earlier keys, which the other validators may have cached.
-  // Announce them before replying, or those validators would serve the old keys if this one stalls.
-  if (keys.channel === 'request') await announceKeys(world, keys);
-  // Other keys are announced after the reply, so that a validator that forwarded the request does not fetch them twice.
-  else world.clock.after(0, () => void announceKeys(world, keys));
+  // Replicate them before replying, or those validators would serve the old keys if this one stalls.
+  if (keys.channel === 'request') await replicated;
 };
 
 const deriveIfNeeded = (world: NodeActorWorld, request: BusRequest<DeriveRequest>, bits: MeasuredBits | undefined) => {
@@ -160,7 +160,7 @@ const serveCurrentKeys = async (
   if (verb === 'keys.derive') deriveIfNeeded(world, request, bits);
   const keys = requireOwnKeys(world, payload);
   if (payload.prefetch) keyring.of(world).keysForEpoch(keys.epoch).prefetchedMacs.add(payload.deviceMac);
-  else await markInUseAndAnnounce(world, keys);
+  else await markInUseAndReplicate(world, keys);
   const reply = buildKeyReply(world, keys, member);
   if (bits === undefined) return reply;
   return { ...reply, measurement: isDerivedFrom(world, keys, bits) ? 'used' : 'ignored' };
@@ -221,6 +221,11 @@ export const keyHandlers = (world: NodeActorWorld): AnswersOf<typeof keyRotation
 
   'keys.enrolled': (_, { payload }) => handleFleetComparison(world, payload),
 
+  'keys.replicate': (_, { from, payload }) => {
+    if (world.facts.get(membersFact)?.byName(from)?.role !== 'validator') throw accessDeniedError(from, 'any device');
+    return receiveKeyBatch(world, payload);
+  },
+
   'keys.fleet': () => estimateFleetCapacity(world),
 
   'keys.get': ({ context }, request) => {
@@ -263,21 +268,8 @@ export const keyHandlers = (world: NodeActorWorld): AnswersOf<typeof keyRotation
   },
 });
 
-const buildKeyReply = (world: NodeActorWorld, keys: KeyMaterial, { kexKey }: Member): KeyMaterialReply => {
-  const { facts, identity, random } = world;
-  return {
-    epoch: keys.epoch,
-    deviceMac: toHex(keys.deviceMac),
-    validator: facts.get(membersFact)?.byMac(keys.validatorMac)?.name ?? identity.name,
-    nonce: toHex(keys.nonce),
-    counter: keys.counter,
-    planDigest: toHex(keys.planDigest),
-    pseudonym: toHex(keys.pseudonym),
-    digest: toHex(keys.digest),
-    ...keyValidityPeriod(world, keys.epoch),
-    channel: keys.channel,
-    revocationVersion: facts.get(membersFact)?.revocationVersion,
-    deviceKey: findDeviceKey(world, toHex(keys.deviceMac)),
-    sealed: toBase64(sealKeys(kexKey, keys, (length) => random.bytes(length))),
-  };
-};
+const buildKeyReply = (world: NodeActorWorld, keys: KeyMaterial, { kexKey }: Member): KeyMaterialReply => ({
+  ...describeKeys(world, keys),
+  ...keyValidityPeriod(world, keys.epoch),
+  sealed: toBase64(sealKeys(kexKey, keys, (length) => world.random.bytes(length))),
+});

@@ -10,7 +10,7 @@
  */
 import { fromBase64, toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
-import { openKeys, type TransferredKeys } from '../../protocol/identity/seal.ts';
+import { openKeys, type SealRecipient, type TransferredKeys } from '../../protocol/identity/seal.ts';
 import { memo } from '../../runtime/world/memory.ts';
 import type { Store } from '../../storage/store.ts';
 import { membersFact } from '../facts.ts';
@@ -238,14 +238,16 @@ export const loadKeyring = (world: LoadingWorld): Keyring => {
   return nodeKeyring;
 };
 
+type RecipientWorld = Pick<NodeActorWorld, 'facts' | 'identity'>;
+
+export const ownRecipient = ({ facts, identity }: RecipientWorld): SealRecipient => ({
+  publicKey: facts.get(membersFact)?.byName(identity.name)?.kexKey ?? new Uint8Array(),
+  agree: (key) => identity.agree(key),
+});
+
 /**
  * Decrypts keys that were sealed for this node.
  * @throws DecryptionError if they are for another node or were modified
  */
-export const unsealOwnKeys = (
-  { facts, identity }: Pick<NodeActorWorld, 'facts' | 'identity'>,
-  sealed: string,
-): TransferredKeys => {
-  const publicKey = facts.get(membersFact)?.byName(identity.name)?.kexKey ?? new Uint8Array();
-  return openKeys(fromBase64(sealed), { publicKey, agree: (key) => identity.agree(key) });
-};
+export const unsealOwnKeys = (world: RecipientWorld, sealed: string): TransferredKeys =>
+  openKeys(fromBase64(sealed), ownRecipient(world));

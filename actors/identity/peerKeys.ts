@@ -24,7 +24,7 @@ interface FetchedKeys extends Pick<KeyMaterialReply, 'measurement'> {
 }
 
 /** Timeout for optional requests: announcements, and lookups for which this node has a fallback. */
-const optionalRequestTimeoutMs = 250;
+export const optionalRequestTimeoutMs = 250;
 /**
  * Timeouts of successive key requests to the leader. After the last one, a validator falls back to its own keys, which
  * differ from the leader's. The total is therefore long enough for a busy leader and a key agreement, but shorter than
@@ -103,13 +103,16 @@ export const fetchKeysByPseudonym = async (
 };
 
 /**
- * Replicates keys to the other validators. It requests the keys from each validator, whose cache miss then makes it
- * fetch them. A validator that misses this request fetches the keys when it first needs them.
+ * Announces keys to a validator by requesting them from it, whose cache miss then makes it fetch them. A validator that
+ * misses this request fetches the keys when it first needs them, so a failure is ignored.
  */
-export const announceKeys = async ({ bus, facts }: NodeActorWorld, keys: KeyMaterial): Promise<void> => {
+export const announceKeysTo = async ({ bus }: NodeActorWorld, validator: string, keys: KeyMaterial): Promise<void> => {
   const request = { deviceMac: toHex(keys.deviceMac), epoch: keys.epoch, pseudonym: toHex(keys.pseudonym) };
-  const peers = facts.get(membersFact)?.validators.filter(({ mac }) => !equalBytes(mac, keys.validatorMac)) ?? [];
-  await Promise.allSettled(
-    peers.map(({ name }) => bus.ask(name, 'keys.get', request, { timeoutMs: optionalRequestTimeoutMs })),
-  );
+  await Promise.allSettled([bus.ask(validator, 'keys.get', request, { timeoutMs: optionalRequestTimeoutMs })]);
+};
+
+/** Announces a device's own keys to the validators that did not derive them. */
+export const announceKeys = async (world: NodeActorWorld, keys: KeyMaterial): Promise<void> => {
+  const peers = world.facts.get(membersFact)?.validators.filter(({ mac }) => !equalBytes(mac, keys.validatorMac)) ?? [];
+  await Promise.all(peers.map(({ name }) => announceKeysTo(world, name, keys)));
 };

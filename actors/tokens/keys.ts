@@ -7,7 +7,8 @@ import { fromHex, readMac, toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { computeTokenRequestProof, pseudonymOf } from '../../protocol/identity/featureKeys.ts';
-import { removedDeviceKey } from '../../protocol/identity/verbs.ts';
+import type { TransferredKeys } from '../../protocol/identity/seal.ts';
+import { type KeyDescription, removedDeviceKey } from '../../protocol/identity/verbs.ts';
 import { banId } from '../../protocol/tokens/mats.ts';
 import type { VerbReply } from '../../protocol/verbs.ts';
 import { membersFact } from '../facts.ts';
@@ -106,7 +107,7 @@ export type KeyReplyWorld = Pick<NodeActorWorld, 'config' | 'facts' | 'identity'
  * error is retryable, because that validator soon catches up, and another one may already have.
  * @throws KEYS_OUTDATED
  */
-const assertNotRevoked = (world: KeyReplyWorld, reply: VerbReply<'keys.get'>): void => {
+const assertNotRevoked = (world: KeyReplyWorld, reply: KeyDescription): void => {
   const { deviceKey, deviceMac, pseudonym, revocationVersion = Number.POSITIVE_INFINITY } = reply;
   const knownKey = findDeviceKey(world, deviceMac) ?? deviceKey;
   const isCurrent =
@@ -119,19 +120,28 @@ const assertNotRevoked = (world: KeyReplyWorld, reply: VerbReply<'keys.get'>): v
   throw new IsochronError('KEYS_OUTDATED', 503, message, { details: { deviceMac } });
 };
 
+type KeyIdentity = Pick<KeyClaim, 'epoch' | 'devicePseudonym'>;
+
 /**
- * Decrypts the keys in a reply. Every key that a node receives passes through here.
- * @throws DecryptionError, KEYS_OUTDATED, or UnknownPseudonymError if they belong to another pseudonym
+ * Decrypts and checks the keys in a reply.
+ * @throws DecryptionError, and the errors of `checkReceivedKeys`
  */
-export const decryptKeyReply = (
+export const decryptKeyReply = (world: KeyReplyWorld, claim: KeyIdentity, reply: VerbReply<'keys.get'>): KeyMaterial =>
+  checkReceivedKeys(world, claim, reply, unsealOwnKeys(world, reply.sealed));
+
+/**
+ * Checks keys against their description and the known revocations. Every key that a node receives passes through here.
+ * @throws KEYS_OUTDATED, or UnknownPseudonymError if they belong to another pseudonym
+ */
+export const checkReceivedKeys = (
   world: KeyReplyWorld,
-  claim: Pick<KeyClaim, 'epoch' | 'devicePseudonym'>,
-  reply: VerbReply<'keys.get'>,
+  claim: KeyIdentity,
+  reply: KeyDescription,
+  keys: TransferredKeys,
 ): KeyMaterial => {
   const validator = world.facts.get(membersFact)?.byName(reply.validator);
   if (validator === undefined) throw new UnknownPseudonymError(claim.epoch);
   assertNotRevoked(world, reply);
-  const keys = unsealOwnKeys(world, reply.sealed);
   const pseudonym = pseudonymOf(keys.featureKey, claim.epoch, reply.counter);
   if (!equalBytes(pseudonym, fromHex(claim.devicePseudonym))) throw new UnknownPseudonymError(claim.epoch);
   return {

@@ -9,36 +9,27 @@ import { createSigner } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { parseGroupShare, readShareHeader } from '../../protocol/tokens/groupKey.ts';
 import { decodeToken, decodeTokenBase64 } from '../../protocol/tokens/mats.ts';
-import type { Commitment, SignatureShare } from '../../protocol/tokens/thresholdSigner.ts';
-import type { SignRequest, TokenReply } from '../../protocol/tokens/verbs.ts';
-import type { VerbReply } from '../../protocol/verbs.ts';
+import type { TokenReply } from '../../protocol/tokens/verbs.ts';
 import { signMessage } from '../../protocol/wire.ts';
 import { type AnswersOf, hears } from '../../runtime/core/definition/define.ts';
-import { fact } from '../../runtime/core/messaging/facts.ts';
 import { audit } from '../../runtime/observability/audit.ts';
 import { createBurstLog } from '../../runtime/observability/log/logBurst.ts';
 import { assertEpochTolerated, clockFact, membersFact } from '../facts.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
+import { collectCommitments, runSigningRound } from './coordinator.ts';
+import { createSignatureShares, prepareCommitments } from './coSigning.ts';
 import { isCurrentGroupKeyRevoked } from './groupKeys.ts';
 import { dropExpiredTokens, recordIssuedToken } from './issuedTokens.ts';
 import { checkProof, requireDevicePseudonym } from './keys.ts';
 import type { SignerResult } from './signer.ts';
-import { runSignerTask, settleSignerTask } from './signerTasks.ts';
+import { settleSignerTask } from './signerTasks.ts';
 import {
   buildTokenReply,
-  collectCommitments,
-  commitmentFromJson,
-  commitmentToJson,
   NoShareError,
   newToken,
   pendingTokens,
-  runSigningRound,
-  SigningRoundError,
   type TokenCaller,
   type TokenRequest,
-  tokenSignedBytes,
-  UnsignableError,
-  validateSignRequest,
 } from './signing.ts';
 import { countTokens } from './tokenCounts.ts';
 import { verifyWithPeers } from './verify.ts';
@@ -49,30 +40,23 @@ import { verifyWithPeers } from './verify.ts';
  */
 const rejectionLogSuppressionMs = 60_000;
 
-/**
- * Maximum number of tokens queued for signing. A full queue takes about 30 seconds to sign, which matches the token
- * timeout.
- */
+/** Maximum number of tokens queued for signing. */
 const queueMax = 1_024;
 /** Maximum wait for a token. It is shorter than the longest request timeout, so that the reply can give the reason. */
 const tokenTimeoutMs = 30_000;
 
 // ── Issuing ──────────────────────────────────────────────────────────────────
 
-/**
- * True while the statechart is in `signingAlone`. Requests are then signed directly instead of being sent to it,
- * because a transition per token would cost as much as the signature.
- */
-const signingAloneFact = fact<boolean>('mat.signingAlone', { orphaned: () => false });
-
+/** A threshold of one needs no decision, so such tokens bypass the statechart and its queue. */
 const signToken = (world: NodeActorWorld, caller: TokenCaller, request: TokenRequest): Promise<Uint8Array> => {
-  if (world.facts.get(signingAloneFact) === true) return signAlone(world, request);
-  const threshold = requireSigningThreshold(world);
+  const share = world.identity.groupShare();
+  if (share === undefined) throw new NoShareError();
+  if (singleKeySigners.has(share) || readShareHeader(share).threshold === 1) return signAlone(world, share, request);
   const timeoutMs = Math.min(caller.timeoutMs ?? tokenTimeoutMs, tokenTimeoutMs);
   const send = (event: MatEvent) => world.self.send(event);
   return pendingTokens(world).submit(request, {
     timeoutMs,
-    start: (requestId) => send({ type: 'token.requested', requestId, threshold, timeoutMs }),
+    start: (requestId) => send({ type: 'token.requested', requestId, timeoutMs }),
     onTimeout: (requestId) => send({ type: 'token.abandoned', requestId }),
   });
 };
@@ -102,16 +86,6 @@ const issueToken = async (world: NodeActorWorld, caller: TokenCaller, request: T
   return reply;
 };
 
-/**
- * Returns the number of validators that must sign together.
- * @throws NoShareError
- */
-const requireSigningThreshold = ({ identity }: NodeActorWorld): number => {
-  const share = identity.groupShare();
-  if (share === undefined) throw new NoShareError();
-  return readShareHeader(share).threshold;
-};
-
 /** Caches the Ed25519 signer of each key share, because importing a key takes several times as long as signing. */
 const singleKeySigners = new WeakMap<Uint8Array, ReturnType<typeof createSigner>>();
 
@@ -123,8 +97,7 @@ const loadSingleKeySigner = async (bytes: Uint8Array) => {
   return signer;
 };
 
-const signAlone = async (world: NodeActorWorld, request: TokenRequest): Promise<Uint8Array> => {
-  const share = world.identity.groupShare() ?? new Uint8Array();
+const signAlone = async (world: NodeActorWorld, share: Uint8Array, request: TokenRequest): Promise<Uint8Array> => {
   const { sign } = singleKeySigners.get(share) ?? (await loadSingleKeySigner(share));
   return signMessage(newToken(world, request, [world.identity.mac]), world.identity.cluster, sign);
 };
@@ -135,37 +108,6 @@ const findSenderDeviceMac = ({ facts }: NodeActorWorld, name: string): string | 
   return member?.role === 'device' ? toHex(member.mac) : undefined;
 };
 
-// ── Signing for other validators ──
-
-const prepareCommitments = async (world: NodeActorWorld, count: number): Promise<VerbReply<'signer.prepare'>> => {
-  if (requireSigningThreshold(world) === 1) throw new UnsignableError('threshold');
-  const { groupKey } = readShareHeader(world.identity.groupShare() ?? new Uint8Array());
-  const commitments = (await runSignerTask(world, { type: 'prepare', count })) as readonly Commitment[];
-  return { groupKey: toHex(groupKey), commitments: commitments.map(commitmentToJson) };
-};
-
-/**
- * Computes a signature share for the validator that coordinates the signing. Each signer validates the token
- * independently. Only an operator's grant, which has no device proof, is accepted on the coordinator's word.
- */
-const createSignatureShare = async (
-  world: NodeActorWorld,
-  from: string,
-  request: SignRequest,
-): Promise<VerbReply<'signer.sign'>> => {
-  const mat = validateSignRequest(world, request);
-  const { deviceMac, proof } = request;
-  const claim = { epoch: mat.epoch, devicePseudonym: toHex(mat.devicePseudonym), deviceMac };
-  if (proof === undefined) world.log.info('grant_signed', { from, matId: toHex(mat.matId) });
-  else await checkProof(world, { ...claim, proof });
-  const signatureShare = (await runSignerTask(world, {
-    type: 'sign',
-    commitments: request.commitments.map(commitmentFromJson),
-    unsignedToken: tokenSignedBytes(mat, world.identity.cluster),
-  })) as SignatureShare;
-  return { part: toHex(signatureShare.part) };
-};
-
 // ── Definition ───────────────────────────────────────────────────────────────
 
 export const mat = defineNodeActor({
@@ -174,16 +116,14 @@ export const mat = defineNodeActor({
   input: ({ identity }) => {
     const share = identity.groupShare();
     const threshold = share === undefined ? 1 : readShareHeader(share).threshold;
-    return { self: identity.name, threshold, capacity: queueMax };
+    return { threshold, capacity: queueMax };
   },
   effects: (world) => {
     const tokens = pendingTokens(world);
     return {
-      signAlone: ({ requestId }) => {
-        const pendingToken = tokens.get(requestId);
-        pendingToken?.resolve(signAlone(world, pendingToken.request));
+      deliverTokens: ({ signed }) => {
+        for (const { requestId, token } of signed) tokens.get(requestId)?.resolve(token);
       },
-      deliverToken: ({ requestId, token }) => tokens.get(requestId)?.resolve(token),
       rejectTokens: ({ requestIds, reason }) => {
         const error = new IsochronError('MAT_NOT_SIGNED', 503, `the token was not signed: ${reason}`);
         for (const requestId of requestIds) tokens.get(requestId)?.reject(error);
@@ -191,10 +131,7 @@ export const mat = defineNodeActor({
       settleSignerTask: ({ requestId, outcome }) => settleSignerTask(world, requestId, outcome as SignerResult),
       dropExpiredTokens: () => dropExpiredTokens(world),
       collectCommitments: (_input, signal) => collectCommitments(world, signal),
-      runSigningRound: (round) =>
-        round === null
-          ? Promise.reject(new SigningRoundError('no signers were selected'))
-          : runSigningRound(world, round),
+      runSigningRound: (round) => runSigningRound(world, round),
     };
   },
   hears: () => {
@@ -208,7 +145,6 @@ export const mat = defineNodeActor({
       }),
     ];
   },
-  states: (state) => [state(signingAloneFact, (snapshot) => snapshot.hasTag('signingAlone'))],
   answers: (world): AnswersOf<typeof matMachine> => {
     const rejectionLog = createBurstLog(world.log, world.clock, rejectionLogSuppressionMs);
     return {
@@ -236,7 +172,7 @@ export const mat = defineNodeActor({
         return { valid: false, reason };
       },
       'signer.prepare': (_, { payload }) => prepareCommitments(world, payload.count),
-      'signer.sign': (_, { payload, from }) => createSignatureShare(world, from, payload),
+      'signer.sign': (_, { payload, from }) => createSignatureShares(world, from, payload),
     };
   },
 });

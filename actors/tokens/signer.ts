@@ -1,30 +1,30 @@
 /**
  * Effects of `machines/signer.ts`: signs with this validator's key share. `mat` decides what is signed.
  *
- * One FROST signature share takes 9 to 18 ms of CPU time, which would delay beacons and heartbeats. The `signer` actor
- * therefore runs in its own thread, where it holds the key share and its prepared single-use nonces. The key share is
- * the only secret that leaves `identity`. Trade-off: it is in the memory of two threads. A validator that signs on its
- * own needs no `signer`, because plain Ed25519 is faster than a message to a thread.
+ * The actor holds the key share and its prepared single-use nonces. The nonces exist only in this incarnation's memory,
+ * so no restart, store or backup can bring a used one back. A validator that signs on its own needs no `signer`.
  */
-import { type SignerRequest, type SignerTask, signerMachine } from '../../machines/signer.ts';
+import { type SignerRequest, type SignerTask, type SigningItem, signerMachine } from '../../machines/signer.ts';
 import { parseGroupShare } from '../../protocol/tokens/groupKey.ts';
 import {
   type Commitment,
   createThresholdSigner,
   type PreparedCommitment,
+  SigningError,
   type ThresholdSigner,
 } from '../../protocol/tokens/thresholdSigner.ts';
 import type { EffectsOf } from '../../runtime/core/definition/define.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 
-/** The result of a task. It is plain data, because it is passed between threads. */
-export type SignerResult =
-  | { readonly value: unknown }
-  | {
-      readonly message: string;
-      /** Indices of the signers whose signature shares were invalid. */
-      readonly signers: readonly number[];
-    };
+export interface SigningFailure {
+  readonly message: string;
+  /** Indices of the signers whose commitments or signature shares were invalid. */
+  readonly signers: readonly number[];
+}
+/** The signature or signature share of one token. One token's failure does not affect the rest of its batch. */
+export type SigningResult = { readonly value: Uint8Array } | SigningFailure;
+/** The result of a task: its commitments or signing results, or why the signer cannot run it. */
+export type SignerResult = { readonly value: unknown } | { readonly message: string };
 
 /** Maximum number of nonces retained for unused commitments. The oldest are evicted. */
 const preparedNoncesMax = 4_096;
@@ -42,16 +42,10 @@ class SigningShare {
     this.#random = random;
   }
 
-  /** @throws SigningError */
-  run(task: SignerTask): unknown {
-    switch (task.type) {
-      case 'prepare':
-        return Array.from({ length: task.count }, () => this.#prepare());
-      case 'sign':
-        return this.#sign(task.commitments, task.unsignedToken);
-      case 'join':
-        return this.#signer.join(task.commitments, task.unsignedToken, task.parts);
-    }
+  run(task: SignerTask): readonly Commitment[] | readonly SigningResult[] {
+    return task.type === 'prepare'
+      ? Array.from({ length: task.count }, () => this.#prepare())
+      : task.items.map((item) => this.#sign(item));
   }
 
   #prepare(): Commitment {
@@ -63,27 +57,26 @@ class SigningShare {
     return nonces.commitment;
   }
 
-  #sign(commitments: readonly Commitment[], message: Uint8Array): unknown {
+  #sign({ commitments, unsignedToken, otherShares }: SigningItem): SigningResult {
     const key = commitments.map(commitmentKey).find((candidate) => this.#preparedNonces.has(candidate));
     const nonces = key === undefined ? undefined : this.#preparedNonces.get(key);
     if (key === undefined || nonces === undefined)
-      throw new Error('this signer has no unused nonces for these commitments');
+      return { message: 'this signer has no unused nonces for these commitments', signers: [] };
     // Delete the nonces before signing, because using them twice would reveal the key share.
     this.#preparedNonces.delete(key);
-    return this.#signer.sign(nonces, commitments, message);
+    try {
+      return otherShares === undefined
+        ? { value: this.#signer.sign(nonces, commitments, unsignedToken).part }
+        : { value: this.#signer.aggregate(nonces, commitments, unsignedToken, otherShares) };
+    } catch (error) {
+      if (!(error instanceof SigningError)) throw error;
+      return { message: error.message, signers: error.signers };
+    }
   }
 }
 
 const signerEffects = (world: NodeActorWorld): EffectsOf<typeof signerMachine> => {
   let signingShare: SigningShare | undefined;
-  const runTask = ({ task }: SignerRequest): SignerResult => {
-    try {
-      return { value: signingShare?.run(task) };
-    } catch (error) {
-      const { message, signers = [] } = error as Error & { readonly signers?: readonly number[] };
-      return { message, signers };
-    }
-  };
   const reply = ({ replyTo, requestId }: SignerRequest, outcome: SignerResult): void =>
     void world.actor(replyTo).send({ type: 'signer.replied', requestId, outcome });
   return {
@@ -94,17 +87,16 @@ const signerEffects = (world: NodeActorWorld): EffectsOf<typeof signerMachine> =
       return null;
     },
     runTasks: ({ requests }) => {
-      for (const request of requests) reply(request, runTask(request));
+      for (const request of requests) reply(request, { value: signingShare?.run(request.task) });
     },
     rejectTasks: ({ requests, reason }) => {
-      for (const request of requests) reply(request, { message: reason, signers: [] });
+      for (const request of requests) reply(request, { message: reason });
     },
   };
 };
 
 export const signer = defineNodeActor({
   name: 'signer',
-  module: import.meta.url,
   machine: signerMachine,
   effects: signerEffects,
   operable: ['operator.open'],

@@ -131,3 +131,23 @@ export const openKeys = (sealed: Uint8Array, recipient: SealRecipient): Transfer
   if (keys.length !== 2 * keyBytes) throw new DecryptionError();
   return { featureKey: keys.slice(0, keyBytes), sessionKey: keys.slice(keyBytes) };
 };
+
+const batchContext = { info: utf8('isochron/key-batch/v1') };
+
+/** Encrypts the keys of several devices for one validator, with a single key agreement. */
+export const sealKeyBatch = (
+  publicKey: Uint8Array,
+  batch: readonly TransferredKeys[],
+  random: RandomBytes,
+): Uint8Array => {
+  const plaintext = concatBytes(...batch.flatMap(({ featureKey, sessionKey }) => [featureKey, sessionKey]));
+  return sealFor(publicKey, plaintext, batchContext, random);
+};
+
+/** @throws DecryptionError if the batch was sealed for another member, was modified, or has another size */
+export const openKeyBatch = (sealed: Uint8Array, count: number, recipient: SealRecipient): TransferredKeys[] => {
+  const plaintext = openSealed(sealed, recipient, batchContext);
+  if (plaintext.length !== 2 * keyBytes * count) throw new DecryptionError();
+  const keyAt = (position: number): Uint8Array => plaintext.slice(position * keyBytes, (position + 1) * keyBytes);
+  return Array.from({ length: count }, (_, i) => ({ featureKey: keyAt(2 * i), sessionKey: keyAt(2 * i + 1) }));
+};

@@ -144,6 +144,24 @@ export const keyMaterialReplySchema = z.object({
 });
 export type KeyMaterialReply = z.infer<typeof keyMaterialReplySchema>;
 
+/** The public part of a device's keys. */
+const keyDescriptionSchema = keyMaterialReplySchema.pick({
+  epoch: true,
+  deviceMac: true,
+  validator: true,
+  nonce: true,
+  counter: true,
+  planDigest: true,
+  pseudonym: true,
+  digest: true,
+  channel: true,
+  revocationVersion: true,
+  deviceKey: true,
+});
+export type KeyDescription = z.infer<typeof keyDescriptionSchema>;
+/** Maximum number of key sets per `keys.replicate` request (140 KB). */
+export const keysPerBatchMax = 256;
+
 type Measurement = Pick<DeriveRequest, 'features' | 'featureVector'>;
 
 export const hasMeasurement = ({ features, featureVector }: Measurement): boolean =>
@@ -179,6 +197,17 @@ export const identityMethods = {
     reply: keyMaterialReplySchema,
     ...memberMethodOptions,
     reads: true,
+  },
+  'keys.replicate': {
+    summary: 'Copies keys that applications are using to another validator, so that they outlive the sender.',
+    request: z.object({
+      keys: z.array(keyDescriptionSchema).min(1).max(keysPerBatchMax),
+      sealed: base64.describe('K and Ks of each entry, sealed together for the receiver (docs/wire.md).'),
+    }),
+    reply: z.object({ accepted: z.int().describe('The number of entries that no known revocation contradicts.') }),
+    askedBy: ['validator'],
+    answeredBy: ['validator'],
+    any: false,
   },
   'keys.enrol': {
     summary:

@@ -1,11 +1,14 @@
-/** The ciphersuite FROST(Ed25519, SHA-512) of RFC 9591, section 6.1. */
+/**
+ * noble's implementation of FROST(Ed25519, SHA-512) (RFC 9591, section 6.1). It deals and validates key shares, and is
+ * the reference for the faster signer in `thresholdSigner.ts`.
+ */
 import type { FROST } from '@noble/curves/abstract/frost.js';
 
 let loadedFrost: FROST | undefined;
 
 /**
  * noble's own `ed25519_FROST` checks the subgroup of every point twice, in `createFROST` and again in a hook. These
- * checks take most of the signing time, so this instance omits the hook.
+ * checks take most of its time, so this instance omits the hook.
  */
 const createSuite = async (): Promise<FROST> => {
   const { createFROST } = await import('@noble/curves/abstract/frost.js');

@@ -80,6 +80,8 @@ const signRequestSchema = z.object({
   commitments: z.array(commitmentSchema).min(2).max(255),
 });
 export type SignRequest = z.infer<typeof signRequestSchema>;
+/** Maximum number of tokens that are signed in one round. Signing them blocks a signer for about 30 ms. */
+export const tokensPerBatchMax = 32;
 
 const validatorMethodOptions = { askedBy: ['validator'], answeredBy: ['validator'], any: false } as const;
 
@@ -197,13 +199,29 @@ export const tokenMethods = {
         "The group key that this validator's share belongs to. Only signers with the same group key can sign together.",
       ),
       commitments: z.array(commitmentSchema),
+      batches: z
+        .literal(true)
+        .optional()
+        .describe('Whether `signer.sign` accepts `more` on this validator. Absent up to version 0.6.'),
     }),
     ...validatorMethodOptions,
   },
   'signer.sign': {
     summary: "Returns this validator's share of a token signature (RFC 9591, round two).",
-    request: signRequestSchema,
-    reply: z.object({ part: hex(32) }),
+    request: signRequestSchema.extend({
+      more: z
+        .array(signRequestSchema)
+        .max(tokensPerBatchMax - 1)
+        .optional()
+        .describe('Further tokens to sign in the same round.'),
+    }),
+    reply: z.object({
+      part: hex(32).optional().describe('The signature share. Present if the request has no `more`.'),
+      parts: z
+        .array(z.union([hex(32), z.object({ refused: z.string() })]))
+        .optional()
+        .describe('If the request has `more`, the signature share of every token, or the reason for refusing it.'),
+    }),
     ...validatorMethodOptions,
   },
 } as const satisfies RpcMethodTable;

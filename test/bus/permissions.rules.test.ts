@@ -97,6 +97,7 @@ const policy: [callers: readonly Role[], methods: Verb[]][] = [
     ['validator'],
     [
       'keys.enrolled',
+      'keys.replicate',
       'signer.prepare',
       'signer.sign',
       'delivery.ready',

@@ -150,7 +150,6 @@ const createActors = async (
     checks,
     role,
     sampler: samplerModule && anyDefinition(samplerModule.sampler),
-    signerIn: 'thread',
     samplerIn: world.config.hardware?.isolation ?? 'thread',
     ledger: ledger || undefined,
     application: files.application && { supervisor: files.application, askOwn },

@@ -1,16 +1,23 @@
 /** Tests bursts of token requests. A slow network stands in for the signing time, which takes no virtual time. */
 // @module-tag slow
 import { expect, test } from 'vitest';
+import { prepareCommitments } from '../../../actors/tokens/coSigning.ts';
+import type { NodeActorWorld } from '../../../actors/world.ts';
+import { mat } from '../../../actors/tokens/mat.ts';
+import { anyDefinition } from '../../../runtime/core/definition/define.ts';
+import type { SimulationOptions } from '../../../simulation/cluster.ts';
 import { claimOf, installKeys, keysOf, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
-const burst = async (to: string, length: number, timeoutMs: number) => {
-  const cluster = await startSimulatedCluster({ validators: 3 }, 10_500);
+const burst = async (to: string, length: number, timeoutMs: number, options: Partial<SimulationOptions> = {}) => {
+  const cluster = await startSimulatedCluster({ validators: 3, ...options }, 10_500);
   cluster.network.worsen({ loss: 0, delayMs: 60, jitterMs: 0, duplication: 0 });
   const keys = keysOf(2);
   installKeys(keys, ...cluster.nodes.map((node) => cluster.world(node)));
   let rounds = 0;
+  let messages = 0;
   cluster.listen(({ subject }) => {
     if (subject.endsWith('.signer.sign')) rounds++;
+    if (subject.includes('.signer.')) messages++;
   });
   const bus = cluster.connect('device-1');
   const issue = () =>
@@ -21,15 +28,40 @@ const burst = async (to: string, length: number, timeoutMs: number) => {
   const requests = Array.from({ length }, issue);
   await cluster.clock.advance(5_000);
   const outcomes = await Promise.all(requests);
-  return { rounds, count: (outcome: string) => outcomes.filter((found) => found === outcome).length };
+  return { messages, rounds, count: (outcome: string) => outcomes.filter((found) => found === outcome).length };
 };
 
-test('each request in a burst is signed once', async () => {
+test('each request in a burst is signed once, in one round per validator', async () => {
   const { count, rounds } = await burst('any', 9, 5_000);
-  expect([count('signed'), rounds]).toEqual([9, 9]);
+  expect([count('signed'), rounds]).toEqual([9, 3]);
+});
+
+test('a large burst takes less than one signing request per eight tokens', async () => {
+  const { count, messages } = await burst('validator-1', 144, 5_000);
+  expect(count('signed')).toBe(144);
+  expect(messages).toBeLessThan(144 / 8);
+});
+
+test('co-signers that know no batches get one request per token, and at most eight at a time', async () => {
+  const requested: number[] = [];
+  const withoutBatches = anyDefinition({
+    ...mat,
+    answers: (world) => ({
+      ...mat.answers!(world),
+      'signer.prepare': async (_, { payload }) => {
+        const { count } = payload as { count: number };
+        requested.push(count);
+        return { ...(await prepareCommitments(world as NodeActorWorld, count)), batches: undefined };
+      },
+    }),
+  } satisfies typeof mat);
+  const replace: SimulationOptions['replace'] = (definition) =>
+    definition.name === 'mat' ? withoutBatches : definition;
+  const { count, rounds } = await burst('validator-1', 40, 5_000, { replace });
+  expect([count('signed'), rounds, Math.max(...requested)]).toEqual([40, 40, 8]);
 });
 
 test('a validator refuses requests that it cannot sign in time, and drops those that have timed out', async () => {
-  const { count, rounds } = await burst('validator-1', 20, 500);
-  expect([count('signed'), count('MAT_NOT_SIGNED'), rounds]).toEqual([2, 12, 4]);
+  const { count, rounds } = await burst('validator-1', 100, 500);
+  expect([count('signed'), count('MAT_NOT_SIGNED'), rounds]).toEqual([16, 36, 3]);
 });

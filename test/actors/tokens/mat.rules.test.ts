@@ -3,6 +3,8 @@
 import { describe, expect, test } from 'vitest';
 import { clockFact, membersFact, revocationsStaleFact } from '../../../actors/facts.ts';
 import { keyring } from '../../../actors/identity/keyring.ts';
+import { collectCommitments, runSigningRound } from '../../../actors/tokens/coordinator.ts';
+import { createSignatureShares } from '../../../actors/tokens/coSigning.ts';
 import { gossip } from '../../../actors/tokens/gossip.ts';
 import { updateGroupKeys } from '../../../actors/tokens/groupKeys.ts';
 import { validTokens } from '../../../actors/tokens/issuedTokens.ts';
@@ -10,14 +12,7 @@ import { mat } from '../../../actors/tokens/mat.ts';
 import { revocations } from '../../../actors/tokens/revocations.ts';
 import { type SignerResult, signer } from '../../../actors/tokens/signer.ts';
 import { settleSignerTask } from '../../../actors/tokens/signerTasks.ts';
-import {
-  collectCommitments,
-  commitmentToJson,
-  newToken,
-  pendingTokens,
-  runSigningRound,
-  validateSignRequest,
-} from '../../../actors/tokens/signing.ts';
+import { commitmentToJson, newToken, pendingTokens, validateSignRequest } from '../../../actors/tokens/signing.ts';
 import { verifyToken } from '../../../actors/tokens/verify.ts';
 import type { SignerTask } from '../../../machines/signer.ts';
 import { fromBase64, toBase64, toHex, utf8 } from '../../../protocol/bytes.ts';
@@ -258,10 +253,26 @@ describe('co-signing', () => {
     };
     const [own] = (run({ type: 'prepare', count: 1 }) as { value: [Commitment] }).value;
     const both = [{ index: 1, hiding: groupSigner.publicKey, binding: nextGroupKey }, own];
-    expect(run({ type: 'sign', commitments: both, unsignedToken: utf8('first') })).toHaveProperty('value.part');
-    expect(run({ type: 'sign', commitments: both, unsignedToken: utf8('second') })).toMatchObject({
-      message: expect.stringContaining('no unused nonces'),
-    });
+    const items = ['first', 'second'].map((text) => ({ commitments: both, unsignedToken: utf8(text) }));
+    const refusal = { message: expect.stringContaining('no unused nonces') };
+    expect(run({ type: 'sign', items })).toMatchObject({ value: [{ value: expect.any(Uint8Array) }, refusal] });
+    expect(run({ type: 'sign', items })).toMatchObject({ value: [refusal, refusal] });
+  });
+
+  test('checks each token of a batch, and signs only the acceptable ones', async () => {
+    const node = createValidator(thresholdKey.shares[1]);
+    const more = [requestOf({}), requestOf({ region: 'other' }), { ...requestOf({}), proof: claim.proof }];
+    const request = { ...requestOf({}), proof: '00'.repeat(32), more };
+    const reply = createSignatureShares(node.world, 'validator-1', request);
+    await node.clock.settle();
+    expect(node.events).toMatchObject([{ request: { task: { items: { length: 2 } } } }]);
+    settleSignerTask(node.world, 1, { value: [{ value: filled(32, 1) }, { value: filled(32, 2) }] });
+    expect((await reply).parts).toEqual([
+      { refused: expect.stringContaining('proof') },
+      '01'.repeat(32),
+      { refused: expect.stringContaining('region') },
+      '02'.repeat(32),
+    ]);
   });
 });
 
@@ -271,6 +282,7 @@ describe('coordinating', () => {
   test.each([
     ['the same group key', thresholdKey.groupKey, 3, ['validator-3']],
     ['another group key', nextGroupKey, 3, []],
+    ["the coordinator's own index", thresholdKey.groupKey, 2, []],
     ['an index beyond the last share', thresholdKey.groupKey, 4, []],
   ])('checks commitments with %s', async (_, groupKey, index, accepted) => {
     const node = createValidator(thresholdKey.shares[1]);
@@ -286,7 +298,7 @@ describe('coordinating', () => {
   test('forwards the proof to the signers, and blames only the signer of an invalid share', async () => {
     const node = createValidator(thresholdKey.shares[1]);
     const requests: unknown[] = [];
-    const signers = [1, 3].map((index) => ({ name: `validator-${index}`, commitment: commitmentAt(index) }));
+    const signers = [1, 3].map((index) => ({ name: `validator-${index}`, commitments: [commitmentAt(index)] }));
     for (const { name } of signers) {
       node.connect(name).answer('signer.sign', ({ payload }) => {
         requests.push(payload);
@@ -294,10 +306,11 @@ describe('coordinating', () => {
       });
     }
     void pendingTokens(node.world).submit(claim, { timeoutMs: 5_000, start: () => {} });
-    const round = runSigningRound(node.world, { requestId: 1, signers });
+    const round = runSigningRound(node.world, { requestIds: [1], signers });
+    settleSignerTask(node.world, 2, { value: [commitmentAt(2)] });
     await node.clock.settle();
     expect(requests).toMatchObject([{ proof: claim.proof }, { proof: claim.proof }]);
-    settleSignerTask(node.world, 2, { message: 'invalid share', signers: [3] });
-    await expect(round).rejects.toMatchObject({ faulty: ['validator-3'], unresponsive: [] });
+    settleSignerTask(node.world, 3, { value: [{ message: 'invalid share', signers: [3] }] });
+    expect(await round).toMatchObject({ signed: [], faulty: ['validator-3'], unresponsive: [] });
   });
 });

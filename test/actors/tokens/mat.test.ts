@@ -38,7 +38,7 @@ const derivedWith = async (cluster: SimulatedCluster, validator: string) => {
   const epoch = cluster.epochNow(validator);
   // Use application-derived keys, because the device announces its own keys to the other validators.
   const request = { deviceMac: toHex(mac), epoch, features: { count: 12, bits: 'q8A=' } };
-  const stopDroppingAnnouncements = cluster.onStep(({ name }) => name === 'keys.get');
+  const stopDroppingAnnouncements = cluster.onStep(({ name }) => name === 'keys.get' || name === 'keys.replicate');
   const asked = cluster.connect(device).ask(validator, 'keys.derive', request);
   const { sealed, pseudonym } = await settled<KeyMaterialReply>(cluster, asked);
   stopDroppingAnnouncements();
@@ -145,7 +145,7 @@ describe('a token', () => {
   });
 });
 
-test('a validator that signs alone takes one transition for a burst, and then returns to idle', {
+test('a validator that signs alone takes no transition for a token', {
   tags: 'slow',
 }, async () => {
   const cluster = await startSimulatedCluster();
@@ -153,7 +153,7 @@ test('a validator that signs alone takes one transition for a burst, and then re
   cluster.system(first).watch(`${first}/mat`, ({ type }, { value }) => void steps.push(`${type} ${value}`));
   for (let count = 0; count < 3; count++) await grant(cluster, first);
   await cluster.clock.advance(500);
-  expect(steps.filter((step) => step.startsWith('token.requested'))).toEqual(['token.requested signingAlone']);
+  expect(steps.filter((step) => step.startsWith('token.requested'))).toEqual([]);
   expect(await cluster.system(first).look(`${first}/mat`)).toMatchObject({
     value: 'idle',
     context: { tokens: { issued: 3 } },
@@ -266,8 +266,8 @@ const cheating =
       effects: (world) => {
         const actor = (id: string) => ({
           id,
-          send: (event: { readonly outcome?: { readonly value?: { readonly part?: Uint8Array } } }) => {
-            const part = event.outcome?.value?.part;
+          send: (event: { readonly outcome?: { readonly value?: readonly { readonly value?: Uint8Array }[] } }) => {
+            const part = event.outcome?.value?.[0]?.value;
             if (part !== undefined && world.identity.name === cheat) part[0] = (part[0] ?? 0) ^ 1;
             return world.actor(id).send(event as never);
           },

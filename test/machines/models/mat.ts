@@ -1,96 +1,85 @@
 /**
- * Model of the token signing statechart: requests arrive faster than they are signed, signers may lack commitments, and
- * some signers do not reply or return invalid shares.
+ * Model of the token signing statechart: requests arrive faster than they are signed, co-signers may lack commitments,
+ * and some co-signers do not reply, refuse a token or return invalid shares.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {
-  availableSigners,
   type CommitmentPool,
   type MatContext,
-  type MatEvent,
   matMachine,
-  type RoundFailure,
+  type RoundResult,
   type SigningRound,
 } from '../../../machines/mat.ts';
 import type { Commitment } from '../../../protocol/tokens/thresholdSigner.ts';
 import { isIn, model, type Step } from './model.ts';
 
-const self = 'a';
 const capacity = 3;
 const tookMs = 130;
+/** Commitments differ by their index here, so that a reused one is noticed. */
 const commitment = (index: number): Commitment => ({ index, hiding: new Uint8Array(), binding: new Uint8Array() });
 const poolOf = (names: string, count: number): CommitmentPool =>
-  Object.fromEntries(
-    [...names].map((name, index) => [name, Array.from({ length: count }, () => commitment(index + 1))]),
-  );
-const failure: RoundFailure = { message: 'no signature', unresponsive: [], faulty: [] };
+  Object.fromEntries([...names].map((name) => [name, Array.from({ length: count }, (_, at) => commitment(at + 1))]));
+
+const resultsOf = ({ requestIds, signers }: SigningRound): readonly RoundResult[] => {
+  const signed = requestIds.map((requestId) => ({ requestId, token: Uint8Array.of(requestId) }));
+  const success = { signed, unresponsive: [], faulty: [], tookMs };
+  const blamed = signers.map(({ name }) => name);
+  const partial = { ...success, signed: signed.slice(1) };
+  return [success, partial, { ...partial, unresponsive: blamed }, { ...success, signed: [], faulty: blamed }];
+};
 
 type MatStep = Step<MatContext>;
-const lastSigner = (round: SigningRound | null): readonly string[] =>
-  (round?.signers ?? []).slice(-1).map(({ name }) => name);
-const paramsOf = ({ acts }: MatStep, ...effects: readonly string[]): readonly unknown[] =>
-  acts.filter(({ effect }) => effects.includes(effect)).map(({ params }) => params);
+const paramsOf = ({ acts }: MatStep, effect: string): readonly unknown[] =>
+  acts.filter((act) => act.effect === effect).map(({ params }) => params);
 const text = (value: unknown): string => JSON.stringify(value);
-const counts = (commitmentPool: CommitmentPool): string =>
-  text(Object.entries(commitmentPool).map(([name, { length }]) => [name, length]));
-const hasRequestedCommitments = ({ event }: MatStep): boolean =>
-  /^xstate\.(done|error)\.actor\.preparation$/.test(event.type);
-/** An idle validator accepts every request. */
-const queueLimitFor = (timeoutMs: number): number => (timeoutMs === 100 ? 1 : capacity);
-const isNew = ({ event, before }: MatStep): boolean =>
-  event.type === 'token.requested' &&
-  event.threshold > 1 &&
-  before.context.queue.length < queueLimitFor(event.timeoutMs);
-
-const requestId = 7;
-const tokenCounts = { issued: 1, verified: 2, rejected: 3, revoked: 4 };
-const idleEvents: readonly MatEvent[] = [
-  { type: 'token.requested', requestId, threshold: 1, timeoutMs: 100 },
-  { type: 'tokens.counted', ...tokenCounts },
-];
+const sorted = (ids: readonly number[]): string => text(ids.toSorted((a, b) => a - b));
+const hasCollected = ({ event }: MatStep): boolean => /^xstate\.(done|error)\.actor\.preparation$/.test(event.type);
+const resultOf = ({ event }: MatStep): RoundResult | undefined =>
+  event.type === 'xstate.done.actor.round' ? event.output : undefined;
+const roundsOf = (step: MatStep) => paramsOf(step, 'runSigningRound') as readonly SigningRound[];
+const rejectedIn = (step: MatStep): readonly number[] =>
+  paramsOf(step, 'rejectTokens').flatMap((params) => (params as { requestIds: readonly number[] }).requestIds);
+const signedIn = (step: MatStep): readonly number[] => resultOf(step)?.signed.map(({ requestId }) => requestId) ?? [];
 const hasRotated = (step: MatStep): boolean => paramsOf(step, 'dropExpiredTokens').length === 1;
+
+const tokenCounts = { issued: 1, verified: 2, rejected: 3, revoked: 4 };
 const transient = 'It is left in the step that enters it.';
 
 export const mat = model<typeof matMachine>({
   machine: matMachine,
-  inputs: [{ self, threshold: 2, capacity }],
-  events: ({ queue }) => [
-    ...(queue.length === 0 ? idleEvents : []),
-    { type: 'token.requested', requestId: (queue.at(-1) ?? 0) + 1, threshold: 2, timeoutMs: 5_000 },
-    { type: 'token.requested', requestId: (queue.at(-1) ?? 0) + 1, threshold: 2, timeoutMs: 100 },
-    { type: 'token.abandoned', requestId: queue.at(-1) ?? 0 },
-    { type: 'signer.replied', requestId: 9, outcome: 'done' },
-    { type: 'epoch.began', epoch: 8 },
-  ],
+  inputs: [{ threshold: 2, capacity }],
+  events: ({ queue, round }) => {
+    const requestId = Math.max(0, ...queue, ...round.requestIds) + 1;
+    return [
+      ...(requestId === 1 ? [{ type: 'tokens.counted', ...tokenCounts } as const] : []),
+      { type: 'token.requested', requestId, timeoutMs: 5_000 },
+      { type: 'token.requested', requestId, timeoutMs: 10 },
+      { type: 'token.abandoned', requestId: queue.at(-1) ?? 0 },
+      { type: 'signer.replied', requestId: 9, outcome: 'done' },
+      { type: 'epoch.began', epoch: 8 },
+    ];
+  },
   outcomes: ({ round }) => ({
-    collectCommitments: {
-      done: [poolOf('abc', 2), poolOf('ba', 1), poolOf('a', 2)],
-      failed: [new Error('no share')],
-    },
-    runSigningRound: {
-      done: [{ token: Uint8Array.of(1), tookMs }],
-      failed: [failure, { ...failure, unresponsive: lastSigner(round) }, { ...failure, faulty: lastSigner(round) }],
-    },
+    collectCommitments: { done: [poolOf('bc', 2), poolOf('b', 1), {}], failed: [new Error('no share')] },
+    runSigningRound: { done: resultsOf(round), failed: [new Error('the signer is not running')] },
   }),
-  equivalenceClass: ({ queue, commitmentPool, excludedSigners, hasRequestedCommitments, round, isRotationDue }) =>
-    isRotationDue
+  equivalenceClass: (context) => {
+    const { queue, retries, commitmentPool, excludedSigners, hasRequestedCommitments, round, isRotationDue } = context;
+    const counts = Object.values(commitmentPool).flatMap(({ length }) => length || []);
+    return isRotationDue
       ? text([queue.length, excludedSigners.length])
-      : text([queue.length, counts(commitmentPool), excludedSigners, hasRequestedCommitments, round !== null]),
-  tags: { signingAlone: ['signingAlone'] },
+      : text([
+          queue.length,
+          retries.length,
+          counts.sort(),
+          excludedSigners.length,
+          hasRequestedCommitments,
+          round.requestIds.length,
+        ]);
+  },
+  tags: {},
   unreachable: { selectingSigners: transient, rotating: transient },
   invariants: [
-    {
-      description: 'it signs alone exactly when the threshold is one',
-      holds: (step) => text(paramsOf(step, 'signAlone')) === text(step.event.threshold === 1 ? [{ requestId }] : []),
-    },
-    {
-      description: 'a burst ends 500 ms after its first request, so that constant load cannot postpone a rotation',
-      holds: ({ before, event, after, waits }) => {
-        if (event.type.startsWith('xstate.after.')) return isIn(after, 'idle');
-        const startsBurst = isIn(before, 'idle') && event.threshold === 1;
-        return text(waits.map(({ ms }) => ms)) === text(startsBurst ? [500] : []);
-      },
-    },
     {
       description: 'it records the token counts',
       holds: ({ event, after }) =>
@@ -101,125 +90,119 @@ export const mat = model<typeof matMachine>({
       holds: (step) => {
         const { before, event, after } = step;
         const isDue = before.context.isRotationDue || event.type === 'epoch.began';
-        const endsBurst = isIn(before, 'signingAlone') && event.threshold > 1;
-        const isBetweenTasks = isIn(before, 'idle') || endsBurst || event.type.startsWith('xstate.');
+        const isBetweenTasks = isIn(before, 'idle') || event.type.startsWith('xstate.');
         return (
           hasRotated(step) === (isDue && isBetweenTasks) && after.context.isRotationDue === (isDue && !isBetweenTasks)
         );
       },
     },
     {
+      description: 'a token leaves the queue exactly when it is delivered, rejected or abandoned',
+      holds: (step) => {
+        const { before, event, after } = step;
+        const known = [...before.context.queue, ...(event.type === 'token.requested' ? [event.requestId] : [])];
+        const abandoned = event.type === 'token.abandoned' ? [event.requestId] : [];
+        const settled = [...signedIn(step), ...rejectedIn(step), ...abandoned].filter((id) => known.includes(id));
+        return sorted(known) === sorted([...settled, ...after.context.queue]);
+      },
+    },
+    {
+      description: 'a busy validator refuses a request if its queue is full or too slow, and accepts all others',
+      holds: (step) => {
+        const { before, event } = step;
+        if (event.type !== 'token.requested') return true;
+        const mustRefuse =
+          !isIn(before, 'idle') && (event.timeoutMs === 10 || before.context.queue.length === capacity);
+        return rejectedIn(step).includes(event.requestId) === mustRefuse;
+      },
+    },
+    {
+      description: 'the delivered tokens are the ones that were signed',
+      holds: (step) => isDeepStrictEqual(paramsOf(step, 'deliverTokens'), resultOf(step) ? [resultOf(step)] : []),
+    },
+    {
+      description: 'each round that did not wait for a co-signer moves the estimated signing time towards its own',
+      holds: (step) => {
+        const { signingMs } = step.before.context;
+        const isSample = resultOf(step)?.unresponsive.length === 0;
+        return step.after.context.signingMs === (isSample ? Math.round((7 * signingMs + tookMs) / 8) : signingMs);
+      },
+    },
+    {
+      description: 'it is idle only with an empty queue',
+      holds: ({ after }) => !isIn(after, 'idle') || after.context.queue.length === 0,
+    },
+    {
       description:
-        'each token is queued, delivered or rejected once and in order, and a full queue rejects immediately',
+        'a round signs the oldest tokens, retries apart, for as many as a permitted co-signer has commitments',
+      holds: (step) =>
+        roundsOf(step).every(({ requestIds, signers: [signer, ...others] }) => {
+          const { commitmentPool, excludedSigners, queue, retries } = step.after.context;
+          if (signer === undefined || others.length > 0 || excludedSigners.includes(signer.name)) return false;
+          const available = signer.commitments.length + commitmentPool[signer.name]!.length;
+          const expectedIds = (retries.length > 0 ? retries : queue).slice(0, available);
+          return text(requestIds) === text(expectedIds) && signer.commitments.length === requestIds.length;
+        }),
+    },
+    {
+      description: 'only a round or an exclusion consumes commitments, and none is used twice',
       holds: (step) => {
         const { before, event, after } = step;
-        const settled = paramsOf(step, 'deliverToken', 'rejectTokens', 'signAlone').flatMap((params) => {
-          const { requestId, requestIds } = params as {
-            readonly requestId?: number;
-            readonly requestIds?: readonly number[];
-          };
-          return requestIds ?? requestId ?? [];
-        });
-        if (event.type === 'token.requested' && !isNew(step)) {
-          return text(settled) === text([event.requestId]) && text(after.context.queue) === text(before.context.queue);
-        }
-        const { queue } = before.context;
-        if (event.type === 'token.abandoned')
-          return text(after.context.queue) === text(queue.length > 1 ? queue.slice(0, -1) : queue);
-        const accepted = [...before.context.queue, ...(isNew(step) ? [event.requestId] : [])];
-        return text(accepted) === text([...settled, ...after.context.queue]);
+        const { unresponsive = [], faulty = [] } = resultOf(step) ?? {};
+        const pool = hasCollected(step) ? ((event.output ?? {}) as CommitmentPool) : before.context.commitmentPool;
+        const usedBy = (name: string) => roundsOf(step)[0]?.signers.find((one) => one.name === name)?.commitments ?? [];
+        const kept = Object.entries(pool).filter(([name]) => ![...unresponsive, ...faulty].includes(name));
+        const accounted = Object.entries(after.context.commitmentPool).map(([name, rest]) => [
+          name,
+          [...usedBy(name), ...rest],
+        ]);
+        return text(kept) === text(accounted);
       },
     },
     {
-      description: 'the delivered token is the one that was signed',
+      description: 'a co-signer that returned an invalid share is excluded until the next epoch',
       holds: (step) => {
-        const isSigned = step.event.type === 'xstate.done.actor.round';
-        const tokens = paramsOf(step, 'deliverToken').map((params) => (params as { token: unknown }).token);
-        return tokens.length === (isSigned ? 1 : 0) && tokens.every((token) => token === step.event.output.token);
-      },
-    },
-    {
-      description: 'each signed token moves the estimated signing time towards its own',
-      holds: ({ before, event, after }) =>
-        event.type !== 'xstate.done.actor.round' ||
-        after.context.signingMs === Math.round((7 * before.context.signingMs + tookMs) / 8),
-    },
-    {
-      description: 'it is idle or signing alone exactly when the queue is empty',
-      holds: ({ after }) => (isIn(after, 'idle') || isIn(after, 'signingAlone')) === (after.context.queue.length === 0),
-    },
-    {
-      description: 'a round signs the first queued token with a threshold of non-excluded signers, itself first',
-      holds: (step) => {
-        const rounds = paramsOf(step, 'runSigningRound') as readonly SigningRound[];
-        const { queue, excludedSigners, threshold } = step.after.context;
-        return rounds.every(
-          ({ requestId, signers }) =>
-            requestId === queue[0] &&
-            new Set(signers.map(({ name }) => name)).size === threshold &&
-            signers.every(({ name }) => !excludedSigners.includes(name)) &&
-            (signers[0]?.name === self || !availableSigners(step.before.context).some(({ name }) => name === self)),
-        );
-      },
-    },
-    {
-      description: 'only a round or an exclusion consumes commitments, and a round takes one from each signer',
-      holds: (step) => {
-        const { before, event, after } = step;
-        const [round] = paramsOf(step, 'runSigningRound') as readonly SigningRound[];
-        const { unresponsive = [], faulty = [] } = (event.error ?? {}) as Partial<RoundFailure>;
-        const isLeftOut = (name: string): boolean => [...unresponsive, ...faulty].includes(name);
-        const isFilled = hasRequestedCommitments(step);
-        const commitmentPool = isFilled ? ((event.output ?? {}) as CommitmentPool) : before.context.commitmentPool;
-        const remaining = Object.entries(commitmentPool)
-          .filter(([name]) => !isLeftOut(name))
-          .map(([name, { length }]) => [
-            name,
-            length - (round?.signers.some((signer) => signer.name === name) ? 1 : 0),
-          ]);
-        return counts(after.context.commitmentPool) === text(remaining) || event.type === 'epoch.began';
-      },
-    },
-    {
-      description: 'a signer that returned an invalid share is excluded until the next epoch',
-      holds: (step) => {
-        const { before, event, after } = step;
+        const { before, after } = step;
         if (hasRotated(step)) return after.context.excludedSigners.length === 0;
-        const { faulty = [] } = (event.error ?? {}) as Partial<RoundFailure>;
+        const { faulty = [] } = resultOf(step) ?? {};
         return text(after.context.excludedSigners) === text([...before.context.excludedSigners, ...faulty]);
       },
     },
     {
-      description: 'commitments are requested when too few validators can sign, once per token',
+      description: 'commitments are requested when no co-signer has any, and once per token',
       holds: (step) => {
         const { before, after } = step;
         const requests = paramsOf(step, 'collectCommitments').length;
-        const isSameToken = before.context.queue[0] === after.context.queue[0];
+        const { commitmentPool, excludedSigners, queue } = after.context;
+        const canSign = Object.entries(commitmentPool).some(
+          ([name, { length }]) => length > 0 && !excludedSigners.includes(name),
+        );
+        const isRepeat = before.context.hasRequestedCommitments && before.context.round.requestIds.includes(queue[0]!);
         return (
           requests === (isIn(after, 'collectingCommitments') && !isIn(before, 'collectingCommitments') ? 1 : 0) &&
-          (requests === 0 || availableSigners(after.context).length < after.context.threshold) &&
-          (requests === 0 || !isSameToken || !before.context.hasRequestedCommitments)
+          (requests === 0 || !(canSign || isRepeat))
         );
       },
     },
     {
-      description: 'a failed round rejects at most its own token',
-      holds: ({ before, event, after }) =>
-        event.type !== 'xstate.error.actor.round' || after.context.queue.length >= before.context.queue.length - 1,
+      description: 'a failed round rejects only its own tokens, and none while another attempt is possible',
+      holds: (step) => {
+        const { before, event } = step;
+        if (!event.type.endsWith('.actor.round')) return true;
+        const { unresponsive = [], faulty = [] } = resultOf(step) ?? {};
+        const mustRetry = unresponsive.length + faulty.length > 0 && !before.context.hasRequestedCommitments;
+        return rejectedIn(step).every((id) => !mustRetry && before.context.round.requestIds.includes(id));
+      },
     },
     {
       description: 'collecting commitments always ends, whatever its result',
-      holds: (step) => !hasRequestedCommitments(step) || !isIn(step.after, 'collectingCommitments'),
+      holds: (step) => !hasCollected(step) || !isIn(step.after, 'collectingCommitments'),
     },
     {
       description: 'signer results are forwarded',
-      holds: (step) => {
-        const { type } = step.event;
-        return (
-          text(paramsOf(step, 'settleSignerTask')) ===
-          text(type === 'signer.replied' ? [{ requestId: 9, outcome: 'done' }] : [])
-        );
-      },
+      holds: (step) =>
+        text(paramsOf(step, 'settleSignerTask')) ===
+        text(step.event.type === 'signer.replied' ? [{ requestId: 9, outcome: 'done' }] : []),
     },
     {
       description: 'every rejection includes a reason',

@@ -1,0 +1,72 @@
+/**
+ * Serves the `signer.*` requests of a validator that coordinates a threshold signature. A co-signer validates each
+ * token independently. Only an operator's grant, which has no device proof, is accepted on the coordinator's word.
+ */
+import type { SigningItem } from '../../machines/signer.ts';
+import { toHex } from '../../protocol/bytes.ts';
+import { IsochronError } from '../../protocol/errors.ts';
+import { readShareHeader } from '../../protocol/tokens/groupKey.ts';
+import type { SignRequest } from '../../protocol/tokens/verbs.ts';
+import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
+import type { NodeActorWorld } from '../world.ts';
+import { checkProof } from './keys.ts';
+import { prepareOwnCommitments, SignerError, signWithOwnShare } from './signerTasks.ts';
+import {
+  commitmentFromJson,
+  commitmentToJson,
+  NoShareError,
+  tokenSignedBytes,
+  UnsignableError,
+  validateSignRequest,
+} from './signing.ts';
+
+/** @throws NoShareError, UnsignableError, SignerError */
+export const prepareCommitments = async (
+  world: NodeActorWorld,
+  count: number,
+): Promise<VerbReply<'signer.prepare'>> => {
+  const share = world.identity.groupShare();
+  if (share === undefined) throw new NoShareError();
+  const { groupKey, threshold } = readShareHeader(share);
+  if (threshold === 1) throw new UnsignableError('threshold');
+  const commitments = await prepareOwnCommitments(world, count);
+  return { groupKey: toHex(groupKey), commitments: commitments.map(commitmentToJson), batches: true };
+};
+
+const checkToken = async (world: NodeActorWorld, from: string, request: SignRequest): Promise<SigningItem> => {
+  const mat = validateSignRequest(world, request);
+  const { deviceMac, proof } = request;
+  if (proof === undefined) world.log.info('grant_signed', { from, matId: toHex(mat.matId) });
+  else await checkProof(world, { epoch: mat.epoch, devicePseudonym: toHex(mat.devicePseudonym), deviceMac, proof });
+  return {
+    commitments: request.commitments.map(commitmentFromJson),
+    unsignedToken: tokenSignedBytes(mat, world.identity.cluster),
+  };
+};
+
+const toRefusal = (error: unknown): IsochronError => {
+  if (error instanceof IsochronError) return error;
+  throw error;
+};
+
+/** Signs the acceptable tokens of a request. If the request has only one token, a refusal is an error reply. */
+export const createSignatureShares = async (
+  world: NodeActorWorld,
+  from: string,
+  { more, ...first }: VerbRequest<'signer.sign'>,
+): Promise<VerbReply<'signer.sign'>> => {
+  const checks = [first, ...(more ?? [])].map((request) => checkToken(world, from, request).catch(toRefusal));
+  const checked = await Promise.all(checks);
+  const items = checked.flatMap((item) => (item instanceof IsochronError ? [] : item));
+  const results = items.length === 0 ? [] : await signWithOwnShare(world, items);
+  const outcomes = checked.map((item) => {
+    if (item instanceof IsochronError) return item;
+    const result = results[items.indexOf(item)] ?? { message: 'the signer skipped this token' };
+    return 'value' in result ? toHex(result.value) : new SignerError(result.message);
+  });
+  if (more !== undefined)
+    return { parts: outcomes.map((outcome) => (typeof outcome === 'string' ? outcome : { refused: outcome.message })) };
+  const [outcome] = outcomes;
+  if (outcome instanceof IsochronError) throw outcome;
+  return { part: outcome };
+};

@@ -1,0 +1,89 @@
+/** Tests that keys reach the other validators in batches, and that revocations apply to every entry of a batch. */
+import { expect, test } from 'vitest';
+import { describeKeys, replicateKeys } from '../../../actors/identity/keyReplication.ts';
+import { keyRotation } from '../../../actors/identity/keyRotation.ts';
+import { type KeyMaterial, keyring } from '../../../actors/identity/keyring.ts';
+import { revocations } from '../../../actors/tokens/revocations.ts';
+import { fromHex, toBase64 } from '../../../protocol/bytes.ts';
+import { sealKeyBatch } from '../../../protocol/identity/seal.ts';
+import type { KeyDescription } from '../../../protocol/identity/verbs.ts';
+import { getMemberByName } from '../../../protocol/membership/successor.ts';
+import { banId } from '../../../protocol/tokens/mats.ts';
+import { filled, firstSnapshot, macOf, TestNode } from '../../support/cluster/testNode.ts';
+import { keysOf, settled } from '../../support/cluster/tokens.ts';
+
+const keysFor = (fill: number, epoch = 10): KeyMaterial => ({
+  ...keysOf(epoch, fill),
+  deviceMac: filled(6, fill),
+  validatorMac: macOf('validator-2'),
+});
+const fleetKeys = Array.from({ length: 20 }, (_, index) => keysFor(index + 1));
+
+/** Starts to replicate `fleetKeys` from validator-2, and records the requests that validator-1 receives. */
+const replicating = (method: 'keys.replicate' | 'keys.get') => {
+  const sender = new TestNode('validator-2');
+  const requests: unknown[] = [];
+  sender.connect('validator-1').answer(method, ({ payload }) => {
+    requests.push(payload);
+    return { accepted: 0 } as never;
+  });
+  for (const keys of fleetKeys) keyring.of(sender.world).put(keys);
+  const sent = Promise.all(fleetKeys.map((keys) => replicateKeys(sender.world, keys)));
+  return { sender, requests, sent };
+};
+
+test('the keys of one event loop turn reach a validator in one request', async () => {
+  const { sender, requests, sent } = replicating('keys.replicate');
+  await settled(sender, sent);
+  expect(requests).toHaveLength(1);
+  const receiver = new TestNode('validator-1');
+  await receiver.load(keyRotation).request('validator-2', 'keys.replicate', requests[0] as never);
+  expect(fleetKeys.map(({ pseudonym }) => keyring.of(receiver.world).find(10, pseudonym))).toEqual(fleetKeys);
+});
+
+test('a validator that knows no batches is told of each key', async () => {
+  const { sender, requests, sent } = replicating('keys.get');
+  await settled(sender, sent);
+  expect(requests).toHaveLength(fleetKeys.length);
+});
+
+test('keys that are erased while they wait for their batch are not sent', async () => {
+  const { sender, requests, sent } = replicating('keys.replicate');
+  keyring.of(sender.world).clear();
+  await settled(sender, sent);
+  expect(requests).toEqual([]);
+});
+
+const sendBatch = (
+  receiver: TestNode,
+  from: string,
+  batch: readonly KeyMaterial[],
+  change: Partial<KeyDescription>,
+) => {
+  const { kexKey } = getMemberByName(firstSnapshot, 'validator-1');
+  const keys = batch.map((one, index) => ({ ...describeKeys(receiver.world, one), ...(index === 0 && change) }));
+  const sealed = toBase64(sealKeyBatch(kexKey, batch, (length) => filled(length, 9)));
+  return receiver.load(keyRotation).request(from, 'keys.replicate', { keys, sealed });
+};
+
+test.each<[string, KeyMaterial, Partial<KeyDescription>]>([
+  ['has a banned pseudonym', keysFor(3), {}],
+  ['comes from a sender that has missed a revocation', keysFor(1), { revocationVersion: -1 }],
+  [
+    'was derived for a replaced device key',
+    { ...keysFor(1), deviceMac: macOf('device-1') },
+    { deviceKey: '07'.repeat(32) },
+  ],
+  ['does not match its pseudonym', keysFor(1), { counter: 1 }],
+  ['is for a distant epoch', keysFor(1, 12), {}],
+])('an entry that %s is dropped, and the rest of its batch is kept', async (_, keys, change) => {
+  const receiver = new TestNode('validator-1');
+  revocations.of(receiver.world).merge([{ matId: fromHex(banId(keysFor(3).pseudonym)), epoch: 10 }], 10);
+  expect(await sendBatch(receiver, 'validator-2', [keys, keysFor(2)], change)).toEqual({ accepted: 1 });
+  expect(keyring.of(receiver.world).find(keys.epoch, keys.pseudonym)).toBeUndefined();
+});
+
+test('only a current validator may send a batch', async () => {
+  const reply = sendBatch(new TestNode('validator-1'), 'device-1', [keysFor(1)], {});
+  await expect(reply).rejects.toMatchObject({ code: 'KEYS_DENIED' });
+});
