@@ -5,6 +5,10 @@
  * validators never claim the same term, even during a network partition. In every state, a validator that receives a
  * message from a leader with a newer term follows that leader.
  *
+ * Failure detection. A follower probes a leader whose heartbeat is overdue. If that shows the leader to be gone, the
+ * follower starts an election at once, and does not wait for replies from absent validators. Without such evidence, it
+ * waits for `electionTimeoutMs`.
+ *
  * Hold-down. The live validator with the highest priority leads. A validator that has just started follows for
  * `holdDownMs` first, so that a crash-looping validator does not take over repeatedly. Only a cold start of the cluster
  * skips this wait. The absence of a leader does not prove a cold start, because a killed leader can restart before the
@@ -37,6 +41,7 @@ import { action, activity, task } from '../runtime/core/definition/placeholder.t
 import { narrowEvent } from './assertedEvent.ts';
 
 export interface ElectionTiming {
+  readonly heartbeatIntervalMs: number;
   readonly electionTimeoutMs: number;
   readonly answerTimeoutMs: number;
   readonly coordinatorTimeoutMs: number;
@@ -57,6 +62,8 @@ export type Leader = { readonly name: string; readonly term: number };
 export type ElectionContext = ElectionInput & {
   /** Validators that may have a higher priority. They get a chance to reply before this validator claims a term. */
   readonly higherPriorityPeers: readonly string[];
+  /** Validators that are known to be gone during this election, and therefore cannot reply. */
+  readonly absentPeers: readonly string[];
   readonly leader: Leader | null;
   /** Monotonic time of the last message from the leader. */
   readonly leaderSeenAtMs: number;
@@ -86,6 +93,15 @@ export type PollResult = {
   readonly term: number;
 };
 
+export type LeaderGoneEvent = {
+  readonly type: 'leader.gone';
+  /** The time of the heartbeat that was the last one when the probe began. */
+  readonly leaderSeenAtMs: number;
+  /** The highest plausible term that any member reported. */
+  readonly term: number;
+  readonly absentPeers: readonly string[];
+};
+
 export type ElectionEvent =
   /** A verified membership lists the validators. */
   | { readonly type: 'membership.updated'; readonly higherPriorityPeers: readonly string[] }
@@ -99,6 +115,8 @@ export type ElectionEvent =
       readonly atMs: number;
       readonly isAnnouncement: boolean;
     }
+  /** A probe has shown that the leader is disconnected or has restarted. */
+  | LeaderGoneEvent
   /** Another validator is still sending heartbeats in an older term (split brain). */
   | { readonly type: 'staleLeader.seen'; readonly name: string; readonly term: number }
   /** Another validator has started an election. */
@@ -126,15 +144,18 @@ export type ElectionEvent =
 export type TermParams = { readonly term: number };
 export type ClaimParams = TermParams & { readonly fitness: Fitness };
 export type PeerParams = { readonly name: string; readonly term: number };
+export type ProbeParams = PeerParams & { readonly leaderSeenAtMs: number };
 export type ElectionParams = { readonly term: number; readonly higherPriorityPeers: readonly string[] };
 
+/** A heartbeat is overdue after this many heartbeat intervals. The margin allows for network jitter. */
+const overdueFactor = 1.1;
 /** Jitter lengthens the hold-down by up to this fraction. */
 const holdDownJitter = 0.25;
 /** The hold-down after zero, one, two, and three or more flaps, in multiples of `holdDownMs`. */
 const holdDownFactors = [1, 2, 8, 32] as const;
 const flapsMax = holdDownFactors.length - 1;
 /** A leader's flap count is reset after this many multiples of `holdDownMs`. */
-const stablePeriodFactor = 32;
+export const stablePeriodFactor = 32;
 /**
  * How long a flapping validator waits in `isolated`, in multiples of `holdDownMs`. In every timing preset, the wait
  * ends before the holdover expires and the node would discard its keys.
@@ -144,6 +165,11 @@ const isolationTimeoutFactor = 4;
 const peerParams = ({ event }: { event: PeerParams }): PeerParams => ({ name: event.name, term: event.term });
 const pollResult = ({ event }: { event: { readonly output: PollResult } }): PollResult => event.output;
 const currentTerm = ({ context }: { context: ElectionContext }): TermParams => ({ term: context.term });
+const probeParams = ({ context: { leader, term, leaderSeenAtMs } }: { context: ElectionContext }): ProbeParams => ({
+  name: leader?.name ?? '',
+  term,
+  leaderSeenAtMs,
+});
 const candidacyParams = ({ context }: { context: ElectionContext }): ElectionParams => ({
   term: nextTerm(context),
   higherPriorityPeers: context.higherPriorityPeers,
@@ -170,6 +196,7 @@ const election = setup({
   },
   actions: {
     storeTerm: action<TermParams>(),
+    probeLeader: action<ProbeParams>(),
     reportElected: action<TermParams>(),
     broadcastCoordinator: action<TermParams>(),
     sendCandidacy: action<ElectionParams>(),
@@ -190,6 +217,8 @@ const election = setup({
     recordAbstention: assign({ hasAbstained: true }),
     updateTerm: assign(({ context }, { term }: TermParams) => ({ term: Math.max(context.term, term) })),
     clearLeader: assign({ leader: null }),
+    recordAbsentPeers: assign(({ event }) => ({ absentPeers: narrowEvent(event, 'leader.gone').absentPeers })),
+    clearAbsentPeers: assign({ absentPeers: [] }),
     /** Counts a loss of leadership as a flap, unless a higher-priority validator announced a deliberate takeover. */
     countFlap: assign(({ context: { flaps, higherPriorityPeers }, event }) => {
       const { name, isAnnouncement } = narrowEvent(event, 'leader.seen');
@@ -236,7 +265,11 @@ const election = setup({
       context.fitness === 'full' && !narrowEvent(event, 'candidacy.received').hasHigherPriority,
     mustAbstain: ({ context: { fitness, hasAbstained } }) =>
       fitness === 'none' || (fitness === 'time' && !hasAbstained),
-    hasHighestPriority: ({ context }) => context.higherPriorityPeers.length === 0,
+    hasHighestPriority: ({ context }) =>
+      context.higherPriorityPeers.every((name) => context.absentPeers.includes(name)),
+    /** No heartbeat has arrived since the probe began, and this validator has neither a fault nor an unstable link. */
+    mayElectAtOnce: ({ context: { fitness, flaps, leaderSeenAtMs }, event }) =>
+      narrowEvent(event, 'leader.gone').leaderSeenAtMs === leaderSeenAtMs && fitness === 'full' && flaps === 0,
     mayTakeOver: ({ context: { fitness, higherPriorityPeers, leader, synchronized } }) =>
       fitness === 'full' && synchronized && leader !== null && !higherPriorityPeers.includes(leader.name),
     isLeaderAlive: (_, { isLeaderAlive }: PollResult) => isLeaderAlive,
@@ -247,6 +280,7 @@ const election = setup({
   delays: {
     discoveryTimeout: ({ context }) => 2 * context.timing.electionTimeoutMs,
     pollInterval: ({ context }) => context.timing.answerTimeoutMs,
+    heartbeatOverdue: ({ context }) => Math.round(overdueFactor * context.timing.heartbeatIntervalMs),
     electionTimeout: ({ context }) => context.timing.electionTimeoutMs,
     answerTimeout: ({ context }) => context.timing.answerTimeoutMs,
     coordinatorTimeout: ({ context }) => context.timing.coordinatorTimeoutMs,
@@ -297,10 +331,11 @@ const pollingStates = (
 export const electionMachine = election.createMachine({
   id: 'election',
   description:
-    'Elects the live validator with the highest priority as leader (cluster head), using the bully algorithm. When heartbeats stop, a follower asks its peers whether the leader is alive (`checking`), and announces its candidacy (`electing`). Unless a higher-priority validator answers, it stores a new term (`claiming`) and leads. A follower also takes over if it outranks the leader after a waiting period (`holdDown`), or at once if its epoch is ahead, because epochs must never decrease. A recently deposed leader that reaches no member waits in `isolated`. A validator with a fault, such as a full disk, leaves the leadership to the others (`abstaining`).',
+    'Elects the live validator with the highest priority as leader (cluster head), using the bully algorithm. When heartbeats stop, a follower asks its peers whether the leader is alive (`checking`), and announces its candidacy (`electing`). It does so at once if a probe shows that the leader is gone. Unless a higher-priority validator answers, it stores a new term (`claiming`) and leads. A follower also takes over if it outranks the leader after a waiting period (`holdDown`), or at once if its epoch is ahead, because epochs must never decrease. A recently deposed leader that reaches no member waits in `isolated`. A validator with a fault, such as a full disk, leaves the leadership to the others (`abstaining`).',
   context: ({ input }) => ({
     ...input,
     higherPriorityPeers: [],
+    absentPeers: [],
     leader: null,
     leaderSeenAtMs: 0,
     hadLeader: false,
@@ -346,8 +381,16 @@ export const electionMachine = election.createMachine({
           initial: 'monitoring',
           states: {
             monitoring: {
-              after: { electionTimeout: '#election.checking' },
+              after: {
+                heartbeatOverdue: { actions: { type: 'probeLeader', params: probeParams } },
+                electionTimeout: '#election.checking',
+              },
               on: {
+                'leader.gone': {
+                  guard: 'mayElectAtOnce',
+                  target: '#election.electing',
+                  actions: ['clearLeader', 'recordAbsentPeers', adoptSeenTerm],
+                },
                 'leader.seen': {
                   guard: 'isCurrentLeader',
                   target: 'monitoring',
@@ -415,6 +458,7 @@ export const electionMachine = election.createMachine({
       description: 'Announces its candidacy and waits for a reply from any higher-priority validator.',
       tags: 'seeking',
       entry: { type: 'sendCandidacy', params: candidacyParams },
+      exit: 'clearAbsentPeers',
       always: { guard: 'hasHighestPriority', target: 'claiming' },
       after: { answerTimeout: 'claiming' },
       on: {

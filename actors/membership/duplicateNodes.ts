@@ -227,12 +227,15 @@ const connectedAtMs = memo('presence.connected', (): number | undefined => undef
 export const recordConnection = (world: Pick<NodeActorWorld, 'clock' | 'memory'>): void =>
   connectedAtMs.set(world, world.clock.elapsed());
 
+export const lastConnectedAtMs = (world: Pick<NodeActorWorld, 'config' | 'memory'>): number =>
+  connectedAtMs.of(world) ?? world.config.startedAtMs;
+
 /** Returns this machine's description for a ping reply. */
 export const describeLocalMachine = (world: DuplicateWorld): DuplicateMachine | undefined => {
   const { clock, config } = world;
   if (config.start === undefined) return undefined;
   const { number: startId, place: location } = config.start;
-  const connectedForMs = Math.round(clock.elapsed() - (connectedAtMs.of(world) ?? config.startedAtMs));
+  const connectedForMs = Math.round(clock.elapsed() - lastConnectedAtMs(world));
   return {
     start: startId,
     place: location,

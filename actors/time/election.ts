@@ -15,18 +15,16 @@
  */
 
 import type { BusMessage } from '../../bus/bus.ts';
-import { askVerb } from '../../bus/requester.ts';
 import {
   type ElectionContext,
   type ElectionEvent,
   type ElectionParams,
   electionMachine,
   type PeerParams,
-  type PollResult,
 } from '../../machines/election.ts';
 import { compareBytes } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import type { Member, Members } from '../../protocol/membership/types.ts';
+import type { Members } from '../../protocol/membership/types.ts';
 import {
   type CoordinatorMessage,
   type ElectionAnswer,
@@ -36,7 +34,7 @@ import {
   type UnsignedMessage,
 } from '../../protocol/messages.ts';
 import type { ElectionFactor } from '../../protocol/parameters.ts';
-import { type ElectionReply, type EpochReply, type Fitness, fitnessLevels } from '../../protocol/time/verbs.ts';
+import { type ElectionReply, type Fitness, fitnessLevels } from '../../protocol/time/verbs.ts';
 import { signMessage } from '../../protocol/wire.ts';
 import {
   type AnswersOf,
@@ -51,9 +49,11 @@ import { clockFact, clusterNow, type LeaderFact, leaderFact, membersFact } from 
 import { type VerifiedMessage, verifyBusMessage } from '../signedMessages.ts';
 import { tryStore } from '../tryStore.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
+import { highestTerm, otherValidators, pollElections, pollLeaderAndTerms, pollPeerTerms } from './electionPolls.ts';
 import { isEpochTooFarAhead, measureEpochsAhead } from './epochAhead.ts';
 import { FitnessMonitor } from './fitness.ts';
-import { chooseLeaderTime, polledClocks } from './leaderTime.ts';
+import { LeaderProbe } from './leaderProbe.ts';
+import { chooseLeaderTime } from './leaderTime.ts';
 import { canClaimNextTerm, checkClaimedTerm, claimTerm, isTermStored, knownTerm, recordTerm } from './terms.ts';
 
 /** Maximum values of the u32 and u16 fields of a candidacy. */
@@ -84,9 +84,6 @@ export const hasHigherPriority = (a: Priority, b: Priority, priorityFactors: rea
   }
   return false;
 };
-
-const otherValidators = (world: NodeActorWorld): readonly Member[] =>
-  world.facts.get(membersFact)?.validators.filter(({ name }) => name !== world.identity.name) ?? [];
 
 /**
  * Returns the validators that may have a higher priority. If the MAC is the first factor, these are the validators with
@@ -128,8 +125,12 @@ const electionEffects = (world: NodeActorWorld): EffectsOf<typeof electionMachin
   const splitBrainLog = createBurstLog(log, clock, splitBrainLogSuppressionMs);
   let lastAnnouncement = { term: 0, atMs: Number.NEGATIVE_INFINITY };
   const fitnessMonitor = new FitnessMonitor(world);
+  const leaderProbe = new LeaderProbe(world);
   return {
-    pollValidators: ({ term }) => pollLeaderAndTerms(world, term),
+    // A leader counts as alive if any validator has heard from it within two heartbeat intervals. That is too short to
+    // include the last heartbeat before this validator's own timeout.
+    pollValidators: ({ term }) => pollLeaderAndTerms(world, term, 2 * config.parameters.heartbeatIntervalMs),
+    probeLeader: (params) => void leaderProbe.run(params).then((event) => event && world.self.send(event)),
     sendHeartbeats: ({ term }: { readonly term: number }, signal: AbortSignal) => {
       let seq = 0;
       const sendHeartbeat = () => {
@@ -229,11 +230,6 @@ const findFitterValidator = async (world: NodeActorWorld, ownFitness: Fitness): 
   return names[replies.findIndex(isFitter)];
 };
 
-const pollElections = ({ bus, config }: NodeActorWorld, names: readonly string[]) => {
-  const timeoutMs = config.parameters.answerTimeoutMs;
-  return Promise.all(names.map((name) => ignoreFailure(askVerb(bus, name, 'election.get', {}, { timeoutMs }))));
-};
-
 /**
  * Number of beacon intervals, per validator, that a leader waits before it preempts a competing leader. Devices need
  * only two beacons to synchronise. The value is much higher so that terms grow slowly, and a node that was offline for
@@ -254,70 +250,6 @@ const preemptionDelayMs = (world: NodeActorWorld): number => {
   const followsOtherLeader = clock?.synchronized === true && clock.head !== identity.name;
   if (bus.status().type === 'connected' || !followsOtherLeader) return 0;
   return beaconsBeforePreemption * config.parameters.beaconIntervalMs * (otherValidators(world).length + 1);
-};
-
-/** Number of devices that are asked for the latest term they have seen. */
-const polledDevicesMax = 8;
-
-/** Returns the reply, or undefined if the node does not reply or its reply is malformed. */
-const ignoreFailure = <Reply>(reply: Promise<Reply>): Promise<Reply | undefined> => reply.catch(() => undefined);
-
-/**
- * Asks members for the term of their last accepted beacon, and records their clocks. Validators are asked too, because
- * their `epoch` actor may know a later term than their `election` actor.
- */
-const pollPeerTerms = async (world: NodeActorWorld): Promise<readonly (EpochReply | undefined)[]> => {
-  const timeoutMs = world.config.parameters.answerTimeoutMs;
-  const results = await Promise.all(
-    [...otherValidators(world), ...sampleDevices(world)].map(async (member) => {
-      const reply = await ignoreFailure(askVerb(world.bus, member.name, 'epoch.get', {}, { timeoutMs }));
-      return reply && { member, reply, atMs: world.clock.elapsed() };
-    }),
-  );
-  polledClocks.set(
-    world,
-    results.filter((result) => result !== undefined),
-  );
-  return results.map((result) => result?.reply);
-};
-
-const highestTerm = (world: NodeActorWorld, replies: readonly ({ readonly term: number } | undefined)[]): number => {
-  const ownTerm = knownTerm(world);
-  const terms = replies.map((reply) => reply?.term ?? 0).filter((term) => canClaimNextTerm(world, term));
-  return Math.max(ownTerm, ...terms);
-};
-
-/** Returns a few devices, starting at a random position. */
-const sampleDevices = ({ facts, random }: NodeActorWorld): readonly Member[] => {
-  const devices = facts.get(membersFact)?.devices ?? [];
-  const startIndex = Math.floor(random.fraction() * devices.length);
-  return [...devices.slice(startIndex), ...devices.slice(0, startIndex)].slice(0, polledDevicesMax);
-};
-
-/**
- * Asks every other validator which leader it follows, and a few devices which terms they have seen.
- * @param ownTerm the highest term known to this validator, whether persisted or not
- */
-const pollLeaderAndTerms = async (world: NodeActorWorld, ownTerm: number): Promise<PollResult> => {
-  const { config, identity } = world;
-  const names = otherValidators(world).map(({ name }) => name);
-  const [replies, termReplies] = await Promise.all([pollElections(world, names), pollPeerTerms(world)]);
-  const allReplies = [...replies, ...termReplies];
-  const term = Math.max(ownTerm, highestTerm(world, allReplies));
-  // A leader counts as alive if any validator has heard from it within two heartbeat intervals. That is too short to
-  // include the last heartbeat before this validator's own timeout. A leader with an older term is ignored, because
-  // this validator could not follow it.
-  const hasLiveLeader = ({ clusterHead, headSilentMs, term: followedTerm }: ElectionReply) =>
-    clusterHead !== null &&
-    clusterHead !== identity.name &&
-    followedTerm >= term &&
-    (headSilentMs ?? Number.POSITIVE_INFINITY) < 2 * config.parameters.heartbeatIntervalMs;
-  return {
-    isLeaderAlive: replies.some((reply) => reply !== undefined && hasLiveLeader(reply)),
-    isColdStart: replies.every((reply) => reply !== undefined && !reply.hadHead),
-    isIsolated: replies.length > 0 && allReplies.every((reply) => reply === undefined),
-    term,
-  };
 };
 
 // ── Incoming messages ──
@@ -408,11 +340,11 @@ export const election = defineNodeActor({
   machine: electionMachine,
   input: (world) => {
     const { parameters } = world.config;
-    const { electionTimeoutMs, answerTimeoutMs, coordinatorTimeoutMs, holdDownMs } = parameters;
+    const { heartbeatIntervalMs, electionTimeoutMs, answerTimeoutMs, coordinatorTimeoutMs, holdDownMs } = parameters;
     return {
       self: world.identity.name,
       rank: world.identity.rank ?? Number.NaN,
-      timing: { electionTimeoutMs, answerTimeoutMs, coordinatorTimeoutMs, holdDownMs },
+      timing: { heartbeatIntervalMs, electionTimeoutMs, answerTimeoutMs, coordinatorTimeoutMs, holdDownMs },
       term: knownTerm(world),
       jitter: world.random.fraction(),
     };
@@ -433,14 +365,15 @@ export const election = defineNodeActor({
       return leader === null ? null : { ...leader, self: snapshot.hasTag('leading') };
     }),
   ],
-  answers: ({ clock }): AnswersOf<typeof electionMachine> => ({
+  answers: ({ clock, config }): AnswersOf<typeof electionMachine> => ({
     'election.get': ({ value, context }, _request, { stateMs }): ElectionReply => {
       const { fitness, leader, term, hadLeader, leaderSeenAtMs, self } = context;
       const state: string = typeof value === 'string' ? value : (Object.keys(value)[0] ?? '');
       const silentMs = isLeader(context, self) ? 0 : Math.round(clock.elapsed() - leaderSeenAtMs);
       const headSilentMs = leader === null ? null : silentMs;
       const clusterHead = leader?.name ?? null;
-      return { clusterHead, term, state, sinceMs: stateMs, hadHead: hadLeader, headSilentMs, fitness };
+      const uptimeMs = Math.round(clock.elapsed() - config.startedAtMs);
+      return { clusterHead, term, state, sinceMs: stateMs, hadHead: hadLeader, headSilentMs, fitness, uptimeMs };
     },
   }),
   operable: ['operator.stepDown'],

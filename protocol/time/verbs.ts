@@ -69,6 +69,7 @@ export const electionReplySchema = z.object({
     .describe(
       "How much of a leader's job the validator can do: `time` if it can send beacons but cannot serve keys. Absent in replies from older versions.",
     ),
+  uptimeMs: z.number().optional().describe("The time since the validator's process started. Absent up to version 0.6."),
 });
 export type ElectionReply = z.infer<typeof electionReplySchema>;
 

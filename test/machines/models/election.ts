@@ -22,13 +22,20 @@ const others = [
   { name: higherPeer, rank: 2 },
 ] as const;
 
-const timing = { electionTimeoutMs: 1_200, answerTimeoutMs: 300, coordinatorTimeoutMs: 450, holdDownMs: 3_600 };
+const timing = {
+  heartbeatIntervalMs: 400,
+  electionTimeoutMs: 1_200,
+  answerTimeoutMs: 300,
+  coordinatorTimeoutMs: 450,
+  holdDownMs: 3_600,
+};
 const input = { self, rank, timing, term: 0, jitter: 0.5 };
 
 /** The expected length of each delay in milliseconds. */
 const waitsMs: Readonly<Record<string, number>> = {
   discoveryTimeout: 2_400,
   pollInterval: 300,
+  heartbeatOverdue: 440,
   electionTimeout: 1_200,
   answerTimeout: 300,
   coordinatorTimeout: 450,
@@ -123,6 +130,11 @@ export const election = model<typeof electionMachine>({
     { type: 'clock.updated', synchronized: false },
     ...leaderMessages(context),
     { type: 'staleLeader.seen', name: higherPeer, term: termOf(Math.max(roundOf(context.term) - 1, 0), 2) },
+    ...[context.leaderSeenAtMs, -1].flatMap((leaderSeenAtMs) =>
+      [[lowerPeer], [higherPeer]].map(
+        (absentPeers) => ({ type: 'leader.gone', leaderSeenAtMs, term: context.term, absentPeers }) as const,
+      ),
+    ),
     ...candidates(context),
     { type: 'candidacy.answered', name: higherPeer, term: nextTerm(context) },
     { type: 'term.seen', term: context.term },
@@ -246,7 +258,7 @@ export const election = model<typeof electionMachine>({
         if (event.type !== 'leader.seen' || !isIn(after, 'following')) return true;
         const isOlder = receivedTerm(step) < before.context.term;
         const isHead = !isIn(before, 'following') || receivedTerm(step) > before.context.term;
-        const due = isOlder ? [] : isHead ? ['electionTimeout', 'holdDown'] : ['electionTimeout'];
+        const due = isOlder ? [] : ['electionTimeout', 'heartbeatOverdue', ...(isHead ? ['holdDown'] : [])];
         return same(step.waits.map(({ delay }) => delay).sort(), due);
       },
     },
@@ -344,19 +356,24 @@ export const election = model<typeof electionMachine>({
         const stands = step.acts.filter(({ effect }) => effect === 'sendCandidacy').length > 0;
         if (!stands) return !enters(step, 'electing');
         const { type } = step.event;
-        return type.endsWith('.actor.poll') || /^xstate\.after\.(holdDown|isolationTimeout)\./.test(type);
+        return (
+          type.endsWith('.actor.poll') ||
+          type === 'leader.gone' ||
+          /^xstate\.after\.(holdDown|isolationTimeout)\./.test(type)
+        );
       },
     },
     {
       description: 'it announces its next term to higher-priority validators, and waits for them if there are any',
-      holds: ({ acts, after }) =>
+      holds: ({ acts, after, event }) =>
         acts
           .filter(({ effect }) => effect === 'sendCandidacy')
           .every(({ params }) => {
             const { term, higherPriorityPeers } = params as { term: number; higherPriorityPeers: readonly string[] };
             const isRight =
               term === nextTerm(after.context) && same(higherPriorityPeers, after.context.higherPriorityPeers);
-            return isRight && isIn(after, higherPriorityPeers.length === 0 ? 'claiming' : 'electing');
+            const rivals = higherPriorityPeers.filter((name) => !event.absentPeers?.includes(name));
+            return isRight && isIn(after, rivals.length === 0 ? 'claiming' : 'electing');
           }),
     },
     {
@@ -474,6 +491,31 @@ export const election = model<typeof electionMachine>({
           same(higherPriorityPeers, before.context.higherPriorityPeers) && synchronized === before.context.synchronized
         );
       },
+    },
+    {
+      description: 'a follower probes its leader when a heartbeat is overdue, and at no other time',
+      holds: ({ before: { context }, event, acts }) =>
+        same(
+          acts.filter(({ effect }) => effect === 'probeLeader').map(({ params }) => params),
+          event.type.startsWith('xstate.after.heartbeatOverdue.')
+            ? [{ ...context.leader, leaderSeenAtMs: context.leaderSeenAtMs }]
+            : [],
+        ),
+    },
+    {
+      description: 'only a fit and stable follower acts on evidence, and only if no heartbeat has arrived since',
+      holds: ({ before, event, after }) => {
+        if (event.type !== 'leader.gone') return true;
+        const { fitness, flaps, leaderSeenAtMs } = before.context;
+        const isCurrent = isIn(before, 'following') && event.leaderSeenAtMs === leaderSeenAtMs;
+        return isCurrent && fitness === 'full' && flaps === 0
+          ? after.context.leader === null && (isIn(after, 'electing') || isIn(after, 'claiming'))
+          : same(before, after);
+      },
+    },
+    {
+      description: 'a validator counts as absent for one election only',
+      holds: ({ after }) => isIn(after, 'electing') || after.context.absentPeers.length === 0,
     },
     {
       description: 'a new leader starts its stable period',
