@@ -99,7 +99,6 @@ interface ProbeContext extends ConnectionContext {
  */
 export const monitorReachability = async (context: ProbeContext, signal: AbortSignal): Promise<void> => {
   const { isServerUp, bus, clock, log, peerNames, random, reconnect, servers } = context;
-  const wasBlockedSince = watchEventLoopLag(clock, signal);
   let peerIndex = Math.floor(random.fraction() * peerNames().length);
   let failures = 0;
   let reconnects = 0;
@@ -114,11 +113,9 @@ export const monitorReachability = async (context: ProbeContext, signal: AbortSi
       failures = 0;
       continue;
     }
-    const startMs = clock.elapsed();
-    const outcome = await probe(context, name);
+    const { outcome, wasBlocked } = await probeAndWatchLag(context, name);
     const isIsolated = outcome === 'noResponders' && isServerUp !== undefined;
-    const isProbeFailed =
-      (outcome === 'unreachable' || outcome === 'timeout' || isIsolated) && !wasBlockedSince(startMs);
+    const isProbeFailed = (outcome === 'unreachable' || outcome === 'timeout' || isIsolated) && !wasBlocked;
     failures = isProbeFailed ? failures + 1 : 0;
     // A member that replied but could not reach this node is probed again. One that did not reply may be hung, so move
     // on to the next.
@@ -166,21 +163,20 @@ const probe = async ({ bus, clock }: Pick<ProbeContext, 'bus' | 'clock'>, name: 
   }
 };
 
-/** Returns a function that reports whether the event loop has been blocked since a given time. */
-const watchEventLoopLag = (clock: Clock, signal: AbortSignal): ((sinceMs: number) => boolean) => {
+/** Probes a validator, and reports whether this node's event loop was blocked in the meantime. */
+const probeAndWatchLag = async (context: Pick<ProbeContext, 'bus' | 'clock'>, name: string) => {
+  const { clock } = context;
+  const controller = new AbortController();
   let lastCheckMs = clock.elapsed();
-  let blockedAtMs = Number.NEGATIVE_INFINITY;
-  every(
-    clock,
-    lagCheckIntervalMs,
-    () => {
-      const nowMs = clock.elapsed();
-      if (nowMs - lastCheckMs > lagCheckIntervalMs + eventLoopLagMs) blockedAtMs = nowMs;
-      lastCheckMs = nowMs;
-    },
-    signal,
-  );
-  return (sinceMs) => blockedAtMs >= sinceMs;
+  let wasBlocked = false;
+  const checkLag = (): void => {
+    wasBlocked ||= clock.elapsed() - lastCheckMs > lagCheckIntervalMs + eventLoopLagMs;
+    lastCheckMs = clock.elapsed();
+  };
+  every(clock, lagCheckIntervalMs, checkLag, controller.signal);
+  const outcome = await probe(context, name).finally(() => controller.abort());
+  checkLag();
+  return { outcome, wasBlocked };
 };
 
 // ── Network partitions ──

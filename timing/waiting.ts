@@ -29,10 +29,29 @@ const checkInterval = (intervalMs: number): void => {
  * does not drift. Ticks that are missed while the process is busy or suspended are skipped. `run` receives the tick
  * number, starting at 1, so gaps show skipped ticks. An error in `run` does not stop the interval.
  */
-export const every = (clock: Clock, intervalMs: number, run: (tick: number) => void, signal: AbortSignal): void => {
+export const every = (clock: Clock, intervalMs: number, run: (tick: number) => void, signal: AbortSignal): void =>
+  repeatFrom(clock.elapsed(), clock, intervalMs, run, signal);
+
+/**
+ * Like `every`, but ticks at multiples of the interval on the monotonic clock (timer coalescing). Background chores
+ * then share one wake-up of an idle process.
+ */
+export const everyAligned = (clock: Clock, intervalMs: number, run: () => void, signal: AbortSignal): void =>
+  repeatFrom(Math.floor(clock.elapsed() / intervalMs) * intervalMs, clock, intervalMs, run, signal);
+
+/** Returns the delay until the next tick of `everyAligned`. */
+export const untilAlignedTick = (clock: Clock, intervalMs: number): number =>
+  intervalMs - (clock.elapsed() % intervalMs);
+
+const repeatFrom = (
+  startMs: number,
+  clock: Clock,
+  intervalMs: number,
+  run: (tick: number) => void,
+  signal: AbortSignal,
+): void => {
   checkInterval(intervalMs);
   if (signal.aborted) return;
-  const startMs = clock.elapsed();
   let tick = 0;
   let timer: Timer;
   const scheduleNextTick = (): void => {

@@ -17,7 +17,7 @@ import { IsochronError } from '../../protocol/errors.ts';
 import type { DeriveRequest, KeyMaterialReply } from '../../protocol/identity/verbs.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { memo } from '../../runtime/world/memory.ts';
-import { every, sleepUnlessAborted } from '../../timing/waiting.ts';
+import { everyAligned, sleepUnlessAborted } from '../../timing/waiting.ts';
 import { clockFact, membersFact } from '../facts.ts';
 import { tryStore } from '../tryStore.ts';
 import type { NodeActorWorld, NodeIdentity } from '../world.ts';
@@ -91,7 +91,7 @@ export const replicateFleet = async (world: NodeActorWorld, signal: AbortSignal)
     isComparing = false;
   };
   void compareIfDue();
-  every(clock, checkIntervalMs, () => void compareIfDue(), signal);
+  everyAligned(clock, checkIntervalMs, () => void compareIfDue(), signal);
 };
 
 /** Copies missing devices from one validator, and returns the delay in ms until the next comparison with it. */

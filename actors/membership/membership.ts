@@ -30,7 +30,7 @@ import { MembershipError, type Snapshot } from '../../protocol/membership/types.
 import type { VerbReply } from '../../protocol/verbs.ts';
 import type { AnswersOf } from '../../runtime/core/definition/define.ts';
 import { memo } from '../../runtime/world/memory.ts';
-import { every } from '../../timing/waiting.ts';
+import { everyAligned } from '../../timing/waiting.ts';
 import { clusterNow, isNodeReplacedFact, membersFact, presenceFact } from '../facts.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import {
@@ -171,7 +171,7 @@ const syncWithMembers = (world: NodeActorWorld, signal: AbortSignal): void => {
     offerSnapshotTo(world, 'host', localSnapshot);
   };
   clock.after(0, () => signal.aborted || compareIfDue());
-  every(clock, checkIntervalMs, compareIfDue, signal);
+  everyAligned(clock, checkIntervalMs, compareIfDue, signal);
 };
 
 const syncSnapshotWith = async (world: NodeActorWorld, name: string): Promise<void> => {

@@ -26,24 +26,37 @@ export interface ServerStats {
 const stallMs = 500;
 const timeoutMs = 2_000;
 
+async function* queryServerStats(systemConnection: NatsConnection, filter: string): AsyncGenerator<ServerStats> {
+  const options = { strategy: 'stall', stall: stallMs, maxWait: timeoutMs } as const;
+  for await (const message of await systemConnection.requestMany(statsSubject, filter, options)) {
+    const { server, statsz } = statsSchema.parse(message.json());
+    // This connection itself does not count as a client.
+    const ownConnectionCount = server.id === systemConnection.info?.server_id ? 1 : 0;
+    yield {
+      name: server.name,
+      version: server.ver,
+      startedMs: Date.parse(statsz.start),
+      clients: statsz.connections - ownConnectionCount,
+      routes: [...new Set(statsz.routes.map(({ name }) => name))],
+    };
+  }
+}
+
 /**
  * Returns the statistics of all servers. The list is empty if they deny the request, as configurations from versions
  * 0.1 and 0.2 do.
  */
 export const fetchServerStats = async (systemConnection: NatsConnection): Promise<readonly ServerStats[]> => {
   const stats: ServerStats[] = [];
-  const options = { strategy: 'stall', stall: stallMs, maxWait: timeoutMs } as const;
-  for await (const message of await systemConnection.requestMany(statsSubject, '', options)) {
-    const { server, statsz } = statsSchema.parse(message.json());
-    // This connection itself does not count as a client.
-    const ownConnectionCount = server.id === systemConnection.info?.server_id ? 1 : 0;
-    stats.push({
-      name: server.name,
-      version: server.ver,
-      startedMs: Date.parse(statsz.start),
-      clients: statsz.connections - ownConnectionCount,
-      routes: [...new Set(statsz.routes.map(({ name }) => name))],
-    });
-  }
+  for await (const serverStats of queryServerStats(systemConnection, '')) stats.push(serverStats);
   return stats;
+};
+
+/** Returns the statistics of the connected server only, or undefined if it denies the request. */
+export const fetchOwnServerStats = async (systemConnection: NatsConnection): Promise<ServerStats | undefined> => {
+  const name = systemConnection.info?.server_name;
+  // The filter also matches servers whose names merely contain this one.
+  for await (const stats of queryServerStats(systemConnection, JSON.stringify({ server_name: name })))
+    if (stats.name === name) return stats;
+  return undefined;
 };

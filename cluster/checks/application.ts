@@ -59,6 +59,10 @@ export class ApplicationMonitor implements Monitor {
     });
   }
 
+  suspectsFault(): boolean {
+    return this.#startup.isPresent || this.#storageOutage.isPresent;
+  }
+
   check(): HealthCheck {
     const children = this.#children();
     return (

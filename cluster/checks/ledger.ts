@@ -64,6 +64,10 @@ export class LedgerMonitor implements Monitor {
     this.#notCommittingFault.observe(this.#isLeader && this.#proposalError !== null);
   }
 
+  suspectsFault(): boolean {
+    return [this.#notVotingFault, this.#noQuorumFault, this.#notCommittingFault].some(({ isPresent }) => isPresent);
+  }
+
   async #fetchStatus(): Promise<void> {
     const { askOwn, world } = this.#node;
     const { name } = world.identity;

@@ -1,6 +1,6 @@
 /**
  * Shared infrastructure for background health checks. They probe on a timer and report cached results, so a health
- * request never waits for a broken component.
+ * request never waits for a broken component. A healthy component that nobody asks about is probed only rarely.
  */
 import type { NodeWorld } from '../../actors/world.ts';
 import type { BusCore } from '../../bus/core.ts';
@@ -9,12 +9,15 @@ import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import { flattenTree } from '../../runtime/observability/health.ts';
 import type { System } from '../../runtime/system/system.ts';
 import type { Clock } from '../../timing/clock.ts';
-import { sleepUnlessAborted } from '../../timing/waiting.ts';
+import { Timeout } from '../../timing/timeout.ts';
+import { untilAlignedTick } from '../../timing/waiting.ts';
 
 export interface Monitor {
   /** Tests the component and caches the result for `check`. It never rejects, because a failure is a result too. */
   probe(): Promise<void>;
   check(): HealthCheck;
+  /** Whether a fault has been observed that `check` does not report yet. */
+  suspectsFault?(): boolean;
   close?(): Promise<void>;
 }
 
@@ -25,30 +28,67 @@ export interface MonitoredNode {
   readonly askOwn: BusCore['askOwn'];
 }
 
-/** Interval between probes. */
+/** Interval between probes while the results are being read, or a fault is suspected. */
 const probeIntervalMs = 2_000;
 /** A shorter interval, used until the first result so that `status` can report one soon after startup. */
 const initialProbeIntervalMs = 500;
+/** Interval between probes otherwise. It bounds the age of the result that the first reader gets. */
+const unwatchedProbeIntervalMs = 10_000;
+/** How long a monitor counts as watched after its result was read. */
+const watchedForMs = 30_000;
 
-const runProbeLoop = async (monitor: Monitor, clock: Clock, signal: AbortSignal): Promise<void> => {
-  await sleepUnlessAborted(clock, initialProbeIntervalMs, signal);
-  while (!signal.aborted) {
-    await monitor.probe();
-    const hasResult = monitor.check().status !== 'unknown';
-    await sleepUnlessAborted(clock, hasResult ? probeIntervalMs : initialProbeIntervalMs, signal);
+class ProbeLoop {
+  readonly #monitor: Monitor;
+  readonly #clock: Clock;
+  readonly #timeout: Timeout;
+  #watchedUntilMs = Number.NEGATIVE_INFINITY;
+  #isResting = false;
+  #isStopped = false;
+
+  constructor(monitor: Monitor, clock: Clock) {
+    this.#monitor = monitor;
+    this.#clock = clock;
+    this.#timeout = new Timeout(clock);
+    this.#probeAfter(initialProbeIntervalMs);
   }
-};
+
+  read(): HealthCheck {
+    this.#watchedUntilMs = this.#clock.elapsed() + watchedForMs;
+    if (this.#isResting) this.#probeAfter(0);
+    return this.#monitor.check();
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#timeout.cancel();
+    await this.#monitor.close?.();
+  }
+
+  #probeAfter(delayMs: number): void {
+    this.#isResting = false;
+    if (!this.#isStopped) this.#timeout.start(delayMs, () => void this.#probe());
+  }
+
+  async #probe(): Promise<void> {
+    this.#isResting = false;
+    await this.#monitor.probe();
+    const { status, reason } = this.#monitor.check();
+    const isHealthy = reason === undefined && this.#monitor.suspectsFault?.() !== true;
+    if (status === 'unknown') this.#probeAfter(initialProbeIntervalMs);
+    else if (!isHealthy || this.#clock.elapsed() < this.#watchedUntilMs) this.#probeAfter(probeIntervalMs);
+    else {
+      this.#probeAfter(untilAlignedTick(this.#clock, unwatchedProbeIntervalMs));
+      this.#isResting = true;
+    }
+  }
+}
 
 /** Runs the monitors until `close` is called. */
 export const runMonitors = (monitors: readonly Monitor[], clock: Clock) => {
-  const abortController = new AbortController();
-  for (const monitor of monitors) void runProbeLoop(monitor, clock, abortController.signal);
+  const loops = monitors.map((monitor) => new ProbeLoop(monitor, clock));
   return {
-    checks: (): readonly HealthCheck[] => monitors.map((monitor) => monitor.check()),
-    close: async (): Promise<void> => {
-      abortController.abort();
-      await Promise.all(monitors.map((monitor) => monitor.close?.()));
-    },
+    checks: (): readonly HealthCheck[] => loops.map((loop) => loop.read()),
+    close: async (): Promise<void> => void (await Promise.all(loops.map((loop) => loop.stop()))),
   };
 };
 

@@ -57,6 +57,11 @@ export class RadioMonitor implements Monitor {
     }
   }
 
+  suspectsFault(): boolean {
+    const faults = [this.#noFramesFault, this.#unusableDataFault, this.#sinkFault, this.#sourceFault];
+    return faults.some(({ isPresent }) => isPresent);
+  }
+
   check(): HealthCheck {
     const sampler = findChild(this.#node, 'sampler');
     if (sampler === undefined || !isStoppedOrFailed(sampler)) return this.#result;

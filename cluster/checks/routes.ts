@@ -5,7 +5,7 @@
  */
 import { createConnector, type ServerLogin } from '../../bus/nats/credentials.ts';
 import { serverName } from '../../bus/nats/serverConfig.ts';
-import { fetchServerStats } from '../../bus/nats/serverStats.ts';
+import { fetchOwnServerStats } from '../../bus/nats/serverStats.ts';
 import type { HealthCheck } from '../../protocol/health.ts';
 import { toServerUrls } from '../../protocol/membership/multiaddr.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
@@ -28,7 +28,7 @@ const { ok, problem, unknown } = checkResultBuilders('routes');
 
 export const singleServerCheck = ok('single nats-server; no routes needed');
 
-type Connection = Parameters<typeof fetchServerStats>[0];
+type Connection = Parameters<typeof fetchOwnServerStats>[0];
 
 interface RoutesOptions {
   readonly files: Pick<ClusterFiles, 'dir'> & { readonly config: Pick<ClusterFiles['config'], 'cluster' | 'nats'> };
@@ -117,11 +117,9 @@ export class RoutesMonitor implements Monitor {
   ) {
     const { cluster } = this.#options.files.config;
     try {
-      const ownName = serverName(cluster, name);
-      const stats = (await fetchServerStats(await this.#getConnection(url))).find((server) =>
-        isServerNamed(ownName, server.name),
-      );
-      if (stats === undefined) throw new Error(`${url} sent no statistics`);
+      const stats = await fetchOwnServerStats(await this.#getConnection(url));
+      if (stats === undefined || !isServerNamed(serverName(cluster, name), stats.name))
+        throw new Error(`${url} sent no statistics`);
       const hasRouteTo = (peer: string) =>
         stats.routes.some((route) => isServerNamed(serverName(cluster, peer), route));
       return { name, unroutedPeers: expectedNames.filter((peer) => peer !== name && !hasRouteTo(peer)) };

@@ -65,6 +65,8 @@ export interface GatherSelection {
   readonly elections?: boolean;
   /** Whether the trees include the memory and CPU use of each process. */
   readonly usage?: boolean;
+  /** Whether nobody is watching, so that the trees need no health checks or event loop lag. */
+  readonly background?: boolean;
   /** Whether to look for unresponsive nodes through other servers. */
   readonly partitions?: boolean;
 }
@@ -187,11 +189,14 @@ export class Gatherer {
    */
   async #fetchTree(
     name: string,
-    { usage }: GatherSelection,
+    { background, usage }: GatherSelection,
   ): Promise<{ readonly tree: TreeNode; readonly aheadMs: number | undefined }> {
     const { clock } = this.#options;
     const sentMs = clock.now();
-    const tree = await this.#request(name, 'supervisor.tree', usage ? { usage } : {});
+    const tree = await this.#request(name, 'supervisor.tree', {
+      ...(usage && { usage }),
+      ...(background && { background }),
+    });
     return { tree, aheadMs: tree.nowMs && tree.nowMs - (sentMs + clock.now()) / 2 };
   }
 

@@ -99,7 +99,7 @@ const recordTimeline = (clock: Clock, gatherer: Pick<Gatherer, 'gather'>) => {
   let isStopped = false;
   const poll = async (): Promise<void> => {
     // A failed poll only leaves a gap in the timeline.
-    const view = await gatherer.gather({ elections: true, trees: true }).catch(() => undefined);
+    const view = await gatherer.gather({ elections: true, trees: true, background: true }).catch(() => undefined);
     if (view !== undefined) timeline.add(view);
     if (!isStopped) timer = clock.after(pollMs + pollMsPerNode * (view?.nodes.length ?? 0), poll);
   };

@@ -329,6 +329,10 @@ export const supervisorMethods = {
     summary: 'Returns the supervision tree.',
     request: z.object({
       usage: z.boolean().optional().describe('Whether to measure the memory and CPU use of each process.'),
+      background: z
+        .boolean()
+        .optional()
+        .describe('Omits the health checks and the event loop lag, whose measurement would keep an idle node awake.'),
     }),
     reply: treeNodeSchema,
     ...readOnlyMethodOptions,

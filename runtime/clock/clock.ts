@@ -14,6 +14,12 @@ import { readUptimeMs } from './uptime.ts';
 /** The longest delay that Node's timers support (a signed 32-bit integer). Longer delays are chained. */
 const nativeTimerDelayMaxMs = 2 ** 31 - 1;
 
+/**
+ * Longer timers get one more millisecond. Otherwise Node would fire about half of them early, and each of those would
+ * wake the process a second time.
+ */
+const exactDelayMaxMs = 100;
+
 const nsPerMs = 1e6;
 
 /** The cap on a timestamp's fractional part, so that floating-point rounding never reaches the next millisecond. */
@@ -53,7 +59,8 @@ class RealTimer {
   }
 
   #arm(remainingMs: number): void {
-    this.#handle = setTimeout(() => this.#onTimeout(), Math.min(Math.ceil(remainingMs), nativeTimerDelayMaxMs));
+    const delayMs = Math.ceil(remainingMs) + (remainingMs > exactDelayMaxMs ? 1 : 0);
+    this.#handle = setTimeout(() => this.#onTimeout(), Math.min(delayMs, nativeTimerDelayMaxMs));
   }
 
   #onTimeout(): void {

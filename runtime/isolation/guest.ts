@@ -19,7 +19,8 @@ import type { ExitReason } from '../supervisor/model.ts';
 import type { ChildHooks } from '../supervisor/tree.ts';
 import { installCrashHandlers } from '../system/strayErrors.ts';
 import { board } from '../watchdog/activityBoard.ts';
-import { startHeartbeat, startWatchdog } from '../watchdog/watchdog.ts';
+import { Heartbeat } from '../watchdog/heartbeat.ts';
+import { startWatchdog } from '../watchdog/watchdog.ts';
 import { guestMarkerArgument, registeredDefinitions, withLoadingFlag } from './builtModule.ts';
 import { GuestOutbox } from './guestOutbox.ts';
 import { GuestSubprocesses } from './guestSubprocesses.ts';
@@ -101,7 +102,7 @@ class Guest {
     const { id, isolation, hungAfterMs } = this.#spec;
     every(clock, gaugeRefreshMs, () => this.#guestWorld.metrics.refresh(), new AbortController().signal);
     if (isolation === 'thread') {
-      startHeartbeat({ clock, log });
+      new Heartbeat(board, { clock, log, hungAfterMs });
       return;
     }
     const options = { clock, log, name: id, hungAfterMs, watchFd: guestWatchFd, parentPid: process.ppid, group: true };

@@ -7,9 +7,9 @@ import { deserialize } from 'node:v8';
 import { isMainThread, MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
 import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
-import { every } from '../../timing/waiting.ts';
 import type { ExitReason } from '../supervisor/model.ts';
-import { type Activity, ActivityBoard, HangDetector, hangCheckIntervalMs } from '../watchdog/activityBoard.ts';
+import { type Activity, ActivityBoard } from '../watchdog/activityBoard.ts';
+import { monitorBoard } from '../watchdog/boardMonitor.ts';
 import { isInspectorOpen } from '../watchdog/inspector.ts';
 import { monitorWatchdogPipe } from '../watchdog/liveness.ts';
 import { guestMarkerArgument, isGuest, resolveCompiledModule } from './builtModule.ts';
@@ -152,18 +152,11 @@ export class ThreadLink implements GuestLink {
   #monitorHeartbeat({ clock, hungAfterMs }: LinkOptions, hooks: LinkHooks): void {
     const board = this.#board;
     const startedAtMs = clock.elapsed();
-    let detector: HangDetector | undefined;
-    const check = (): void => {
-      const nowMs = clock.elapsed();
-      if (board.heartbeatCount === 0 && nowMs - startedAtMs < startTimeoutMs) return;
-      detector ??= new HangDetector(hungAfterMs, board.heartbeatCount, nowMs);
-      // A thread that is paused in a debugger is not hung. Threads are debugged through the main thread's inspector.
-      if (detector.check(board.heartbeatCount, board.isWaiting || isInspectorOpen(), nowMs)) {
-        this.#monitorController.abort();
-        hooks.onHung(board.activity(), detector.blockedMs);
-      } else if (detector.isBusy) board.recordBlocker();
-    };
-    every(clock, hangCheckIntervalMs(hungAfterMs), check, this.#monitorController.signal);
+    const isStarting = (): boolean => board.heartbeatCount === 0 && clock.elapsed() - startedAtMs < startTimeoutMs;
+    // A thread that is paused in a debugger is not hung. Threads are debugged through the main thread's inspector.
+    const isExcused = (): boolean => isStarting() || isInspectorOpen();
+    const onHung = (blockedMs: number): void => hooks.onHung(board.activity(), blockedMs);
+    monitorBoard(board, { clock, hungAfterMs, isExcused, onHung }, this.#monitorController.signal);
   }
 }
 

@@ -59,13 +59,15 @@ export const serveSystemMethods = (
 ): readonly (() => void)[] => {
   const { bus, clock, log } = world;
   const usageMeter = new UsageMeter(clock);
-  const describeTree = (): TreeNode => {
+  const describeTree = (isBackground = false): TreeNode => {
+    if (isBackground) return { ...tree.tree(), nowMs: clock.now() };
     const lagMs = loopLagMs?.();
     const processFields = { nowMs: clock.now(), ...(checks && { checks: [...checks()] }) };
     return { ...tree.tree(), ...processFields, ...(lagMs !== undefined && { loopLagMs: lagMs }) };
   };
   const handlers: Handlers = {
-    'supervisor.tree': ({ payload }) => (payload.usage === true ? usageMeter.addUsage(describeTree()) : describeTree()),
+    'supervisor.tree': ({ payload: { background, usage } }) =>
+      usage === true ? usageMeter.addUsage(describeTree(background)) : describeTree(background),
     'supervisor.restart': ({ payload }) => handleCommand(tree, 'command.restart', payload.id),
     'supervisor.stop': ({ payload }) => handleCommand(tree, 'command.stop', payload.id),
     'supervisor.start': ({ payload }) => handleCommand(tree, 'command.start', payload.id),

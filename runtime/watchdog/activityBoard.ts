@@ -18,7 +18,9 @@ const stringCountIndex = 3;
 const debuggerFlagIndex = 4;
 /** The first of three fields in which the monitor records the actor, state and event that blocked the event loop. */
 const blockingActivityIndex = 5;
-const stackOffset = 8;
+/** This field is 1 while the thread has little to do, and writes its heartbeat at the idle interval. */
+const idleFlagIndex = 8;
+const stackOffset = 9;
 /**
  * Maximum number of nested dispatches that are recorded. Deeper ones overwrite the oldest. It must be a power of two.
  */
@@ -42,9 +44,16 @@ export interface Activity {
 
 const allocateBoardMemory = (): SharedArrayBuffer => new SharedArrayBuffer(headerBytes + stringsMax * stringSlotBytes);
 
+/** Is told about every dispatch, while that dispatch is still the innermost one on the board. */
+export interface DispatchObserver {
+  onOutermostBegin(): void;
+  onEnd(): void;
+}
+
 /** One thread writes a board and others read it. The operating system allocates only the pages that are written. */
 export class ActivityBoard {
   readonly shared: SharedArrayBuffer;
+  observer: DispatchObserver | undefined;
   readonly #ints: Int32Array;
   readonly #bytes: Buffer;
   /** The slots of states and event types, which are never released. */
@@ -71,6 +80,10 @@ export class ActivityBoard {
   /** Counts as a heartbeat, for a thread that is working normally but cannot run its heartbeat timer. */
   recordProgress(): void {
     Atomics.add(this.#ints, heartbeatCountIndex, 1);
+  }
+
+  setIdle(isIdle: boolean): void {
+    Atomics.store(this.#ints, idleFlagIndex, isIdle ? 1 : 0);
   }
 
   setWaiting(isWaiting: boolean): void {
@@ -116,6 +129,7 @@ export class ActivityBoard {
     ints[offset + 1] = state;
     ints[offset + 2] = 0;
     ints[depthIndex] = depth + 1;
+    if (depth === 0) this.observer?.onOutermostBegin();
   }
 
   /** Sets the event of the innermost dispatch. */
@@ -127,6 +141,7 @@ export class ActivityBoard {
   }
 
   endDispatch(): void {
+    this.observer?.onEnd();
     const ints = this.#ints;
     ints[depthIndex] = (ints[depthIndex] ?? 1) - 1;
   }
@@ -159,6 +174,11 @@ export class ActivityBoard {
   /** The heartbeat counter, which increases as long as the event loop is running. */
   get heartbeatCount(): number {
     return Atomics.load(this.#ints, heartbeatCountIndex);
+  }
+
+  /** Whether the thread writes heartbeats at the idle interval, and is not running a dispatch. */
+  get isResting(): boolean {
+    return Atomics.load(this.#ints, idleFlagIndex) === 1 && this.#topFrameOffset() === undefined;
   }
 
   /** Whether the loop is waiting for a blocking call, or may be waiting at a breakpoint. */
@@ -204,12 +224,18 @@ export const setBoard = (sharedMemory: SharedArrayBuffer): void => {
 export const hungAfterMsDefault = 10_000;
 /** A loop counts as busy if it lags by more than this, which is when users begin to notice. */
 export const busyThresholdMs = 200;
-/** The heartbeat interval. It is short enough to detect a busy loop, at the cost of ten wake-ups per second. */
+/** The heartbeat interval of a thread that has work. It is short enough to detect a busy loop. */
 export const heartbeatMs = 100;
+/** The maximum heartbeat interval of an idle thread. */
+const idleHeartbeatMsMax = 1_000;
 /** The maximum interval between heartbeats from one process to another. */
 const processHeartbeatMsMax = 1_000;
 
-/** Returns how often to check the heartbeat. */
+/** Returns the heartbeat interval of an idle thread. It delays the detection of a hang by a fraction of the timeout. */
+export const idleHeartbeatMs = (hungAfterMs: number): number =>
+  Math.max(heartbeatMs, Math.min(idleHeartbeatMsMax, hungAfterMs / 10));
+
+/** Returns how often to check the heartbeat of a thread that has work. */
 export const hangCheckIntervalMs = (hungAfterMs: number): number =>
   Math.max(heartbeatMs / 2, Math.min(heartbeatMs * 2, hungAfterMs / 5));
 

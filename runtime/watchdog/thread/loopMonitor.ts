@@ -5,35 +5,31 @@
 
 import type { Clock } from '../../../timing/clock.ts';
 import { every } from '../../../timing/waiting.ts';
-import { ActivityBoard, HangDetector, hangCheckIntervalMs, processHeartbeatIntervalMs } from '../activityBoard.ts';
+import { ActivityBoard, processHeartbeatIntervalMs } from '../activityBoard.ts';
+import { monitorBoard } from '../boardMonitor.ts';
 import type { LoopWatch } from '../messages.ts';
 import { killProcess, stderr, write } from './process.ts';
 
 export const monitorLoop = (watch: LoopWatch, clock: Clock, signal: AbortSignal): void => {
   const board = new ActivityBoard(watch.shared);
-  const detector = new HangDetector(watch.hungAfterMs, board.heartbeatCount, clock.elapsed());
 
-  const reportHangAndKill = (): void => {
+  const reportHangAndKill = (blockedMs: number): void => {
     const { actor = '', state = '', event = '' } = board.activity() ?? {};
-    const heldMs = Math.round(detector.blockedMs);
+    const heldMs = Math.round(blockedMs);
     const fields = { node: watch.name, action: 'loop_hung', actor, state, event, heldMs };
     const line = `${JSON.stringify({ level: 'error', time: Math.floor(clock.now()), ...fields })}\n`;
     if (!write(watch.watchFd, line)) write(stderr, line);
     killProcess({ withGroup: watch.group });
   };
 
-  const checkLiveness = (): void => {
+  const attendToParent = (): void => {
     if (watch.parentPid !== undefined && process.ppid !== watch.parentPid) killProcess({ withGroup: watch.group });
-    if (detector.check(board.heartbeatCount, board.isWaiting, clock.elapsed())) reportHangAndKill();
-    else if (detector.isBusy) board.recordBlocker();
-  };
-
-  /** An empty line is a heartbeat. */
-  const sendHeartbeat = (): void => {
+    // An empty line is a heartbeat.
     write(watch.watchFd, '\n');
   };
 
-  sendHeartbeat();
-  every(clock, hangCheckIntervalMs(watch.hungAfterMs), checkLiveness, signal);
-  if (watch.watchFd !== undefined) every(clock, processHeartbeatIntervalMs(watch.hungAfterMs), sendHeartbeat, signal);
+  attendToParent();
+  monitorBoard(board, { clock, hungAfterMs: watch.hungAfterMs, onHung: reportHangAndKill }, signal);
+  if (watch.watchFd !== undefined || watch.parentPid !== undefined)
+    every(clock, processHeartbeatIntervalMs(watch.hungAfterMs), attendToParent, signal);
 };
