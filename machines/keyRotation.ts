@@ -2,7 +2,7 @@
  * Statechart of key rotation. It derives new keys for every epoch and deletes them once their epoch is no longer
  * accepted.
  *
- * A validator derives the keys of all its devices. A device derives its own keys with its home validator, which is the
+ * A validator derives the keys of all member devices, and those of enrolled devices on request. A device derives its own keys with its home validator, which is the
  * leader. Keys come from the link secret, a long-term secret of the two ends, and optionally from channel bits, which
  * both ends measure on their radio channel and reconcile in a key agreement. A device with a radio tries an agreement
  * first, so that applications get measured keys from the start. If that fails, it derives keys from the link secret
@@ -267,7 +267,7 @@ export const keyRotationMachine = keyRotation.createMachine({
         },
         deriving: {
           description:
-            "Derives this epoch's keys. A validator derives keys for all its devices, and a device derives its own.",
+            "Derives this epoch's keys. A validator derives keys for all member devices, and a device derives its own.",
           invoke: {
             id: 'derivation',
             src: 'deriveKeys',

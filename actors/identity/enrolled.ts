@@ -29,8 +29,10 @@ export interface EnrolledDevice {
 
 type StoreWorld = Pick<NodeActorWorld, 'store' | 'memory'>;
 
-/** Number of devices in one store entry (39 KB). */
+/** Maximum number of devices in one store entry (39 KB). Versions up to 0.6 fill their shards. */
 const devicesPerShard = 1_024;
+/** Number of devices in a new shard. It is small, because every change writes the whole shard again. */
+const devicesPerNewShard = 24;
 const macBytes = 6;
 const keyBytes = 32;
 /** Size of a record: MAC and secret in `fleet.<shard>`, or time and public key in `fleetKeys.<shard>`. */
@@ -46,7 +48,9 @@ interface Fleet {
   readonly slots: Map<string, number>;
   /** Store entries that could not be read. */
   readonly corruptEntries: string[];
-  /** The cached hash buckets with which validators compare their fleets. Every change to the fleet clears them. */
+  /** The number of devices that were not removed. */
+  count: number;
+  /** The hash buckets with which validators compare their fleets. They are computed on first use. */
   buckets?: FleetBuckets | undefined;
 }
 
@@ -62,7 +66,7 @@ const listMacs = (shard: Uint8Array): readonly string[] =>
   Array.from({ length: shard.length / recordBytes }, (_, position) => toHex(recordMac(recordAt(shard, position))));
 
 const fleet = memo('fleet', ({ store }: Pick<NodeActorWorld, 'store'>): Fleet => {
-  const loadedFleet: Fleet = { shards: [], keys: [], slots: new Map(), corruptEntries: [] };
+  const loadedFleet: Fleet = { shards: [], keys: [], slots: new Map(), corruptEntries: [], count: 0 };
   for (const key of store.keys(secretsPrefix)) {
     const index = Number(key.slice(secretsPrefix.length));
     const storedValue = store.get(key);
@@ -75,6 +79,7 @@ const fleet = memo('fleet', ({ store }: Pick<NodeActorWorld, 'store'>): Fleet =>
     for (const [position, mac] of listMacs(shard).entries())
       loadedFleet.slots.set(mac, index * devicesPerShard + position);
   }
+  for (const slot of loadedFleet.slots.values()) if (!isRemovedAt(loadedFleet, slot)) loadedFleet.count++;
   return loadedFleet;
 });
 
@@ -97,14 +102,18 @@ const removedKeyBytes = fromHex(removedDeviceKey);
 export const isRemoved = ({ kexKey }: Pick<EnrolledDevice, 'kexKey'>): boolean =>
   kexKey !== undefined && kexKey[0] === removedKeyBytes[0] && equalBytes(kexKey, removedKeyBytes);
 
+const isRemovedAt = ({ keys }: Fleet, slot: number): boolean => {
+  const { index, position } = locateSlot(slot);
+  return isRemoved({ kexKey: recordAt(keys[index], position).subarray(macBytes) });
+};
+
 /** Yields the MACs of all enrolled devices in hex. */
 export function* enrolledMacs(world: StoreWorld): Generator<string> {
-  const { keys, slots } = fleet.of(world);
-  for (const [mac, slot] of slots) {
-    const { index, position } = locateSlot(slot);
-    if (!isRemoved({ kexKey: recordAt(keys[index], position).subarray(macBytes) })) yield mac;
-  }
+  const currentFleet = fleet.of(world);
+  for (const [mac, slot] of currentFleet.slots) if (!isRemovedAt(currentFleet, slot)) yield mac;
 }
+
+export const countEnrolled = (world: StoreWorld): number => fleet.of(world).count;
 
 export const findEnrolled = (world: StoreWorld, mac: string): EnrolledDevice | undefined => {
   const { slots: slotsByMac } = fleet.of(world);
@@ -138,9 +147,14 @@ export const enrol = (world: StoreWorld, devices: readonly EnrolledDevice[]): vo
   const newSlots = new Map<string, number>();
   let nextFreeSlot =
     shards.length === 0 ? 0 : (shards.length - 1) * devicesPerShard + (shards.at(-1)?.length ?? 0) / recordBytes;
+  const allocateSlot = (): number => {
+    const { index, position } = locateSlot(nextFreeSlot);
+    if (position >= devicesPerNewShard) nextFreeSlot = (index + 1) * devicesPerShard;
+    return nextFreeSlot++;
+  };
   for (const device of devices) {
     const macHex = toHex(device.mac);
-    const slot = slotsByMac.get(macHex) ?? newSlots.get(macHex) ?? nextFreeSlot++;
+    const slot = slotsByMac.get(macHex) ?? newSlots.get(macHex) ?? allocateSlot();
     const { index, position } = locateSlot(slot);
     const oldShard = changedShards.get(index) ?? { shard: shards[index]?.slice(), keys: keys[index]?.slice() };
     const newShard = { shard: ensureCapacity(oldShard.shard, position), keys: ensureCapacity(oldShard.keys, position) };
@@ -156,12 +170,21 @@ export const enrol = (world: StoreWorld, devices: readonly EnrolledDevice[]): vo
       ]),
     ),
   );
+  for (const [macHex, slot] of newSlots) if (slotsByMac.has(macHex)) tally(currentFleet, slot, -1);
   for (const [index, { shard, keys: publicKeys }] of changedShards) {
     shards[index] = shard;
     keys[index] = publicKeys;
   }
-  for (const [macHex, slot] of newSlots) slotsByMac.set(macHex, slot);
-  currentFleet.buckets = undefined;
+  for (const [macHex, slot] of newSlots) {
+    slotsByMac.set(macHex, slot);
+    tally(currentFleet, slot, 1);
+  }
+};
+
+/** Adds a record to the device count and the bucket checksums, or subtracts it. */
+const tally = (currentFleet: Fleet, slot: number, sign: 1 | -1): void => {
+  if (!isRemovedAt(currentFleet, slot)) currentFleet.count += sign;
+  if (currentFleet.buckets !== undefined) tallyBucket(currentFleet, currentFleet.buckets, slot, sign);
 };
 
 const writeDeviceRecord = (
@@ -196,7 +219,7 @@ interface FleetBuckets {
   /** An order-independent checksum of the MACs and keys in each bucket. */
   readonly sums: Uint32Array;
   /** The record indexes in each bucket. */
-  readonly slots: readonly number[][];
+  readonly slots: readonly Set<number>[];
 }
 
 const getBuckets = (world: StoreWorld): FleetBuckets => {
@@ -206,17 +229,19 @@ const getBuckets = (world: StoreWorld): FleetBuckets => {
   return buckets;
 };
 
-const computeBuckets = ({ keys, slots: slotsByMac, shards }: Fleet): FleetBuckets => {
-  const sums = new Uint32Array(bucketCount);
-  const slotsByBucket = Array.from({ length: bucketCount }, (): number[] => []);
-  for (const slot of slotsByMac.values()) {
-    const { index, position } = locateSlot(slot);
-    const mac = recordMac(recordAt(shards[index], position));
-    const bucket = crcOf(mac) % bucketCount;
-    sums[bucket] = (sums[bucket] ?? 0) + crcOf(mac, recordAt(keys[index], position).subarray(macBytes));
-    slotsByBucket[bucket]?.push(slot);
-  }
-  return { sums, slots: slotsByBucket };
+const tallyBucket = ({ keys, shards }: Fleet, { sums, slots }: FleetBuckets, slot: number, sign: 1 | -1): void => {
+  const { index, position } = locateSlot(slot);
+  const mac = recordMac(recordAt(shards[index], position));
+  const bucket = crcOf(mac) % bucketCount;
+  sums[bucket] = (sums[bucket] ?? 0) + sign * crcOf(mac, recordAt(keys[index], position).subarray(macBytes));
+  slots[bucket]?.add(slot);
+};
+
+const computeBuckets = (currentFleet: Fleet): FleetBuckets => {
+  const slots = Array.from({ length: bucketCount }, () => new Set<number>());
+  const buckets = { sums: new Uint32Array(bucketCount), slots };
+  for (const slot of currentFleet.slots.values()) tallyBucket(currentFleet, buckets, slot, 1);
+  return buckets;
 };
 
 /** Returns a 4-byte checksum per bucket, or no bytes if no device is enrolled. */

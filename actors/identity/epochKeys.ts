@@ -1,7 +1,8 @@
 /**
  * The keys that a validator has derived for one epoch, as the fixed-size binary records that `keyring.ts` stores.
  *
- * Records are grouped into shards, each of which is one store entry. A slot is a record's index across all shards.
+ * Records are grouped into shards, each of which is one store entry. A slot is a record's index across all shards. Seeded
+ * keys (`seededKeys.ts`) can be derived again, so their records are never stored, and have negative slots.
  */
 import { concatBytes, u32Bytes } from '../../protocol/bytes.ts';
 import type { FeatureKeys } from '../../protocol/identity/featureKeys.ts';
@@ -24,8 +25,10 @@ export interface KeyMaterial extends Pick<FeatureKeys, 'featureKey' | 'sessionKe
   readonly planDigest: Uint8Array;
 }
 
-/** Number of devices in a shard. A full shard is 85 KB and takes a few milliseconds to store. */
-export const devicesPerShard = 512;
+/** Maximum number of devices in a shard. A full shard is 85 KB and takes a few milliseconds to store. */
+const devicesPerShard = 512;
+/** A stored shard of this size gets no more records, because each addition would write all of them again. */
+const appendableRecordsMax = 4;
 
 /**
  * A record stores its channel as an index into this list, plus one. Zero means that the keys were erased and only their
@@ -57,7 +60,6 @@ class Shard {
   /** The header and records in their stored form. */
   bytes: Uint8Array;
   count: number;
-  isChanged = false;
 
   constructor(bytes: Uint8Array) {
     this.bytes = bytes;
@@ -107,9 +109,16 @@ export const epochOfShard = (storedShard: unknown): number | undefined => {
   return isShard ? readU32(storedShard, 0) : undefined;
 };
 
+const shardIndexOf = (slot: number): number => Math.floor((slot < 0 ? ~slot : slot) / devicesPerShard);
+const positionOf = (slot: number): number => (slot < 0 ? ~slot : slot) % devicesPerShard;
+const pseudonymIn = (record: Uint8Array): string => toHexFast(record.subarray(offsets.pseudonym, offsets.planDigest));
+
 export class EpochKeys {
   readonly epoch: number;
   readonly shards: Shard[] = [];
+  /** The indexes of the shards that differ from their stored form. */
+  readonly changedShards = new Set<number>();
+  #seededShards: Shard[] = [];
   /** Record indexes, keyed by MAC and by pseudonym in hex. */
   readonly #slotsByMac = new Map<string, number>();
   readonly #slotsByPseudonym = new Map<string, number>();
@@ -139,8 +148,7 @@ export class EpochKeys {
       // Treat all loaded keys as in use. Whether an application received them is not stored, because that would cost a
       // disk sync per request.
       this.#slotsInUse.add(slot);
-      if (record[offsets.channel] !== 0)
-        this.#slotsByPseudonym.set(toHexFast(record.subarray(offsets.pseudonym, offsets.planDigest)), slot);
+      if (record[offsets.channel] !== 0) this.#slotsByPseudonym.set(pseudonymIn(record), slot);
     }
   }
 
@@ -164,10 +172,15 @@ export class EpochKeys {
     return (this.#record(this.#slotsByMac.get(mac))?.[offsets.channel] ?? 0) !== 0;
   }
 
-  /** Whether a device's keys are on disk. */
+  /** Whether a device's current keys follow from the epoch's seed. */
+  isSeeded(mac: string): boolean {
+    return (this.#slotsByMac.get(mac) ?? 0) < 0;
+  }
+
+  /** Whether a device's record is on disk. */
   isStored(mac: string): boolean {
     const slot = this.#slotsByMac.get(mac);
-    return slot !== undefined && this.shards[Math.floor(slot / devicesPerShard)]?.isChanged === false;
+    return slot !== undefined && slot >= 0 && !this.changedShards.has(shardIndexOf(slot));
   }
 
   findByDevice(mac: string): KeyMaterial | undefined {
@@ -188,12 +201,34 @@ export class EpochKeys {
    * @param mac in hex
    */
   put(mac: string, keys: KeyMaterial): void {
-    const slot = this.#reusableSlot(mac) ?? this.#allocateSlot(keys.validatorMac);
-    const shard = this.shards[Math.floor(slot / devicesPerShard)];
-    const record = shard?.record(slot % devicesPerShard);
-    if (shard === undefined || record === undefined) return;
-    if (record[offsets.channel] !== 0)
-      this.#slotsByPseudonym.delete(toHexFast(record.subarray(offsets.pseudonym, offsets.planDigest)));
+    this.#storeSeededRecord(mac);
+    this.#write(this.#reusableSlot(mac) ?? this.#allocateSlot(keys.validatorMac), mac, keys);
+  }
+
+  /** Adds the seeded keys of a device that has no keys. */
+  putSeeded(mac: string, keys: KeyMaterial): void {
+    this.#slotsByMac.delete(mac);
+    this.#supersededSlots.delete(mac);
+    const isFull = (this.#seededShards.at(-1)?.count ?? devicesPerShard) === devicesPerShard;
+    this.#write(~this.#append(this.#seededShards, keys.validatorMac, isFull), mac, keys);
+  }
+
+  /**
+   * Moves a device's seeded keys into a stored record before they are replaced or erased. The seed no longer applies to
+   * a device that has a record, so the keys and their counter would otherwise be lost in a restart.
+   */
+  #storeSeededRecord(mac: string): void {
+    const keys = this.isSeeded(mac) ? this.findByDevice(mac) : undefined;
+    if (keys === undefined) return;
+    this.#record(this.#slotsByMac.get(mac))?.fill(0);
+    this.#slotsByMac.delete(mac);
+    this.#write(this.#allocateSlot(keys.validatorMac), mac, keys);
+  }
+
+  #write(slot: number, mac: string, keys: KeyMaterial): void {
+    const record = this.#record(slot);
+    if (record === undefined) return;
+    if (record[offsets.channel] !== 0) this.#slotsByPseudonym.delete(pseudonymIn(record));
     record.set(keys.deviceMac, offsets.mac);
     record.set(u32Bytes(keys.counter + 1), offsets.derivations);
     record[offsets.channel] = channels.indexOf(keys.channel) + 1;
@@ -203,32 +238,35 @@ export class EpochKeys {
     record.set(keys.featureKey, offsets.featureKey);
     record.set(keys.sessionKey, offsets.sessionKey);
     record.set(keys.digest, offsets.digest);
-    shard.isChanged = true;
+    this.#markChanged(slot);
     this.#slotsInUse.delete(slot);
     this.#indexRecord(mac, slot);
     this.#slotsByPseudonym.set(toHexFast(keys.pseudonym), slot);
   }
 
-  /** Erases the keys but keeps their counters, so that no counter is reused. */
+  /** Erases the keys but keeps their counters, so that no counter is reused. The seed has that of seeded keys. */
   erase(): void {
+    for (const [mac, slot] of this.#slotsByMac) if (slot < 0) this.#slotsByMac.delete(mac);
+    for (const { bytes } of this.#seededShards) bytes.fill(0);
+    this.#seededShards = [];
     this.#slotsByPseudonym.clear();
     this.#slotsInUse.clear();
-    for (const shard of this.shards) {
+    for (const [index, shard] of this.shards.entries()) {
       for (let position = 0; position < shard.count; position++) shard.record(position).fill(0, offsets.channel);
-      shard.isChanged = true;
+      this.changedShards.add(index);
     }
   }
 
   /** Like `erase`, for the keys of one device. */
   eraseDevice(mac: string): void {
+    this.#storeSeededRecord(mac);
     for (const slot of this.#listDeviceSlots(mac)) {
-      const shard = this.shards[Math.floor(slot / devicesPerShard)];
       const record = this.#record(slot);
-      if (shard === undefined || record === undefined) continue;
-      this.#slotsByPseudonym.delete(toHexFast(record.subarray(offsets.pseudonym, offsets.planDigest)));
+      if (record === undefined) continue;
+      this.#slotsByPseudonym.delete(pseudonymIn(record));
       this.#slotsInUse.delete(slot);
       record.fill(0, offsets.channel);
-      shard.isChanged = true;
+      this.#markChanged(slot);
     }
   }
 
@@ -267,24 +305,33 @@ export class EpochKeys {
   }
 
   #allocateSlot(validatorMac: Uint8Array): number {
-    const lastShard = this.shards.at(-1);
-    const isFull = lastShard === undefined || lastShard.count === devicesPerShard;
-    const shard = isFull ? new Shard(concatBytes(u32Bytes(this.epoch), validatorMac)) : lastShard;
-    if (isFull) this.shards.push(shard);
-    return (this.shards.length - 1) * devicesPerShard + shard.append();
+    const count = this.shards.at(-1)?.count ?? devicesPerShard;
+    const isChanged = this.changedShards.has(this.shards.length - 1);
+    return this.#append(this.shards, validatorMac, count >= (isChanged ? devicesPerShard : appendableRecordsMax));
+  }
+
+  #append(shards: Shard[], validatorMac: Uint8Array, needsNewShard: boolean): number {
+    if (needsNewShard) shards.push(new Shard(concatBytes(u32Bytes(this.epoch), validatorMac)));
+    return (shards.length - 1) * devicesPerShard + (shards.at(-1)?.append() ?? 0);
+  }
+
+  #markChanged(slot: number): void {
+    if (slot >= 0) this.changedShards.add(shardIndexOf(slot));
+  }
+
+  #shard(slot: number): Shard | undefined {
+    return (slot < 0 ? this.#seededShards : this.shards)[shardIndexOf(slot)];
   }
 
   #record(slot: number | undefined): Uint8Array | undefined {
-    return slot === undefined
-      ? undefined
-      : this.shards[Math.floor(slot / devicesPerShard)]?.record(slot % devicesPerShard);
+    return slot === undefined ? undefined : this.#shard(slot)?.record(positionOf(slot));
   }
 
   /** Reads the keys in a slot. The result is a copy, because the record may change. */
   #readKeys(slot: number | undefined): KeyMaterial | undefined {
     const record = this.#record(slot)?.slice();
     const channel = channels[(record?.[offsets.channel] ?? 0) - 1];
-    const shard = this.shards[Math.floor((slot ?? 0) / devicesPerShard)];
+    const shard = this.#shard(slot ?? 0);
     if (record === undefined || channel === undefined || shard === undefined) return undefined;
     return {
       epoch: this.epoch,

@@ -12,7 +12,7 @@ import type { VerbReply } from '../../protocol/verbs.ts';
 import { memo } from '../../runtime/world/memory.ts';
 import { clusterNow, membersFact } from '../facts.ts';
 import type { NodeActorWorld, NodeIdentity } from '../world.ts';
-import { type EnrolledDevice, enrolledMacs, findEnrolled, isRemoved } from './enrolled.ts';
+import { countEnrolled, type EnrolledDevice, findEnrolled, isRemoved } from './enrolled.ts';
 
 export type DeviceWorld = Pick<NodeActorWorld, 'store' | 'memory' | 'identity' | 'facts'>;
 
@@ -43,11 +43,9 @@ export const findDeviceKey = (world: Omit<DeviceWorld, 'identity'>, mac: string)
   return kexKey && toHex(kexKey);
 };
 
-/** Yields the MAC, in hex, of every device for which this validator derives keys. */
-export function* allDeviceMacs(world: DeviceWorld): Generator<string> {
-  for (const { mac } of world.facts.get(membersFact)?.devices ?? []) yield toHex(mac);
-  yield* enrolledMacs(world);
-}
+/** Counts the devices for which this validator derives keys. */
+export const countDevices = (world: DeviceWorld): number =>
+  (world.facts.get(membersFact)?.devices.length ?? 0) + countEnrolled(world);
 
 interface CachedLinkSecret {
   readonly kexKey: Uint8Array;
@@ -97,99 +95,18 @@ export const toEnrolledDevice = (
   }
 };
 
-// ── Capacity: whether an epoch is long enough for the fleet ──
-
-type CapacityWorld = DeviceWorld & Pick<NodeActorWorld, 'config' | 'memory'>;
-
-/** Assumed derivation time per device until it has been measured. It is typical for a server. */
-const msPerDeviceDefault = 0.03;
-/** Lower bound on the derivation time per device. */
-const msPerDeviceMin = 0.001;
-/** Minimum number of devices for a meaningful measurement. */
-const measuredDevicesMin = 1_000;
-/** Maximum fraction of an epoch that deriving all device keys may take on an otherwise idle machine. */
-const idleDerivationBudgetFraction = 0.15;
-/** Maximum fraction of an epoch that deriving all device keys may take on a busy machine. */
-const busyDerivationBudgetFraction = 0.5;
-
-/** Number of recent epochs used to estimate the derivation time per device. */
-const derivationSamplesMax = 31;
-const derivationTimes = memo('keys.paces', (): readonly number[] => []);
-/** Number of recent epochs used to estimate the elapsed time per device, including other load on the machine. */
-const recentEpochsMax = 5;
-/** Minimum number of epochs before the machine is reported as busy, so that a brief spike is ignored. */
-const recentEpochsMin = 3;
-const elapsedMsPerDevice = memo('keys.lately', (): readonly number[] => []);
-
-const quantile = (values: readonly number[], fraction: number): number | undefined =>
-  values.toSorted((a, b) => a - b)[Math.floor(values.length * fraction)];
-
-/** The reason why devices are getting their keys late, or undefined if they are not. */
-const keyDelayReason = memo('keys.late', (): string | undefined => undefined);
-export const getKeyDelayReason = (system: Pick<NodeActorWorld, 'memory'>): string | undefined =>
-  keyDelayReason.of(system);
-
-/** Returns the device count, the maximum count that the epoch duration supports, and the minimum epoch duration. */
-export const estimateFleetCapacity = (world: CapacityWorld): VerbReply<'keys.fleet'> => {
-  const { epochDurationMs } = world.config.parameters;
-  const msPerDevice = quantile(derivationTimes.of(world), 0.5) ?? msPerDeviceDefault;
-  const devices = [...allDeviceMacs(world)].length;
-  return {
-    devices,
-    devicesMax: Math.floor((epochDurationMs * idleDerivationBudgetFraction) / msPerDevice),
-    epochDurationMs,
-    epochDurationMsMin: Math.ceil((devices * msPerDevice) / idleDerivationBudgetFraction),
-  };
-};
+/** Replies to `keys.fleet`. Keys are derived on request, so the epoch duration does not limit the fleet. */
+export const describeFleet = (world: DeviceWorld & Pick<NodeActorWorld, 'config'>): VerbReply<'keys.fleet'> => ({
+  devices: countDevices(world),
+  devicesMax: Number.MAX_SAFE_INTEGER,
+  epochDurationMs: world.config.parameters.epochDurationMs,
+  epochDurationMsMin: 0,
+});
 
 const formatSeconds = (ms: number): string => `${Math.ceil(ms / 1_000)} s`;
 
-/** Describes the problem if epochs are too short for the fleet, or returns undefined. */
+/** Describes the problem if epochs are too short for the fleet, which only a validator up to version 0.6 reports. */
 export const describeCapacityProblem = (fleet: VerbReply<'keys.fleet'>): string | undefined =>
   fleet.devices <= fleet.devicesMax
     ? undefined
-    : `${formatSeconds(fleet.epochDurationMs)} epochs allow key derivation for only ${fleet.devicesMax} devices; ${fleet.devices} devices need epochs of ${formatSeconds(fleet.epochDurationMsMin)} (init --epoch-duration)`;
-
-/** Timings of the key derivation at the start of an epoch. */
-interface RotationTimings {
-  readonly derivedCount: number;
-  readonly tookMs: number;
-  /** Derivation time per device in ms, measured over small batches. */
-  readonly batchTimes: readonly number[];
-  /** Storage time per device in ms, measured per commit. */
-  readonly commitTimes: readonly number[];
-}
-
-/**
- * Records the timings of a rotation, and logs a warning if keys are late. The time per device is taken from the fastest
- * batches, because the slower ones include time spent in other processes.
- */
-export const recordRotationTime = (
-  world: CapacityWorld & Pick<NodeActorWorld, 'log'>,
-  rotation: RotationTimings,
-): void => {
-  const { commitTimes, derivedCount, batchTimes, tookMs } = rotation;
-  if (derivedCount >= measuredDevicesMin) {
-    const msPerDeviceMeasured = (quantile(batchTimes, 0.25) ?? 0) + (quantile(commitTimes, 0.25) ?? 0);
-    derivationTimes.set(
-      world,
-      [...derivationTimes.of(world), Math.max(msPerDeviceMin, msPerDeviceMeasured)].slice(-derivationSamplesMax),
-    );
-    elapsedMsPerDevice.set(world, [...elapsedMsPerDevice.of(world), tookMs / derivedCount].slice(-recentEpochsMax));
-  }
-  const fleet = estimateFleetCapacity(world);
-  const problem = describeCapacityProblem(fleet) ?? describeOverload(fleet, elapsedMsPerDevice.of(world));
-  if (problem !== undefined && keyDelayReason.of(world) === undefined) world.log.warn('fleet_too_large', { ...fleet });
-  keyDelayReason.set(world, problem);
-};
-
-/** Returns a warning if other load on the machine has made key derivation too slow in most of the recent epochs. */
-const describeOverload = (
-  { devices, epochDurationMs }: VerbReply<'keys.fleet'>,
-  recentTimes: readonly number[],
-): string | undefined => {
-  const tookMs = devices * (quantile(recentTimes, 0.5) ?? 0);
-  return recentTimes.length < recentEpochsMin || tookMs <= busyDerivationBudgetFraction * epochDurationMs
-    ? undefined
-    : `key derivation for ${devices} devices is running late because this machine is busy; reduce its load or use longer epochs`;
-};
+    : `${formatSeconds(fleet.epochDurationMs)} epochs allow key derivation for only ${fleet.devicesMax} devices; ${fleet.devices} devices need epochs of ${formatSeconds(fleet.epochDurationMsMin)} (init --epoch-duration), or upgraded validators`;

@@ -16,19 +16,27 @@ import type { Member } from '../../protocol/membership/types.ts';
 import { keyRetentionEpochs } from '../../protocol/parameters.ts';
 import type { AnswersOf } from '../../runtime/core/definition/define.ts';
 import { audit } from '../../runtime/observability/audit.ts';
+import { delay } from '../../timing/waiting.ts';
 import { assertEpochTolerated, currentEpoch, keyValidityPeriod, membersFact, NotSynchronizedError } from '../facts.ts';
 import { confirmAgreedBits, handleAgree } from '../radio/links.ts';
 import { checkNonceReplay } from '../signedMessages.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { findEnrolled, isRemoved } from './enrolled.ts';
-import { estimateFleetCapacity, toEnrolledDevice } from './fleet.ts';
+import { describeFleet, toEnrolledDevice } from './fleet.ts';
 import { describeKeys, receiveKeyBatch, replicateKeys } from './keyReplication.ts';
 import { type KeyMaterial, keyring } from './keyring.ts';
 import { assertAgreementAllowed, assertChannelAllowed, awaitAgreement, needsNewKeys } from './keyUse.ts';
 import { replaceEnrolments } from './lockOut.ts';
 import { fetchCurrentKeys, fetchKeysByPseudonym } from './peerKeys.ts';
 import { handleFleetComparison, type KeyMethod } from './sharedFleet.ts';
-import { deriveAndReplaceKeys, isDerivedFrom, type KeySpec, parseChannelBits } from './validatorKeys.ts';
+import {
+  deriveAndReplaceKeys,
+  isDerivedFrom,
+  type KeySpec,
+  parseChannelBits,
+  prepareEnrolledKeys,
+  provideEnrolledKeys,
+} from './validatorKeys.ts';
 
 /**
  * Authorises a request and returns the member that sent it.
@@ -98,8 +106,16 @@ const deriveKeysWithMetrics = (world: NodeActorWorld, spec: KeySpec): void => {
  */
 const ensureStored = (world: NodeActorWorld, { deviceMac, epoch, validatorMac }: KeyMaterial): void => {
   const nodeKeyring = keyring.of(world);
-  if (equalBytes(validatorMac, world.identity.mac) && !nodeKeyring.keysForEpoch(epoch).isStored(toHex(deviceMac)))
+  if (equalBytes(validatorMac, world.identity.mac) && !nodeKeyring.isStored(epoch, toHex(deviceMac)))
     nodeKeyring.save();
+};
+
+/** How long new keys wait for others, so that one write and one disk sync store them all (group commit). */
+const groupCommitDelayMs = 5;
+
+const isAwaitingCommit = (world: NodeActorWorld, { deviceMac, epoch }: KeyRequest): boolean => {
+  const nodeKeyring = keyring.of(world);
+  return nodeKeyring.findDerivedKeys(epoch, deviceMac) !== undefined && !nodeKeyring.isStored(epoch, deviceMac);
 };
 
 /** Returns the current keys that this validator has derived for a device. */
@@ -128,6 +144,7 @@ const markInUseAndReplicate = async (world: NodeActorWorld, keys: KeyMaterial): 
 
 const deriveIfNeeded = (world: NodeActorWorld, request: BusRequest<DeriveRequest>, bits: MeasuredBits | undefined) => {
   const { deviceMac, epoch, nonce } = request.payload;
+  prepareEnrolledKeys(world, request.payload);
   if (!needsNewKeys(world, request.payload)) return;
   if (!request.payload.prefetch && bits === undefined) assertChannelAllowed(world, { channel: 'test', epoch });
   checkNonce(world, request);
@@ -139,7 +156,7 @@ const deriveIfNeeded = (world: NodeActorWorld, request: BusRequest<DeriveRequest
   });
 };
 
-/** Replies with a device's current keys. Only `keys.derive` creates or replaces keys. */
+/** Replies with a device's current keys. Only `keys.derive` replaces keys, or creates those of a later epoch. */
 const serveCurrentKeys = async (
   world: NodeActorWorld,
   verb: KeyMethod,
@@ -158,6 +175,8 @@ const serveCurrentKeys = async (
   // The host may have been suspended for several epochs while it was waiting.
   assertEpochTolerated(world, payload.epoch);
   if (verb === 'keys.derive') deriveIfNeeded(world, request, bits);
+  else provideEnrolledKeys(world, payload);
+  if (isAwaitingCommit(world, payload)) await delay(world.clock, groupCommitDelayMs);
   const keys = requireOwnKeys(world, payload);
   if (payload.prefetch) keyring.of(world).keysForEpoch(keys.epoch).prefetchedMacs.add(payload.deviceMac);
   else await markInUseAndReplicate(world, keys);
@@ -186,7 +205,8 @@ const serveKeysByPseudonym = async (
 ): Promise<KeyMaterialReply> => {
   const { epoch, own: isLocalOnly } = request;
   const deviceMac = member.role === 'device' ? toHex(member.mac) : request.deviceMac;
-  const localKeys = keyring.of(world).findInEpochs(epoch === undefined ? validKeyEpochs(world) : [epoch], pseudonym);
+  const epochs = epoch === undefined ? validKeyEpochs(world) : [epoch];
+  const localKeys = await keyring.of(world).findOrRestore(world.clock, epochs, pseudonym, deviceMac);
   if (localKeys !== undefined) ensureStored(world, localKeys);
   // Validators set `own` in their requests to each other, so that a request is forwarded at most once.
   const mustFetch = localKeys === undefined && !isLocalOnly;
@@ -226,7 +246,7 @@ export const keyHandlers = (world: NodeActorWorld): AnswersOf<typeof keyRotation
     return receiveKeyBatch(world, payload);
   },
 
-  'keys.fleet': () => estimateFleetCapacity(world),
+  'keys.fleet': () => describeFleet(world),
 
   'keys.get': ({ context }, request) => {
     const member = authorize(world, context.epoch, request);

@@ -1,5 +1,5 @@
 /**
- * Effects of `machines/keyRotation.ts`. A validator derives the keys of all its devices and serves requests for them. A
+ * Effects of `machines/keyRotation.ts`. A validator derives the keys of its devices and serves requests for them. A
  * device derives its own keys with its home validator.
  */
 import { keyRotationMachine } from '../../machines/keyRotation.ts';

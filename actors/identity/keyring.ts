@@ -6,16 +6,27 @@
  *
  * Stored format: the entries `keys.<slot>.<shard>` hold the records of one epoch. Version 0.1 used the slot `epoch %
  * 3`; later versions use any free slot. A device has several records if its keys were replaced, and the one with the
- * highest counter is current.
+ * highest counter is current. Most keys of enrolled devices have no record, and are restored from the epoch's seed when
+ * they are first looked up after a restart (`seededKeys.ts`).
  */
 import { fromBase64, toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { openKeys, type SealRecipient, type TransferredKeys } from '../../protocol/identity/seal.ts';
 import { memo } from '../../runtime/world/memory.ts';
-import type { Store } from '../../storage/store.ts';
+import type { Store, StoreValue } from '../../storage/store.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { delay } from '../../timing/waiting.ts';
 import { membersFact } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { EpochKeys, epochOfShard, type KeyMaterial } from './epochKeys.ts';
+import {
+  type EpochSeed,
+  type SeededFleet,
+  type SeedingWorld,
+  seededFleetOf,
+  seedsSchema,
+  seedsStoreKey,
+} from './seededKeys.ts';
 
 export type { KeyMaterial };
 
@@ -31,6 +42,9 @@ export const storedEpochs = (store: Store): readonly number[] => {
   return [...new Set(epochs.filter((epoch) => epoch !== undefined))];
 };
 
+/** Number of devices whose keys are restored before yielding to the event loop (about 10 ms). */
+const devicesPerYield = 128;
+
 export class Keyring {
   readonly #store: Store;
   /** Keys derived by other nodes, by epoch and then by pseudonym in hex. */
@@ -38,6 +52,14 @@ export class Keyring {
   /** The same keys by epoch and then by the device's MAC in hex, in order of arrival. */
   readonly #receivedByDevice = new Map<number, Map<string, readonly KeyMaterial[]>>();
   readonly #derivedKeys = new Map<number, EpochKeys>();
+  readonly #seeds = new Map<number, EpochSeed>();
+  /** The epochs whose seeds were added, erased or deleted since the last `save`. */
+  readonly #changedSeeds = new Set<number>();
+  /** The epochs whose seeds an earlier process has used, so that any enrolled device may have received its keys. */
+  readonly #unrestoredEpochs = new Set<number>();
+  /** The running restorations by the clock that drives them, because an actor's timers end with the actor. */
+  readonly #restorations = new WeakMap<Clock, Promise<void>>();
+  #fleet: SeededFleet | undefined;
   /** The storage slot of each epoch. */
   readonly #slots = new Map<number, number>();
   /** Store entries that the next `save` deletes. */
@@ -67,6 +89,71 @@ export class Keyring {
   /** Finds keys by their pseudonym in any of the given epochs. */
   findInEpochs(epochs: readonly number[], pseudonym: string): KeyMaterial | undefined {
     return epochs.map((epoch) => this.find(epoch, pseudonym)).find((keys) => keys !== undefined);
+  }
+
+  /**
+   * Like `findInEpochs`, but also finds seeded keys from before a restart. Without the device's MAC, that means deriving
+   * the keys of the whole fleet once.
+   */
+  async findOrRestore(clock: Clock, epochs: readonly number[], pseudonym: string, mac?: string) {
+    if (mac !== undefined) this.#restoreDevice(mac);
+    const keys = this.findInEpochs(epochs, pseudonym);
+    if (keys !== undefined || mac !== undefined || this.#unrestoredEpochs.size === 0) return keys;
+    const restoration = this.#restorations.get(clock) ?? this.#restoreFleet(clock);
+    this.#restorations.set(clock, restoration);
+    await restoration.finally(() => this.#restorations.delete(clock));
+    return this.findInEpochs(epochs, pseudonym);
+  }
+
+  async #restoreFleet(clock: Clock): Promise<void> {
+    const macs = this.#fleet?.macs();
+    for (let count = 1, next = macs?.next(); next?.done === false; count++, next = macs?.next()) {
+      this.#restoreDevice(next.value);
+      if (count % devicesPerYield === 0) await delay(clock, 0);
+    }
+    this.#unrestoredEpochs.clear();
+  }
+
+  /** Restored keys count as in use, like those that are loaded from a record. */
+  #restoreDevice(mac: string): void {
+    for (const epoch of this.#unrestoredEpochs)
+      if (this.#deriveSeeded(epoch, mac)) this.keysForEpoch(epoch).markInUse(mac);
+  }
+
+  #deriveSeeded(epoch: number, mac: string): boolean {
+    const seed = this.#seeds.get(epoch);
+    const epochKeys = this.keysForEpoch(epoch);
+    if (seed === undefined || epochKeys.has(mac) || epochKeys.derivationCount(mac) > seed.counter) return false;
+    const keys = this.#fleet?.derive(seed, mac);
+    if (keys !== undefined) epochKeys.putSeeded(mac, keys);
+    return keys !== undefined;
+  }
+
+  /**
+   * Derives an enrolled device's keys from the epoch's seed, which `createInputs` provides if there is none. Returns
+   * false if the device has had other keys since the seed was created.
+   */
+  deriveFromSeed(epoch: number, mac: string, createInputs: () => EpochSeed['inputs']): boolean {
+    const { counter = 0, inputs = null } = this.#seeds.get(epoch) ?? {};
+    if (inputs === null) this.#setSeed({ epoch, counter, inputs: createInputs() });
+    return this.#deriveSeeded(epoch, mac);
+  }
+
+  #setSeed(seed: EpochSeed): void {
+    this.#seeds.set(seed.epoch, seed);
+    this.#changedSeeds.add(seed.epoch);
+  }
+
+  /** Returns the derivation counter for a device's next keys. */
+  nextCounter(epoch: number, mac: string): number {
+    this.#restoreDevice(mac);
+    return Math.max(this.keysForEpoch(epoch).derivationCount(mac), this.#seeds.get(epoch)?.counter ?? 0);
+  }
+
+  /** Whether the keys that this validator has derived for a device would survive a power cut. */
+  isStored(epoch: number, mac: string): boolean {
+    const epochKeys = this.keysForEpoch(epoch);
+    return epochKeys.isSeeded(mac) ? !this.#changedSeeds.has(epoch) : epochKeys.isStored(mac);
   }
 
   find(epoch: number, pseudonym: Uint8Array | string): KeyMaterial | undefined {
@@ -99,6 +186,7 @@ export class Keyring {
 
   /** Returns all keys of a device, including replaced and received ones. The MAC is in hex. */
   listKeys(mac: string): readonly KeyMaterial[] {
+    this.#restoreDevice(mac);
     const derivedKeys = [...this.#derivedKeys.values()].flatMap((keys) => keys.listByDevice(mac));
     const receivedKeys = [...this.#receivedByDevice.values()].flatMap((keysByDevice) => keysByDevice.get(mac) ?? []);
     return [...derivedKeys, ...receivedKeys];
@@ -120,6 +208,7 @@ export class Keyring {
    * @param mac in hex
    */
   findDerivedKeys(epoch: number, mac: string): KeyMaterial | undefined {
+    this.#restoreDevice(mac);
     return this.#derivedKeys.get(epoch)?.findByDevice(mac);
   }
 
@@ -138,6 +227,8 @@ export class Keyring {
     for (const [keyEpoch, { shards }] of this.#derivedKeys) {
       if (keyEpoch >= epoch) continue;
       for (const index of shards.keys()) this.#pendingDeletes.add(this.#storeKey(keyEpoch, index));
+      if (this.#seeds.delete(keyEpoch)) this.#changedSeeds.add(keyEpoch);
+      this.#unrestoredEpochs.delete(keyEpoch);
       this.#slots.delete(keyEpoch);
       this.#derivedKeys.delete(keyEpoch);
     }
@@ -148,10 +239,14 @@ export class Keyring {
     this.#receivedKeys.clear();
     this.#receivedByDevice.clear();
     for (const keys of this.#derivedKeys.values()) keys.erase();
+    this.#unrestoredEpochs.clear();
+    for (const { epoch, counter, inputs } of this.#seeds.values())
+      if (inputs !== null) this.#setSeed({ epoch, counter: counter + 1, inputs: null });
   }
 
   /** Like `clear`, for the keys of one device. The MAC is in hex. */
   eraseDevice(mac: string): void {
+    this.#restoreDevice(mac);
     for (const [epoch, keysByDevice] of this.#receivedByDevice) {
       for (const { pseudonym } of keysByDevice.get(mac) ?? []) this.#receivedKeys.get(epoch)?.delete(toHex(pseudonym));
       keysByDevice.delete(mac);
@@ -163,7 +258,8 @@ export class Keyring {
   get isChanged(): boolean {
     return (
       this.#pendingDeletes.size > 0 ||
-      [...this.#derivedKeys.values()].some(({ shards }) => shards.some((shard) => shard.isChanged))
+      this.#changedSeeds.size > 0 ||
+      [...this.#derivedKeys.values()].some(({ changedShards }) => changedShards.size > 0)
     );
   }
 
@@ -184,16 +280,19 @@ export class Keyring {
     if (this.#pendingDeletes.size > 0)
       this.#store.putAll(Object.fromEntries([...this.#pendingDeletes].map((key) => [key, null])));
     this.#pendingDeletes.clear();
-    const changedShards = [...this.#derivedKeys.values()].flatMap(({ epoch, shards }) =>
-      shards.flatMap((shard, index) => (shard.isChanged ? [{ shard, key: this.#storeKey(epoch, index) }] : [])),
-    );
-    if (changedShards.length === 0) return;
-    this.#store.putAll(Object.fromEntries(changedShards.map(({ key, shard }) => [key, shard.toStoredBytes()])));
-    for (const { shard } of changedShards) shard.isChanged = false;
+    const entries: Record<string, StoreValue> = {};
+    if (this.#changedSeeds.size > 0) entries[seedsStoreKey] = [...this.#seeds.values()];
+    for (const { changedShards, epoch, shards } of this.#derivedKeys.values())
+      for (const index of changedShards) entries[this.#storeKey(epoch, index)] = shards[index]?.toStoredBytes() ?? null;
+    if (Object.keys(entries).length === 0) return;
+    this.#store.putAll(entries);
+    this.#changedSeeds.clear();
+    for (const { changedShards } of this.#derivedKeys.values()) changedShards.clear();
   }
 
   /** Loads the keys stored by an earlier process. Returns the corrupt entries, whose keys are treated as missing. */
-  load(): readonly string[] {
+  load(fleet?: SeededFleet): readonly string[] {
+    this.#fleet ??= fleet;
     if (this.#derivedKeys.size > 0) return [];
     const corruptEntries: string[] = [];
     for (const key of this.#store.keys(storePrefix)) {
@@ -205,7 +304,17 @@ export class Keyring {
       else if (storedShard !== null) corruptEntries.push(key);
     }
     for (const key of corruptEntries) this.#pendingDeletes.add(key);
-    return corruptEntries;
+    return [...corruptEntries, ...this.#loadSeeds()];
+  }
+
+  #loadSeeds(): readonly string[] {
+    const { data: seeds } = seedsSchema.safeParse(this.#store.get(seedsStoreKey) ?? []);
+    for (const seed of seeds ?? []) {
+      this.keysForEpoch(seed.epoch);
+      this.#seeds.set(seed.epoch, seed);
+      if (seed.inputs !== null) this.#unrestoredEpochs.add(seed.epoch);
+    }
+    return seeds === undefined ? [seedsStoreKey] : [];
   }
 
   /** Assigns a storage slot to an epoch. Returns false if that conflicts with an existing assignment. */
@@ -232,9 +341,9 @@ export const reportDamagedKeys = ({ log, metrics }: LoadingWorld, storeKeys: rea
 };
 
 /** Returns the keyring, after loading the keys that an earlier process stored. */
-export const loadKeyring = (world: LoadingWorld): Keyring => {
+export const loadKeyring = (world: LoadingWorld & SeedingWorld): Keyring => {
   const nodeKeyring = keyring.of(world);
-  reportDamagedKeys(world, nodeKeyring.load());
+  reportDamagedKeys(world, nodeKeyring.load(seededFleetOf(world)));
   return nodeKeyring;
 };
 

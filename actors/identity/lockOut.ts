@@ -24,7 +24,7 @@ import { keyring, loadKeyring } from './keyring.ts';
 
 export type LockOutWorld = Pick<
   NodeActorWorld,
-  'clock' | 'config' | 'facts' | 'identity' | 'log' | 'memory' | 'metrics' | 'store'
+  'clock' | 'config' | 'deriveKeys' | 'facts' | 'identity' | 'log' | 'memory' | 'metrics' | 'store'
 > & { readonly bus: Pick<NodeActorWorld['bus'], 'say'> };
 
 interface FormerDevice {

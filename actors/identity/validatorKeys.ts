@@ -1,23 +1,19 @@
-/** Key derivation on a validator: for all devices when an epoch begins, and for a single device on request. */
+/** Key derivation on a validator: for all member devices when an epoch begins, and for a single device on request. */
 import { toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
-import {
-  deriveFeatureKeys,
-  type MeasuredBits,
-  parseFeatureBits,
-  pseudonymOf,
-} from '../../protocol/identity/featureKeys.ts';
-import type { DeriveRequest } from '../../protocol/identity/verbs.ts';
+import { deriveFeatureKeys, type MeasuredBits, parseFeatureBits } from '../../protocol/identity/featureKeys.ts';
+import { type DeriveRequest, hasMeasurement, type KeyRequest } from '../../protocol/identity/verbs.ts';
+import { keyRetentionEpochs } from '../../protocol/parameters.ts';
 import { quantiseVector } from '../../protocol/radio/quantise.ts';
 import { delay } from '../../timing/waiting.ts';
-import { configFact } from '../facts.ts';
-import { type ChannelName, testChannel } from '../radio/links.ts';
+import { configFact, currentEpoch, keyValidityPeriod, membersFact } from '../facts.ts';
+import type { ChannelName } from '../radio/links.ts';
 import { NotConfiguredError } from '../time/featureConfig.ts';
 import { tryStore } from '../tryStore.ts';
 import type { NodeActorWorld } from '../world.ts';
-import { devicesPerShard } from './epochKeys.ts';
-import { allDeviceMacs, type DeviceWorld, recordRotationTime, requireDevice } from './fleet.ts';
+import { countDevices, type DeviceWorld, requireDevice } from './fleet.ts';
 import { type KeyMaterial, keyring } from './keyring.ts';
+import { deriveKeyMaterial, findFleetDevice } from './seededKeys.ts';
 
 export interface KeySpec {
   readonly epoch: number;
@@ -32,57 +28,63 @@ export interface KeySpec {
 const nonceBytes = 16;
 /** Number of devices whose keys are derived before yielding to the event loop (about 10 ms). */
 const devicesPerYield = 256;
-/** Number of devices timed as one batch. It is small enough that the process is rarely preempted during a batch. */
-const devicesPerBatch = 32;
-/**
- * Number of devices stored per commit. Commit time is dominated by the disk sync, so writing 350 KB is no slower than
- * writing 85 KB.
- */
-const devicesPerCommit = 4 * devicesPerShard;
 
 /**
- * Derives and stores keys for every device that has none for an epoch, yielding to the event loop between batches. All
- * keys share a nonce and differ by MAC. If the disk is full, keys are stored when they are requested.
- * @returns the number of devices that have keys
+ * Derives and stores keys for every member device that has none for an epoch. All keys share a nonce and differ by MAC.
+ * If the disk is full, keys are stored when they are requested. Members' keys are not seeded, because a revocation must
+ * find their pseudonyms after the membership has replaced their link secrets.
+ * @returns the number of devices that can get keys, including enrolled ones
  */
 export const rotateKeys = async (world: NodeActorWorld, epoch: number, signal: AbortSignal): Promise<number> => {
-  const nodeKeyring = keyring.of(world);
   const nonce = world.random.bytes(nonceBytes);
-  let deviceCount = 0;
   let derivedCount = 0;
-  const startedMs = world.clock.elapsed();
-  const batchTimes: number[] = [];
-  const commitTimes: number[] = [];
-  let batchStartMs = startedMs;
-  /** Returns the time per device since the previous call, in ms. */
-  const takeElapsedMsPerDevice = (deviceCount: number): number => {
-    const previousStartMs = batchStartMs;
-    batchStartMs = world.clock.elapsed();
-    return (batchStartMs - previousStartMs) / deviceCount;
-  };
-  try {
-    for (const mac of allDeviceMacs(world)) {
-      deviceCount++;
-      if (nodeKeyring.keysForEpoch(epoch).has(mac)) continue;
-      deriveAndReplaceKeys(world, { epoch, mac, nonce });
-      derivedCount++;
-      if (derivedCount % devicesPerBatch !== 0) continue;
-      batchTimes.push(takeElapsedMsPerDevice(devicesPerBatch));
-      if (derivedCount % devicesPerCommit === 0) {
-        persistKeys(world);
-        commitTimes.push(takeElapsedMsPerDevice(devicesPerCommit));
-      }
-      if (derivedCount % devicesPerYield === 0) await delay(world.clock, 0, signal);
-      // Reset the batch timer, so that the time spent yielding is not counted.
-      takeElapsedMsPerDevice(1);
-    }
-    persistKeys(world);
-  } finally {
-    // Record the timings even if the next epoch has interrupted this rotation.
-    recordRotationTime(world, { derivedCount, tookMs: world.clock.elapsed() - startedMs, batchTimes, commitTimes });
+  for (const device of world.facts.get(membersFact)?.devices ?? []) {
+    const mac = toHex(device.mac);
+    if (keyring.of(world).keysForEpoch(epoch).has(mac)) continue;
+    deriveAndReplaceKeys(world, { epoch, mac, nonce });
+    if (++derivedCount % devicesPerYield === 0) await delay(world.clock, 0, signal);
   }
+  persistKeys(world);
   world.metrics.count('keys_made_total', {}, derivedCount);
-  return deviceCount;
+  return countDevices(world);
+};
+
+/** @throws NotConfiguredError */
+const requirePlanDigest = ({ facts }: Pick<NodeActorWorld, 'facts'>): Uint8Array => {
+  const config = facts.get(configFact);
+  if (!config) throw new NotConfiguredError();
+  return config.digest;
+};
+
+/** Derives the keys of an enrolled device that has none, without storing them. */
+const deriveEnrolledKeys = (world: NodeActorWorld, { deviceMac: mac, epoch }: KeyRequest): void => {
+  const nodeKeyring = keyring.of(world);
+  if (nodeKeyring.findDerivedKeys(epoch, mac) !== undefined || findFleetDevice(world, mac) === undefined) return;
+  const createInputs = () => ({ nonce: world.random.bytes(nonceBytes), planDigest: requirePlanDigest(world) });
+  if (!nodeKeyring.deriveFromSeed(epoch, mac, createInputs)) deriveAndReplaceKeys(world, { epoch, mac });
+  world.metrics.count('keys_made_total');
+};
+
+/**
+ * Provides the keys that every enrolled device has once an epoch has begun.
+ * @throws NotConfiguredError, KeyEngineError
+ */
+export const provideEnrolledKeys = (world: NodeActorWorld, request: KeyRequest): void => {
+  const ownEpoch = currentEpoch(world);
+  if (ownEpoch === undefined) return;
+  const age = ownEpoch - request.epoch;
+  if (age >= 0 && age <= keyRetentionEpochs(world.config.parameters)) deriveEnrolledKeys(world, request);
+};
+
+/**
+ * Like `provideEnrolledKeys`, for `keys.derive`, unless the request brings its own inputs. Its nonce counts only if the
+ * device had no keys when the epoch began.
+ */
+export const prepareEnrolledKeys = (world: NodeActorWorld, request: DeriveRequest): void => {
+  if (hasMeasurement(request)) return;
+  const enrolledAtMs = findFleetDevice(world, request.deviceMac)?.enrolledAtMs ?? 0;
+  if (request.nonce === undefined) deriveEnrolledKeys(world, request);
+  else if (enrolledAtMs < keyValidityPeriod(world, request.epoch).validFromMs) provideEnrolledKeys(world, request);
 };
 
 /**
@@ -93,30 +95,12 @@ export const deriveAndReplaceKeys = (
   world: DeviceWorld & Pick<NodeActorWorld, 'random' | 'deriveKeys'>,
   spec: KeySpec,
 ): void => {
-  const { deriveKeys = deriveFeatureKeys } = world;
   const { epoch, mac, nonce = world.random.bytes(nonceBytes), features } = spec;
-  const config = world.facts.get(configFact);
-  if (config === undefined || config === null) throw new NotConfiguredError();
+  const planDigest = requirePlanDigest(world);
   const device = requireDevice(world, mac);
-  const epochKeys = keyring.of(world).keysForEpoch(epoch);
-  const context = {
-    domain: world.identity.cluster,
-    epoch,
-    nonce,
-    counter: epochKeys.derivationCount(mac),
-    deviceMac: device.mac,
-    validatorMac: world.identity.mac,
-    planDigest: config.digest,
-  };
-  const channel = features?.channel ?? testChannel.name;
-  const keys = deriveKeys(device.linkSecret, features ?? testChannel.bitsFor(context), context);
-  const material: KeyMaterial = {
-    ...context,
-    ...keys,
-    channel,
-    pseudonym: pseudonymOf(keys.featureKey, epoch, context.counter),
-  };
-  epochKeys.put(mac, material);
+  const nodeKeyring = keyring.of(world);
+  const inputs = { epoch, nonce, planDigest, counter: nodeKeyring.nextCounter(epoch, mac) };
+  nodeKeyring.keysForEpoch(epoch).put(mac, deriveKeyMaterial(world, device, inputs, features));
 };
 
 /** Persists changed keys. If the disk is full, a later call retries. */

@@ -32,7 +32,7 @@ import { decryptKeyReply, UnknownPseudonymError } from '../tokens/keys.ts';
 import type { NodeWorld } from '../world.ts';
 
 /** The parts of a node that its service uses. */
-export interface ServedNode extends Pick<NodeWorld, 'bus' | 'config' | 'identity' | 'store'> {
+export interface ServedNode extends Pick<NodeWorld, 'bus' | 'clock' | 'config' | 'identity' | 'store'> {
   readonly facts: FactReader;
   readonly memory: MemoStore;
   /** Sends a request to this node's own actors (`BusCore.askOwn`). */
@@ -151,7 +151,7 @@ const fetchServiceKeys = async (
 /** @throws UnknownPseudonymError, BadRequestError */
 const issueToken = async (node: ServedNode, request: ServiceRequest<'issue_mat_token'>) => {
   const { pseudonym, epoch, sessionKey } = request;
-  const material = keyring.of(node).find(epoch, pseudonym);
+  const material = await keyring.of(node).findOrRestore(node.clock, [epoch], pseudonym);
   if (material === undefined) throw new UnknownPseudonymError(epoch);
   if (!equalBytes(material.sessionKey, fromHex(sessionKey)))
     throw new BadRequestError('sessionKey', 'expected the session key for this pseudonym');

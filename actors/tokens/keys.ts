@@ -15,6 +15,7 @@ import { membersFact } from '../facts.ts';
 import { findDeviceKey } from '../identity/fleet.ts';
 import { type KeyMaterial, keyring, unsealOwnKeys } from '../identity/keyring.ts';
 import { assertChannelAllowed } from '../identity/keyUse.ts';
+import { persistKeys, provideEnrolledKeys } from '../identity/validatorKeys.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { revocations } from './revocations.ts';
 
@@ -53,6 +54,8 @@ export const resolveDeviceMac = ({ facts }: NodeActorWorld, device: string): str
 export const requireDevicePseudonym = (world: NodeActorWorld, device: string, epoch: number): string => {
   const mac = resolveDeviceMac(world, device);
   const nodeKeyring = keyring.of(world);
+  if (mac !== undefined) provideEnrolledKeys(world, { deviceMac: mac, epoch });
+  persistKeys(world);
   const keys =
     mac === undefined
       ? undefined
@@ -65,7 +68,8 @@ export const requireDevicePseudonym = (world: NodeActorWorld, device: string, ep
 /** @throws UnknownPseudonymError, BAD_PROOF, MEASUREMENT_REQUIRED */
 export const checkProof = async (world: NodeActorWorld, claim: KeyClaim): Promise<void> => {
   const { epoch, devicePseudonym, proof } = claim;
-  const material = keyring.of(world).find(epoch, devicePseudonym) ?? (await fetchKeysFromPeers(world, claim));
+  const localKeys = await keyring.of(world).findOrRestore(world.clock, [epoch], devicePseudonym, claim.deviceMac);
+  const material = localKeys ?? (await fetchKeysFromPeers(world, claim));
   if (material === undefined) throw new UnknownPseudonymError(epoch);
   const expectedProof = computeTokenRequestProof(material.featureKey, epoch, material.pseudonym);
   if (!equalBytes(expectedProof, fromHex(proof)))

@@ -3,7 +3,6 @@
  * `ready: false` fails the readiness probe, and a ready check with a `reason` is a warning.
  */
 import { clockFact, membersFact, presenceFact } from '../../actors/facts.ts';
-import { getKeyDelayReason } from '../../actors/identity/fleet.ts';
 import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';
 import { duplicateDetector, duplicateNodeText, duplicateStopReason } from '../../actors/membership/duplicateNodes.ts';
 import { findReinstatedMembers } from '../../actors/membership/lostRevocations.ts';
@@ -127,17 +126,9 @@ export const runNodeChecks = (
     checkSigning(world, system, members),
     ...checkRevocations(world, system),
     ...checkLostRevocations(system),
-    checkKeys(system),
+    // Keys cannot be late any more, but monitoring systems may expect the check.
+    checkResult('keys', undefined),
   ];
-};
-
-/**
- * Warns if devices receive their keys late. The node stays ready, because all validators see the same devices
- * and would otherwise become unready together.
- */
-const checkKeys = (system: NodeSystem): Check => {
-  const reason = getKeyDelayReason(system);
-  return { name: 'keys', ready: true, ...(reason !== undefined && { reason }) };
 };
 
 const checkResult = (name: string, reason: string | undefined): Check =>

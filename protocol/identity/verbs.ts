@@ -253,15 +253,17 @@ export const identityMethods = {
     reads: true,
   },
   'keys.fleet': {
-    summary: 'Returns the number of devices that this validator derives keys for, and its capacity per epoch.',
+    summary: 'Returns the number of devices that this validator derives keys for.',
     request: z.object({}),
     reply: z.object({
       devices: z.int(),
       devicesMax: z
         .int()
-        .describe('Maximum number of devices whose keys this machine can derive within the first 15% of an epoch.'),
+        .describe(
+          'The fleet size that the epoch duration allows. Since version 0.7 there is no limit, and this is 2^53 − 1.',
+        ),
       epochDurationMs: z.number(),
-      epochDurationMsMin: z.number().describe('The minimum epoch length needed to derive keys for all devices.'),
+      epochDurationMsMin: z.number().describe('The epoch duration that the fleet needs. It is 0 since version 0.7.'),
     }),
     askedBy: operatorRoles,
     answeredBy: ['validator'],

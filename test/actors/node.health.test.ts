@@ -1,8 +1,6 @@
 /** The health checks that a node reports on `/readyz` and to `status` and `doctor`, in a simulated cluster. */
 // @module-tag slow
 import { expect, test } from 'vitest';
-import { enrol } from '../../actors/identity/enrolled.ts';
-import { estimateFleetCapacity, recordRotationTime } from '../../actors/identity/fleet.ts';
 import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';
 import { runNodeChecks } from '../../cluster/host/nodeHealth.ts';
 import { signSnapshot } from '../../protocol/membership/sign.ts';
@@ -81,43 +79,4 @@ test.each([
   expect(warnings()).toMatchObject([
     { ready: true, reason: `${effect}: ${node}/${actor} is stopped`, fix: { command: ['start', `${node}/${actor}`] } },
   ]);
-});
-
-test('a validator reports late keys but stays ready, and its advised epoch length ignores machine load', async () => {
-  const cluster = await startSimulatedCluster({ seed: 14 }, settledMs);
-  const world = cluster.world('validator-1');
-  const { epochDurationMs } = world.config.parameters;
-  const fleet = 10_000;
-  enrol(
-    world,
-    Array.from({ length: fleet }, (_, i) => {
-      const mac = Uint8Array.of(6, 0, 0, 1, i >> 8, i & 0xff);
-      return { mac, linkSecret: new Uint8Array(32), kexKey: new Uint8Array(32) };
-    }),
-  );
-  /** Simulates rotations in which other processes take the rest of the time. */
-  const epochs = (times: number, ownPart: number, part = ownPart): void => {
-    const own = (ownPart * epochDurationMs) / fleet;
-    const stretches = Array.from({ length: 100 }, (_, i) => (i < 30 ? own : (own * part) / ownPart));
-    for (let i = 0; i < times; i++)
-      recordRotationTime(world, {
-        derivedCount: fleet,
-        tookMs: part * epochDurationMs,
-        batchTimes: stretches,
-        commitTimes: [],
-      });
-  };
-  const keysWarning = () => {
-    expect(unready(cluster, 'validator-1')).toEqual({});
-    return runNodeChecks(world, cluster.system('validator-1'), {}).find(({ name }) => name === 'keys')?.reason;
-  };
-  epochs(5, 0.1);
-  const { epochDurationMsMin } = estimateFleetCapacity(world);
-  epochs(2, 0.1, 0.9);
-  expect(keysWarning()).toBeUndefined();
-  epochs(2, 0.1, 0.9);
-  expect(keysWarning()).toContain('because this machine is busy');
-  expect(estimateFleetCapacity(world).epochDurationMsMin).toBe(epochDurationMsMin);
-  epochs(20, 0.2);
-  expect(keysWarning()).toContain('devices need epochs of');
 });

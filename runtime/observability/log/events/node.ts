@@ -76,10 +76,6 @@ export const identityEvents = {
   keys_not_derived: warn('keys could not be derived (<reason>): <error>'),
   keys_damaged: error('the stored keys in <key> are damaged, and are ignored'),
   fleet_learned: info('missing or newer keys for <devices> enrolled devices were fetched from <from>'),
-  fleet_too_large: warn('deriving the keys of the enrolled devices takes too long', {
-    fields: ['devices', 'devicesMax', 'epochDurationMsMin'],
-    help: 'Reduce the fleet to `devicesMax`, or use epochs of at least `epochDurationMsMin`.',
-  }),
   radio_opened: info('the radio source <source> is open', { fields: ['format'] }),
   radio_trouble: warn('the radio has the fault <trouble>: <reason>'),
   radio_sink_failed: warn('the pilot could not be transmitted: <reason>'),
