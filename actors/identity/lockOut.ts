@@ -13,7 +13,7 @@ import type { Members } from '../../protocol/membership/types.ts';
 import { banId } from '../../protocol/tokens/mats.ts';
 import { type FactBoard, fact } from '../../runtime/core/messaging/facts.ts';
 import { clusterNow, currentEpoch, membersFact } from '../facts.ts';
-import { validTokens } from '../tokens/issuedTokens.ts';
+import { validTokensOf } from '../tokens/issuedTokens.ts';
 import { announceRevocations } from '../tokens/revocationMessages.ts';
 import { revocations } from '../tokens/revocations.ts';
 import { tryStore } from '../tryStore.ts';
@@ -44,7 +44,8 @@ const lockOut = (world: LockOutWorld, devices: readonly FormerDevice[]): void =>
   const keys = devices.flatMap(({ mac }) => nodeKeyring.listKeys(mac));
   const knownPseudonyms = new Set(keys.map(({ pseudonym }) => toHex(pseudonym)));
   // The token index adds the pseudonyms whose keys never reached this validator.
-  const tokens = (currentEpoch(world) === undefined ? [] : validTokens(world)).filter(
+  const owners = { pseudonyms: [...knownPseudonyms], devices: [...replacedAtMsByName.keys()] };
+  const tokens = (currentEpoch(world) === undefined ? [] : validTokensOf(world, owners)).filter(
     ({ device = '', devicePseudonym, issuedAtMs }) =>
       knownPseudonyms.has(devicePseudonym) || issuedAtMs < (replacedAtMsByName.get(device) ?? 0),
   );

@@ -21,6 +21,7 @@ import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { confirmRevocations, recordMatch } from './confirmations.ts';
 import { consumeNewTokensFlag, fetchTokens, listTokens, otherValidators } from './issuedTokens.ts';
 import { encodeRevocationMessages, gossipHeader } from './revocationMessages.ts';
+import { recordDigest, selectRevocations } from './revocationRepair.ts';
 import { revocations } from './revocations.ts';
 import { revokeTokens } from './revoke.ts';
 import { readVerifierState } from './verifierState.ts';
@@ -141,9 +142,10 @@ const gossipEffects = (world: NodeActorWorld): EffectsOf<typeof gossipMachine> =
       if (mayListTokens) void fetchTokens(world, [to]).then((isAllowed) => (mayListTokens &&= isAllowed));
     },
     sendRevocations: ({ to, epoch }) => {
-      const entries = revocationList.inMemory
-        .entries(epoch)
-        .map(([matId, tokenEpoch]) => ({ matId: fromHex(matId), epoch: tokenEpoch }));
+      const entries = selectRevocations(world, to, epoch).map(([matId, tokenEpoch]) => ({
+        matId: fromHex(matId),
+        epoch: tokenEpoch,
+      }));
       for (const bytes of encodeRevocationMessages(world, entries, currentEpoch(world) ?? epoch))
         bus.tell(to, 'gossip.entries', bytes);
     },
@@ -214,6 +216,7 @@ const gossipReceivers = (world: NodeActorWorld) => {
       warnOfEpochGap(world, epochGapLog, verification);
       const { epoch, setHash } = verification.message;
       const isMatch = equalBytes(revocations.of(world).inMemory.hash(epoch), setHash);
+      recordDigest(world, verification.member.name, verification.message, isMatch);
       if (isMatch) recordMatch(world, verification.member.name);
       return { type, from: verification.member.name, epoch, isMatch } satisfies GossipEvent;
     };

@@ -50,8 +50,23 @@ const isValid = ({ epoch, issuedAtMs, ttlMs }: IssuedToken, now: ValidationTime)
 const isRetained = (token: IssuedToken, now: ValidationTime): boolean =>
   isValid(token, { ...now, epochTolerance: now.epochTolerance + extraRetentionEpochs });
 
+/** Pseudonyms in hex, and devices by the names under which their tokens are listed. */
+interface TokenOwners {
+  readonly pseudonyms?: readonly string[];
+  readonly devices?: readonly string[];
+}
+
+const ownerKeys = ({ pseudonyms = [], devices = [] }: TokenOwners): readonly string[] => [
+  ...pseudonyms,
+  ...devices.map((device) => `device ${device}`),
+];
+
 class IssuedTokens {
   readonly #entries = new Map<string, TokenEntry>();
+  /** The entries by ascending sequence number. It also holds replaced entries, until `dropExpired` runs. */
+  #log: TokenEntry[] = [];
+  /** The entries by pseudonym and by device. */
+  readonly #entriesByOwner = new Map<string, TokenEntry[]>();
   #lastSequence: number;
   /** The sequence number up to which each validator's tokens have been fetched. */
   readonly peerCursors = new Map<string, number>();
@@ -78,18 +93,61 @@ class IssuedTokens {
     if (existingToken !== undefined && (existingToken.device !== undefined || token.device === undefined)) return;
     if (!isRetained(token, now) || (existingToken === undefined && this.#entries.size >= tokensMax)) return;
     this.#lastSequence += 1;
-    // Delete the entry first, so that it moves to the end of the Map and the entries stay ordered by sequence number.
-    this.#entries.delete(token.matId);
-    this.#entries.set(token.matId, { token, sequence: this.#lastSequence });
+    const entry = { token, sequence: this.#lastSequence };
+    this.#entries.set(token.matId, entry);
+    this.#index(entry);
   }
 
-  /** Returns the valid tokens, oldest entry first. */
-  listValid(now: ValidationTime): readonly TokenEntry[] {
-    return [...this.#entries.values()].filter(({ token }) => isValid(token, now));
+  #index(entry: TokenEntry): void {
+    const { device, devicePseudonym } = entry.token;
+    this.#log.push(entry);
+    for (const owner of ownerKeys({ pseudonyms: [devicePseudonym], devices: device === undefined ? [] : [device] }))
+      if (this.#entriesByOwner.get(owner)?.push(entry) === undefined) this.#entriesByOwner.set(owner, [entry]);
+  }
+
+  #isCurrent(entry: TokenEntry): boolean {
+    return this.#entries.get(entry.token.matId) === entry;
+  }
+
+  /** The number of tokens, including those that have expired since the epoch began. */
+  get size(): number {
+    return this.#entries.size;
+  }
+
+  hasValid(matId: string, now: ValidationTime): boolean {
+    const entry = this.#entries.get(matId);
+    return entry !== undefined && isValid(entry.token, now);
+  }
+
+  /** Returns up to `countMax` valid tokens after a sequence number, oldest entry first. */
+  listValid(now: ValidationTime, afterSequence: number, countMax: number): readonly TokenEntry[] {
+    let [low, high] = [0, this.#log.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if ((this.#log[middle]?.sequence ?? 0) <= afterSequence) low = middle + 1;
+      else high = middle;
+    }
+    const entries: TokenEntry[] = [];
+    for (let entry = this.#log[low]; entry !== undefined && entries.length < countMax; entry = this.#log[++low])
+      if (this.#isCurrent(entry) && isValid(entry.token, now)) entries.push(entry);
+    return entries;
+  }
+
+  /** Returns the valid tokens of any of these owners, oldest entry first. */
+  listValidOf(owners: TokenOwners, now: ValidationTime): readonly TokenEntry[] {
+    const entries = new Set(ownerKeys(owners).flatMap((owner) => this.#entriesByOwner.get(owner) ?? []));
+    return [...entries]
+      .filter((entry) => this.#isCurrent(entry) && isValid(entry.token, now))
+      .sort((a, b) => a.sequence - b.sequence);
   }
 
   dropExpired(now: ValidationTime): void {
     for (const [matId, { token }] of this.#entries) if (!isRetained(token, now)) this.#entries.delete(matId);
+    if (this.#entries.size === this.#log.length) return;
+    const remainingEntries = this.#log.filter((entry) => this.#isCurrent(entry));
+    this.#log = [];
+    this.#entriesByOwner.clear();
+    for (const entry of remainingEntries) this.#index(entry);
   }
 }
 
@@ -141,11 +199,16 @@ export const dropExpiredTokens = (world: TokenWorld): void => {
   if (currentEpoch(world) !== undefined) issuedTokens.of(world).dropExpired(currentTokenTime(world));
 };
 
-export const validTokens = (world: TokenWorld): readonly IssuedToken[] =>
+export const validTokensOf = (world: TokenWorld, owners: TokenOwners): readonly IssuedToken[] =>
   issuedTokens
     .of(world)
-    .listValid(currentTokenTime(world))
+    .listValidOf(owners, currentTokenTime(world))
     .map(({ token }) => token);
+
+export const isKnownValidToken = (world: TokenWorld, matId: string): boolean =>
+  issuedTokens.of(world).hasValid(matId, currentTokenTime(world));
+
+export const countIndexedTokens = (world: TokenWorld): number => issuedTokens.of(world).size;
 
 // ── Tokens of all validators ──
 
@@ -220,7 +283,7 @@ export const listTokens = async (
   // If the cursor is beyond the last entry, it came from an earlier process whose clock was ahead, so start from the
   // beginning.
   const cursor = afterSequence > tokenIndex.lastSequence ? 0 : afterSequence;
-  const newEntries = tokenIndex.listValid(currentTokenTime(world)).filter(({ sequence }) => sequence > cursor);
+  const newEntries = tokenIndex.listValid(currentTokenTime(world), cursor, tokensPerReplyMax + 1);
   const page = newEntries.slice(0, tokensPerReplyMax);
   const { inMemory: knownRevocations } = revocations.of(world);
   const isRevoked = ({ devicePseudonym, issuedAtMs, matId }: IssuedToken): boolean =>

@@ -3,7 +3,7 @@ import { gossipEntriesMax, type Revocation } from '../../protocol/messages.ts';
 import { signMessage } from '../../protocol/wire.ts';
 import { currentEpoch } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
-import { validTokens } from './issuedTokens.ts';
+import { countIndexedTokens } from './issuedTokens.ts';
 import { revocations } from './revocations.ts';
 
 type GossipWorld = Pick<NodeActorWorld, 'clock' | 'config' | 'facts' | 'identity' | 'memory' | 'store'>;
@@ -13,7 +13,7 @@ export const gossipHeader = (world: GossipWorld, epoch: number) =>
   ({ from: world.identity.mac, version: revocations.of(world).inMemory.version, epoch }) as const;
 
 const encodeBatch = (world: GossipWorld, batch: readonly Revocation[], epoch: number): Uint8Array => {
-  const matCount = validTokens(world).length;
+  const matCount = countIndexedTokens(world);
   const gossip = { ...gossipHeader(world, epoch), type: 'gossip', revocations: batch, matCount } as const;
   return signMessage(gossip, world.identity.cluster, world.identity.sign);
 };

@@ -42,7 +42,8 @@ export class StoredRevocations {
   constructor({ store, config }: RevocationWorld) {
     this.#store = store;
     this.#epochTolerance = config.parameters.epochTolerance;
-    for (const key of store.keys(storePrefix)) this.#load(key, store.get(key));
+    // The store sorts keys as text, which would put chunk 10 before chunk 2.
+    for (const key of store.keys(storePrefix).toSorted((a, b) => a.length - b.length)) this.#load(key, store.get(key));
     const entries = [...this.#revocationsByEpoch].sort(([a], [b]) => a - b);
     // If a token was revoked for two epochs, the later one applies.
     this.inMemory = new Revocations(
@@ -109,8 +110,7 @@ export class StoredRevocations {
     if (!(chunk instanceof Uint8Array)) return;
     const [epoch = 0, index = 0] = key.slice(storePrefix.length).split('.').map(Number);
     const epochEntries = this.#forEpoch(epoch);
-    // The store sorts keys as text, so chunk 10 is loaded before chunk 2. Chunks loaded out of order are rewritten by
-    // the next `save`.
+    // The chunks after a corrupt one are rewritten by the next `save`.
     const isLoadedInOrder =
       epochEntries.storedCount === index * idsPerChunk && epochEntries.storedCount === epochEntries.ids.length;
     for (let offset = 0; offset + idBytes <= chunk.length; offset += idBytes)

@@ -23,7 +23,14 @@ import { audit } from '../../runtime/observability/audit.ts';
 import { clusterNow, currentEpoch, NotSynchronizedError } from '../facts.ts';
 import { keyring } from '../identity/keyring.ts';
 import type { NodeActorWorld } from '../world.ts';
-import { deviceName, mayHaveRestartedRecently, otherValidators, pollValidators, validTokens } from './issuedTokens.ts';
+import {
+  deviceName,
+  isKnownValidToken,
+  mayHaveRestartedRecently,
+  otherValidators,
+  pollValidators,
+  validTokensOf,
+} from './issuedTokens.ts';
 import { peerTimeoutMs, resolveDeviceMac } from './keys.ts';
 import { announceRevocations } from './revocationMessages.ts';
 import { revocations } from './revocations.ts';
@@ -32,7 +39,7 @@ import { revocations } from './revocations.ts';
 const isValidToken = async (world: NodeActorWorld, matId: string): Promise<boolean> => {
   const cluster = { clusterId: world.identity.cluster, genesisMs: world.config.genesisMs };
   if (!hasClusterPrefix(cluster, fromHex(matId))) return false;
-  const isKnown = () => validTokens(world).some((token) => token.matId === matId);
+  const isKnown = () => isKnownValidToken(world, matId);
   if (isKnown()) return true;
   await pollValidators(world);
   return isKnown();
@@ -125,12 +132,12 @@ const findOwnerTokens = async (
   const poll = await pollValidators(world, mac);
   const pseudonyms = new Set([...poll.pseudonyms, ...(mac === undefined ? [] : keyring.of(world).listPseudonyms(mac))]);
   if (devicePseudonym !== undefined) pseudonyms.add(devicePseudonym);
-  const tokens = validTokens(world);
-  for (const token of tokens) if (name !== undefined && token.device === name) pseudonyms.add(token.devicePseudonym);
+  for (const token of validTokensOf(world, { devices: name === undefined ? [] : [name] }))
+    pseudonyms.add(token.devicePseudonym);
   const { unreachable, hasOlderValidator } = poll;
   return {
     subject: device ?? devicePseudonym ?? '',
-    matIds: tokens.filter((token) => pseudonyms.has(token.devicePseudonym)).map(({ matId }) => matId),
+    matIds: validTokensOf(world, { pseudonyms: [...pseudonyms] }).map(({ matId }) => matId),
     cutoffIds: [...pseudonyms].map((pseudonym) => cutoffId(fromHex(pseudonym), cutoffMs)),
     coverage: { scope: device === undefined ? 'pseudonym' : 'device', unreachable, hasOlderValidator },
   };

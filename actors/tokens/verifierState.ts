@@ -6,12 +6,26 @@ import {
   type VerifierStateReply,
   type VerifierStateRequest,
 } from '../../protocol/tokens/verifierState.ts';
+import { memo } from '../../runtime/world/memory.ts';
 import { clusterNow, currentEpoch, membersFact, NotSynchronizedError, revocationsStaleFact } from '../facts.ts';
 import { currentSnapshot } from '../membership/currentSnapshot.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { unconfirmedMs } from './confirmations.ts';
 import { acceptedGroupKeys } from './groupKeys.ts';
 import { revocations } from './revocations.ts';
+
+/** Identifies the lifetime of the revocations in memory, within which their version only grows. */
+const runId = memo('revocations.run', ({ random }: Pick<NodeActorWorld, 'random'>) => toHex(random.bytes(8)));
+
+/** Returns the changes since the verifier's cursor if they fit in one reply, and otherwise the rest of the list. */
+const listEntries = (world: NodeActorWorld, { after, since }: VerifierStateRequest, epoch: number) => {
+  const revocationSet = revocations.of(world).inMemory;
+  const ownCursor = since?.find(({ run, validator }) => validator === world.identity.name && run === runId.of(world));
+  const cursor = after === undefined ? ownCursor : undefined;
+  const changes = cursor && revocationSet.changesSince(cursor.version, epoch);
+  if (changes !== undefined && changes.length <= revocationsPerReplyMax) return changes;
+  return revocationSet.entries(epoch).filter(([matId]) => matId > (after ?? ''));
+};
 
 /** Returns the keys, parameters and one page of revocations. Throws `NotSynchronizedError` if the epoch is unknown. */
 export const readVerifierState = (world: NodeActorWorld, request: VerifierStateRequest): VerifierStateReply => {
@@ -22,8 +36,7 @@ export const readVerifierState = (world: NodeActorWorld, request: VerifierStateR
   const { keys, threshold } = acceptedGroupKeys(world);
   const revocationSet = revocations.of(world).inMemory;
   const revocationsHash = toHex(revocationSet.hash(epoch));
-  const entries = revocationsHash === request.revocationsHash ? [] : revocationSet.entries(epoch);
-  const remainingEntries = entries.filter(([matId]) => matId > (request.after ?? ''));
+  const remainingEntries = revocationsHash === request.revocationsHash ? [] : listEntries(world, request, epoch);
   const snapshot = currentSnapshot(world)?.snapshot;
   const ageMs = unconfirmedMs(world);
   const reply = {
@@ -42,6 +55,7 @@ export const readVerifierState = (world: NodeActorWorld, request: VerifierStateR
     revocationsHash,
     revocations: remainingEntries.slice(0, revocationsPerReplyMax).map(([matId, epoch]) => ({ matId, epoch })),
     more: remainingEntries.length > revocationsPerReplyMax,
+    cursor: { run: runId.of(world), version: revocationSet.version },
     unconfirmedMs: Number.isFinite(ageMs) ? ageMs : null,
     membership: snapshot && toHex(snapshot.hash),
     revocationVersion: members.revocationVersion,

@@ -6,12 +6,13 @@
  * lives for two epochs. Trade-off: a forger can choose between the results `wrong_cluster` and `bad_signature`. Both
  * reject the token, and a valid token is never rejected because of its prefix.
  */
-import { concatBytes, fromBase64, fromHex, toHex, u32Bytes, utf8 } from '../bytes.ts';
+import { concatBytes, fromBase64, toHex, utf8 } from '../bytes.ts';
 import { equalBytes, sha256 } from '../crypto.ts';
 import type { RandomBytes } from '../identity/identity.ts';
 import type { Member } from '../membership/types.ts';
 import type { Mat, Revocation } from '../messages.ts';
 import { decodeMessage, verifyMessage } from '../wire.ts';
+import { entryBytes, type RevocationEntry, sortById, withEntries } from './revocationList.ts';
 
 /** The results of validation: `ok`, or the reason for rejection. */
 export const matReasons = [
@@ -130,7 +131,8 @@ export const revocationsMax = 100_000;
  * every round.
  */
 const mergedRevocationsMax = 2 * revocationsMax;
-const entryBytes = 20;
+/** Minimum number of recent changes that are remembered, so that a peer or verifier can be sent only those. */
+const recentChangesMin = 8_192;
 
 /**
  * Revocations are retained for one extra epoch, so that hashes can still be compared with a validator that is one epoch
@@ -168,6 +170,12 @@ const parseCutoff = (id: string) => ({
   beforeMs: Number.parseInt(id.slice(-cutoffTimeDigits), 16),
 });
 
+interface EncodedList {
+  readonly version: number;
+  readonly bytes: Uint8Array;
+  hash?: Uint8Array;
+}
+
 /**
  * The revoked tokens, as a grow-only set that validators can merge in any order without a leader. An entry is deleted
  * once no verifier accepts its epoch.
@@ -179,8 +187,12 @@ export class Revocations {
   /** For each revoked pseudonym, keyed by its hash prefix, the time before which all of its tokens are revoked. */
   readonly #cutoffMsByPrefix = new Map<string, number>();
   #version = 0;
-  /** The cached hash. Gossip needs it far more often than the set changes. */
-  #cachedHash: { readonly version: number; readonly epoch: number; readonly hash: Uint8Array } | undefined;
+  /** A lower bound for the epochs of all entries. */
+  #oldestEntryEpoch = 0;
+  /** The IDs of the latest changes, one for each increment of `version`. */
+  readonly #recentIds: string[] = [];
+  /** The encoded lists by their oldest epoch. There can be two, because a peer may be in another epoch. */
+  readonly #encodedLists = new Map<number, EncodedList>();
 
   /** @param tolerance the number of neighbouring epochs whose tokens are accepted */
   constructor(tolerance: number, entries: Iterable<readonly [matId: string, epoch: number]> = []) {
@@ -190,6 +202,7 @@ export class Revocations {
 
   #set(id: string, epoch: number): void {
     this.#epochByTokenId.set(id, epoch);
+    this.#oldestEntryEpoch = Math.min(this.#oldestEntryEpoch, epoch);
     if (!id.startsWith(cutoffMarker)) return;
     const { prefix, beforeMs } = parseCutoff(id);
     this.#cutoffMsByPrefix.set(prefix, Math.max(beforeMs, this.#cutoffMsByPrefix.get(prefix) ?? 0));
@@ -242,6 +255,7 @@ export class Revocations {
       if (storedEpoch === undefined && this.#epochByTokenId.size >= mergedRevocationsMax) return false;
       this.#set(toHex(entry.matId), entry.epoch);
       this.#version++;
+      if (this.#recentIds.push(toHex(entry.matId)) > 2 * recentChangesMin) this.#recentIds.splice(0, recentChangesMin);
       return true;
     });
   }
@@ -249,8 +263,13 @@ export class Revocations {
   /** Deletes the entries of expired tokens and returns whether there were any. */
   forget(epoch: number): boolean {
     const oldestEpoch = oldestRetainedEpoch(epoch, this.#epochTolerance);
+    // A verifier calls this after every refresh, so the entries are scanned only if any can have expired.
+    if (oldestEpoch <= this.#oldestEntryEpoch) return false;
+    this.#oldestEntryEpoch = oldestEpoch;
     const sizeBefore = this.#epochByTokenId.size;
     for (const [matId, entryEpoch] of this.#epochByTokenId) if (entryEpoch < oldestEpoch) this.#delete(matId);
+    for (const listEpoch of this.#encodedLists.keys())
+      if (listEpoch < oldestEpoch) this.#encodedLists.delete(listEpoch);
     return this.#epochByTokenId.size < sizeBefore;
   }
 
@@ -264,18 +283,46 @@ export class Revocations {
 
   /** Counts the entries that are relevant in `epoch`. */
   count(epoch: number): number {
-    const oldestEpoch = oldestRelevantEpoch(epoch, this.#epochTolerance);
-    let count = 0;
-    for (const entryEpoch of this.#epochByTokenId.values()) if (entryEpoch >= oldestEpoch) count++;
-    return count;
+    return this.#encode(epoch).bytes.length / entryBytes;
   }
 
   /** Returns the entries that are relevant in `epoch`, sorted by ID. */
-  entries(epoch: number): readonly (readonly [matId: string, epoch: number])[] {
+  entries(epoch: number): readonly RevocationEntry[] {
+    return sortById(this.#relevant([...this.#epochByTokenId], epoch));
+  }
+
+  /**
+   * Returns the entries that have changed since this set had `version`, and are relevant in `epoch`. Returns undefined
+   * if that version is unknown or too old.
+   */
+  changesSince(version: number, epoch: number): readonly RevocationEntry[] | undefined {
+    const count = this.#version - version;
+    if (count < 0 || count > this.#recentIds.length) return undefined;
+    const ids = new Set(this.#recentIds.slice(this.#recentIds.length - count));
+    return this.#relevant(
+      [...ids].map((id) => [id, this.#epochByTokenId.get(id) ?? -1]),
+      epoch,
+    );
+  }
+
+  #relevant(entries: readonly RevocationEntry[], epoch: number): readonly RevocationEntry[] {
     const oldestEpoch = oldestRelevantEpoch(epoch, this.#epochTolerance);
-    return [...this.#epochByTokenId]
-      .filter(([, entryEpoch]) => entryEpoch >= oldestEpoch)
-      .sort(([a], [b]) => (a < b ? -1 : 1));
+    return entries.filter(([, entryEpoch]) => entryEpoch >= oldestEpoch);
+  }
+
+  /** Brings the encoded list of an epoch up to date, by merging in the changes if they are still known. */
+  #encode(epoch: number): EncodedList {
+    const oldestEpoch = oldestRelevantEpoch(epoch, this.#epochTolerance);
+    const cached = this.#encodedLists.get(oldestEpoch);
+    if (cached?.version === this.#version) return cached;
+    const changes = cached && this.changesSince(cached.version, epoch);
+    const bytes =
+      cached && changes ? withEntries(cached.bytes, changes) : withEntries(new Uint8Array(), this.entries(epoch));
+    const list = { version: this.#version, bytes };
+    this.#encodedLists.delete(oldestEpoch);
+    for (const staleEpoch of [...this.#encodedLists.keys()].slice(0, -1)) this.#encodedLists.delete(staleEpoch);
+    this.#encodedLists.set(oldestEpoch, list);
+    return list;
   }
 
   /**
@@ -283,20 +330,12 @@ export class Revocations {
    * even if their current epochs differ.
    */
   hash(epoch: number): Uint8Array {
-    const cached = this.#cachedHash;
-    if (cached?.version === this.#version && cached.epoch === epoch) return cached.hash;
-    const hash = revocationsHash(this.entries(epoch));
-    this.#cachedHash = { version: this.#version, epoch, hash };
-    return hash;
+    const list = this.#encode(epoch);
+    list.hash ??= sha256(list.bytes);
+    return list.hash;
   }
 }
 
 /** Computes the SHA-256 of the entries in GOSSIP encoding (ID, epoch), sorted by ID. */
-export const revocationsHash = (entries: readonly (readonly [matId: string, epoch: number])[]): Uint8Array => {
-  const bytes = new Uint8Array(entryBytes * entries.length);
-  for (const [i, [matId, epoch]] of entries.entries()) {
-    bytes.set(fromHex(matId), entryBytes * i);
-    bytes.set(u32Bytes(epoch), entryBytes * (i + 1) - 4);
-  }
-  return sha256(bytes);
-};
+export const revocationsHash = (entries: readonly RevocationEntry[]): Uint8Array =>
+  sha256(withEntries(new Uint8Array(), entries));

@@ -17,7 +17,21 @@ import { hasClusterPrefix, type MatReason, Revocations, validateToken } from './
 /** Maximum number of revocations per reply. A full reply takes about a third of the default NATS message size limit. */
 export const revocationsPerReplyMax = 5_000;
 
+/** Maximum number of cursors in a request. A verifier drops those of the validators that replied least recently. */
+const cursorsMax = 16;
+
+const cursorSchema = z.object({
+  run: hex(8).describe("Identifies the validator's process, because versions start again in each one."),
+  version: z.int().min(0),
+});
+type Cursor = z.infer<typeof cursorSchema>;
+
 const requestSchema = z.object({
+  since: z
+    .array(cursorSchema.extend({ validator: nodeName }))
+    .max(cursorsMax)
+    .optional()
+    .describe('The `cursor` of earlier replies. A validator that finds its own lists only the changes since then.'),
   revocationsHash: hex(32)
     .optional()
     .describe('The hash from an earlier reply. If it is unchanged, no revocations are listed.'),
@@ -50,6 +64,9 @@ export const verifierStateMethod = {
     revocationsHash: hex(32),
     revocations: z.array(z.object({ matId: hex(16), epoch: epochSchema })).max(revocationsPerReplyMax),
     more: z.boolean().describe('Whether more revocations follow.'),
+    cursor: cursorSchema
+      .optional()
+      .describe('The state of the revocations that this reply completes. Absent up to version 0.6.'),
     unconfirmedMs: z
       .number()
       .min(0)
@@ -109,6 +126,8 @@ const nonceBytes = 16;
 export class VerifierStateReplica {
   readonly #options: ReplicaOptions;
   readonly #repliesByValidator = new Map<string, TimedReply>();
+  /** For each validator, the state of its list up to which every entry has been merged here. */
+  readonly #cursors = new Map<string, Cursor>();
   #latestReply: TimedReply | undefined;
   /** The latest reply from a validator that had not missed any revocation. */
   #latestCompleteReply: TimedReply | undefined;
@@ -130,6 +149,7 @@ export class VerifierStateReplica {
     const sentAtWallMs = clock.now();
     const { reply, roundTripMs } = await this.#fetchPage('any', {
       revocationsHash: this.#latestReply?.reply.revocationsHash,
+      since: this.#cursors.size === 0 ? undefined : [...this.#cursors].map(([validator, cursor]) => ({ ...cursor, validator })),
       confirmWithinMs: trust && Math.min(this.maxAgeMs / refreshesPerMaxAge, Number.MAX_SAFE_INTEGER),
     });
     const timedReply = {
@@ -154,7 +174,24 @@ export class VerifierStateReplica {
     const revocations = entries.map((entry) => ({ ...entry, matId: fromHex(entry.matId) }));
     const hasNewEntries = this.#revocations.merge(revocations, epoch).length > 0;
     const hasExpiredEntries = this.#revocations.forget(epoch);
+    const isComplete = entries.every(({ matId }) => this.#revocations?.has(matId));
+    const isAuthentic = trust === undefined || reply.signature !== undefined;
+    if (isComplete && isAuthentic) this.#advanceCursor(reply, this.#revocations);
     return hasNewEntries || hasExpiredEntries;
+  }
+
+  /**
+   * A cursor hides everything before it, so it advances only if this copy holds the validator's whole list. A reply that
+   * omits its entries proves nothing, because the matching hash may have come from a stolen validator.
+   */
+  #advanceCursor(reply: VerifierStateReply, revocations: Revocations): void {
+    const { cursor, request, revocationsHash, validator } = reply;
+    const hasOmittedEntries = request.revocationsHash === revocationsHash;
+    const holdsList = (): boolean => toHex(revocations.hash(epochAt(reply.nowMs, reply))) === revocationsHash;
+    if (cursor === undefined || (hasOmittedEntries && !holdsList())) return;
+    this.#cursors.delete(validator);
+    this.#cursors.set(validator, cursor);
+    for (const name of [...this.#cursors.keys()].slice(0, -cursorsMax)) this.#cursors.delete(name);
   }
 
   /** The time for which revocations may have been missed, here or by the validators that replied. */
@@ -218,10 +255,12 @@ export class VerifierStateReplica {
     const sentAtMs = clock.elapsed();
     const reply = await fetchPage(to, request);
     const roundTripMs = clock.elapsed() - sentAtMs;
-    const { after, nonce, revocationsHash } = reply.request;
+    const { after, nonce, revocationsHash, since } = reply.request;
     // Validators up to version 0.6 neither sign nor repeat the nonce.
     const isFresh = reply.signature === undefined || nonce === request.nonce;
-    if (!isFresh || revocationsHash !== request.revocationsHash || after !== request.after)
+    // Validators up to version 0.6 ignore the cursors, and list everything.
+    const hasOwnCursors = since === undefined || JSON.stringify(since) === JSON.stringify(request.since);
+    if (!isFresh || !hasOwnCursors || revocationsHash !== request.revocationsHash || after !== request.after)
       throw new IsochronError('REPLY_INVALID', 502, `${reply.validator} replied to a different mat.state request`);
     return { reply: (await trust?.authenticate(reply)) ?? reply, roundTripMs };
   }

@@ -1,6 +1,7 @@
 /** Tests that enrolled devices cost no writes, and that their keys still survive restarts and end with revocations. */
 import { expect, test, vi } from 'vitest';
 import { bucketChecksums, countEnrolled, enrol } from '../../../actors/identity/enrolled.ts';
+import { keyHandlers } from '../../../actors/identity/keyRequests.ts';
 import { keyRotation } from '../../../actors/identity/keyRotation.ts';
 import { keyring } from '../../../actors/identity/keyring.ts';
 import { replaceEnrolments } from '../../../actors/identity/lockOut.ts';
@@ -12,6 +13,7 @@ import { banId } from '../../../protocol/tokens/mats.ts';
 import { encodeEntry } from '../../../storage/entries.ts';
 import { StoreError } from '../../../storage/errors.ts';
 import { filled, TestNode } from '../../support/cluster/testNode.ts';
+import { settled } from '../../support/cluster/tokens.ts';
 
 const deviceOf = (n: number, secret = 1) => ({
   mac: Uint8Array.of(6, 0, 0, 0, n >> 8, n & 0xff),
@@ -113,8 +115,13 @@ test('re-enrolling a device after a restart bans the pseudonym that it had befor
 });
 
 test('measured keys that are requested together share a write, which does not repeat earlier ones', async () => {
-  const { derive, writes } = withFleet(41);
-  await Promise.all(Array.from({ length: 40 }, (_, n) => derive(n, { features })));
+  const { derive, node, writes } = withFleet(41);
+  const handle = keyHandlers(node.world)['keys.derive'] as (snapshot: unknown, request: unknown) => Promise<unknown>;
+  const replies = Array.from({ length: 40 }, (_, n) => {
+    const payload = { deviceMac: toHex(deviceOf(n).mac), epoch: 10, own: true, features };
+    return handle({ context: { epoch: 10 } }, { from: 'validator-1', verb: 'keys.derive', payload });
+  });
+  await settled(node, Promise.all(replies));
   await derive(40, { features });
   expect(writes).toHaveLength(2);
   expect(writes[1]).toBeLessThan(1_000);

@@ -1,6 +1,6 @@
 /** Revocation gossip: how fast revocations spread, and that a validator with a stale list accepts no token. */
 import { describe, expect, test } from 'vitest';
-import { recordToken, validTokens } from '../../../actors/tokens/issuedTokens.ts';
+import { countIndexedTokens, recordToken } from '../../../actors/tokens/issuedTokens.ts';
 import { revocations, StoredRevocations } from '../../../actors/tokens/revocations.ts';
 import type { NodeConfig } from '../../../actors/world.ts';
 import { fromHex } from '../../../protocol/bytes.ts';
@@ -168,7 +168,7 @@ describe('issued tokens', () => {
     for (let n = 0; n < 2 * tokensPerReplyMax; n++) recordToken(cluster.world(third), { ...mat, matId: idOf(n) });
     heal();
     await cluster.clock.advance(2_500);
-    expect(validTokens(cluster.world(first)).length).toBe(2 * tokensPerReplyMax + 1);
+    expect(countIndexedTokens(cluster.world(first))).toBe(2 * tokensPerReplyMax + 1);
   });
 });
 

@@ -7,7 +7,7 @@ import { collectCommitments, runSigningRound } from '../../../actors/tokens/coor
 import { createSignatureShares } from '../../../actors/tokens/coSigning.ts';
 import { gossip } from '../../../actors/tokens/gossip.ts';
 import { updateGroupKeys } from '../../../actors/tokens/groupKeys.ts';
-import { validTokens } from '../../../actors/tokens/issuedTokens.ts';
+import { countIndexedTokens } from '../../../actors/tokens/issuedTokens.ts';
 import { mat } from '../../../actors/tokens/mat.ts';
 import { revocations } from '../../../actors/tokens/revocations.ts';
 import { type SignerResult, signer } from '../../../actors/tokens/signer.ts';
@@ -189,9 +189,7 @@ describe('the statechart', () => {
     await node.start(mat).request('operator', 'mat.grant', claim);
     node.setClock({ baseMs: startMs + ageMs - node.clock.elapsed() });
     node.start(mat).actor.send({ type: 'epoch.began', epoch: 11 });
-    // Setting the clock back reveals any record that has expired but was not dropped.
-    node.setClock({});
-    expect(validTokens(node.world)).toHaveLength(records);
+    expect(countIndexedTokens(node.world)).toBe(records);
   });
 
   test('never sees a request ID of an earlier incarnation again', () => {
