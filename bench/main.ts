@@ -8,6 +8,7 @@ const benchLoaders: Readonly<Record<string, () => Promise<Bench>>> = {
   actors: async () => (await import('./actors/bench.ts')).actorsBench,
   bus: async () => (await import('./bus/bench.ts')).busBench,
   delivery: async () => (await import('./delivery/bench.ts')).deliveryBench,
+  efficiency: async () => (await import('./efficiency/bench.ts')).efficiencyBench,
   failover: async () => (await import('./cluster/failover.ts')).failoverBench,
   hardware: async () => (await import('./hardware/bench.ts')).hardwareBench,
   inspect: async () => (await import('./inspect/bench.ts')).inspectBench,
@@ -21,6 +22,7 @@ const benchLoaders: Readonly<Record<string, () => Promise<Bench>>> = {
   revocation: async () => (await import('./cluster/revocation.ts')).revocationBench,
   scale: async () => (await import('./cluster/scale.ts')).scaleBench,
   sim: async () => (await import('./simulation/bench.ts')).simBench,
+  skew: async () => (await import('./cluster/skew.ts')).skewBench,
   idle: async () => (await import('./cluster/idle.ts')).idleBench,
 };
 

@@ -116,7 +116,13 @@ export const failoverBench: Bench = {
         'kill to leading again': figure('ms', reelectionTimes),
       },
       bars: [
-        checkThreshold('failover p50', quantile(failoverTimes, 0.5), 'ms', '<=', 2_000),
+        checkThreshold(
+          'failover p50',
+          quantile(failoverTimes, 0.5),
+          'ms',
+          '<=',
+          1.25 * labParameters.heartbeatIntervalMs,
+        ),
         checkThreshold('failover p99', quantile(failoverTimes, 0.99), 'ms', '<=', 5_000),
         checkThreshold('earliest lead again', Math.min(...reelectionTimes), 'ms', '>=', labParameters.holdDownMs),
         checkThreshold('invariant violations', checker.violations, '', '<=', 0),

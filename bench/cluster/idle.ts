@@ -1,100 +1,141 @@
 /**
- * Measures the memory and CPU usage of the nodes in an idle `lab` cluster, as reported by the operating system, and the
- * skew between their cluster clocks.
+ * Measures an idle `field` cluster as it is deployed: each node runs as `isochron node`, and each validator runs its own
+ * nats-server. An empty Node.js process with one worker thread runs beside them, and so do three Serf agents if `serf`
+ * is installed. It also measures how long a node's code takes to load.
  */
-import { readFileSync } from 'node:fs';
-import { availableParallelism } from 'node:os';
-import { delay } from '../../timing/waiting.ts';
-import {
-  type Bench,
-  BenchError,
-  type BenchReport,
-  checkThreshold,
-  describeMachine,
-  figure,
-  quantile,
-} from '../report.ts';
-import { type RealCluster, startCluster } from './realCluster.ts';
+import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { findFreePorts } from '../../cluster/host/servers/ports.ts';
+import { createClock } from '../../runtime/clock/clock.ts';
+import { createRandom } from '../../runtime/world/random.ts';
+import { delay, pollUntil } from '../../timing/waiting.ts';
+import { type Bench, BenchError, buildReport, checkThreshold, figure, median, type PartResult } from '../report.ts';
+import { findServerPids, measureUsage, readResidentMb } from './processUsage.ts';
+import { cliMainPath } from './realCluster.ts';
 
-const measureMsDefault = 60_000;
-/** This delay lets start-up, JIT compilation and the first epochs finish. */
-const settleMs = 10_000;
-const pollIntervalMs = 250;
-const bytesPerKib = 1_024;
-const bytesPerMb = 1e6;
-/** `sysconf(_SC_CLK_TCK)` on Linux. */
-const ticksPerSecond = 100;
+const measureSecondsDefault = 60;
+/** This delay lets JIT compilation finish, and V8 return the memory that the start has used. */
+const settleMs = 30_000;
+const loadRounds = 7;
+const emptyNodeSource = "new (require('node:worker_threads').Worker)('setInterval(() => {}, 1e6)', { eval: true })";
 
-/** Returns the resident memory and total CPU time of a process. It works only on Linux. */
-const readUsage = (pid: number): { readonly rssMb: number; readonly cpuS: number } => {
-  try {
-    const status = readFileSync(`/proc/${pid}/status`, 'utf8');
-    const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-    // These are the fields utime and stime of proc(5), counted from the field after the command name.
-    const ticks = Number(fields[11]) + Number(fields[12]);
-    const rssKib = Number(/^VmRSS:\s+(\d+)/m.exec(status)?.[1]);
-    return { rssMb: (rssKib * bytesPerKib) / bytesPerMb, cpuS: ticks / ticksPerSecond };
-  } catch (cause) {
-    throw new BenchError(`cannot read /proc/${pid}: this benchmark needs Linux`, { cause });
+const clock = createClock();
+
+/** Returns the CPU time in ms that a new Node.js process has used when it has run a script. */
+const measureScriptMs = (script: string): number => {
+  const report =
+    "process.on('exit', () => { const { user, system } = process.cpuUsage(); console.log(user + system) })";
+  return Number(execFileSync(process.execPath, ['-e', `${report}; ${script}`], { encoding: 'utf8' })) / 1_000;
+};
+
+const measureLoading = (): PartResult => {
+  const url = pathToFileURL(join(dirname(cliMainPath), 'commands', 'cluster', 'node.js'));
+  const ratios = Array.from({ length: loadRounds }, () => measureScriptMs(`import('${url}')`) / measureScriptMs('0'));
+  return { figures: {}, bars: [checkThreshold('loading a node / node -e 0', median(ratios), '×', '<=', 4.5)] };
+};
+
+type Start = (command: string, args: readonly string[]) => ChildProcess;
+
+const findTwoPorts = async (): Promise<readonly number[]> => (await findFreePorts(createRandom())).slice(0, 2);
+
+/** Starts the nodes, and returns the process IDs of the device and the validators once the device has its keys. */
+const startNodes = async (dir: string, start: Start): Promise<readonly number[]> => {
+  const urls = (await findTwoPorts()).map((port) => `tls://127.0.0.1:${port}`).join();
+  const options = ['--validators', '2', '--devices', '1', '--preset', 'field', '--nats', urls];
+  await once(start(process.execPath, [cliMainPath, 'init', dir, ...options]), 'exit');
+  const nodes = ['device-1', 'validator-1', 'validator-2'].map((name) =>
+    start(process.execPath, [cliMainPath, 'node', join(dir, 'nodes', name)]),
+  );
+  let deviceLog = '';
+  nodes[0]?.stdout?.on('data', (text) => {
+    deviceLog += text;
+  });
+  if (!(await pollUntil(clock, () => deviceLog.includes('keys_rotated'), { intervalMs: 100, timeoutMs: 60_000 })))
+    throw new BenchError('the device got no keys');
+  return nodes.map(({ pid }) => pid ?? Number.NaN);
+};
+
+/** Starts a Serf cluster, and returns the process ID of one agent. Returns undefined if Serf is not installed. */
+const startSerf = async (start: Start): Promise<number | undefined> => {
+  if (spawnSync('serf', ['version']).error !== undefined) return undefined;
+  let seed: string | undefined;
+  let pid: number | undefined;
+  for (const name of ['a', 'b', 'c']) {
+    const [bind, rpc] = (await findTwoPorts()).map((port) => `127.0.0.1:${port}`);
+    const joinOptions = seed === undefined ? [] : [`-retry-join=${seed}`, '-retry-interval=1s'];
+    ({ pid } = start('serf', ['agent', `-node=${name}`, `-bind=${bind}`, `-rpc-addr=${rpc}`, ...joinOptions]));
+    seed ??= bind;
+    // The next search for free ports must find these taken.
+    await delay(clock, 1_000);
   }
+  return pid;
 };
 
-const fetchNodePids = async (cluster: RealCluster): Promise<readonly number[]> => {
-  const pids = await Promise.all(cluster.nodes.map((node) => cluster.fetchPid(node)));
-  return pids.map((pid) => pid ?? Number.NaN);
+const measureProcess = async (pid: number, seconds: number) => {
+  const { cpuMs, wakeUps } = await measureUsage([pid], () => delay(clock, seconds * 1_000));
+  return { cpuPercent: cpuMs / seconds / 10, wakeUps: wakeUps / seconds, memoryMb: readResidentMb(pid) };
 };
 
-/**
- * Returns the largest difference between cluster clocks. The offsets are comparable because all nodes share one
- * machine.
- */
-const measureSkew = async (cluster: RealCluster): Promise<number | undefined> => {
-  const replies = await Promise.all(cluster.nodes.map((node) => cluster.epoch(node)));
-  const offsets = replies.flatMap((reply) => (reply?.synchronized ? [reply.offsetMs] : []));
-  return offsets.length === cluster.nodes.length ? Math.max(...offsets) - Math.min(...offsets) : undefined;
+const measureIdle = async (dir: string, start: Start, seconds: number): Promise<PartResult> => {
+  const emptyPid = start(process.execPath, ['-e', emptyNodeSource]).pid ?? Number.NaN;
+  const [devicePid = 0, ...validatorPids] = await startNodes(dir, start);
+  const serfPid = await startSerf(start);
+  await delay(clock, settleMs);
+  const measureAll = (pids: readonly number[]) => Promise.all(pids.map((pid) => measureProcess(pid, seconds)));
+  const [devices, validators, servers, [serf]] = await Promise.all([
+    measureAll([devicePid]),
+    measureAll(validatorPids),
+    measureAll(validatorPids.flatMap(findServerPids)),
+    measureAll(serfPid === undefined ? [] : [serfPid]),
+  ]);
+  const samplesOf = (results: typeof devices, name: keyof (typeof devices)[number]) => results.map((one) => one[name]);
+  const worst = (...args: Parameters<typeof samplesOf>): number => Math.max(...samplesOf(...args));
+  const emptyMb = readResidentMb(emptyPid);
+  const figures = Object.entries({ device: devices, validator: validators, 'nats-server': servers }).flatMap(
+    ([role, results]) => [
+      [`wake-ups, ${role}`, figure('/s', samplesOf(results, 'wakeUps'))] as const,
+      [`CPU time, ${role}`, figure('%', samplesOf(results, 'cpuPercent'))] as const,
+      [`memory, ${role}`, figure('MB', samplesOf(results, 'memoryMb'))] as const,
+    ],
+  );
+  const serfBar = 'CPU time of a device / Serf';
+  return {
+    figures: Object.fromEntries(figures),
+    bars: [
+      checkThreshold('wake-ups of a device', worst(devices, 'wakeUps'), '/s', '<=', 6),
+      checkThreshold('wake-ups of a validator', worst(validators, 'wakeUps'), '/s', '<=', 12),
+      checkThreshold('memory of a device / Node.js', worst(devices, 'memoryMb') / emptyMb, '×', '<=', 1.7),
+      checkThreshold('memory of a validator / Node.js', worst(validators, 'memoryMb') / emptyMb, '×', '<=', 2.1),
+      ...(serf ? [checkThreshold(serfBar, worst(devices, 'cpuPercent') / serf.cpuPercent, '×', '<=', 2)] : []),
+    ],
+    ...(serf === undefined && { notMeasured: { [serfBar]: 'serf is not on the PATH' } }),
+  };
 };
 
 export const idleBench: Bench = {
-  run: async (args, logProgress): Promise<BenchReport> => {
-    const measureMs = Number(args[0] ?? measureMsDefault / 1_000) * 1_000;
-    const cluster = await startCluster();
+  run: async (args, logProgress) => {
+    const seconds = Number(args[0] ?? measureSecondsDefault);
+    const folder = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
+    const processes: ChildProcess[] = [];
+    const start: Start = (command, commandArgs) => {
+      const env = { ...process.env, XDG_STATE_HOME: folder };
+      const child = spawn(command, commandArgs, { env, stdio: ['ignore', 'pipe', 'inherit'] });
+      child.stdout.resume();
+      processes.push(child);
+      return child;
+    };
     try {
-      await delay(cluster.clock, settleMs);
-      const pids = await fetchNodePids(cluster);
-      const usageBefore = pids.map(readUsage);
-      const startMs = cluster.clock.elapsed();
-      logProgress(`measuring ${cluster.nodes.length} nodes for ${measureMs / 1_000} s`);
-      await delay(cluster.clock, measureMs);
-      const seconds = (cluster.clock.elapsed() - startMs) / 1_000;
-      const usageAfter = pids.map(readUsage);
-      const cpuPercentages = usageAfter.map(({ cpuS }, i) => (100 * (cpuS - (usageBefore[i]?.cpuS ?? 0))) / seconds);
-      const rss = usageAfter.map(({ rssMb }) => rssMb);
-      // Skew is measured afterwards, because its requests use CPU time.
-      logProgress('measuring skew');
-      const skews: number[] = [];
-      const endMs = cluster.clock.elapsed() + measureMs;
-      while (cluster.clock.elapsed() < endMs) {
-        const skew = await measureSkew(cluster);
-        if (skew !== undefined) skews.push(skew);
-        await delay(cluster.clock, pollIntervalMs);
-      }
-      return {
-        name: 'idle',
-        machine: describeMachine({ parallelism: String(availableParallelism()) }),
-        figures: {
-          'memory per node': figure('MB', rss),
-          'CPU time per node': figure('%', cpuPercentages),
-          'clock skew': figure('ms', skews),
-        },
-        bars: [
-          checkThreshold('memory of the largest node', Math.max(...rss), 'MB', '<=', 110),
-          checkThreshold('CPU time of the busiest node', Math.max(...cpuPercentages), '%', '<=', 2),
-          checkThreshold('skew p99', quantile(skews, 0.99), 'ms', '<=', 5),
-        ],
-      };
+      const loading = measureLoading();
+      logProgress(`measuring for ${seconds} s, once the nodes have settled`);
+      return buildReport('idle', [loading, await measureIdle(join(folder, 'site'), start, seconds)]);
     } finally {
-      await cluster.stop();
+      const running = processes.filter(({ exitCode, signalCode }) => exitCode === null && signalCode === null);
+      await Promise.all(running.map((child) => child.kill('SIGTERM') && once(child, 'exit')));
+      rmSync(folder, { recursive: true, force: true });
     }
   },
 };

@@ -1,16 +1,12 @@
 /**
- * `bench -- identity` measures key rotation and tokens. `--part <name>` runs one part, and `--quick` runs one round.
+ * `bench -- identity` measures tokens. `--part <name>` runs one part, `--quick` runs one round, and
+ * `--scale 10` makes the burst ten times as large.
  */
 
 import { createPublicKey, verify } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { clockFact } from '../../actors/facts.ts';
-import { enrol } from '../../actors/identity/enrolled.ts';
-import { createNode } from '../../actors/node.ts';
-import { createNodeIdentity } from '../../actors/world.ts';
-import { MemoryHub } from '../../bus/memory.ts';
 import { makeCluster } from '../../cluster/files/makeCluster.ts';
 import { findFreePorts } from '../../cluster/host/servers/ports.ts';
 import { createSigner } from '../../protocol/crypto.ts';
@@ -18,161 +14,25 @@ import { generateClusterMaterial } from '../../protocol/material.ts';
 import { Members } from '../../protocol/membership/types.ts';
 import { verifySnapshot } from '../../protocol/membership/verify.ts';
 import { type MatFields, signatureBytes } from '../../protocol/messages.ts';
-import { parseParameters } from '../../protocol/parameters.ts';
 import { decodeToken, type TokenVerifierState, validateToken } from '../../protocol/tokens/mats.ts';
 import type { TokenReply } from '../../protocol/tokens/verbs.ts';
 import { signedBytes, signMessage } from '../../protocol/wire.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
-import { silentLog } from '../../runtime/observability/log/log.ts';
-import { createMetrics } from '../../runtime/observability/metrics/metrics.ts';
-import type { System } from '../../runtime/system/system.ts';
-import { MemoStore } from '../../runtime/world/memory.ts';
 import { createRandom } from '../../runtime/world/random.ts';
-import type { Identity } from '../../runtime/world/world.ts';
-import { openStore } from '../../storage/sqlite/store.ts';
-import type { Store } from '../../storage/store.ts';
-import type { Clock } from '../../timing/clock.ts';
-import { delay } from '../../timing/waiting.ts';
 import { startCluster } from '../cluster/realCluster.ts';
 import {
+  type Bench,
   BenchError,
   checkThreshold,
   defineBench,
   figure,
-  figureFromSamples,
   median,
   type PartResult,
+  parseCountOption,
   quantile,
   type RunOptions,
 } from '../report.ts';
 import { measureTokenBurst } from './burst.ts';
-
-// ── Key rotation for 100,000 devices on a full validator ──
-
-const deviceCount = 100_000;
-/** An epoch is about three times as long as the time limit for a rotation. */
-const epochMs = 20_000;
-const pollIntervalMs = 5;
-const bytesPerMb = 1e6;
-
-/**
- * Enrols the devices. Key agreement runs only for the first device, because running it for every device would dominate
- * the run time.
- */
-const enrolDevices = (store: Store, { agree }: Identity): void => {
-  const random = createRandom();
-  const devices = Array.from({ length: deviceCount }, (_, index) => {
-    const kexKey = random.bytes(32);
-    const linkSecret = index === 0 ? agree(kexKey) : random.bytes(32);
-    return { mac: Uint8Array.of(6, 0, 0, index >>> 16, (index >>> 8) & 0xff, index & 0xff), linkSecret, kexKey };
-  });
-  enrol({ store, memory: new MemoStore() }, devices);
-};
-
-/** Starts a single-validator cluster. */
-const startNode = async (clock: Clock, store: Store): Promise<System> => {
-  const random = createRandom();
-  const parameters = parseParameters('lab', { epochDurationMs: epochMs });
-  const genesisMs = Math.floor(clock.now());
-  const bytes = (length: number) => random.bytes(length);
-  const plan = { validators: 1, devices: 0, genesisMs, deltaTMs: epochMs, random: bytes };
-  const material = await generateClusterMaterial({ cluster: 'bench', ...plan });
-  const [node] = material.nodes;
-  if (node === undefined) throw new Error('no node was generated');
-  const { name, role } = node;
-  const identity = createNodeIdentity({
-    ...node,
-    cluster: 'bench',
-    memberSeed: node.member.seed,
-    kexSecret: node.kex.secret,
-  });
-  enrolDevices(store, identity);
-  const bus = new MemoryHub({ clock }).connect({ cluster: 'bench', node: name, role, clock, random });
-  const config = {
-    parameters,
-    startedAtMs: clock.elapsed(),
-    genesisMs,
-    systemKey: material.system.publicKey,
-    membership: material.membership,
-  };
-  const world = { clock, random, bus, store, identity, log: silentLog, metrics: createMetrics(), config };
-  const system = createNode({ world, role, onExit: () => undefined });
-  await system.start();
-  return system;
-};
-
-interface Round {
-  readonly seconds: number;
-  readonly cpuSeconds: number;
-  readonly lagsMs: readonly number[];
-  readonly rssMb: number;
-}
-
-const hasKeys = async (system: System, actor: string): Promise<boolean> => {
-  const { context } = await system.look(actor);
-  return (context as { readonly devices: number }).devices === deviceCount;
-};
-
-/** Measures from the start of the next epoch until all devices have keys. */
-const measureRotation = async (clock: Clock, system: System, actor: string): Promise<Round> => {
-  const currentEpoch = () => system.facts.get(clockFact)?.epoch ?? 0;
-  const previousEpoch = currentEpoch();
-  while (currentEpoch() === previousEpoch) await delay(clock, 1);
-  const startMs = clock.elapsed();
-  const cpuBefore = process.cpuUsage();
-  const lagsMs: number[] = [];
-  let rss = 0;
-  do {
-    const polledAtMs = clock.elapsed();
-    await delay(clock, pollIntervalMs);
-    lagsMs.push(Math.max(0, clock.elapsed() - polledAtMs - pollIntervalMs));
-    rss = Math.max(rss, process.memoryUsage.rss());
-    if (currentEpoch() > previousEpoch + 1) throw new BenchError(`not done within an epoch of ${epochMs / 1_000} s`);
-  } while (!(await hasKeys(system, actor)));
-  const { user, system: kernel } = process.cpuUsage(cpuBefore);
-  const seconds = (clock.elapsed() - startMs) / 1_000;
-  return { seconds, cpuSeconds: (user + kernel) / 1e6, lagsMs, rssMb: rss / bytesPerMb };
-};
-
-const rotation = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> => {
-  const clock = createClock();
-  const folder = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
-  const store = openStore(join(folder, 'data.sqlite'));
-  try {
-    const system = await startNode(clock, store);
-    const actor = 'validator-1/keyRotation';
-    const measuredRounds: Round[] = [];
-    // The first rotation is a warm-up.
-    for (let round = 0; round <= rounds; round++) {
-      measuredRounds.push(await measureRotation(clock, system, actor));
-      logProgress(`rotation: ${round}/${rounds}`);
-    }
-    await system.stop();
-    return summarizeRotations(measuredRounds.slice(1));
-  } finally {
-    store.close();
-    rmSync(folder, { recursive: true, force: true });
-  }
-};
-
-const summarizeRotations = (rounds: readonly Round[]): PartResult => {
-  const seconds = rounds.map((round) => round.seconds);
-  const lags = rounds.map(({ lagsMs }) => quantile(lagsMs, 0.99));
-  const rss = rounds.map(({ rssMb }) => rssMb);
-  return {
-    figures: {
-      'keys of 100 000 devices': figure('s', seconds),
-      'CPU time of a rotation': figureFromSamples('s', rounds, ({ cpuSeconds }) => cpuSeconds),
-      'loop lag p99': figure('ms', lags),
-      'memory of the process': figure('MB', rss),
-    },
-    bars: [
-      checkThreshold('100 000 devices rotated and stored', median(seconds), 's', '<=', 6),
-      checkThreshold('loop lag p99 during a rotation', median(lags), 'ms', '<=', 50),
-      checkThreshold('resident memory during a rotation', Math.max(...rss), 'MB', '<=', 400),
-    ],
-  };
-};
 
 // ── Tokens: verification against a bare signature check, and issuance by two of three validators ──
 
@@ -292,19 +152,17 @@ const tokens = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> 
     },
     bars: [
       checkThreshold('MAT verify / raw crypto.verify', median(ratios), '×', '>=', 0.85),
-      checkThreshold('MAT issue, 2 of 3 over NATS, p50', median(durationsMs), 'ms', '<=', 60),
+      checkThreshold('MAT issue, 2 of 3 over NATS, p50', median(durationsMs), 'ms', '<=', 20),
     ],
   };
 };
 
 // ── Definition ───────────────────────────────────────────────────────────────
 
-/** `rotation` comes first, because it measures the memory of the whole process. */
-export const identityBench = defineBench(
-  'identity',
-  { rotation, tokens, burst: measureTokenBurst },
-  (isQuick, logProgress) => ({
-    rounds: isQuick ? 1 : 5,
-    logProgress,
-  }),
-);
+export const identityBench: Bench = {
+  run: (args, logProgress) => {
+    const burst = (options: RunOptions) => measureTokenBurst(options, parseCountOption(args, '--scale', 1));
+    const settings = (isQuick: boolean): RunOptions => ({ rounds: isQuick ? 1 : 5, logProgress });
+    return defineBench('identity', { tokens, burst }, settings).run(args, logProgress);
+  },
+};

@@ -13,16 +13,12 @@ import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { delay } from '../../timing/waiting.ts';
 import { type RealCluster, startCluster } from '../cluster/realCluster.ts';
-import { checkThreshold, figure, type PartResult, type RunOptions } from '../report.ts';
+import { repeat } from '../efficiency/workloads.ts';
+import { checkThreshold, figure, median, type PartResult, type RunOptions } from '../report.ts';
 
-/**
- * The cluster sizes to measure. A two-validator cluster signs a token with one validator. A three-validator cluster
- * needs a much slower 2-of-3 threshold signature, so it gets fewer devices.
- */
-const clusterSetups = [
-  { validators: 2, devices: 500 },
-  { validators: 3, devices: 60 },
-] as const;
+/** A two-validator cluster signs a token with one validator. A three-validator cluster needs a 2-of-3 signature. */
+const validatorCounts = [2, 3] as const;
+const devicesDefault = 500;
 const roundsMax = 2;
 const callOptions = { timeoutMs: 20_000 };
 /** Keeps tokens valid for extra epochs, so that none expires before the benchmark counts them. */
@@ -30,13 +26,15 @@ const parameters = { epochTolerance: 10 };
 /** Delay before the issued tokens are counted, so that the count includes duplicates that are still being signed. */
 const drainMs = 1_000;
 
-const enrolDevices = async ({ bus, nodes }: RealCluster, count: number): Promise<readonly Uint8Array[]> => {
+export const enrolDevices = async ({ bus, nodes }: RealCluster, count: number): Promise<readonly Uint8Array[]> => {
   const random = createRandom();
-  const macs = Array.from({ length: count }, (_, index) => Uint8Array.of(6, 0, 0, 0, index >>> 8, index & 0xff));
+  const macs = Array.from({ length: count }, (_, index) =>
+    Uint8Array.of(6, 0, 0, index >>> 16, (index >>> 8) & 0xff, index & 0xff),
+  );
   const devices = macs.map((mac) => ({ deviceMac: toHex(mac), kexKey: toHex(x25519Public(random.bytes(32))) }));
   for (const node of nodes)
     for (let offset = 0; offset < count; offset += enrolDevicesMax)
-      await askVerb(bus, node, 'keys.enrol', { devices: devices.slice(offset, offset + enrolDevicesMax) });
+      await askVerb(bus, node, 'keys.enrol', { devices: devices.slice(offset, offset + enrolDevicesMax) }, callOptions);
   return macs;
 };
 
@@ -60,14 +58,10 @@ const currentEpoch = async ({ bus }: RealCluster): Promise<number> =>
 const runBurst = async (cluster: RealCluster, clients: readonly Client[], macs: readonly Uint8Array[]) => {
   const epoch = await currentEpoch(cluster);
   const startMs = cluster.clock.elapsed();
-  const tokenRequests = clients.flatMap((client, clientIndex) =>
-    macs
-      .filter((_, index) => index % clients.length === clientIndex)
-      .map(async (deviceMac) =>
-        client.issueToken(await client.deriveKeys({ deviceMac, epoch }, callOptions), callOptions),
-      ),
-  );
-  await Promise.all(tokenRequests);
+  await repeat(macs.length, devicesDefault, async (index) => {
+    const client = clients[index % clients.length];
+    await client?.issueToken(await client.deriveKeys({ deviceMac: macs[index] ?? "", epoch }, callOptions), callOptions);
+  });
   return (1_000 * macs.length) / (cluster.clock.elapsed() - startMs);
 };
 
@@ -101,12 +95,13 @@ const measure = async (dir: string, devices: number, rounds: number) => {
   }
 };
 
-export const measureTokenBurst = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> => {
+export const measureTokenBurst = async ({ rounds, logProgress }: RunOptions, scale: number): Promise<PartResult> => {
   const random = createRandom();
+  const devices = devicesDefault * scale;
   const folder = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
   try {
     const results = [];
-    for (const { validators, devices } of clusterSetups) {
+    for (const validators of validatorCounts) {
       const [port = 0, websocketPort = 0] = await findFreePorts(random);
       const nats = { url: `nats://127.0.0.1:${port}`, websocketPort };
       const dir = join(folder, `lab${validators}`);
@@ -114,11 +109,15 @@ export const measureTokenBurst = async ({ rounds, logProgress }: RunOptions): Pr
       results.push({ name: `${validators} validators`, ...(await measure(dir, devices, Math.min(rounds, roundsMax))) });
       logProgress(`burst: ${validators} validators`);
     }
+    const [two = 0, three = 0] = results.map(({ rates }) => median(rates));
     return {
       figures: Object.fromEntries(results.map(({ name, rates }) => [`devices served, ${name}`, figure('/s', rates)])),
-      bars: results.map(({ name, tokensPerRequest }) =>
-        checkThreshold(`tokens signed per request, ${name}`, tokensPerRequest, '×', '<=', 1.05),
-      ),
+      bars: [
+        checkThreshold('devices served, 3 validators / 2 validators', three / two, '×', '>=', 0.4),
+        ...results.map(({ name, tokensPerRequest }) =>
+          checkThreshold(`tokens signed per request, ${name}`, tokensPerRequest, '×', '<=', 1.05),
+        ),
+      ],
     };
   } finally {
     rmSync(folder, { recursive: true, force: true });

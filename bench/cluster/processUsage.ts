@@ -1,0 +1,55 @@
+/** Reads what processes have used from Linux's /proc, summed over all their threads. */
+import { readdirSync, readFileSync } from 'node:fs';
+import { BenchError } from '../report.ts';
+
+export interface Usage {
+  readonly cpuMs: number;
+  readonly wakeUps: number;
+  /** The bytes passed to read and write calls, for files and sockets alike. */
+  readonly readBytes: number;
+  readonly writtenBytes: number;
+}
+
+const readProc = (path: string): string => {
+  try {
+    return readFileSync(`/proc/${path}`, 'utf8');
+  } catch (cause) {
+    throw new BenchError(`cannot read /proc/${path}: this benchmark needs Linux`, { cause });
+  }
+};
+
+const field = (text: string, name: string): number => Number(new RegExp(`^${name}:\\s+(\\d+)`, 'm').exec(text)?.[1]);
+const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
+
+const readUsage = (pids: readonly number[]): Usage => {
+  const io = pids.map((pid) => readProc(`${pid}/io`));
+  const threads = pids.flatMap((pid) => readdirSync(`/proc/${pid}/task`).map((thread) => `${pid}/task/${thread}`));
+  return {
+    cpuMs: sum(threads.map((thread) => Number.parseInt(readProc(`${thread}/schedstat`), 10))) / 1e6,
+    wakeUps: sum(threads.map((thread) => field(readProc(`${thread}/status`), 'voluntary_ctxt_switches'))),
+    readBytes: sum(io.map((text) => field(text, 'rchar'))),
+    writtenBytes: sum(io.map((text) => field(text, 'wchar'))),
+  };
+};
+
+/** Returns what the processes use while `work` runs. */
+export const measureUsage = async (pids: readonly number[], work: () => Promise<unknown>): Promise<Usage> => {
+  const before = readUsage(pids);
+  await work();
+  const after = readUsage(pids);
+  return {
+    cpuMs: after.cpuMs - before.cpuMs,
+    wakeUps: after.wakeUps - before.wakeUps,
+    readBytes: after.readBytes - before.readBytes,
+    writtenBytes: after.writtenBytes - before.writtenBytes,
+  };
+};
+
+export const readResidentMb = (pid: number): number => (field(readProc(`${pid}/status`), 'VmRSS') * 1_024) / 1e6;
+
+/** Returns the nats-servers among the children of a process. */
+export const findServerPids = (parentPid: number): readonly number[] =>
+  readProc(`${parentPid}/task/${parentPid}/children`)
+    .split(' ')
+    .filter((pid) => pid.trim() !== '' && readProc(`${pid}/comm`).startsWith('nats-server'))
+    .map(Number);
