@@ -35,7 +35,10 @@ const handlerLoaders: { readonly [Name in CommandName]: () => Promise<Handler<Na
   membership: async () => (await import('./commands/membership/membership.ts')).run,
   migrate: async () => (await import('./commands/actors/migrate.ts')).run,
   move: async () => (await import('./commands/membership/replace.ts')).moveServer,
-  node: async () => (await import('./commands/cluster/node.ts')).run,
+  node: async () => {
+    (await import('../cluster/host/youngGeneration.ts')).holdYoungGeneration();
+    return (await import('./commands/cluster/node.ts')).run;
+  },
   pilots: async () => (await import('./commands/pilots.ts')).run,
   ps: async () => (await import('./commands/actors/ps.ts')).ps,
   replace: async () => (await import('./commands/membership/replace.ts')).replaceNode,

@@ -27,6 +27,7 @@ import {
 } from '../../../cluster/host/nodeHealth.ts';
 import { connectToParent } from '../../../cluster/host/parentLink.ts';
 import type { OwnServer } from '../../../cluster/host/servers/ownServer.ts';
+import { releaseYoungGeneration } from '../../../cluster/host/youngGeneration.ts';
 import {
   isAwaitingMembership,
   joinCluster,
@@ -89,6 +90,7 @@ export const run = async (context: Context, args: Arguments<'node'>): Promise<Ex
   system.start().then(
     async () => {
       log.info('started', { name });
+      releaseYoungGeneration();
       // The parent expects heartbeats from now on, so the watchdog must already be sending them.
       await watchdog.watching;
       parent.ready();
