@@ -15,8 +15,8 @@ import { readUptimeMs } from './uptime.ts';
 const nativeTimerDelayMaxMs = 2 ** 31 - 1;
 
 /**
- * Longer timers get one more millisecond. Otherwise Node would fire about half of them early, and each of those would
- * wake the process a second time.
+ * Longer timers are rounded up to the event loop's millisecond ticks. Otherwise Node would fire about half of them
+ * early, which costs a second wake-up, and timers that are due together would not share one.
  */
 const exactDelayMaxMs = 100;
 
@@ -59,7 +59,7 @@ class RealTimer {
   }
 
   #arm(remainingMs: number): void {
-    const delayMs = Math.ceil(remainingMs) + (remainingMs > exactDelayMaxMs ? 1 : 0);
+    const delayMs = Math.ceil(remainingMs + (remainingMs > exactDelayMaxMs ? systemMonotonicMs() % 1 : 0));
     this.#handle = setTimeout(() => this.#onTimeout(), Math.min(delayMs, nativeTimerDelayMaxMs));
   }
 

@@ -5,7 +5,7 @@
  */
 import type { Readable } from 'node:stream';
 import type { Clock } from '../../timing/clock.ts';
-import { every } from '../../timing/waiting.ts';
+import { everyAligned } from '../../timing/waiting.ts';
 import { type Activity, HangDetector, hungAfterMsDefault, processHeartbeatIntervalMs } from './activityBoard.ts';
 
 export interface LivenessOptions {
@@ -53,7 +53,7 @@ export class LivenessMonitor {
       this.stop();
       this.#onHeartbeatTimeout(detector.blockedMs);
     };
-    every(clock, intervalMs, check, this.#monitorController.signal);
+    everyAligned(clock, intervalMs, check, this.#monitorController.signal);
   }
 }
 

@@ -12,7 +12,7 @@ import type { ChildHandle, ChildHooks, ChildView, ProgramDefinition } from '../.
 import { hungAfterMsDefault, processHeartbeatIntervalMs } from '../../../runtime/watchdog/activityBoard.ts';
 import { LivenessMonitor, type LivenessOptions } from '../../../runtime/watchdog/liveness.ts';
 import type { Clock } from '../../../timing/clock.ts';
-import { sleepUnlessAborted } from '../../../timing/waiting.ts';
+import { sleepUnlessAborted, untilAlignedTick } from '../../../timing/waiting.ts';
 import { messageOf, systemCodeOf } from '../../errors.ts';
 import type { NodeFiles } from '../../files/nodeFiles.ts';
 import {
@@ -177,7 +177,7 @@ class SupervisedNatsServer implements ChildHandle {
     liveness.heartbeat();
     while (!signal.aborted) {
       if (await isResponding(bus, server, clock)) liveness.heartbeat();
-      await sleepUnlessAborted(clock, processHeartbeatIntervalMs(hungAfterMs), signal);
+      await sleepUnlessAborted(clock, untilAlignedTick(clock, processHeartbeatIntervalMs(hungAfterMs)), signal);
     }
   }
 }
