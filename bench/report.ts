@@ -205,3 +205,9 @@ export const findComparisonManifest = (): string => {
   if (manifest === undefined) throw new BenchError('the peers are not installed: run `npm ci --prefix bench` first');
   return manifest;
 };
+
+/** Returns the workload size factor of `--scale <count>`, which may appear among other options. */
+export const parseScale = (args: readonly string[]): number => {
+  const position = args.indexOf('--scale');
+  return parseCountOption(position < 0 ? [] : args.slice(position, position + 2), '--scale', 1);
+};

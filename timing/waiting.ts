@@ -36,8 +36,12 @@ export const every = (clock: Clock, intervalMs: number, run: (tick: number) => v
  * Like `every`, but ticks at multiples of the interval on the monotonic clock (timer coalescing). Background chores
  * then share one wake-up of an idle process.
  */
-export const everyAligned = (clock: Clock, intervalMs: number, run: () => void, signal: AbortSignal): void =>
-  repeatFrom(Math.floor(clock.elapsed() / intervalMs) * intervalMs, clock, intervalMs, run, signal);
+export const everyAligned = (
+  clock: Clock,
+  intervalMs: number,
+  run: (tick: number) => void,
+  signal: AbortSignal,
+): void => repeatFrom(Math.floor(clock.elapsed() / intervalMs) * intervalMs, clock, intervalMs, run, signal);
 
 /** Returns the delay until the next tick of `everyAligned`. */
 export const untilAlignedTick = (clock: Clock, intervalMs: number): number =>

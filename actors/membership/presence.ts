@@ -10,7 +10,7 @@ import { type PresenceHeartbeatParams, presenceMachine } from '../../machines/pr
 import { missingMembersMax } from '../../protocol/messages.ts';
 import { signMessage } from '../../protocol/wire.ts';
 import { type AnswersOf, type EffectsOf, hears, type Refusal, refuse } from '../../runtime/core/definition/define.ts';
-import { every, sleepUnlessAborted } from '../../timing/waiting.ts';
+import { every, everyAligned, sleepUnlessAborted } from '../../timing/waiting.ts';
 import { clusterNow, membersFact, presenceFact } from '../facts.ts';
 import { verifyBusMessage } from '../signedMessages.ts';
 import { tryStore } from '../tryStore.ts';
@@ -73,9 +73,9 @@ const presenceEffects = (world: NodeActorWorld): EffectsOf<typeof presenceMachin
         reportDuplicates(world);
       };
       signal.addEventListener('abort', cleanUp, { once: true });
-      const startMs = clock.elapsed();
+      const startMs = Math.floor(clock.elapsed() / pingIntervalMs) * pingIntervalMs;
       detector.runRound();
-      every(
+      everyAligned(
         clock,
         pingIntervalMs,
         (tick) => {

@@ -34,7 +34,7 @@ export class LeaderProbe {
     const world = this.#world;
     const outcome = await askElection(world, name);
     const hasRestarted = typeof outcome === 'object' && !outcome.hadHead;
-    if (!hasRestarted && !(outcome === 'absent' && this.#trustsAbsenceOf(name))) return undefined;
+    if (!hasRestarted && !(outcome === 'absent' && this.#trustsAbsenceOf(name, leaderSeenAtMs))) return undefined;
     const poll = await pollLeaderAndTerms(world, term, world.config.parameters.heartbeatIntervalMs);
     const { validators = [], devices = [] } = world.facts.get(membersFact) ?? {};
     const hasThirdNode = validators.length + devices.length > 2;
@@ -42,12 +42,11 @@ export class LeaderProbe {
     return { type: 'leader.gone', leaderSeenAtMs, term: poll.term, absentPeers: [name, ...poll.absentPeers] };
   }
 
-  #trustsAbsenceOf(name: string): boolean {
-    const { clock, config } = this.#world;
-    const nowMs = clock.elapsed();
+  #trustsAbsenceOf(name: string, leaderSeenAtMs: number): boolean {
+    const nowMs = this.#world.clock.elapsed();
     // After a server restart, the leader may merely be slower to reconnect than this validator.
-    const hasJustConnected = nowMs - lastConnectedAtMs(this.#world) < config.parameters.electionTimeoutMs;
-    if (hasJustConnected || this.#watchedLeaders.has(name)) return false;
+    const hasReconnected = lastConnectedAtMs(this.#world) >= leaderSeenAtMs;
+    if (hasReconnected || this.#watchedLeaders.has(name)) return false;
     void this.#watchReturn(name, nowMs);
     return nowMs >= this.#unstableUntilMs;
   }

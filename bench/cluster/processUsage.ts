@@ -1,4 +1,5 @@
 /** Reads what processes have used from Linux's /proc, summed over all their threads. */
+import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { BenchError } from '../report.ts';
 
@@ -47,9 +48,15 @@ export const measureUsage = async (pids: readonly number[], work: () => Promise<
 
 export const readResidentMb = (pid: number): number => (field(readProc(`${pid}/status`), 'VmRSS') * 1_024) / 1e6;
 
-/** Returns the nats-servers among the children of a process. */
-export const findServerPids = (parentPid: number): readonly number[] =>
-  readProc(`${parentPid}/task/${parentPid}/children`)
-    .split(' ')
-    .filter((pid) => pid.trim() !== '' && readProc(`${pid}/comm`).startsWith('nats-server'))
-    .map(Number);
+/** Returns the nats-servers among the descendants of a process. */
+export const findServerPids = (ancestorPid: number): readonly number[] => {
+  const lines = execFileSync('ps', ['-e', '-o', 'pid=,ppid=,comm='], { encoding: 'utf8' }).trim().split('\n');
+  const processes = lines.map((line) => line.trim().split(/\s+/));
+  const serversBelow = (parent: string): readonly number[] =>
+    processes
+      .filter(([, parentPid]) => parentPid === parent)
+      .flatMap(([pid = '', , name]) => (name === 'nats-server' ? Number(pid) : serversBelow(pid)));
+  const pids = serversBelow(String(ancestorPid));
+  if (pids.length === 0) throw new BenchError(`process ${ancestorPid} runs no nats-server`);
+  return pids;
+};

@@ -28,7 +28,7 @@ import {
   figure,
   median,
   type PartResult,
-  parseCountOption,
+  parseScale,
   quantile,
   type RunOptions,
 } from '../report.ts';
@@ -161,7 +161,7 @@ const tokens = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> 
 
 export const identityBench: Bench = {
   run: (args, logProgress) => {
-    const burst = (options: RunOptions) => measureTokenBurst(options, parseCountOption(args, '--scale', 1));
+    const burst = (options: RunOptions) => measureTokenBurst(options, parseScale(args));
     const settings = (isQuick: boolean): RunOptions => ({ rounds: isQuick ? 1 : 5, logProgress });
     return defineBench('identity', { tokens, burst }, settings).run(args, logProgress);
   },
