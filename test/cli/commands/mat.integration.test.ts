@@ -1,4 +1,4 @@
-/** Runs `isochron mat` against three validator processes whose signers run in threads. */
+/** Runs `isochron mat` against three validator processes. */
 // @module-tag slow
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
