@@ -266,11 +266,17 @@ export class Members {
   readonly revocationVersion: number;
   /** When the membership was signed, in Unix ms. */
   readonly issuedAtMs: number | undefined;
+  /** The sequence number of the membership. */
+  readonly seq: number;
+  /** SHA-256 of the signed payload. */
+  readonly hash: Uint8Array | undefined;
   readonly #byName: ReadonlyMap<string, Member>;
   readonly #byMac: ReadonlyMap<string, Member>;
 
   constructor(snapshot: Pick<Snapshot, 'members'> & Partial<Snapshot>) {
     this.all = snapshot.members;
+    this.seq = snapshot.seq ?? 0;
+    this.hash = snapshot.hash;
     this.groupKey = snapshot.groupKey;
     this.adminProof = snapshot.adminProof;
     this.settings = snapshot.settings;
