@@ -1,5 +1,5 @@
 /**
- * The NATS permissions of each role, generated from the verb table and enforced by the server.
+ * The NATS permissions of each role, generated from the tables of RPC methods and events, and enforced by the server.
  *
  * - A node can publish only on subjects that contain its own name as `<from>`, so receivers can trust that name.
  * - Nodes reply through `allow_responses` (one reply per request, within a minute) and cannot otherwise publish to
@@ -13,7 +13,9 @@
  *
  * test/bus/permissions.integration.test.ts checks each rule against a real server.
  */
+
 import type { RpcMethodTable } from '../protocol/declaration.ts';
+import { type EventSpec, events } from '../protocol/events.ts';
 import type { Role } from '../protocol/roles.ts';
 import { verbs as verbTable } from '../protocol/verbs.ts';
 import { discoveryKinds, discoveryPrefix, validatorQueueGroup } from './discovery.ts';
@@ -21,6 +23,8 @@ import { applicationMethodPrefix, subjectsOf } from './subjects.ts';
 
 export interface Permissions {
   readonly publish: readonly string[];
+  /** Subjects that are excluded from `publish`. */
+  readonly publishDenied: readonly string[];
   /** Each entry is `subject` or `subject queue`. */
   readonly subscribe: readonly string[];
   /** Subjects that are excluded from `subscribe`. */
@@ -54,6 +58,19 @@ export const permissionsFor = (
   const isNode = nodeRoles.has(role);
   const isWatcher = watcherRoles.has(role);
   const callableMethods = Object.keys(verbs).filter((verb) => verbs[verb]?.askedBy.includes(role));
+  const eventsWithout = (right: 'publishedBy' | 'readBy'): readonly string[] =>
+    Object.entries<EventSpec>(events).flatMap(([topic, spec]) => (spec[right].includes(role) ? [] : [topic]));
+  // The host may receive its own messages, because it may publish everything anyway, and watches its own inspection
+  // streams.
+  const ownMessages =
+    isNode && role !== 'host'
+      ? [
+          `${prefix}say.${node}.>`,
+          `${unicastPrefix}${node}.>`,
+          `${requestPrefix}${node}.>`,
+          `${anyRequestPrefix}${node}.>`,
+        ]
+      : [];
   return {
     publish: [
       ...(isNode ? [`${prefix}say.${node}.>`, `${prefix}tell.*.${node}.>`, `${live}>`] : []),
@@ -61,6 +78,7 @@ export const permissionsFor = (
       ...(applicationRoles.has(role) ? [`${prefix}ask.*.${node}.${applicationMethodPrefix}*`] : []),
       ...(isWatcher ? discoverySubjects : []),
     ],
+    publishDenied: isNode ? eventsWithout('publishedBy').map((topic) => `${prefix}say.${node}.${topic}`) : [],
     subscribe: [
       `${prefix}say.>`,
       ...(isNode ? [`${unicastPrefix}>`, `${requestPrefix}>`, `${discoveryPrefix}>`] : []),
@@ -70,17 +88,7 @@ export const permissionsFor = (
       ...(isWatcher && !isNode ? [`${prefix}tell.*.*.election.*`] : []),
       `${inbox}>`,
     ],
-    // Deny a node its own messages (see the file header). The host is exempt, because it may publish everything anyway,
-    // and watches its own inspection streams.
-    denied:
-      isNode && role !== 'host'
-        ? [
-            `${prefix}say.${node}.>`,
-            `${unicastPrefix}${node}.>`,
-            `${requestPrefix}${node}.>`,
-            `${anyRequestPrefix}${node}.>`,
-          ]
-        : [],
+    denied: [...ownMessages, ...eventsWithout('readBy').map((topic) => `${prefix}say.*.${topic}`)],
     responds: isNode,
   };
 };

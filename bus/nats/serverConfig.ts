@@ -189,9 +189,18 @@ const websocketLines = (port: number, host: string, { websocketOrigins = [], tls
   ]);
 
 const userLines = ({ cluster, verbs }: ServerConfig, { name, role, natsKey }: ServerUser): readonly string[] => {
-  const { publish, subscribe, denied: deniedSubjects, responds: mayReply } = permissionsFor(cluster, name, role, verbs);
+  const {
+    publish,
+    publishDenied,
+    subscribe,
+    denied: deniedSubjects,
+    responds: mayReply,
+  } = permissionsFor(cluster, name, role, verbs);
   const permissions = configBlock('permissions', [
-    ...configBlock('publish', configList('allow', publish.map(quote))),
+    ...configBlock('publish', [
+      ...configList('allow', publish.map(quote)),
+      ...(publishDenied.length === 0 ? [] : configList('deny', publishDenied.map(quote))),
+    ]),
     ...configBlock('subscribe', [
       ...configList('allow', subscribe.map(quote)),
       ...(deniedSubjects.length === 0 ? [] : configList('deny', deniedSubjects.map(quote))),

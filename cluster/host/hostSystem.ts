@@ -1,8 +1,10 @@
 /** `host`, the supervision tree of `isochron up`. Its children are processes with bare ids such as `validator-1`. */
+
 import type { Bus } from '../../bus/bus.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { HealthCheck } from '../../protocol/health.ts';
 import type { Preset } from '../../protocol/parameters.ts';
+import { publishActorEvents } from '../../runtime/observability/actorEvents.ts';
 import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import type { Backoff, ExitReason } from '../../runtime/supervisor/model.ts';
 import { type ChildDefinition, type ProgramDefinition, program } from '../../runtime/supervisor/tree.ts';
@@ -60,7 +62,7 @@ const createHostIdentity = (cluster: string): Identity => ({
 /** Creates the system without starting it. */
 export const createHostSystem = (options: HostSystemOptions): System => {
   const { loadedCluster, clock, random, bus, log, metrics, tracing, programs, onExit, checks } = options;
-  return new System({
+  const system = new System({
     world: {
       clock,
       random,
@@ -81,4 +83,6 @@ export const createHostSystem = (options: HostSystemOptions): System => {
     onExit,
     checks,
   });
+  publishActorEvents({ bus, clock }, system.notices);
+  return system;
 };

@@ -1,5 +1,6 @@
 /** Tests the permissions of every role on a real nats-server, and the known ways to bypass them. */
 // @module-tag slow
+
 import { jetstream } from '@nats-io/jetstream';
 import { Kvm } from '@nats-io/kv';
 import { connect, errors, type Msg, type NatsConnection, nkeyAuthenticator, type Status } from 'nats';
@@ -7,6 +8,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type { Bus } from '../../bus/bus.ts';
 import { connectNats } from '../../bus/nats/transport.ts';
 import type { RpcMethodSpec } from '../../protocol/declaration.ts';
+import { type EventSpec, events } from '../../protocol/events.ts';
 import type { Role } from '../../protocol/roles.ts';
 import { verbs } from '../../protocol/verbs.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
@@ -336,4 +338,25 @@ describe('attempts to bypass the permissions', () => {
     await connection.flush();
     expect(await reached()).toEqual([]);
   });
+});
+
+it('an event passes only from its publishers to its subscribers', async () => {
+  const received: string[] = [];
+  const connections = await Promise.all(logins.map(([name]) => login(name)));
+  for (const [index, client] of connections.entries()) {
+    client.subscribe(`${prefix}say.*.event.*`, {
+      callback: (_error, { subject }) => void received.push(`${subject} to ${logins[index]?.[0]}`),
+    });
+    await client.flush();
+  }
+  const expected: string[] = [];
+  for (const [topic, { publishedBy, readBy }] of Object.entries<EventSpec>(events))
+    for (const [index, [from, role]] of logins.entries()) {
+      const subject = `${prefix}say.${from}.${topic}`;
+      connections[index]?.publish(subject, '{}');
+      const readers = logins.filter(([to, reader]) => readBy.includes(reader) && (to !== from || to === 'host'));
+      if (publishedBy.includes(role)) expected.push(...readers.map(([to]) => `${subject} to ${to}`));
+    }
+  for (let round = 0; round < 2; round++) await Promise.all(connections.map((client) => client.flush()));
+  expect(received.sort()).toEqual(expected.sort());
 });
