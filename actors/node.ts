@@ -4,11 +4,13 @@ import type { BusCore } from '../bus/core.ts';
 import type { MemberRole } from '../protocol/roles.ts';
 import { readShareHeader } from '../protocol/tokens/groupKey.ts';
 import { type AnyDefinition, anyDefinition } from '../runtime/core/definition/define.ts';
+import { publishActorEvents } from '../runtime/observability/actorEvents.ts';
 import { defineSupervisor } from '../runtime/supervisor/defineSupervisor.ts';
 import { actor, type ChildDefinition, type SupervisorDefinition, supervisor } from '../runtime/supervisor/tree.ts';
 import { System, type SystemOptions } from '../runtime/system/system.ts';
 import { createApplicationBus } from './application/bus.ts';
 import { publishNodeFacts } from './application/publishFacts.ts';
+import { publishClusterEvents } from './clusterEvents.ts';
 import { deliveries } from './delivery/deliveries.ts';
 import { LiveDeliveries, liveDeliveries } from './delivery/liveDeliveries.ts';
 import { clockFact, isNodeReplacedFact } from './facts.ts';
@@ -132,6 +134,8 @@ export const createNode = ({
   enforceRevocations({ ...world, facts: system.facts, memory: system.memory });
   system.facts.hear(clockFact, ({ synchronized }) => world.bus.setReady(synchronized));
   registerTimeMetrics(world, system.facts);
+  publishActorEvents(world, system.notices);
+  if (role === 'validator') publishClusterEvents(world, system.facts);
   if (role === 'validator') liveDeliveries.set(system, new LiveDeliveries(system, world.identity.name));
   stopWhenReplaced(system, world.identity.name);
   world.bus.onStatus(({ type }) => {

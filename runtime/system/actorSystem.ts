@@ -14,6 +14,7 @@ import { publicView, type View } from '../core/machine/view.ts';
 import type { HistoryQuery, KeysPage, KeysQuery } from '../core/messaging/keyedActors.ts';
 import { DeadLetterQueue } from '../durable/requests.ts';
 import type { JobDefinition, Pool } from '../jobs/job.ts';
+import { publishActorEvents } from '../observability/actorEvents.ts';
 import { checkOptions } from '../options/check.ts';
 import { nameLengthMax, optionTable } from '../options/table.ts';
 import type { ChildOutcome } from '../supervisor/child.ts';
@@ -109,6 +110,8 @@ export class ActorSystem {
     this.#world = world;
     this.#storageOptions = { store, nats, world: customWorld };
     const system = new System({ world, tree, metered, onExit: () => {}, logsSlowDispatches: log !== undefined });
+    // Without NATS, nothing could subscribe to the events.
+    if (nats !== undefined) publishActorEvents(world, system.notices);
     const cleanupSkipped = new Promise<void>((resolve) => {
       this.#skipCleanup = resolve;
     });
