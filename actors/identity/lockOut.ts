@@ -5,6 +5,7 @@
  * keys. Gossip spreads the bans, like any other revocation, to the other validators and to offline verifiers. Each
  * validator does this when it learns of the change, so together they cover every pseudonym.
  */
+import type { EventBus } from '../../bus/publishEvent.ts';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { removedDeviceKey } from '../../protocol/identity/verbs.ts';
@@ -14,7 +15,7 @@ import { banId } from '../../protocol/tokens/mats.ts';
 import { type FactBoard, fact } from '../../runtime/core/messaging/facts.ts';
 import { clusterNow, currentEpoch, membersFact } from '../facts.ts';
 import { validTokensOf } from '../tokens/issuedTokens.ts';
-import { announceRevocations } from '../tokens/revocationMessages.ts';
+import { announceRevocations, publishRevokedTokens } from '../tokens/revocationMessages.ts';
 import { revocations } from '../tokens/revocations.ts';
 import { tryStore } from '../tryStore.ts';
 import type { NodeActorWorld } from '../world.ts';
@@ -25,7 +26,7 @@ import { keyring, loadKeyring } from './keyring.ts';
 export type LockOutWorld = Pick<
   NodeActorWorld,
   'clock' | 'config' | 'deriveKeys' | 'facts' | 'identity' | 'log' | 'memory' | 'metrics' | 'store'
-> & { readonly bus: Pick<NodeActorWorld['bus'], 'say'> };
+> & { readonly bus: EventBus };
 
 interface FormerDevice {
   /** The MAC address in hex. */
@@ -55,12 +56,14 @@ const lockOut = (world: LockOutWorld, devices: readonly FormerDevice[]): void =>
     // Applications (`nodeFacts.revocations`) and validators up to version 0.5 recognise only token IDs.
     ...tokens.map(({ epoch, matId }) => ({ id: matId, epoch })),
   ];
+  const newTokenIds = tokens.map(({ matId }) => matId).filter((id) => !revocations.of(world).inMemory.has(id));
   // Each entry is merged in its own epoch, because a validator that has just started does not know the current one.
   const newEntries = entries.flatMap(({ epoch, id }) =>
     revocations.of(world).merge([{ matId: fromHex(id), epoch }], epoch),
   );
   for (const { mac } of devices) nodeKeyring.eraseDevice(mac);
   if (newEntries.length > 0) announceRevocations(world, newEntries);
+  publishRevokedTokens(world, newTokenIds);
 };
 
 /**

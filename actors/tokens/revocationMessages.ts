@@ -1,4 +1,5 @@
 /** Encodes and broadcasts the gossip messages that carry revocations. */
+import { type EventPublisher, publishEvent } from '../../bus/publishEvent.ts';
 import { gossipEntriesMax, type Revocation } from '../../protocol/messages.ts';
 import { signMessage } from '../../protocol/wire.ts';
 import { currentEpoch } from '../facts.ts';
@@ -41,4 +42,9 @@ export const announceRevocations = (
   const messages =
     entries.length === 0 ? [encodeBatch(world, [], epoch)] : encodeRevocationMessages(world, entries, epoch);
   for (const bytes of messages) world.bus.say('gossip.revoked', bytes);
+};
+
+/** Publishes a JSON event for each token that this validator has just revoked. */
+export const publishRevokedTokens = (world: EventPublisher, matIds: readonly string[]): void => {
+  for (const matId of matIds) publishEvent(world, 'event.tokenRevoked', { id: matId, matId });
 };

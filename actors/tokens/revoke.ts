@@ -32,7 +32,7 @@ import {
   validTokensOf,
 } from './issuedTokens.ts';
 import { peerTimeoutMs, resolveDeviceMac } from './keys.ts';
-import { announceRevocations } from './revocationMessages.ts';
+import { announceRevocations, publishRevokedTokens } from './revocationMessages.ts';
 import { revocations } from './revocations.ts';
 
 /** Checks whether any validator knows a valid token with this ID. */
@@ -173,11 +173,12 @@ const storeAndBroadcast = (world: NodeActorWorld, { matIds, cutoffIds }: Revocat
   // A token ID does not reveal its epoch, so assume the latest epoch that is currently accepted.
   const latestEpoch = epoch + world.config.parameters.epochTolerance;
   const entries = [...matIds, ...cutoffIds].map((id) => ({ matId: fromHex(id), epoch: latestEpoch }));
-  const revoked = countUnrevoked(world, matIds);
   const revocationList = revocations.of(world);
+  const newIds = matIds.filter((id) => !revocationList.inMemory.has(id));
   revocationList.merge(entries, epoch);
   revocationList.save();
   if (entries.length > 0) announceRevocations(world, entries);
-  const counted: MatEvent = { type: 'tokens.counted', ...zeroTokenCounts, revoked };
+  publishRevokedTokens(world, newIds);
+  const counted: MatEvent = { type: 'tokens.counted', ...zeroTokenCounts, revoked: newIds.length };
   world.actor('mat').send(counted);
 };
