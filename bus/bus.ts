@@ -61,6 +61,11 @@ export interface CustomSubject {
   readonly summary?: string | undefined;
 }
 
+export interface AnswerOptions extends CustomSubject {
+  /** Rejects a JSON request that contains an integer which parsing would round. */
+  readonly rejectsRoundedIntegers?: true;
+}
+
 export interface SendOptions {
   /** Overrides the subject of an application-defined message. Applies to `say` only. */
   readonly subject?: string | undefined;
@@ -123,7 +128,7 @@ export interface Bus {
    * Handles requests for `verb`. With `customSubject`, the verb may be application-defined.
    * @throws `VERB_TAKEN` if the verb already has a handler; UnknownVerbError
    */
-  answer(verb: string, handler: RequestHandler, customSubject?: CustomSubject): Unsubscribe;
+  answer(verb: string, handler: RequestHandler, customSubject?: AnswerOptions): Unsubscribe;
   /** Joins or leaves the queue group that serves requests to `any`. It has no effect on devices and clients. */
   setReady(ready: boolean): void;
   /**

@@ -5,11 +5,13 @@
  * CBOR. Such JSON is sent without the header, so common messages need no header parsing. In JSON, bytes are lower-case
  * hex, or base64 for bulk data whose schema specifies it.
  */
+
 import { Decoder, Encoder } from 'cbor-x';
 import { concatBytes, toHex } from '../protocol/bytes.ts';
 import { errorText, IsochronError } from '../protocol/errors.ts';
+import { checkForRoundedInteger } from '../protocol/exactNumbers.ts';
 import type { Format, Frame, FrameHeaders, HeaderList, Transport } from './bus.ts';
-import { PayloadTooLargeError } from './errors.ts';
+import { BadRequestError, PayloadTooLargeError } from './errors.ts';
 
 export const contentTypeHeader = 'Content-Type';
 export const contentTypes: Readonly<Record<Format, string>> = {
@@ -89,6 +91,20 @@ export const decodeFrame = (frame: FramePayload, format: Format): unknown => {
   if (format === 'cbor') return frame.data.length === 0 ? {} : decodeCbor(frame.data);
   const text = frame.text?.() ?? readText(frame.data);
   return text === '' ? {} : parseJson(text);
+};
+
+/**
+ * Like `decodeFrame`, for a request whose numbers may be stored. CBOR needs no check, because a large integer becomes a
+ * bigint.
+ * @throws BadRequestError if an integer would be rounded
+ */
+export const decodeFrameExactly = (frame: FramePayload, format: Format): unknown => {
+  if (format !== 'json') return decodeFrame(frame, format);
+  const text = frame.text?.() ?? readText(frame.data);
+  const value = text === '' ? {} : parseJson(text);
+  const problem = checkForRoundedInteger(text);
+  if (problem !== undefined) throw new BadRequestError('body', problem);
+  return value;
 };
 
 const utf8 = new TextDecoder('utf-8', { fatal: true });

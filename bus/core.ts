@@ -5,6 +5,7 @@ import { verbs as verbTable } from '../protocol/verbs.ts';
 import type { Clock } from '../timing/clock.ts';
 import { settlesWithin } from '../timing/waiting.ts';
 import type {
+  AnswerOptions,
   AskOptions,
   Bus,
   BusMessage,
@@ -131,6 +132,7 @@ export class BusCore implements Bus {
       verbs,
       canServeAny: options.role === undefined || options.role === 'validator',
       service: serviceIdentity(options),
+      receiver: { node: options.node, role: options.role },
       reportFailure: (refusal) => this.#reportFailure(refusal),
     });
     transport.onStatus((status) => this.#onStatus(status));
@@ -180,7 +182,7 @@ export class BusCore implements Bus {
     );
   }
 
-  answer(verb: string, handler: RequestHandler, customSubject?: CustomSubject): Unsubscribe {
+  answer(verb: string, handler: RequestHandler, customSubject?: AnswerOptions): Unsubscribe {
     return this.#responder.answer(verb, handler, customSubject);
   }
 

@@ -63,8 +63,10 @@ export class RemoteError extends IsochronError {
 
 /** The RPC method is not declared, or this node does not serve it. */
 export class UnknownVerbError extends IsochronError {
-  constructor(verb: string) {
-    super('UNKNOWN_VERB', 404, `unknown verb ${verb}`, { details: { verb } });
+  /** @param advice where to send the request instead */
+  constructor(verb: string, advice?: string) {
+    const message = advice === undefined ? `unknown verb ${verb}` : `${verb} cannot be served here: ${advice}`;
+    super('UNKNOWN_VERB', 404, message, { details: { verb } });
   }
 }
 

@@ -6,14 +6,16 @@
  * A *verb* is an RPC method. A request to `any` goes to one ready validator, and a *hedge* is a copy of such a request
  * that the caller sends to a specific validator when the reply is late (hedgedRequests.ts).
  */
+
 import type { z } from 'zod';
 import type { RpcMethodSpec, RpcMethodTable } from '../protocol/declaration.ts';
 import { IsochronError } from '../protocol/errors.ts';
+import { ownValue } from '../protocol/ownValue.ts';
 import type { Clock } from '../timing/clock.ts';
 import { isPromiseLike } from '../timing/promises.ts';
 import type {
+  AnswerOptions,
   BusRefusal,
-  CustomSubject,
   Format,
   Frame,
   FrameHandler,
@@ -27,6 +29,7 @@ import {
   checkSize,
   contentTypeOf,
   decodeFrame,
+  decodeFrameExactly,
   encodePayload,
   frameFormat,
   traceparentOf,
@@ -45,6 +48,7 @@ import {
 import { BadRequestError, errorReply, UnknownVerbError } from './errors.ts';
 import { parseTimeoutHeader } from './failoverRequests.ts';
 import { isHedge } from './hedgedRequests.ts';
+import { misdirectionAdvice, type Receiver } from './misdirected.ts';
 import {
   applicationMethodPrefix,
   checkDottedName,
@@ -71,6 +75,7 @@ interface ServedMethod extends Readonly<Record<RequestRoute, Endpoint | undefine
    */
   readonly spec: RpcMethodSpec | undefined;
   readonly handler: RequestHandler;
+  readonly decode: typeof decodeFrame;
 }
 
 /** The information needed to reply to a request, even an invalid one. */
@@ -96,6 +101,7 @@ interface ResponderOptions {
   readonly clock: Clock;
   readonly verbs: RpcMethodTable;
   readonly service: ServiceIdentity;
+  readonly receiver: Receiver;
   /** Whether this node serves requests to `any` when it is ready. */
   readonly canServeAny: boolean;
   readonly reportFailure: (refusal: BusRefusal) => void;
@@ -119,7 +125,7 @@ export class Responder {
     this.#options = options;
   }
 
-  answer(verb: string, handler: RequestHandler, customSubject?: CustomSubject): Unsubscribe {
+  answer(verb: string, handler: RequestHandler, customSubject?: AnswerOptions): Unsubscribe {
     const { verbs, subjects, canServeAny, subscribe } = this.#options;
     const spec = Object.hasOwn(verbs, verb) ? verbs[verb] : undefined;
     if (spec === undefined && (customSubject === undefined || hasBuiltInPrefix(verbs, verb)))
@@ -131,7 +137,9 @@ export class Responder {
     const customEndpoint = customSubject?.subject === undefined ? undefined : endpointFor('custom');
     const isLoadBalanced = spec?.any ?? verb.startsWith(applicationMethodPrefix);
     const any = isLoadBalanced && canServeAny ? endpointFor('any') : undefined;
-    this.#servedMethods.set(verb, { verb, spec, handler, direct: endpointFor('direct'), any, custom: customEndpoint });
+    const decode = spec !== undefined || customSubject?.rejectsRoundedIntegers ? decodeFrameExactly : decodeFrame;
+    const direct = endpointFor('direct');
+    this.#servedMethods.set(verb, { verb, spec, handler, decode, direct, any, custom: customEndpoint });
     this.#startService();
     const unsubscribe =
       customEndpoint &&
@@ -227,7 +235,7 @@ export class Responder {
     };
     try {
       context.format = requestFormat(frame, contentType);
-      if (servedMethod === undefined || context.endpoint === undefined) throw new UnknownVerbError(verb);
+      if (servedMethod === undefined || context.endpoint === undefined) throw this.#notServedError(verb, route);
       context.endpoint.stats.requests++;
       if (isHedge(headers) && this.#leaveQueueGroup === undefined) throw notReadyError();
       this.#invoke(servedMethod, context, from, frame);
@@ -236,9 +244,14 @@ export class Responder {
     }
   }
 
+  #notServedError(verb: string, route: RequestRoute): UnknownVerbError {
+    const spec = ownValue(this.#options.verbs, verb);
+    return new UnknownVerbError(verb, spec && misdirectionAdvice(spec, route, this.#options.receiver));
+  }
+
   #invoke(servedMethod: ServedMethod, context: ReplyContext, from: string, frame: Frame): void {
     const { endpoint, format, traceparent } = context;
-    const payload = checkRequest(servedMethod.spec, decodeFrame(frame, format));
+    const payload = checkRequest(servedMethod.spec, servedMethod.decode(frame, format));
     const kind = servedMethod.spec === undefined ? 'application' : 'builtIn';
     if (this.#inFlight[kind] >= requestsInFlightMax) throw busyError();
     const timeoutMs = parseTimeoutHeader(frame.headers);

@@ -1,6 +1,8 @@
 /** The kinds of values that arguments and options take, and their parsers. */
+
 import { messageOf, UsageError } from '../../cluster/errors.ts';
 import { readMac, validateSenderMac } from '../../protocol/bytes.ts';
+import { checkForRoundedInteger } from '../../protocol/exactNumbers.ts';
 import { checkForOctalAddress, parseJson } from '../../protocol/text.ts';
 import { parseDuration } from '../times.ts';
 
@@ -72,15 +74,19 @@ export const parseValue = (
 };
 
 /**
- * Parses the JSON value of an option.
+ * Parses the JSON value of an option. An integer that would be rounded is rejected.
  * @throws UsageError
  */
 export const parseJsonOption = (source: string, text: string): unknown => {
+  let value: unknown;
   try {
-    return parseJson(text);
+    value = parseJson(text);
   } catch (cause) {
     throw new UsageError(`${source}: ${messageOf(cause)}`, { cause });
   }
+  const problem = checkForRoundedInteger(text);
+  if (problem !== undefined) throw new UsageError(`${source}: ${problem}`);
+  return value;
 };
 
 /**

@@ -75,7 +75,9 @@ export class UnitNotFoundError extends IsochronError {
 /** The id belongs to another node. Send the request to that node. */
 export class WrongNodeError extends IsochronError {
   constructor(id: string, node: string) {
-    super('WRONG_NODE', 421, `'${id}' is not on node '${node}'`, { details: { id, node } });
+    super('WRONG_NODE', 421, `'${id}' is not on node '${node}': send this request to '${id.split('/')[0]}'`, {
+      details: { id, node },
+    });
   }
 }
 

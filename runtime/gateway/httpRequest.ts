@@ -1,5 +1,5 @@
 /** Parses and validates the path, the headers and the JSON body of a request to `httpHandler`. */
-import { decodeFrame } from '../../bus/codec.ts';
+import { decodeFrameExactly } from '../../bus/codec.ts';
 import { BadRequestError } from '../../bus/errors.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { requestIdSchema } from '../../protocol/keyed/messages.ts';
@@ -62,7 +62,7 @@ export const readJson = async (request: Request, bytesMax: number, clock: Clock)
   const declaredBytes = Number(request.headers.get('content-length'));
   if (declaredBytes > bytesMax) throw payloadTooLargeError(bytesMax);
   const data = await readBody(request, bytesMax, clock);
-  if (data.length > 0) return decodeFrame({ data }, 'json');
+  if (data.length > 0) return decodeFrameExactly({ data }, 'json');
   // The body is empty although `Content-Length` is not 0, so a middleware has already consumed the underlying Node
   // stream. `bodyUsed` does not detect that case.
   if (declaredBytes > 0) throw new TypeError(bodyAlreadyReadMessage);

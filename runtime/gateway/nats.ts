@@ -34,7 +34,7 @@ export const serveKeyed = (actors: KeyedActors, subject: string, { bus, log }: W
         checkKey(definition, request.key);
         return handle(request, tokenOf(definition.name, request.key));
       },
-      { subject: `${subject}.${method}`, summary: keyedMethodSummaries[method] },
+      { subject: `${subject}.${method}`, summary: keyedMethodSummaries[method], rejectsRoundedIntegers: true },
     );
   const unsubscribers = [
     serve('send', sendSchema, async ({ key, event, id }, token) => {

@@ -1,5 +1,7 @@
 /** Builds and validates the event entered in the send form, from a type and a JSON payload. */
+
 import { errorText } from '../../../../protocol/errors.ts';
+import { checkForRoundedInteger } from '../../../../protocol/exactNumbers.ts';
 import type { Transition } from '../../../chart/statechart.ts';
 import { guardText } from '../../../chart/wording.ts';
 import type { ActorEvent } from '../../source.ts';
@@ -15,6 +17,8 @@ export const parseEventDraft = (type: string, fields: string): EventDraft => {
   } catch (error) {
     return { errorMessage: `Invalid JSON: ${errorText(error)}` };
   }
+  const problem = checkForRoundedInteger(fields);
+  if (problem !== undefined) return { errorMessage: `Invalid payload: ${problem}.` };
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {
     return { errorMessage: 'The payload must be an object, such as {"term": 5}.' };
   }
