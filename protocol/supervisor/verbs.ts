@@ -384,6 +384,11 @@ export const supervisorMethods = {
     ...controlMethod('Sends an actor one of the events that it accepts from operators.'),
     request: z.object({ id: actorIdSchema, key: actorKeySchema, event: eventSchema, by: callerSchema }),
   },
+  'actor.delete': {
+    ...controlMethod('Permanently deletes a keyed actor, with its state, timers, history and dead letters.'),
+    request: z.object({ id: actorIdSchema, key: actorKeySchema.unwrap(), by: callerSchema }),
+    reply: z.object({ deleted: z.boolean().describe('False if the key had no state.') }),
+  },
   'actor.snapshot': {
     summary: "Returns an actor's state, tags and context. By default, it neither creates nor activates a keyed actor.",
     request: z.object({

@@ -17,7 +17,7 @@ import type { MachineView } from '../core/machine/view.ts';
 import { withCaller } from '../core/messaging/caller.ts';
 import type { KeyedActorSummary } from '../core/messaging/keyedActors.ts';
 import type { StateEntry } from '../durable/evolution/matchStored.ts';
-import { initialViewOf } from '../durable/keyed/queries/initialView.ts';
+import { initialViewOf, isRejectedAtStart } from '../durable/keyed/queries/initialView.ts';
 import { idPartOf, tokenOf } from '../durable/record.ts';
 import { DeadLetterQueue, LetterNotFoundError } from '../durable/requests.ts';
 import { pendingWorkOf } from '../durable/state/pendingWork.ts';
@@ -74,7 +74,8 @@ export const serveSystemMethods = (
     'supervisor.kill': ({ from, payload }) => handleKill(tree, payload.id, payload.by ?? from),
     'supervisor.deadLetters': ({ payload }) => tree.deadLetters(payload),
     'supervisor.explain': ({ payload }) => tree.explain(payload.id),
-    'actor.send': ({ payload }) => handleSend(tree, payload),
+    'actor.send': ({ payload }) => handleSend(tree, world, payload),
+    'actor.delete': ({ payload }) => handleDelete(tree, payload),
     'actor.snapshot': ({ payload }) => handleSnapshot(tree, world, payload),
     'actor.keys': async ({ payload: { id, details = false, ...query } }) => {
       const { total, actors } = await tree.actorsOf(id).reading.keys(query);
@@ -132,14 +133,14 @@ export const serveSystemMethods = (
 };
 
 /** The common shape of audited requests, all of which identify a child by `id`. */
-type ChangeRequest = BusRequest<VerbRequest<'supervisor.stop'> & { event?: AnyEventObject }>;
+type ChangeRequest = BusRequest<VerbRequest<'supervisor.stop'> & { event?: AnyEventObject; key?: string }>;
 
 const withAuditLog = (log: Log, verb: Verb, handler: RequestHandler): RequestHandler => {
   const spec: RpcMethodSpec = verbs[verb];
   if (spec.audited === undefined) return handler;
   return (request) => {
-    const { id, event } = (request as ChangeRequest).payload;
-    audit(log, request as ChangeRequest, { id, event: event?.type });
+    const { id, event, key } = (request as ChangeRequest).payload;
+    audit(log, request as ChangeRequest, { id, key, event: event?.type });
     return handler(request);
   };
 };
@@ -159,6 +160,7 @@ const handleKill = (tree: RunningTree, id: string, requester: string): { done: t
 
 const handleSend = async (
   tree: RunningTree,
+  world: World,
   { id, key, event }: VerbRequest<'actor.send'> & { readonly event: AnyEventObject },
 ): Promise<{ done: true }> => {
   const { operable } = describeMachine(tree, id);
@@ -166,6 +168,8 @@ const handleSend = async (
   // The event may crash a temporary child, which is then no longer in the tree.
   const { current, baseDefinition } = tree.child(id);
   if (current === undefined) throw new UnitStateError(id, 'is not running');
+  if (key !== undefined) await checkFirstEvent(tree, world, { id, key, event });
+  else if (current.unit?.byKey !== undefined) throw new UnitStateError(id, 'hosts keyed actors: specify a key');
   const isAccepted = resolveDestination(tree, id, key).send(withCaller(event, undefined));
   if (key !== undefined && !(await isAccepted))
     throw new UnitStateError(id, `did not accept the event ${event.type} for the key '${key}'`);
@@ -174,6 +178,36 @@ const handleSend = async (
   if (kind === 'program' && definition.isSingleton && isAccepted instanceof Promise && !(await isAccepted))
     throw new UnitStateError(id, `did not accept the event ${event.type}`);
   return { done: true };
+};
+
+/**
+ * Rejects an event that a new keyed actor would not accept, without starting that actor. Once started, an actor with an
+ * initial timer or task is stored, so a mistyped key would leave one behind.
+ */
+const checkFirstEvent = async (
+  tree: RunningTree,
+  world: World,
+  { id, key, event }: { readonly id: string; readonly key: string; readonly event: AnyEventObject },
+): Promise<void> => {
+  const { definition, reading: storedActors } = tree.actorsOf(id);
+  // A record that cannot be read here may still exist, so its owner decides.
+  const isNew = await storedActors.peek(tokenOf(definition.name, key)).then(
+    (view) => view === undefined,
+    () => false,
+  );
+  if (isNew && isRejectedAtStart(definition, key, world, event))
+    throw new UnitStateError(
+      id,
+      `did not accept the event ${event.type} for the key '${key}': that key has no actor, and none was created`,
+    );
+};
+
+const handleDelete = async (tree: RunningTree, { id, key }: VerbRequest<'actor.delete'>) => {
+  const actors = tree.actorsOf(id);
+  // A pool must cancel a running job before it deletes the job's actor.
+  if (!Object.is(actors, tree.child(id).current?.unit))
+    throw new UnitStateError(id, 'is a job pool: the application must delete its jobs with `forget`');
+  return { deleted: await actors.forget(tokenOf(actors.definition.name, key), key) };
 };
 
 const handleSnapshot = async (

@@ -69,6 +69,7 @@ const policy: [callers: readonly Role[], methods: Verb[]][] = [
       'supervisor.kill',
       'log.read',
       'actor.send',
+      'actor.delete',
       'actor.resend',
       'actor.discard',
       'keys.enrol',
@@ -115,13 +116,19 @@ const policy: [callers: readonly Role[], methods: Verb[]][] = [
 ];
 
 const inCluster = (...subjects: string[]): string[] => subjects.map((subject) => `iso.v1.lab.${subject}`);
+const clusterEvents = ['epochBegan', 'leaderChanged', 'membershipChanged', 'tokenRevoked'];
+const actorEvents = ['actorExited', 'actorRestarted'];
+const eventsFrom = (node: string, types: readonly string[]): string[] =>
+  inCluster(...types.map((type) => `say.${node}.event.${type}`));
 const member = {
+  publishDenied: eventsFrom('me', clusterEvents),
   publish: inCluster('say.me.>', 'tell.*.me.>', 'live.me.>'),
   subscribe: [...inCluster('say.>', 'tell.me.>', 'ask.me.>'), '$SRV.>', '_INBOX.me.>'],
-  denied: inCluster('say.me.>', 'tell.me.me.>', 'ask.me.me.>', 'ask.any.me.>'),
+  denied: [...inCluster('say.me.>', 'tell.me.me.>', 'ask.me.me.>', 'ask.any.me.>'), ...eventsFrom('*', actorEvents)],
   responds: true,
 };
 const observer = {
+  publishDenied: [],
   publish: ['PING', 'INFO', 'STATS'].flatMap((kind) => [`$SRV.${kind}`, `$SRV.${kind}.>`]),
   subscribe: [...inCluster('say.>', 'live.>'), '_INBOX.me.>'],
   denied: [],
@@ -132,10 +139,15 @@ const person = {
   subscribe: [...observer.subscribe, ...inCluster('tell.*.*.election.*')],
 };
 const withoutMethods: Record<Role, Permissions> = {
-  validator: { ...member, subscribe: [...member.subscribe, ...inCluster(`ask.any.> ${validatorQueueGroup}`)] },
+  validator: {
+    ...member,
+    publishDenied: [],
+    subscribe: [...member.subscribe, ...inCluster(`ask.any.> ${validatorQueueGroup}`)],
+  },
   device: member,
-  client: member,
+  client: { ...member, publishDenied: eventsFrom('me', [...clusterEvents, ...actorEvents]) },
   host: {
+    publishDenied: member.publishDenied,
     publish: [...member.publish, ...observer.publish],
     subscribe: [...member.subscribe, ...observer.subscribe],
     denied: [],
@@ -161,6 +173,10 @@ describe.each(roles)('the role %s', (role) => {
     );
   });
 
+  test('publishes only the events of its role', () => {
+    expect(actual.publishDenied).toEqual(expected.publishDenied);
+  });
+
   test('receives only the messages meant for it', () => {
     expect(new Set(actual.subscribe)).toEqual(new Set(expected.subscribe));
     expect(new Set(actual.denied)).toEqual(new Set(expected.denied));
@@ -169,9 +185,10 @@ describe.each(roles)('the role %s', (role) => {
   test('has exactly these permissions in the server configuration', () => {
     const list = (subjects: readonly string[]): string => `[ "${subjects.join('" "')}" ]`;
     const deny = expected.denied.length === 0 ? '' : ` deny: ${list(actual.denied)}`;
+    const publishDeny = expected.publishDenied.length === 0 ? '' : ` deny: ${list(actual.publishDenied)}`;
     const replies = expected.responds ? ' allow_responses: { max: 1, expires: "1m" }' : '';
     expect(compact(natsConfig({ cluster: 'lab', users: [{ name: 'me', role, natsKey: keyOf(1) }] }))).toContain(
-      `nkey: ${keyOf(1)} permissions { publish { allow: ${list(actual.publish)} } ` +
+      `nkey: ${keyOf(1)} permissions { publish { allow: ${list(actual.publish)}${publishDeny} } ` +
         `subscribe { allow: ${list(actual.subscribe)}${deny} }${replies} }`,
     );
   });

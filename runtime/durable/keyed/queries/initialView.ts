@@ -1,9 +1,13 @@
 /** Computes the state in which a keyed actor would start, without running its actions, tasks or timers. */
+
+import type { AnyEventObject, AnyMachineSnapshot } from 'xstate';
 import { createMemoryStore } from '../../../../storage/memory/store.ts';
 import type { ActorWorld, AnyDefinition } from '../../../core/definition/define.ts';
 import { withBoundEffects } from '../../../core/machine/engine.ts';
 import type { MachineView } from '../../../core/machine/view.ts';
 import { getInitialSnapshot } from '../../../core/machine/xstate.ts';
+import { validateEvent } from '../../../core/messaging/validateEvent.ts';
+import { silentLog } from '../../../observability/log/log.ts';
 import type { World } from '../../../world/world.ts';
 
 /**
@@ -19,5 +23,24 @@ export const initialViewOf = (definition: AnyDefinition, key: string, world: Wor
     // The `input` function may need other actors, which this World lacks. Any other error recurs in a real start, which
     // reports it.
     return undefined;
+  }
+};
+
+/** Returns whether an actor that has just started would reject the event. It returns false if that is unknown. */
+export const isRejectedAtStart = (
+  definition: AnyDefinition,
+  key: string,
+  world: World,
+  rawEvent: AnyEventObject,
+): boolean => {
+  const event = validateEvent(definition, rawEvent, silentLog);
+  if (event === undefined) return true;
+  if (definition.defers?.includes(event.type)) return false;
+  const snapshot = initialViewOf(definition, key, world) as AnyMachineSnapshot | undefined;
+  try {
+    return snapshot?.machine.getTransitionData(snapshot, event).length === 0;
+  } catch {
+    // A guard has thrown. The real dispatch reports that, and stores the event as a dead letter.
+    return false;
   }
 };
