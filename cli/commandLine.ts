@@ -14,6 +14,7 @@ import { type ExitCode, exitCodeOf, exitCodes, reportError } from './exitCodes.t
 import { runHandler } from './handlers.ts';
 import { argumentText, formatHelp, optionFlags } from './help.ts';
 import { globalOptions } from './manifest/globalOptions.ts';
+import { scopes } from './manifest/scopes.ts';
 import {
   type CommandSpec,
   collectOptions,
@@ -25,6 +26,7 @@ import {
 import type { ArgumentValue } from './manifest/values.ts';
 import { type ManifestEntry, manifest } from './manifest.ts';
 import { Output, type OutputSink } from './output.ts';
+import { commandsMeaning } from './synonyms.ts';
 
 interface ProcessEnvironment extends Pick<Context, 'env' | 'cwd' | 'stdin' | 'signal'> {
   readonly stdout: OutputSink;
@@ -48,7 +50,7 @@ export const runCommandLine = async (argv: readonly string[], environment: Proce
     const runsCommand = !('text' in request);
     onOutput?.(output, runsCommand && request.spec.runsUntilSignal === true);
     if (!runsCommand) output.write(request.text);
-    const code = runsCommand ? await executeCommand(request, globals, output, environment) : exitCodes.ok;
+    const code = runsCommand ? await executeCommand({ ...request, argv }, globals, output, environment) : exitCodes.ok;
     // Flushing ensures that a stream error is handled before the process exits.
     await output.writeAndFlush('');
     return code;
@@ -130,7 +132,7 @@ export const parseCommandLine = (argv: readonly string[]): Invocation => {
     program.parse([...moveStdinArgumentLast(expandListAlias(expandHelpCommand(argv)))], { from: 'user' });
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error;
-    if (error.exitCode !== 0) throw new UsageError(commanderMessageText(error.message), { cause: error });
+    if (error.exitCode !== 0) throw new UsageError(commanderMessageText(error, program.args[0]), { cause: error });
   }
   const globals = withDefaults({ options: globalOptions }, explicitOptionValues(globalOptions, program));
   return { globals: globals as GlobalArguments, request: call ?? { text } };
@@ -169,8 +171,15 @@ const moveStdinArgumentLast = (argv: readonly string[]): readonly string[] => {
   return input === undefined || argv.includes('--') ? argv : [...argv.filter((word) => word !== input), '--', input];
 };
 
-/** Puts a message such as `error: unknown command 'pss'\n(Did you mean ps?)` on one line. */
-const commanderMessageText = (message: string): string => toSingleLine(message.replace(/^error: /, ''));
+/**
+ * Puts a message such as `error: unknown command 'pss'\n(Did you mean ps?)` on one line. A suggestion by meaning replaces
+ * the one by spelling.
+ */
+const commanderMessageText = ({ code, message }: CommanderError, command = ''): string => {
+  const suggestions = code === 'commander.unknownCommand' ? commandsMeaning(command) : [];
+  if (suggestions.length > 0) return `unknown command '${command}' (Did you mean ${suggestions.join(', or ')}?)`;
+  return toSingleLine(message.replace(/^error: /, ''));
+};
 
 /** Expands `<command> list` for commands that print a list, and `list` itself to `ls`. */
 const expandListAlias = (argv: readonly string[]): readonly string[] => {
@@ -269,7 +278,7 @@ const toGlobalOptions = (globals: GlobalArguments): Context['globals'] => {
 };
 
 const executeCommand = async (
-  { spec, args }: ParsedCommand,
+  { spec, args, argv }: ParsedCommand & { readonly argv: readonly string[] },
   globals: GlobalArguments,
   output: Output,
   { env, cwd, stdin, signal, onCommandStart }: ProcessEnvironment,
@@ -293,8 +302,18 @@ const executeCommand = async (
     onExit: (cleanup) => void cleanups.push(cleanup),
     runCommand: (argv) => runAndCaptureOutput(argv, { env, cwd, signal }),
   };
+  const run = async (): Promise<ExitCode> => {
+    const { name } = spec;
+    if (scopes[name].ignoresServer && globals.nats !== undefined)
+      output.warn(`--nats does not apply to ${name}, and is ignored`);
+    const target =
+      scopes[name].targets === 'none'
+        ? undefined
+        : await (await import('./commandTarget.ts')).resolveCommandTarget(context, { name, args, argv });
+    return (await runHandler(name, { ...context, target }, args)) ?? exitCodes.ok;
+  };
   try {
-    const completion = runHandler(spec.name, context, args).then((code) => code ?? exitCodes.ok);
+    const completion = run();
     if (runsUntilSignal) return await completion;
     const code = await Promise.race([completion, waitForInterrupt(signal)]);
     return signal.aborted ? exitCodes.interrupted : code;

@@ -1,11 +1,11 @@
 /** The context that a running command receives. */
 
-import type { Caller } from '../cluster/findCluster.ts';
+import type { TargetCaller } from '../cluster/target.ts';
 import type { ExitCode } from './exitCodes.ts';
 import type { Output } from './output.ts';
 
 /** All of a command's external dependencies, so that tests can call commands as functions. */
-export interface Context extends Caller {
+export interface Context extends TargetCaller {
   readonly output: Output;
   readonly stdin: NodeJS.ReadableStream & { readonly isTTY?: boolean; readonly fd?: number };
   /**

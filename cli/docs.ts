@@ -4,8 +4,9 @@ import { exitCodes } from './exitCodes.ts';
 import { argumentText, optionFlags, optionSummary } from './help.ts';
 import { globalOptions } from './manifest/globalOptions.ts';
 import { commandGroups } from './manifest/groups.ts';
-import { type CommandSpec, type HelpTopic, type OptionSpec, takesOnlySubcommands } from './manifest/spec.ts';
-import { manifest } from './manifest.ts';
+import { scopeText } from './manifest/scopes.ts';
+import { type HelpTopic, type OptionSpec, takesOnlySubcommands } from './manifest/spec.ts';
+import { type ManifestEntry, manifest } from './manifest.ts';
 
 const exitCodeDescriptions: Readonly<Record<keyof typeof exitCodes, string>> = {
   ok: 'success',
@@ -51,9 +52,10 @@ const topicLines = (usageLine: string, topic: HelpTopic): readonly string[] => {
   ];
 };
 
-const commandSection = (spec: CommandSpec): readonly string[] => [
+const commandSection = (spec: ManifestEntry): readonly string[] => [
   `### ${spec.name}`,
   '',
+  ...[scopeText(spec.name) ?? []].flat().flatMap((text) => [text, '']),
   ...(takesOnlySubcommands(spec)
     ? topicLines(`isochron ${spec.name} <subcommand>`, { ...spec, args: [] })
     : topicLines(usageText(spec.name, spec), spec)),
@@ -64,18 +66,43 @@ const commandSection = (spec: CommandSpec): readonly string[] => [
   }),
 ];
 
+const targetSection = [
+  '## Targets',
+  '',
+  'A command addresses a cluster, the applications on a NATS server, or [local applications](web-ui.md#inspect-a-supervised-application). The first row that matches selects the target:',
+  '',
+  '| Selection | Target |',
+  '|---|---|',
+  '| `--dir` | The cluster or node in that directory |',
+  '| `--nats` | The cluster that uses that server, or else the applications on it |',
+  '| `ISOCHRON_INSPECT`, if a local application is running | The local applications |',
+  '| `ISOCHRON_DIR`, then `ISOCHRON_NATS` | As with the corresponding option |',
+  '| The current directory | The cluster or node that contains it |',
+  '| A running cluster | That cluster. If several are running, the command lists them. |',
+  '| `NATS_URL` | The applications on that server |',
+  '| None | The local applications |',
+  '',
+  "A command warns if it addresses something other than what `ISOCHRON_INSPECT` or `NATS_URL` specifies. If a command does not apply to the selected application, it says so and exits 2. If it needs a cluster and finds only an application, it exits 6. Most commands need the operator's key, so in a node's directory they print the command line to run instead.",
+  '',
+  'An ID in an application is `PROCESS/ACTOR`. You can omit the process if only one process runs the actor, and for keyed actors.',
+  '',
+  'JSON in an option is rejected if parsing would round one of its integers, such as a 64-bit ID. Write such a number as a string.',
+  '',
+];
+
 export const renderCliReference = (): string =>
   [
     '# CLI reference',
     '',
     'This page is generated from the same declarations as `--help` and shell completion (`npm run docs`).',
     '',
-    'Results go to stdout and messages to stderr. A command looks for its cluster in this order: `--dir`, `--nats`, the current directory, and the only running cluster. If several clusters are running, it lists them. Commands that print a list also accept the word `list`, as in `isochron servers list`. Flags override environment variables (`ISOCHRON_DIR`, `ISOCHRON_NATS`, `NATS_URL`, `ISOCHRON_LOG_LEVEL`, `ISOCHRON_HARDWARE`), which override configuration files ([configuration](configuration.md)).',
+    'Results go to stdout and messages to stderr. Commands that print a list also accept the word `list`, as in `isochron servers list`. Flags override environment variables (`ISOCHRON_DIR`, `ISOCHRON_NATS`, `NATS_URL`, `ISOCHRON_LOG_LEVEL`, `ISOCHRON_HARDWARE`), which override configuration files ([configuration](configuration.md)).',
     '',
     'A command that needs confirmation asks whenever stdin is a terminal, even if its output is redirected. Without a terminal it proceeds, unless the next line of stdin is `n` or `no` and arrives within half a second (on Linux, within a minute if another command is piped directly into this one). Scripts should pass `--yes`, which leaves stdin unread. Commands that can expose or destroy a secret or stored data require it.',
     '',
     "Control characters in names are printed as `\\u001b`, and in suggested commands as `$'\\033'`, which bash and zsh understand. An IPv4 address with a part such as `010` is rejected, because some programs read that part as octal.",
     '',
+    ...targetSection,
     '## Global options',
     '',
     '| Option | Description |',

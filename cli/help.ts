@@ -1,5 +1,7 @@
 /** Renders `--help` for the whole CLI, a command or a subcommand. Commander does the layout and wrapping. */
+
 import { Argument, Command, Help, Option } from 'commander';
+import { scopeText } from './manifest/scopes.ts';
 import {
   type ArgumentSpec,
   type CommandSpec,
@@ -23,8 +25,10 @@ export const formatHelp = (command: Command, helper: Help): string => {
   const exampleLines = Object.entries(examples).map(([line, purpose]) => `  ${line}\n      ${purpose}`);
   const jsonLines = json === undefined ? [] : helper.boxWrap(json, (helper.helpWidth ?? 80) - 2).split('\n');
   const hasSubcommandHelp = subcommand === undefined && spec.subcommands !== undefined;
+  const scope = subcommand === undefined ? scopeText(spec.name) : undefined;
   const sections = [
     moveSectionToEnd(formatDefaultHelp(displayedCommand, helper), 'Global Options:'),
+    ...(scope === undefined ? [] : [helper.boxWrap(scope, helper.helpWidth ?? 80)]),
     ...(json === undefined ? [] : [['JSON output (--json):', ...jsonLines].join('\n  ')]),
     ...(exampleLines.length === 0 ? [] : [['Examples:', ...exampleLines].join('\n')]),
     ...(hasSubcommandHelp ? [`For the options of a subcommand, run: isochron ${spec.name} <subcommand> --help`] : []),

@@ -8,7 +8,13 @@ import type { TreeNode } from '../protocol/supervisor/verbs.ts';
 import type { Verb, VerbReply, VerbRequest } from '../protocol/verbs.ts';
 import type { ServiceAction } from './commandText.ts';
 import type { OperatorConnection } from './connect.ts';
-import { AncestorInactiveError, ClusterUnavailableError, UnknownIdError, UnmanagedNodeError } from './errors.ts';
+import {
+  AncestorInactiveError,
+  ClusterUnavailableError,
+  UnknownIdError,
+  UnmanagedNodeError,
+  UsageError,
+} from './errors.ts';
 
 export interface ActorAddress {
   readonly id: string;
@@ -33,7 +39,57 @@ export const parseActorAddress = (id: string): ActorAddress => {
     : { id: `${node}/${path.at(-1)}`, to: node, isBare: false };
 };
 
-export type Connection = Pick<OperatorConnection, 'bus' | 'nodes'>;
+export type Connection = Pick<OperatorConnection, 'bus' | 'isApplication' | 'nodes'>;
+
+/**
+ * Resolves an ID as the user typed it. In an application, a bare ID is a process, or the name of an actor that only one
+ * process runs.
+ * @throws UnknownIdError; UsageError if several processes run the actor
+ */
+export const resolveAddress = async (connection: Connection, text: string): Promise<ActorAddress> => {
+  if (!connection.isApplication) return parseActorAddress(text);
+  const names = connection.nodes.map(({ name }) => name);
+  if (names.includes(text)) return { id: text, to: text, isBare: true };
+  if (text.includes('/')) {
+    const address = parseActorAddress(text);
+    if (!names.includes(address.to)) throw new UnknownIdError(address.id, names);
+    return address;
+  }
+  const [id = '', ...otherIds] = await findActorIds(connection, text);
+  if (otherIds.length > 0)
+    throw new UsageError(`several processes run '${text}'; specify one of ${[id, ...otherIds].join(', ')}`);
+  return parseActorAddress(id);
+};
+
+/**
+ * Resolves the ID of keyed actors or a job pool. The process may be omitted, as in `order`, because every process that
+ * hosts the actors gives the same reply.
+ * @throws UnknownIdError
+ */
+export const resolveKeyedAddress = async (connection: Connection, text: string): Promise<ActorAddress> => {
+  if (text.includes('/') || connection.nodes.some(({ name }) => name === text)) return resolveAddress(connection, text);
+  const [id = ''] = await findActorIds(connection, text);
+  return parseActorAddress(id);
+};
+
+const lookupRequestOptions = { timeoutMs: 2_000 };
+
+/**
+ * Returns the IDs of the actors with this name, in the processes that respond.
+ * @throws UnknownIdError if there are none; the bus error if no process responds
+ */
+const findActorIds = async ({ bus, nodes }: Connection, name: string): Promise<readonly string[]> => {
+  const results = await Promise.allSettled(
+    nodes.map((node) => askVerb(bus, node.name, 'supervisor.tree', {}, lookupRequestOptions)),
+  );
+  const trees = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+  const ids = trees.flatMap((tree) => findInTree(tree, `${tree.id}/${name}`)?.id ?? []);
+  if (ids.length > 0) return ids;
+  const [firstResult] = results;
+  if (trees.length === 0 && firstResult?.status === 'rejected') throw firstResult.reason;
+  const names = trees.flatMap(flattenTree).map(({ id }) => id.slice(id.indexOf('/') + 1));
+  throw new UnknownIdError(name, [...new Set(names)]);
+};
 
 /**
  * Sends a request to the node, or `host`, that is responsible for an ID.

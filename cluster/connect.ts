@@ -3,22 +3,22 @@ import { existsSync } from 'node:fs';
 import { hostname, userInfo } from 'node:os';
 import type { Bus } from '../bus/bus.ts';
 import { BusDeniedError, BusUnavailableError } from '../bus/errors.ts';
-import { findProcesses, standaloneClusterName } from '../bus/findProcesses.ts';
+import { standaloneClusterName } from '../bus/findProcesses.ts';
 import { isLoopback, withoutCredentials } from '../bus/nats/servers.ts';
-import { errorText } from '../protocol/errors.ts';
 import { validatorNamesOf } from '../protocol/membership/types.ts';
 import type { MemberRole } from '../protocol/roles.ts';
 import { version } from '../runtime/version.ts';
-import { type ClusterRecord, ClusterRecords } from './clusterRecords.ts';
+import type { ClusterRecord } from './clusterRecords.ts';
 import { commandText } from './commandText.ts';
 import { ClusterStoppedError, ClusterUnavailableError, FileError } from './errors.ts';
 import { clusterPaths, readClusterFiles, readMembership, readNkey, tlsOption } from './files/clusterFiles.ts';
 import { withOwnServerFirst } from './files/servers/addresses.ts';
-import { withServerOrApplications } from './findApplications.ts';
-import { type Caller, type FoundCluster, findCluster, InMemoryClusterError, NoClusterError } from './findCluster.ts';
-import { loginFailureText, resolveServerLogin } from './serverLogin.ts';
+import { type Caller, commandFor, type FoundCluster, findCluster } from './findCluster.ts';
+import { listApplications } from './serverApplications.ts';
+import { resolveServerLogin } from './serverLogin.ts';
 import { Gatherer } from './status/gather.ts';
 import type { NodeView } from './status/view.ts';
+import { isApplication, rejectApplication, type ServerTarget, type TargetCaller, targetOf } from './target.ts';
 
 export interface OperatorConnection {
   /**
@@ -26,11 +26,13 @@ export interface OperatorConnection {
    * codes.
    */
   readonly bus: Bus;
+  /** Set if the connection leads to applications that run without a cluster. */
+  readonly isApplication?: true;
   readonly cluster: string;
   /** The cluster directory, or empty for applications that run without a cluster. */
   readonly dir: string;
   readonly record: ClusterRecord | undefined;
-  /** Members in the membership file, validators first. */
+  /** Members in the membership file, validators first. The processes of applications are listed as clients. */
   readonly nodes: readonly { readonly name: string; readonly role: MemberRole }[];
   /** The credentials for commands that open their own NATS connection. `server` is empty without NATS. */
   readonly login: { readonly server: string; readonly seed: string };
@@ -39,24 +41,35 @@ export interface OperatorConnection {
 }
 
 /**
- * Connects as the operator to a cluster, or to applications that run without one.
- * The connection is closed when the command finishes.
- * @throws what `findCluster` throws; ClusterUnavailableError if a local cluster is not running; BusUnavailableError,
- * BusDeniedError
+ * Connects as the operator to a cluster. The connection is closed when the command finishes.
+ * @throws what `findCluster` throws; ClusterUnavailableError if a local cluster is not running; UsageError if the target
+ * is an application; BusUnavailableError, BusDeniedError
  */
-export const connectOperator = (caller: Caller): Promise<OperatorConnection> =>
-  withServerOrApplications(
-    caller,
-    () => connectOverNats(caller),
-    ({ hub, names }) => {
-      const bus = hub.connect({ ...standaloneOperator, clock: caller.clock, random: caller.random });
-      return standaloneConnection(caller, bus, names, '');
-    },
-  );
+export const connectOperator = async (caller: TargetCaller): Promise<OperatorConnection> => {
+  const target = await targetOf(caller);
+  return isApplication(target) ? rejectApplication(caller, target, 'this command') : connectToCluster(caller);
+};
 
-const connectOverNats = async (caller: Caller): Promise<OperatorConnection> => {
-  const location = tryFindCluster(caller);
-  if (location instanceof NoClusterError) return connectToApplications(caller, location);
+/**
+ * Connects to the command's target, which may be a cluster or applications that run without one.
+ * @throws what `connectOperator` and `listApplications` throw
+ */
+export const connectTarget = async (caller: TargetCaller): Promise<OperatorConnection> => {
+  const target = await targetOf(caller);
+  if (target.kind === 'nats') return connectToApplications(caller, target);
+  if (target.kind === 'local') {
+    const bus = target.hub.connect({ ...standaloneOperator, clock: caller.clock, random: caller.random });
+    return standaloneConnection(caller, bus, target.names, '');
+  }
+  return connectToCluster(caller).catch((error: unknown) => {
+    if (target.kind === 'cluster' && target.hint && error instanceof ClusterUnavailableError)
+      error.message += ` (${target.hint})`;
+    throw error;
+  });
+};
+
+const connectToCluster = async (caller: Caller): Promise<OperatorConnection> => {
+  const location = findCluster(caller);
   const { config } = readClusterFiles(location.dir);
   const { members } = readMembership(clusterPaths(location.dir).membership, config).snapshot;
   const { bus, seed } = await authenticate(caller, location, validatorNamesOf({ members })).catch(
@@ -87,35 +100,18 @@ const connectOverNats = async (caller: Caller): Promise<OperatorConnection> => {
   };
 };
 
-/**
- * Finds the cluster. If the user specified a NATS server that belongs to no known cluster, it returns (rather than
- * throws) a `NoClusterError` with that server's URL.
- * @throws what `findCluster` throws
- */
-export const tryFindCluster = (caller: Caller): FoundCluster | NoClusterError => {
-  try {
-    return findCluster(caller);
-  } catch (error) {
-    if (error instanceof NoClusterError) return error;
-    const { NATS_URL: url } = caller.env;
-    const hasDir = caller.globals.dir !== undefined || Boolean(caller.env.ISOCHRON_DIR);
-    if (url && !hasDir && error instanceof ClusterUnavailableError) return new NoClusterError(url);
-    throw error;
-  }
-};
-
 /** Connects to applications that run actors on a NATS server without a cluster or its keys. */
-const connectToApplications = async (caller: Caller, noClusterError: NoClusterError): Promise<OperatorConnection> => {
+const connectToApplications = async (caller: Caller, target: ServerTarget): Promise<OperatorConnection> => {
   const { clock, random } = caller;
   const { connectNats } = await import('../bus/nats/transport.ts');
-  const names = await listApplications(caller, noClusterError);
+  const names = await listApplications(caller, target);
   const bus = await connectNats({
-    ...resolveServerLogin(caller, noClusterError.url),
+    ...resolveServerLogin(caller, target.url),
     ...standaloneOperator,
     clock,
     random,
   });
-  return standaloneConnection(caller, bus, names, noClusterError.url);
+  return standaloneConnection(caller, bus, names, target.url);
 };
 
 const standaloneOperator = { cluster: standaloneClusterName, node: 'operator', role: 'operator' } as const;
@@ -128,9 +124,10 @@ const standaloneConnection = (
 ): OperatorConnection => {
   const close = (): Promise<void> => bus.drain();
   caller.onExit(close);
-  const nodes = names.map((name) => ({ name, role: 'validator' }) as const);
+  const nodes = names.map((name) => ({ name, role: 'client' }) as const);
   return {
     bus,
+    isApplication: true,
     cluster: standaloneClusterName,
     dir: '',
     record: undefined,
@@ -139,34 +136,6 @@ const standaloneConnection = (
     close,
   };
 };
-
-/**
- * Lists the applications that run actors on a NATS server without a cluster.
- * @throws NoClusterError or ClusterUnavailableError, with the reason, if there are none
- */
-export const listApplications = async (caller: Caller, { url }: NoClusterError): Promise<readonly string[]> => {
-  const { createConnector } = await import('../bus/nats/credentials.ts');
-  const login = resolveServerLogin(caller, url);
-  let reason = `no application is running actors at ${withoutCredentials(url)}`;
-  try {
-    const connection = await createConnector({ ...login, node: 'operator', echo: false }, () => retryMs)();
-    const names = await findProcesses(connection).finally(() => connection.close());
-    if (names.length > 0) return names;
-  } catch (error) {
-    // "No responders" only means that the server has no applications, which the default reason already says.
-    if (!/no responders/i.test(errorText(error))) reason = loginFailureText(error);
-  }
-  // Only `--nats` and ISOCHRON_NATS make a missing cluster a usage error. NATS_URL may be set for other tools.
-  if (caller.globals.nats !== undefined || caller.env.ISOCHRON_NATS) throw new NoClusterError(url, reason);
-  const [inMemoryRecord] = new ClusterRecords(caller.env).inMemory();
-  const localProblem =
-    inMemoryRecord === undefined
-      ? `no cluster is running here; start one with: ${commandText(['up'])}`
-      : new InMemoryClusterError(inMemoryRecord).message;
-  throw new ClusterUnavailableError(`${reason}. Also, ${localProblem}`);
-};
-
-const retryMs = 300;
 
 const authenticate = async (
   { clock, random }: Caller,
@@ -211,6 +180,17 @@ const authenticate = async (
   });
 };
 
+/** Builds a command line that addresses the same target as this connection, ready to paste. */
+export const commandOn = (
+  caller: Caller,
+  { dir, isApplication }: OperatorConnection,
+  words: readonly string[],
+): string => {
+  if (!isApplication) return commandFor(caller, dir, words);
+  const { nats } = caller.globals;
+  return commandText(nats === undefined ? words : [...words, '--nats', withoutCredentials(nats)]);
+};
+
 export const validatorNames = ({ nodes }: Pick<OperatorConnection, 'nodes'>): readonly string[] =>
   nodes.flatMap(({ name, role }) => (role === 'validator' ? [name] : []));
 
@@ -244,12 +224,12 @@ export interface ClusterObserver {
   readonly gatherer: Gatherer;
 }
 
-/** @throws what `connectOperator` throws */
-export const connectObserver = async (caller: Caller): Promise<ClusterObserver> => {
-  const connection = await connectOperator(caller);
-  const { bus, dir, nodes } = connection;
-  const findMissingNodes = async (missingNodes: readonly NodeView[]) =>
+/** @throws what `connectTarget` throws */
+export const connectObserver = async (caller: TargetCaller): Promise<ClusterObserver> => {
+  const connection = await connectTarget(caller);
+  const { bus, isApplication, nodes } = connection;
+  const probeOtherServers = async (missingNodes: readonly NodeView[]) =>
     (await import('./status/partitions.ts')).probeOtherServers(caller, connection, missingNodes);
-  const gathererOptions = dir === '' ? {} : { probeOtherServers: findMissingNodes };
+  const gathererOptions = isApplication ? { isApplication } : { probeOtherServers };
   return { connection, gatherer: new Gatherer({ bus, clock: caller.clock, members: nodes, ...gathererOptions }) };
 };

@@ -58,6 +58,15 @@ export class ClusterHiddenError extends ClusterUnavailableError {
   }
 }
 
+/** The command needs a process's supervisor, but the processes of an application have none in Isochron. Exit code 6. */
+export class UnsupervisedProcessError extends ClusterUnavailableError {
+  constructor(command: string, names: readonly string[]) {
+    super(
+      `${command} does not apply to a whole process of an application (${formatNameList(names)}); use its process manager, or specify one of the actors that isochron tree lists`,
+    );
+  }
+}
+
 /** A local cluster is not running. Exit code 6, or 3 for `status`. */
 export class ClusterStoppedError extends ClusterUnavailableError {
   readonly cluster: string;
@@ -71,7 +80,7 @@ export class ClusterStoppedError extends ClusterUnavailableError {
   }
 }
 
-/** The cluster has no such `<id>`. Exit code 4. */
+/** The cluster or application has no such `<id>`. Exit code 4. */
 export class UnknownIdError extends IsochronError {
   constructor(id: string, knownIds: readonly string[] = []) {
     const suggestion = closestKnownId(id, knownIds);
@@ -79,7 +88,7 @@ export class UnknownIdError extends IsochronError {
     super(
       'UNKNOWN_ID',
       404,
-      `no '${id}' in this cluster${suggestion === undefined ? hint : `; did you mean ${suggestion}?`}`,
+      `there is no '${id}'${suggestion === undefined ? hint : `; did you mean ${suggestion}?`}`,
       {
         details: { id },
       },

@@ -17,7 +17,7 @@ import { nodePaths } from './files/nodeFiles.ts';
 import { readValidatedJson } from './files/read.ts';
 import { hostStoreKey, jetStreamServers, replicaCountFor } from './files/servers/serverFile.ts';
 import { type Caller, findCluster } from './findCluster.ts';
-import { probeServerInfo } from './host/servers/serverInfo.ts';
+import { clusterNameOf, probeServerInfo } from './host/servers/serverInfo.ts';
 import type { CommandLogin } from './serverLogin.ts';
 
 /** A login to a cluster's JetStream account. */
@@ -92,7 +92,7 @@ const serverInfoTimeoutMs = 2_000;
 export const findClusterOfServer = async (urls: string, clock: Clock): Promise<string | undefined> => {
   const infos = await Promise.all(splitServerUrls(urls).map((url) => probeServerInfo(url, clock, serverInfoTimeoutMs)));
   const info = infos.find((candidate) => candidate !== undefined);
-  return /^isochron-(.+)$/.exec(info?.cluster || info?.server_name || '')?.[1];
+  return info && clusterNameOf(info);
 };
 
 /** Returns those of the given clusters that have streams of durable actors in the login's account. */

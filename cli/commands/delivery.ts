@@ -45,11 +45,11 @@ const showProfile: Handler<'delivery'> = async (context) => {
   });
   const { PENDING, DELIVERED, CONFIRMED, FAILED } = reply.counts;
   const total = PENDING + DELIVERED + CONFIRMED + FAILED;
-  context.output.result(reply, (paint) =>
+  context.output.result(reply, () =>
     [
       `${validator} stores ${total} deliveries (${(reply.bytes / 1e6).toFixed(1)} MB); secp256k1 implementation: ${reply.curve}`,
       '',
-      ...tableLines(latencyColumns, reply.steps, { paint }),
+      ...tableLines(latencyColumns, reply.steps, context.output),
     ].join('\n'),
   );
   return exitCodes.ok;

@@ -30,7 +30,7 @@ export const controlCommands = [
   {
     name: 'send',
     summary: 'send an event to an actor',
-    description: `An actor accepts only events that it declares as operable (see isochron inspect). Other events are rejected (exit 7). A warning is printed if the actor's current state does not handle the event. ${auditNote}`,
+    description: `An actor accepts only events that it declares as operable (see isochron inspect). Other events are rejected (exit 7). A warning is printed if the actor's current state does not handle the event. If a keyed actor rejects the event, the command exits 3 and creates no actor. ${auditNote}`,
     json: '{id, event, done}; with --dry-run, {id, event, value, tags, status, changed, taken, actions}',
     args: [requiredIdArgument, { name: 'event', summary: 'the event type', required: true }],
     options: [
@@ -66,11 +66,15 @@ export const controlCommands = [
   },
   {
     name: 'stop',
-    summary: 'stop a node or actor until it is started again',
-    description: `A stopped node stays stopped even if the cluster is restarted. A stopped actor or nats-server starts again when its parent process does. On a terminal, stopping a whole node requires confirmation. The last nats-server cannot be stopped (exit 7), because commands need it to reach the cluster. ${auditNote}`,
-    json: controlJsonHelp,
+    summary: 'stop a node or actor, or delete a keyed actor',
+    description: `A stopped node stays stopped even if the cluster is restarted. A stopped actor or nats-server starts again when its parent process does. On a terminal, stopping a whole node requires confirmation. The last nats-server cannot be stopped (exit 7), because commands need it to reach the cluster.\n\nWith --key and --delete, it permanently deletes a keyed actor, and exits 4 if the key has no state. Without a terminal, this requires --yes. ${auditNote}`,
+    json: `${controlJsonHelp}; with --delete, {id, key, action, done}`,
     args: [idsArgument],
-    examples: { 'isochron stop device-1 --yes': 'stop a node without confirmation' },
+    options: [keyOption, { name: 'delete', summary: "with --key: delete the actor's state, history and dead letters" }],
+    examples: {
+      'isochron stop device-1 --yes': 'stop a node without confirmation',
+      'isochron stop order --key A-17 --delete': 'delete one keyed actor',
+    },
   },
   {
     name: 'start',

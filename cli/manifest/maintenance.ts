@@ -151,7 +151,7 @@ export const maintenanceCommands = [
       'Keyed actors, singletons and durable jobs refuse events after their stream was deleted or rolled back. This command lists the affected streams and, after confirmation, lets the actors continue from the data that remains. Applications can keep running. To recover the data instead, use restore.',
     json: '{accepted: [{actor, stream, expected, found}]}',
     args: [
-      { name: 'server', summary: `${serverOrDirectory} (default: the current cluster)`, value: text('url', 'file') },
+      { name: 'server', summary: `${serverOrDirectory} (default: the current target)`, value: text('url', 'file') },
       { name: 'actor', summary: 'only this definition, as NAME or NAMESPACE=NAME', value: text('name') },
     ],
     examples: {

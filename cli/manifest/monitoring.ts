@@ -78,10 +78,10 @@ const ledgerSubcommands = [
 export const monitoringCommands = [
   {
     name: 'ps',
-    summary: 'list nodes (add -a to include their actors)',
+    summary: 'list nodes or processes (add -a to include their actors)',
     description:
-      'Shows one row per node: status, restarts, election state (epoch state for a device), uptime, pid, queued messages, memory and CPU time. With --watch, the CPU column shows the current use, where 100% is one core. A node that is running but not responding has the status silent.',
-    json: '{cluster, units: [{id, role, activity, status, restarts, uptimeMs, pid, mailbox, lastExit, usage, …}]}',
+      'Shows one row per node: status, restarts, election state (epoch state for a device), uptime, pid, queued messages, memory and CPU time. With --watch, the CPU column shows the current use, where 100% is one core. A node that is running but not responding has the status silent. For an application, it shows one row per process.\n\nWith --keyed, it lists stored actors with their states. In a pipe, it prints only the keys, unless you add --all or --json.',
+    json: '{cluster, units: [{id, role, activity, status, restarts, uptimeMs, pid, mailbox, lastExit, usage, …}]}; with --keyed, {actor, keys, actors: [{key, value, status, fields, atMs}]}',
     args: [subtreeArgument],
     listAliasArgs: [],
     options: [
@@ -89,7 +89,7 @@ export const monitoringCommands = [
       { name: 'watch', short: 'w', summary: 'refresh every second until interrupted' },
       {
         name: 'keyed',
-        summary: 'list the keys of this keyed actor without activating its instances',
+        summary: 'list the instances of this keyed actor without activating them',
         value: { kind: 'text', placeholder: 'id' },
       },
       { name: 'state', summary: 'with --keyed: show only actors in this state', value: text('state') },
@@ -108,7 +108,7 @@ export const monitoringCommands = [
     examples: {
       'isochron ps': 'list the nodes of the running cluster',
       'isochron ps -a --json': 'list all processes and actors as JSON',
-      'isochron ps --keyed order --state paid --nats nats://127.0.0.1:4222': 'list the keys of all paid orders',
+      'isochron ps --keyed order --state paid --nats nats://127.0.0.1:4222': 'list all paid orders',
     },
   },
   {
@@ -131,9 +131,9 @@ export const monitoringCommands = [
   },
   {
     name: 'top',
-    summary: 'monitor epochs, nodes and actors in real time',
+    summary: 'monitor processes and actors in real time',
     description:
-      'Shows the leader, term, epoch, phase and clock skew of each node, followed by all processes and actors. Press a to show or hide actors, and q or Ctrl-C to quit. Without a terminal it prints once.',
+      'Shows the leader, term, epoch, phase and clock skew of each node, followed by all processes and actors with their memory and CPU use. For an application, it shows only the processes and actors. Press a to show or hide actors, and q or Ctrl-C to quit. Without a terminal it prints once.',
     json: '{cluster, nodes, units}, with rows as in ps',
     examples: { 'isochron top': 'watch the cluster' },
   },
@@ -170,7 +170,7 @@ export const monitoringCommands = [
   },
   {
     name: 'status',
-    summary: 'show the health of the cluster, a node or an actor',
+    summary: 'show the health of a cluster, application, node or actor',
     description:
       'Shows the status of each component, and the cause and fix of each problem. Exits 0 if the target is active, 3 if it is not, and 4 if it does not exist.\n\nA node or actor is active while it is running and responding. The cluster is active while at least one node is synchronized with a leader. It is healthy when all nodes agree and are ready, and no component has a problem.\n\nIn a node directory, the command shows the cluster as that node sees it. It also looks for unresponsive nodes on the other servers, to distinguish a network partition from a machine that is down.',
     json: '{cluster, health, active, head, term, leadsMs, epoch, nodes, answering, synchronized, problems, components, storage, healthUrl, …} for the cluster; {id, active, …}, as in ps, for a node or actor',
@@ -303,7 +303,7 @@ export const monitoringCommands = [
     name: 'tail',
     summary: 'stream broadcasts or actor events',
     description:
-      'Without a subject, it decodes and prints all broadcasts, such as beacons and heartbeats. A subject such as beacon.beacon, election or say.validator-1.> filters them. The subject live.<node>[.<actor>] shows actor events and the resulting states. Messages addressed to a single node (tell, ask) cannot be shown (exit 7).',
+      'Without a subject, it decodes and prints all binary broadcasts of a cluster, such as beacons and heartbeats, or the actor events of an application. A subject such as beacon.beacon, election or say.validator-1.> filters the broadcasts. The subject event shows the JSON events, such as leader changes and actor exits. The subject live.<node>[.<actor>] shows actor events and the resulting states. Messages addressed to a single node (tell, ask) cannot be shown (exit 7).',
     json: '{atMs, mode, from, topic, format, message} for each broadcast, or the inspection envelope for live subjects',
     args: [{ name: 'subject', summary: 'the subject to subscribe to (default: all broadcasts)' }],
     options: [
@@ -317,6 +317,7 @@ export const monitoringCommands = [
     ],
     examples: {
       'isochron tail': 'stream all broadcasts',
+      'isochron tail event': 'follow epochs, leader changes and restarts',
       'isochron tail beacon -n 1 --json': 'print the next beacon as JSON',
       'isochron tail live.validator-1.election': 'follow an election step by step',
     },

@@ -3,6 +3,7 @@
  * with leader, epoch and phase for `up` and `top`. `host` is the `isochron up` process, which supervises the node
  * processes.
  */
+
 import { flattenTree } from '../../cluster/actorRouting.ts';
 import { healthReportOf } from '../../cluster/status/health.ts';
 import {
@@ -23,6 +24,7 @@ import type { MemberRole } from '../../protocol/roles.ts';
 import type { ProcessUsage, TreeNode } from '../../protocol/supervisor/verbs.ts';
 import type { Colour, Paint } from '../output.ts';
 import { formatDuration, formatSignedMs } from '../times.ts';
+import { withoutStackTrace } from './stackTraces.ts';
 import { type TableColumn, tableLines } from './table.ts';
 import { bytesText, orDash, plain, progressBar } from './text.ts';
 
@@ -53,7 +55,7 @@ export const lastExitText = ({
   killedBy,
   lastExit,
 }: Pick<TreeNode, 'isolation' | 'killedBy' | 'lastExit'>): string | undefined => {
-  if (lastExit?.type !== 'killed') return lastExit?.detail ?? lastExit?.type;
+  if (lastExit?.type !== 'killed') return lastExit && withoutStackTrace(lastExit.detail ?? lastExit.type);
   const text = isolation === 'process' ? (lastExit.detail ?? 'killed') : 'killed';
   return killedBy === undefined ? text : `${text} by ${killedBy}`;
 };
@@ -100,7 +102,7 @@ export const nodeRow = (node: NodeView): ChildRow => {
   return {
     ...(treeNode === undefined ? emptyRow : childRow(treeNode)),
     id: name,
-    actor: node.role ?? process?.actor ?? 'node',
+    actor: node.role ?? treeNode?.actor ?? 'node',
     status: nodeStatusOf(node),
     role: node.role ?? null,
     activity,
@@ -180,7 +182,7 @@ const uptimeText = ({ uptimeMs, pid, status }: ChildRow): string =>
 export const childColumns: readonly TableColumn<ChildRow>[] = [
   { title: 'ID', text: ({ id }) => plain(id), minWidth: 16 },
   { title: 'STATUS', text: ({ status }) => status, colour: ({ status }) => statusColour(status) },
-  { title: 'STATE', text: ({ state }) => plain(state) || '-', minWidth: 10, shrinksFirst: true },
+  { title: 'STATE', text: ({ state }) => plain(withoutStackTrace(state)) || '-', minWidth: 10, shrinksFirst: true },
   {
     title: 'RESTARTS',
     text: ({ restarts }) => String(restarts),

@@ -15,7 +15,7 @@ export const renderTree = (
   dim: (text: string) => string = (text) => text,
   width = Number.POSITIVE_INFINITY,
 ): string[] => {
-  const lines = [root.label];
+  const lines = [...wrapHanging(root.label, width, '', wrapIndent)];
   const walk = (items: readonly TreeItem[], indent: string): void => {
     for (const [index, { label, children }] of items.entries()) {
       const isLast = index === items.length - 1;

@@ -59,6 +59,8 @@ export const watchActors = async (
     connection.bus.watch(node, actor ?? '*', (path, envelope) => onStep(parseLiveStep(`${node}/${path}`, envelope))),
   );
   const actorPaths = actor === undefined ? await listActors(connection, node) : [actor];
+  if (actorPaths.length === 0)
+    output.warn(`${node} runs only keyed actors; to see the history of one, run: isochron inspect NAME --key KEY`);
   const results = await Promise.allSettled(actorPaths.map((path) => requestLease(path, { isFirstRequest: true })));
   const failures = results.flatMap((result, i) =>
     result.status === 'rejected' ? [{ path: actorPaths[i], reason: result.reason }] : [],
@@ -80,11 +82,11 @@ export const watchActors = async (
   every(clock, renewalMs, () => void renew(), signal);
 };
 
-/** Lists the node's actors, wherever they run. Supervisors are omitted because `tree` shows more about them. */
+/** Lists the node's actors, wherever they run. Supervisors are omitted because `tree` shows more about them, and groups of keyed actors because they have no single state. */
 const listActors = async (connection: OperatorConnection, node: string): Promise<readonly string[]> => {
   const tree = await requestForActor(connection, { id: node, to: node, isBare: false }, 'supervisor.tree', {});
   return flattenTree(tree)
-    .filter(({ id, actor }) => id.startsWith(`${node}/`) && actor !== 'supervisor')
+    .filter(({ id, actor, hasKeys }) => id.startsWith(`${node}/`) && actor !== 'supervisor' && !hasKeys)
     .map(({ id }) => id.slice(node.length + 1));
 };
 

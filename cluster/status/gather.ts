@@ -14,6 +14,7 @@ import type { MemberRole } from '../../protocol/roles.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import type { VerbRequest } from '../../protocol/verbs.ts';
 import {
+  applicationRootName,
   type ClusterView,
   isNatsServer,
   isResponding,
@@ -53,6 +54,8 @@ export interface GatherOptions {
   /** Discovers the current members when there is no membership. */
   readonly find?: (() => Promise<readonly MemberView[]>) | undefined;
   readonly timeoutMs?: number;
+  /** Set if `members` are the processes of applications, which have a supervision tree but no role, epoch or host. */
+  readonly isApplication?: true;
   /** Looks for missing nodes through the cluster's other servers (`partitions.ts`). */
   readonly probeOtherServers?: (missingNodes: readonly NodeView[]) => Promise<PartitionView>;
 }
@@ -86,6 +89,7 @@ export class Gatherer {
 
   /** @throws BusUnavailableError when the server cannot be reached */
   async gather(selection: GatherSelection = {}): Promise<ClusterView> {
+    if (this.#options.isApplication) return this.#gatherApplications(selection);
     const [host] = await Promise.all([this.#fetchHostTree(selection), this.members()]);
     const processes = host.value?.children ?? [];
     if (this.#members.length === 0) {
@@ -107,6 +111,17 @@ export class Gatherer {
       nodes: nodes.sort(byRoleThenName),
       ...(shouldProbeOtherServers ? await this.#options.probeOtherServers?.(missingNodes) : {}),
     };
+  }
+
+  async #gatherApplications(selection: GatherSelection): Promise<ClusterView> {
+    const { bus, clock } = this.#options;
+    const fetchProcess = async ({ name }: MemberView): Promise<NodeView> => {
+      const { value, trouble } = await settleRequest(this.#fetchTree(name, selection));
+      const tree = value && { ...value.tree, actor: applicationRootName };
+      return { name, role: undefined, process: undefined, tree, epoch: undefined, election: undefined, trouble };
+    };
+    const nodes = await Promise.all(this.#members.map(fetchProcess));
+    return { cluster: bus.cluster, atMs: clock.now(), host: undefined, hostFailure: undefined, nodes };
   }
 
   /**

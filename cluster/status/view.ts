@@ -75,6 +75,9 @@ export interface ClusterView {
 /** The ID of `host`'s first nats-server child. The others are `nats-server-2` and so on. */
 export const natsServerName = 'nats-server';
 
+/** What commands show as the definition of an application's root, which the runtime calls a node. */
+export const applicationRootName = 'application';
+
 export const isNatsServer = (id: string): boolean => /^nats-server(-\d+)?$/.test(id);
 
 /**

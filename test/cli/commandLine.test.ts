@@ -10,6 +10,7 @@ import { commandGroups } from '../../cli/manifest/groups.ts';
 import { collectOptions, type OptionSpec } from '../../cli/manifest/spec.ts';
 import { parseValue } from '../../cli/manifest/values.ts';
 import { type CommandName, manifest } from '../../cli/manifest.ts';
+import { synonymsByCommand } from '../../cli/synonyms.ts';
 import { parseDuration } from '../../cli/times.ts';
 import { UsageError } from '../../cluster/errors.ts';
 import { version } from '../../runtime/version.ts';
@@ -65,6 +66,10 @@ describe('a command line', () => {
 
   it.each([
     ['an unknown command', ['dwon'], /unknown command 'dwon'.*Did you mean down/],
+    ['a synonym', ['ui'], /^unknown command 'ui' \(Did you mean viz\?\)$/],
+    ['a synonym after an option', ['--dir', 'x', 'Token', 'list'], /Did you mean mat\?/],
+    ['help of a synonym', ['help', 'leader'], /Did you mean status\?/],
+    ['a subcommand without its command', ['revoke'], /Did you mean membership revoke, or mat revoke\?/],
     ['an unknown option', ['up', '--waitt'], /unknown option '--waitt'.*Did you mean --wait/],
     ['a missing argument', ['init'], /missing required argument 'dir'/],
     ['an extra argument', ['up', 'a', 'b'], /too many arguments/],
@@ -175,6 +180,12 @@ it.each([
 });
 
 describe('the manifest', () => {
+  it('has synonyms that are unambiguous and lead to real commands', () => {
+    const words = [...manifest.map(({ name }) => name), ...Object.values(synonymsByCommand).join(' ').split(' ')];
+    expect(words).toEqual([...new Set(words)]);
+    for (const line of Object.keys(synonymsByCommand)) expect(textOf(...line.split(' '), '--help')).toContain('Usage');
+  });
+
   it('names each command once', () => {
     const names = manifest.map(({ name }) => name);
     expect(new Set(names).size).toBe(names.length);

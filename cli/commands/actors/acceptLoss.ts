@@ -1,6 +1,8 @@
 /** `isochron accept-loss` lets durable actors continue after their streams were deleted or rolled back. */
+
 import { findCluster } from '../../../cluster/findCluster.ts';
 import { findNodeDir } from '../../../cluster/status/localNode.ts';
+import { rejectApplication, targetOf } from '../../../cluster/target.ts';
 import { clusterOf } from '../../../runtime/durable/admin/stores.ts';
 import { type DataLoss, findDataLosses, sharedStreamsOwner } from '../../../storage/distributed/losses.ts';
 import { JetStreamBroker } from '../../../storage/jetstream/broker.ts';
@@ -15,10 +17,17 @@ import { resolveServerLocation, throwWithLoginAdvice } from '../../storedActors.
 const formatDataLoss = ({ actor, error }: DataLoss): string =>
   `  ${actor === sharedStreamsOwner ? 'any actor' : actor}: ${error.summary}`;
 
+const locationOfTarget = async (context: Context): Promise<string> => {
+  const target = await targetOf(context);
+  if (target.kind === 'local')
+    return rejectApplication(context, target, 'accept-loss', 'it has no NATS streams to lose');
+  return target.kind === 'nats' ? target.url : (findNodeDir(context) ?? findCluster(context).dir);
+};
+
 export const run = async (context: Context, args: Arguments<'accept-loss'>): Promise<ExitCode | undefined> => {
   const { clock, output } = context;
   const { actor } = args;
-  const location = args.server ?? findNodeDir(context) ?? findCluster(context).dir;
+  const location = args.server ?? (await locationOfTarget(context));
   const { place: serverUrl, login } = await resolveServerLocation(
     context,
     location,

@@ -11,14 +11,15 @@ import {
   hostRequiredError,
   parseActorAddress,
   requestForActor,
+  resolveAddress,
   suggestActorId,
   unknownIdError,
 } from '../../../cluster/actorRouting.ts';
 import { commandText } from '../../../cluster/commandText.ts';
-import { callerName, connectOperator, type OperatorConnection } from '../../../cluster/connect.ts';
-import { AncestorInactiveError, UsageError } from '../../../cluster/errors.ts';
-import { commandFor } from '../../../cluster/findCluster.ts';
+import { callerName, commandOn, connectTarget, type OperatorConnection } from '../../../cluster/connect.ts';
+import { AncestorInactiveError, UnsupervisedProcessError, UsageError } from '../../../cluster/errors.ts';
 import { isNatsServer } from '../../../cluster/status/view.ts';
+import { isApplication, targetOf } from '../../../cluster/target.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { pollUntil } from '../../../timing/waiting.ts';
@@ -32,29 +33,32 @@ import { hasStarted } from './startProgress.ts';
 type ControlAction = 'restart' | 'stop' | 'start' | 'kill';
 
 export const restart: Handler<'restart'> = (context, args) => runControlAction('restart', context, args);
-export const stop: Handler<'stop'> = (context, args) => runControlAction('stop', context, args);
+export const stop: Handler<'stop'> = async (context, args) =>
+  args.delete || args.key !== undefined
+    ? (await import('./deleteKeyed.ts')).deleteKeyedActor(context, args)
+    : runControlAction('stop', context, args);
 export const start: Handler<'start'> = (context, args) => runControlAction('start', context, args);
 export const kill: Handler<'kill'> = (context, args) => runControlAction('kill', context, args);
 
 /** All four commands take ids, but only `restart` has every option. */
-type ControlArguments = Arguments<'stop'> & Partial<Arguments<'restart'>>;
+type ControlArguments = Arguments<'kill'> & Partial<Arguments<'restart'>>;
 
 const runControlAction = async (action: ControlAction, context: Context, args: ControlArguments): Promise<ExitCode> => {
-  const addressesById = new Map(args.ids.map(parseActorAddress).map((address) => [address.id, address]));
-  const addresses = [...addressesById.values()];
+  const { ids } = args;
   // Only `down` may stop the whole cluster.
-  if (addresses.some(({ id }) => id === 'host'))
+  if (ids.includes('host') && !isApplication(await targetOf(context)))
     throw new UsageError(
       `'host' is the whole cluster: stop it with ${commandText(['down'])}, and start it with isochron up`,
     );
   const waitMs = args.timeout ?? (args.wait ? startTimeoutMsDefault : undefined);
   if (args.all) {
-    if (addresses.length > 0) throw new UsageError('--all cannot be combined with ids');
+    if (ids.length > 0) throw new UsageError('--all cannot be combined with ids');
     return restartAll(context, waitMs);
   }
-  if (addresses.length === 0)
-    throw new UsageError(`expected a node or an actor${action === 'restart' ? ', or --all' : ''}`);
-  const connection = await connectOperator(context);
+  if (ids.length === 0) throw new UsageError(`expected a node or an actor${action === 'restart' ? ', or --all' : ''}`);
+  const connection = await connectTarget(context);
+  const allAddresses = await Promise.all(ids.map((id) => resolveAddress(connection, id)));
+  const addresses = [...new Map(allAddresses.map((address) => [address.id, address])).values()];
   const nodes = addresses.flatMap(({ id, isBare }) => (isBare ? [id] : []));
   if (nodes.length > 0) await assertSupervisedByHost(connection, nodes, action);
   // All ids are resolved first, so that a typo in one of them changes nothing.
@@ -83,13 +87,15 @@ const runControlAction = async (action: ControlAction, context: Context, args: C
 /**
  * Checks that a `host` process supervises these nodes.
  * @throws UnmanagedNodeError with the commands to run on the nodes' own machines
- * @throws UnknownIdError
+ * @throws UnknownIdError, UnsupervisedProcessError
  */
 const assertSupervisedByHost = async (
-  { bus, nodes }: OperatorConnection,
+  connection: OperatorConnection,
   ids: readonly string[],
   action: ControlAction,
 ): Promise<void> => {
+  const { bus, nodes } = connection;
+  if (connection.isApplication) throw new UnsupervisedProcessError(action, ids);
   try {
     await askVerb(bus, 'host', 'supervisor.tree', {});
   } catch (error) {
@@ -190,7 +196,7 @@ const applyAction = async (
   const timeoutMs = shouldRetry ? recoveryTimeoutMs : 0;
   if (!(await pollUntil(clock, trySend, { intervalMs: pollIntervalMs, timeoutMs, signal }))) throw lastError;
   output.confirmation({ id, action, done: true }, () =>
-    successMessages[action](id, commandFor(context, connection.dir, ['start', id])),
+    successMessages[action](id, commandOn(context, connection, ['start', id])),
   );
 };
 
@@ -263,7 +269,9 @@ const epochRequestOptions = { timeoutMs: 1_000 };
 
 const restartAll = async (context: Context, waitMs: number | undefined): Promise<ExitCode> => {
   const { output } = context;
-  const connection = await connectOperator(context);
+  const connection = await connectTarget(context);
+  const nodeNames = connection.nodes.map(({ name }) => name);
+  if (connection.isApplication) throw new UnsupervisedProcessError('restart --all', nodeNames);
   const names = await orderWithLeaderLast(connection);
   await assertSupervisedByHost(connection, names, 'restart');
   for (const name of names) {

@@ -1,19 +1,21 @@
 /** `isochron dead-letters [id]` lists undelivered and failed events from all nodes in time order. */
+
 import { askVerb } from '../../../bus/requester.ts';
 import {
   type Connection,
   findInTree,
-  parseActorAddress,
   requestForActor,
+  resolveAddress,
   unknownIdError,
 } from '../../../cluster/actorRouting.ts';
-import { connectOperator } from '../../../cluster/connect.ts';
+import { connectTarget } from '../../../cluster/connect.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { DeadLetter } from '../../../protocol/supervisor/verbs.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
 import { type Context, interactiveTimeout } from '../../context.ts';
 import type { ExitCode } from '../../exitCodes.ts';
+import { eventJson } from '../../render/stackTraces.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';
 import { formatCount, plain } from '../../render/text.ts';
 import { formatDuration, timeText } from '../../times.ts';
@@ -22,7 +24,7 @@ export const run = async (context: Context, args: Arguments<'dead-letters'>): Pr
   if (args.kept || [args.key, args.resend, args.data, args.discard].some((value) => value !== undefined))
     return (await import('./storedDeadLetters.ts')).run(context, args);
   const { clock, output } = context;
-  const connection = await connectOperator(context);
+  const connection = await connectTarget(context);
   // `dead-letters list` lists everything, unless a node happens to be called `list`.
   const isListAlias = args.id === 'list' && connection.nodes.every(({ name }) => name !== 'list');
   const id = isListAlias ? undefined : args.id;
@@ -45,7 +47,7 @@ export const run = async (context: Context, args: Arguments<'dead-letters'>): Pr
  * @throws UnknownIdError if the supervisor has no child with this id
  */
 const assertKnownId = async (connection: Connection, text: string): Promise<void> => {
-  const address = parseActorAddress(text);
+  const address = await resolveAddress(connection, text);
   const { id } = address;
   if (connection.nodes.some(({ name }) => name === id)) return;
   // If the node does not respond, the id cannot be checked and is accepted.
@@ -76,7 +78,7 @@ export const gatherDeadLetters = async (
   limit: number,
 ): Promise<ClusterDeadLetters> => {
   if (id !== undefined) return mergeReplies([await queryTarget(connection, id, limit)], []);
-  const targets = ['host', ...connection.nodes.map(({ name }) => name)];
+  const targets = [...(connection.isApplication ? [] : ['host']), ...connection.nodes.map(({ name }) => name)];
   const results = await Promise.allSettled(targets.map((node) => queryNode(connection, node, limit)));
   const replies = results.flatMap((result) => (result.status === 'fulfilled' ? result.value : []));
   const failures = results.flatMap((result, i) =>
@@ -124,7 +126,7 @@ const queryNode = async ({ bus }: Connection, node: string, limit: number): Prom
  * the `host` supervisor.
  */
 const queryTarget = async (connection: Connection, text: string, limit: number): Promise<NodeReply> => {
-  const address = parseActorAddress(text);
+  const address = await resolveAddress(connection, text);
   const { id } = address;
   const isNode = address.isBare && (id === 'host' || connection.nodes.some(({ name }) => name === id));
   const targetNode = isNode ? id : address.to;
@@ -157,5 +159,5 @@ export const deadLetterColumns = (nowMs: number): readonly TableColumn<NodeDeadL
   { title: 'TO', text: ({ to: targetNode }) => plain(targetNode), minWidth: 16 },
   { title: 'INCARNATION', text: ({ incarnation }) => String(incarnation), align: 'right', dropPriority: 1 },
   { title: 'REASON', text: ({ reason }) => plain(reason), colour: () => 'yellow' },
-  { title: 'EVENT', text: ({ event }) => plain(JSON.stringify(event) ?? ''), minWidth: 20 },
+  { title: 'EVENT', text: ({ event }) => plain(eventJson(event)), minWidth: 20 },
 ];

@@ -1,8 +1,9 @@
 /** `isochron explain <id…>` shows what would be restarted or stopped if a node or actor crashed now. */
 
-import { parseActorAddress, requestForActor } from '../../../cluster/actorRouting.ts';
-import { connectOperator } from '../../../cluster/connect.ts';
-import { UsageError } from '../../../cluster/errors.ts';
+import { requestForActor, resolveAddress } from '../../../cluster/actorRouting.ts';
+import { connectTarget } from '../../../cluster/connect.ts';
+import { UnsupervisedProcessError, UsageError } from '../../../cluster/errors.ts';
+import { isApplication, targetOf } from '../../../cluster/target.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import { isUnlimited } from '../../../runtime/supervisor/views.ts';
 import type { Arguments } from '../../arguments.ts';
@@ -11,10 +12,12 @@ import type { Paint } from '../../output.ts';
 import { formatCount, plain } from '../../render/text.ts';
 
 export const run = async (context: Context, args: Arguments<'explain'>): Promise<undefined> => {
-  const addresses = args.ids.map(parseActorAddress);
-  if (addresses.some(({ id }) => id === 'host'))
+  if (args.ids.includes('host') && !isApplication(await targetOf(context)))
     throw new UsageError("'host' has no supervisor to restart it: if it crashes, the whole cluster stops");
-  const connection = await connectOperator(context);
+  const connection = await connectTarget(context);
+  const addresses = await Promise.all(args.ids.map((id) => resolveAddress(connection, id)));
+  const processNames = addresses.flatMap(({ id, isBare }) => (isBare ? [id] : []));
+  if (connection.isApplication && processNames.length > 0) throw new UnsupervisedProcessError('explain', processNames);
   const replies = await Promise.all(
     addresses.map((address) =>
       requestForActor(connection, address, 'supervisor.explain', { id: address.id }, interactiveTimeout),

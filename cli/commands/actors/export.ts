@@ -1,13 +1,15 @@
 /** `isochron export <what>` prints a statechart as SVG, as a Mermaid diagram or as its JSON definition. */
+
 import { spawnSync } from 'node:child_process';
 import { existsSync, statSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { Worker } from 'node:worker_threads';
-import { parseActorAddress, requestForActor } from '../../../cluster/actorRouting.ts';
-import { connectOperator } from '../../../cluster/connect.ts';
+import { requestForActor, resolveAddress } from '../../../cluster/actorRouting.ts';
+import { connectTarget } from '../../../cluster/connect.ts';
 import { FileError, UsageError } from '../../../cluster/errors.ts';
 import { checkModule, explainImportError, selectMachine } from '../../../cluster/machineFile.ts';
+import { resolveTarget } from '../../../cluster/target.ts';
 import { resolveCompiledModule } from '../../../runtime/isolation/builtModule.ts';
 import { toPlainDefinition } from '../../../runtime/observability/plain.ts';
 import type { Clock } from '../../../timing/clock.ts';
@@ -69,15 +71,16 @@ const loadStatechart = async (
 const loadBuiltInMachine = async (name: string): Promise<LoadedStatechart> => {
   const { allMachines } = await import('../../allMachines.ts');
   const machine = Object.hasOwn(allMachines, name) ? allMachines[name] : undefined;
-  const hint = `machines: ${Object.keys(allMachines).join(', ')}; or name a running actor, such as validator-1/election`;
+  const hint = `machines: ${Object.keys(allMachines).join(', ')}; or name a running actor by its full ID, as isochron ps --all lists it`;
   if (machine === undefined) throw new UsageError(`'${name}' is neither a file nor a machine; ${hint}`);
   return { chart: readStatechart(machine.config, name), definition: toPlainDefinition(machine.config) };
 };
 
 const fetchActorMachine = async (context: Context, text: string): Promise<LoadedStatechart> => {
-  const address = parseActorAddress(text);
+  const target = await resolveTarget(context, (warning) => context.output.warn(warning));
+  const connection = await connectTarget({ ...context, target });
+  const address = await resolveAddress(connection, text);
   const { id } = address;
-  const connection = await connectOperator(context);
   const { definition } = await requestForActor(connection, address, 'actor.definition', { id }, interactiveTimeout);
   const { value } = await requestForActor(connection, address, 'actor.snapshot', { id }, interactiveTimeout);
   return { chart: readStatechart(definition, id), definition, value };

@@ -1,10 +1,10 @@
 /** Formats an actor's history for `isochron inspect`, with routine steps collapsed as in the web UI. */
 import type { HistoryStep } from '../../../protocol/supervisor/verbs.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
-import { toSingleLine } from '../../../protocol/text.ts';
 import { type Counted, collapseRepeats, identifyStep } from '../../../visualizer/chart/repeats.ts';
 import { enteredStatesText, eventText } from '../../../visualizer/chart/wording.ts';
 import type { Paint } from '../../output.ts';
+import { eventJson, withoutStackTrace } from '../../render/stackTraces.ts';
 import { formatCount, plain } from '../../render/text.ts';
 import { dateTimeText } from '../../times.ts';
 
@@ -40,7 +40,7 @@ export const historyLines = (steps: readonly HistoryStep[], isKeyed: boolean, pa
 
 const payloadText = ({ event }: HistoryStep): string => {
   const { type: _, ...data } = event ?? {};
-  return Object.keys(data).length === 0 ? '' : ` ${JSON.stringify(data)}`;
+  return Object.keys(data).length === 0 ? '' : ` ${eventJson(data)}`;
 };
 
 const stepLine = (
@@ -53,5 +53,5 @@ const stepLine = (
   const state = enteredStatesText(before, snapshot.value) || stateText(snapshot.value);
   const outcome = snapshot.error === undefined ? state : `failed: ${snapshot.error}`;
   const repeats = count === 1 ? '' : paint('dim', `  ×${count}`);
-  return `${dateTimeText(atMs)}  ${plain(cause)} → ${plain(toSingleLine(outcome))}${repeats}`;
+  return `${dateTimeText(atMs)}  ${plain(cause)} → ${plain(withoutStackTrace(outcome))}${repeats}`;
 };

@@ -7,21 +7,21 @@ import {
   type ActorAddress,
   type Connection,
   findInTree,
-  parseActorAddress,
   requestForActor,
+  resolveAddress,
+  resolveKeyedAddress,
   suggestActorId,
   unknownIdError,
 } from '../../../cluster/actorRouting.ts';
-import { commandText } from '../../../cluster/commandText.ts';
-import { connectOperator } from '../../../cluster/connect.ts';
+import { commandOn, connectTarget, type OperatorConnection } from '../../../cluster/connect.ts';
 import { UnknownIdError } from '../../../cluster/errors.ts';
+import { applicationRootName } from '../../../cluster/status/view.ts';
 import { ignoreIsochronError } from '../../../protocol/errors.ts';
 import type { HistoryStep, PendingWork, TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
 import { type Context, interactiveTimeout } from '../../context.ts';
-import { resolveKeyedAddress } from '../../keyedAddress.ts';
 import type { Output, Paint } from '../../output.ts';
 import { lastExitText, nodeActivity, statusColour } from '../../render/cluster.ts';
 import { bytesText, formatCount, plain } from '../../render/text.ts';
@@ -32,11 +32,10 @@ import { isObject, stateLines } from './stateOutline.ts';
 
 export const run = async (context: Context, args: Arguments<'inspect'>): Promise<undefined> => {
   const { id: text, key } = args;
-  const parsedAddress = parseActorAddress(text);
-  const connection = await connectOperator(context);
-  const address = key === undefined ? parsedAddress : await resolveKeyedAddress(connection, text);
+  const connection = await connectTarget(context);
+  const address = await (key === undefined ? resolveAddress : resolveKeyedAddress)(connection, text);
   if (address.isBare) await inspectNode(context.output, connection, address);
-  else await inspectActor(context.output, connection, address, key);
+  else await inspectActor(context, connection, address, key);
 };
 
 // ── A node ──────────────────────────────────────────────────────────────────
@@ -44,11 +43,14 @@ export const run = async (context: Context, args: Arguments<'inspect'>): Promise
 const inspectNode = async (output: Output, connection: Connection, address: ActorAddress): Promise<void> => {
   const { id } = address;
   const nodeTree = await fetchNodeTree(connection, id);
-  const processNode = await fetchProcessNode(connection, address, nodeTree);
+  const root = await fetchProcessNode(connection, address, nodeTree);
+  const processNode = connection.isApplication ? { ...root, actor: applicationRootName } : root;
   const tree = nodeTree ?? processNode;
   const extraFields = await fetchNodeFields(connection, id, nodeTree);
   output.result({ unit: { ...processNode, ...extraFields, children: [] }, tree: nodeTree ?? null }, (paint) => {
-    const actors = renderTree(toTreeItem(tree), (branch) => paint('dim', branch), output.width).slice(1);
+    const actors = renderTree({ ...toTreeItem(tree), label: id }, (branch) => paint('dim', branch), output.width).slice(
+      1,
+    );
     return [
       ...statusLines(processNode, paint),
       ...(actors.length === 0 ? [] : [heading('actors', paint), ...actors]),
@@ -57,7 +59,8 @@ const inspectNode = async (output: Output, connection: Connection, address: Acto
 };
 
 /** Returns the `role` and `activity` fields, as `ps` reports them. */
-const fetchNodeFields = async ({ bus, nodes }: Connection, name: string, tree: TreeNode | undefined) => {
+const fetchNodeFields = async ({ bus, isApplication, nodes }: Connection, name: string, tree: TreeNode | undefined) => {
+  if (isApplication) return { role: null, activity: '' };
   const role = nodes.find((node) => node.name === name)?.role ?? null;
   if (tree === undefined) return { role, activity: '' };
   // The epoch only adds detail to the activity, so a failed request is ignored.
@@ -103,11 +106,12 @@ const toTreeItem = ({ id, status, state, children }: TreeNode): TreeItem => ({
 // ── An actor ────────────────────────────────────────────────────────────────
 
 const inspectActor = async (
-  output: Output,
-  connection: Connection,
+  context: Context,
+  connection: OperatorConnection,
   address: ActorAddress,
   key: string | undefined,
 ): Promise<void> => {
+  const { output } = context;
   const { id } = address;
   const tree = await requestForActor(connection, address, 'supervisor.tree', { usage: true }, interactiveTimeout);
   const actor = findInTree(tree, id);
@@ -138,7 +142,12 @@ const inspectActor = async (
       ...statusLines(displayedActor, paint),
       ...(keysPage === undefined
         ? []
-        : [labelledLine('keys', `${keysPage.total}; list them with: ${commandText(['ps', '--keyed', id])}`)]),
+        : [
+            labelledLine(
+              'keys',
+              `${keysPage.total}; list them with: ${commandOn(context, connection, ['ps', '--keyed', id])}`,
+            ),
+          ]),
       ...(snapshot === null ? [] : snapshotLines(snapshot, output, paint)),
       ...(snapshot !== null && actor.actor === 'keyRotation' ? keySourceLines(snapshot.context) : []),
       ...(history.length === 0 ? [] : [heading('history', paint), ...historyLines(history, key !== undefined, paint)]),

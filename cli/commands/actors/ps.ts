@@ -1,14 +1,11 @@
-/** `isochron ps` and `tree` show the processes and actors of a cluster as a table or a tree. */
+/** `isochron ps` and `tree` show the processes and actors of a cluster or application as a table or a tree. */
 
-import { parseActorAddress, requestForActor } from '../../../cluster/actorRouting.ts';
-import { connectObserver, connectOperator } from '../../../cluster/connect.ts';
-import { UnknownIdError, UsageError } from '../../../cluster/errors.ts';
+import { type ActorAddress, resolveAddress } from '../../../cluster/actorRouting.ts';
+import { connectObserver } from '../../../cluster/connect.ts';
+import { UnknownIdError } from '../../../cluster/errors.ts';
 import type { ClusterView } from '../../../cluster/status/view.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
-import { type ExitCode, exitCodes } from '../../exitCodes.ts';
-import { resolveKeyedAddress } from '../../keyedAddress.ts';
-import { parseJsonOption } from '../../manifest/values.ts';
 import type { Paint } from '../../output.ts';
 import {
   allRows,
@@ -26,21 +23,22 @@ import { plain } from '../../render/text.ts';
 import { renderTree, type TreeItem } from '../../render/tree.ts';
 import { showRepeatedly } from '../../terminal.ts';
 import { formatDuration } from '../../times.ts';
+import { listKeyedActors } from './keyedList.ts';
 
 const watchIntervalMs = 1_000;
 
-export const ps = async (context: Context, args: Arguments<'ps'>): Promise<ExitCode | undefined> => {
+export const ps = async (context: Context, args: Arguments<'ps'>): Promise<undefined> => {
   const { output } = context;
   const { keyed } = args;
-  if (keyed !== undefined) return listKeys(context, keyed, args);
-  const { gatherer } = await connectObserver(context);
+  if (keyed !== undefined) return listKeyedActors(context, keyed, args);
+  const { connection, gatherer } = await connectObserver(context);
   const fetchView = () => gatherer.gather({ trees: true, usage: true });
-  const { id } = args;
+  const address = args.id === undefined ? undefined : await resolveAddress(connection, args.id);
   const selectRows = (view: ClusterView) => {
-    if (id === undefined) return args.all ? allRows(view) : nodeRows(view);
+    if (address === undefined) return args.all ? allRows(view) : nodeRows(view);
     const ids = new Set([
-      id,
-      ...findSubtrees(view, id)
+      address.id,
+      ...findSubtrees(view, address)
         .flatMap(withDescendants)
         .map((child) => child.id),
     ]);
@@ -61,34 +59,6 @@ export const ps = async (context: Context, args: Arguments<'ps'>): Promise<ExitC
   return undefined;
 };
 
-const listKeys = async (context: Context, actor: string, args: Arguments<'ps'>): Promise<ExitCode> => {
-  const filter = parseKeyFilter(args);
-  const connection = await connectOperator(context);
-  const address = await resolveKeyedAddress(connection, actor);
-  const { id } = address;
-  const keys: string[] = [];
-  for (let total = 1; keys.length < total; ) {
-    const page = await requestForActor(connection, address, 'actor.keys', { ...filter, id, after: keys.at(-1) });
-    // Releases up to 0.5 ignore the status filter. That is an error, because a cleanup script would otherwise get the
-    // keys of active actors.
-    if (filter.status !== undefined && page.statuses === undefined)
-      throw new UsageError(`${id} runs an earlier version of Isochron, which does not support --status`);
-    total = page.keys.length === 0 ? 0 : page.total;
-    keys.push(...page.keys);
-  }
-  context.output.result({ actor: id, keys }, () => keys.map(plain).join('\n'));
-  return exitCodes.ok;
-};
-
-const parseKeyFilter = (args: Arguments<'ps'>) => {
-  const { state, where, search } = args;
-  const fields = where === undefined ? undefined : parseJsonOption('--where', where);
-  if (fields !== undefined && (typeof fields !== 'object' || fields === null))
-    throw new UsageError(`--where: expected a JSON object, such as '{"customer":"Ann"}'`);
-  const { status } = args;
-  return { state, status, details: status !== undefined, search, where: fields as Record<string, unknown> | undefined };
-};
-
 // ── Tree ────────────────────────────────────────────────────────────────────
 
 const withDescendants = (tree: DisplayedTree): readonly DisplayedTree[] => [
@@ -100,8 +70,7 @@ const withDescendants = (tree: DisplayedTree): readonly DisplayedTree[] => [
  * Returns the tree of a node or actor. The result is empty if its node does not respond.
  * @throws UnknownIdError
  */
-const findSubtrees = (view: ClusterView, text: string): readonly DisplayedTree[] => {
-  const { id, to: nodeName } = parseActorAddress(text);
+const findSubtrees = (view: ClusterView, { id, to: nodeName }: ActorAddress): readonly DisplayedTree[] => {
   const allChildren = mergedTrees(view).flatMap(withDescendants);
   const matches = allChildren.filter((child) => child.id === id);
   if (matches.length > 0 || view.nodes.some(({ name, tree }) => tree === undefined && [id, nodeName].includes(name)))
@@ -114,10 +83,10 @@ const findSubtrees = (view: ClusterView, text: string): readonly DisplayedTree[]
 
 export const tree = async (context: Context, args: Arguments<'tree'>): Promise<undefined> => {
   const { output } = context;
-  const { gatherer } = await connectObserver(context);
+  const { connection, gatherer } = await connectObserver(context);
   const view = await gatherer.gather({ trees: true });
   const { id } = args;
-  const trees = id === undefined ? mergedTrees(view) : findSubtrees(view, id);
+  const trees = id === undefined ? mergedTrees(view) : findSubtrees(view, await resolveAddress(connection, id));
   output.result({ cluster: view.cluster, trees }, (paint) =>
     trees
       .flatMap((tree) => renderTree(toTreeItem(tree, paint), (branch) => paint('dim', branch), output.width))

@@ -6,10 +6,12 @@ import {
   type ActorAddress,
   type Connection,
   findInTree,
-  parseActorAddress,
   requestForActor,
+  resolveAddress,
+  resolveKeyedAddress,
+  suggestActorId,
 } from '../../../cluster/actorRouting.ts';
-import { callerName, connectOperator } from '../../../cluster/connect.ts';
+import { callerName, connectTarget } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { readInput } from '../../../cluster/files/read.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
@@ -17,7 +19,6 @@ import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
 import { type Context, interactiveTimeout } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
-import { resolveKeyedAddress } from '../../keyedAddress.ts';
 import { parseJsonOption } from '../../manifest/values.ts';
 import { plain } from '../../render/text.ts';
 import { handlesEvent } from './stateOutline.ts';
@@ -28,16 +29,12 @@ type Preview = VerbReply<'actor.preview'>;
 const dataBytesMax = 1_048_576;
 
 export const run = async (context: Context, args: Arguments<'send'>): Promise<ExitCode | undefined> => {
-  const text = args.id;
-  const parsedAddress = parseActorAddress(text);
-  const type = args.event;
-  const { key } = args;
-  if (parsedAddress.isBare && key === undefined)
-    throw new UsageError(`send needs an actor, such as ${text}/election, not a whole node`);
+  const { id: text, event: type, key } = args;
   const event = { ...(await readEventData(context, args.data)), type };
-  const connection = await connectOperator(context);
-  const address = key === undefined ? parsedAddress : await resolveKeyedAddress(connection, text);
+  const connection = await connectTarget(context);
+  const address = await (key === undefined ? resolveAddress : resolveKeyedAddress)(connection, text);
   const { id } = address;
+  if (address.isBare) throw await notAnActorError(connection, id);
   if (args.dryRun) {
     if (key !== undefined) await rejectKeyedDryRun(context, connection, address);
     return preview(context, connection, address, event);
@@ -54,6 +51,13 @@ export const run = async (context: Context, args: Arguments<'send'>): Promise<Ex
       `the actor was in the state '${plain(stateIgnoringEvent)}', which does not handle ${plain(type)}`,
     );
   return exitCodes.ok;
+};
+
+const notAnActorError = async (connection: Connection, id: string): Promise<UsageError> => {
+  if (connection.isApplication)
+    return new UsageError(`send needs an actor, not the whole process '${id}'; list the actors with: isochron tree`);
+  const suggestion = await suggestActorId(connection, id);
+  return new UsageError(suggestion?.message ?? `send needs an actor, such as ${id}/election, not a whole node`);
 };
 
 /**

@@ -2,16 +2,20 @@
  * `isochron dead-letters <id> --kept` lists, edits, resends and discards the failed events of keyed actors and jobs.
  */
 
-import { type ActorAddress, type Connection, requestForActor } from '../../../cluster/actorRouting.ts';
-import { callerName, connectOperator } from '../../../cluster/connect.ts';
+import {
+  type ActorAddress,
+  type Connection,
+  requestForActor,
+  resolveKeyedAddress,
+} from '../../../cluster/actorRouting.ts';
+import { callerName, connectTarget } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
-import { toSingleLine } from '../../../protocol/text.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
-import { resolveKeyedAddress } from '../../keyedAddress.ts';
+import { eventJson, withoutStackTrace } from '../../render/stackTraces.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';
 import { formatCount, plain } from '../../render/text.ts';
 import { timeText } from '../../times.ts';
@@ -27,7 +31,7 @@ export const run = async (context: Context, args: Arguments<'dead-letters'>): Pr
   if (resend !== undefined && discard !== undefined) throw new UsageError('--resend and --discard cannot be combined');
   if (data !== undefined && resend === undefined) throw new UsageError('--data can only be used with --resend');
   const event = data === undefined ? undefined : await readJsonObject(context, data);
-  const connection = await connectOperator(context);
+  const connection = await connectTarget(context);
   const client = new DeadLetterClient(connection, await resolveKeyedAddress(connection, text), args.key);
   const selection = resend ?? discard;
   if (selection === undefined) return printPage(context, await client.fetchPage(0, args.limit));
@@ -110,8 +114,8 @@ const columns: readonly TableColumn<StoredDeadLetter>[] = [
   { title: 'TIME', text: ({ atMs }) => timeText(atMs) },
   { title: 'KEY', text: ({ key }) => plain(key), minWidth: 8 },
   { title: 'REASON', text: ({ reason }) => plain(reason), colour: () => 'yellow' },
-  { title: 'EVENT', text: ({ event }) => plain(JSON.stringify(event) ?? ''), minWidth: 20 },
-  { title: 'ERROR', text: ({ error = '' }) => plain(toSingleLine(error)), dropPriority: 1 },
+  { title: 'EVENT', text: ({ event }) => plain(eventJson(event)), minWidth: 20 },
+  { title: 'ERROR', text: ({ error = '' }) => plain(withoutStackTrace(error)), minWidth: 20, dropPriority: 1 },
 ];
 
 type DeadLetterNumbers = readonly number[] | AsyncIterable<number>;

@@ -3,12 +3,15 @@
  * broadcast, `tell` a message to one node, `ask` a request, and `live` an actor's event stream. A topic consists of a
  * concern (a feature area) and a message name.
  */
+
 import type { BusMessage } from '../../../bus/bus.ts';
 import { type ClusterObserver, connectObserver } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { type LiveTarget, watchActors } from '../../../cluster/logs/liveStream.ts';
+import { isApplication, rejectApplication, targetOf } from '../../../cluster/target.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
+import { events } from '../../../protocol/events.ts';
 import { isName } from '../../../protocol/roles.ts';
 import { topics } from '../../../protocol/topics.ts';
 import { decodeMessage } from '../../../protocol/wire.ts';
@@ -20,12 +23,25 @@ import { waitForAbort } from '../../terminal.ts';
 import { timeText } from '../../times.ts';
 
 export const run = async (context: Context, args: Arguments<'tail'>): Promise<undefined> => {
-  const target = parseTailSubject(args.subject);
-  const observer = await connectObserver(context);
+  const { subject } = args;
+  const selection = parseTailSubject(subject);
+  const target = await targetOf(context);
+  if (isApplication(target) && subject !== undefined && selection.mode === 'say') {
+    const isPublished = target.kind === 'nats' && selection.topics.some((topic) => topic.startsWith('event.actor'));
+    if (!isPublished)
+      await rejectApplication(context, target, `tail ${subject}`, 'to follow its actors, omit the subject');
+  }
+  const observer = await connectObserver({ ...context, target });
   const printer = new LinePrinter(context, args.count);
   reportConnectionStatus(context, observer);
-  if (target.mode === 'say') await tailBroadcasts(observer, target, printer);
-  else await tailActorEvents(context, observer, target, printer);
+  if (selection.mode === 'live') await tailActorEvents(context, observer, selection, printer);
+  else if (isApplication(target) && subject === undefined)
+    await Promise.all(
+      observer.connection.nodes.map(({ name }) =>
+        tailActorEvents(context, observer, { node: name, actor: undefined }, printer),
+      ),
+    );
+  else await tailBroadcasts(observer, selection, printer);
   await Promise.race([printer.finished, waitForAbort(context.signal)]);
 };
 
@@ -70,7 +86,8 @@ const parseBroadcastTarget = (
   subject: string,
 ): BroadcastTarget => {
   if (extraTokens.length > 0 || (!isWildcard(from) && !isName(from ?? ''))) throw badSubjectError(subject);
-  const matchingTopics = broadcastTopics.filter((topic) => {
+  // The JSON events repeat what the binary broadcasts say, so a wildcard omits them.
+  const matchingTopics = (concern === 'event' ? Object.keys(events) : broadcastTopics).filter((topic) => {
     const [topicPrefix, topicMessageName] = topic.split('.');
     return (isWildcard(concern) || concern === topicPrefix) && (isWildcard(message) || message === topicMessageName);
   });
@@ -91,7 +108,7 @@ const isWildcard = (token: string | undefined): boolean => token === undefined |
 
 const badSubjectError = (subject: string): UsageError =>
   new UsageError(
-    `cannot subscribe to '${subject}': expected say, ${broadcastTopics.join(', ')}, live.<node> or live.<node>.<actor>`,
+    `cannot subscribe to '${subject}': expected event, say, ${broadcastTopics.join(', ')}, live.<node> or live.<node>.<actor>`,
   );
 
 const unicastSubjectError = (mode: string): IsochronError => {
@@ -141,7 +158,7 @@ const tailBroadcasts = async (
   target: BroadcastTarget,
   printer: LinePrinter,
 ): Promise<void> => {
-  const members = await gatherer.members();
+  const members = connection.isApplication ? [] : await gatherer.members();
   const names = new Map(members.flatMap(({ mac, name }) => (mac === undefined ? [] : [[mac, name] as const])));
   for (const topic of target.topics) {
     connection.bus.hear(topic, (message) => {

@@ -1,10 +1,12 @@
-/** `isochron top` shows the nodes, processes and actors of a cluster on a live screen. */
-import { type ClusterObserver, connectObserver } from '../../../cluster/connect.ts';
+/** `isochron top` shows the processes and actors of a cluster or application on a live screen. */
+import { flattenTree } from '../../../cluster/actorRouting.ts';
+import { type ClusterObserver, connectObserver, type OperatorConnection } from '../../../cluster/connect.ts';
 import { messageOf } from '../../../cluster/errors.ts';
-import type { ClusterView } from '../../../cluster/status/view.ts';
+import { type ClusterView, isResponding } from '../../../cluster/status/view.ts';
 import { every, sleepUnlessAborted } from '../../../timing/waiting.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
+import type { Paint } from '../../output.ts';
 import { allRows, clusterTable, healthLine, liveChildColumns, nodeRows } from '../../render/cluster.ts';
 import { type FullScreen, runFullScreen } from '../../render/fullScreen.ts';
 import { tableLines } from '../../render/table.ts';
@@ -13,6 +15,8 @@ import type { Screen } from '../../terminal.ts';
 
 const drawIntervalMs = 250;
 const gatherIntervalMs = 1_000;
+/** The interval between two readings, without a terminal. A process computes no average over less than 500 ms. */
+const cpuSampleMs = 600;
 const widthWithoutTerminal = 200;
 /** Screen lines for the column titles, the key hints and the blank line above the hints. */
 const reservedLines = 3;
@@ -20,25 +24,45 @@ const reservedLines = 3;
 export const top = async (context: Context): Promise<ExitCode | undefined> => {
   const observer = await connectObserver(context);
   if (context.output.interactive) return runFullScreen(context, createTopScreen(context, observer));
-  const view = await observer.gatherer.gather({ trees: true, usage: true });
-  const { cluster } = view;
-  context.output.result({ cluster, nodes: nodeRows(view), units: allRows(view) }, (paint) =>
-    [
-      healthLine(view, paint),
-      '',
-      ...clusterTable(view, { paint, width: widthWithoutTerminal, nowMs: view.atMs }),
-      '',
-      ...rowLines(context, allRows(view)),
-    ].join('\n'),
+  const { connection, gatherer } = observer;
+  const { clock, output, signal } = context;
+  let view = await gatherer.gather({ trees: true, usage: true });
+  // CPU use is an average since the previous request, so a single request cannot report it.
+  if (allRows(view).some(({ usage }) => usage !== undefined && usage.cpuPercent === undefined)) {
+    await sleepUnlessAborted(clock, cpuSampleMs, signal);
+    view = await gatherer.gather({ trees: true, usage: true });
+  }
+  const rows = allRows(view);
+  const header = (paint: Paint) =>
+    headerLines(connection, view, { paint, width: widthWithoutTerminal, nowMs: view.atMs });
+  output.result({ cluster: view.cluster, nodes: nodeRows(view), units: rows }, (paint) =>
+    [...header(paint), '', ...rowLines(context, rows)].join('\n'),
   );
   return exitCodes.ok;
+};
+
+const headerLines = (
+  { isApplication }: OperatorConnection,
+  view: ClusterView,
+  options: Parameters<typeof clusterTable>[1],
+): readonly string[] =>
+  isApplication
+    ? [applicationLine(view, options.paint)]
+    : [healthLine(view, options.paint), '', ...clusterTable(view, options)];
+
+/** Formats a summary such as `application  1 of 1 processes responding, 4 of 5 actors running`. */
+const applicationLine = (view: ClusterView, paint: Paint): string => {
+  const actors = view.nodes.flatMap(({ tree }) => (tree === undefined ? [] : flattenTree(tree).slice(1)));
+  const runningCount = actors.filter(({ status }) => status === 'running').length;
+  const processes = `${view.nodes.filter(isResponding).length} of ${view.nodes.length} processes responding`;
+  return `${paint('bold', 'application')}  ${processes}, ${runningCount} of ${actors.length} actors running`;
 };
 
 const rowLines = ({ output }: Context, rows: ReturnType<typeof allRows>, width?: number): readonly string[] =>
   tableLines(liveChildColumns, rows, { paint: output.paint, width });
 
 const createTopScreen =
-  (context: Context, { gatherer }: ClusterObserver) =>
+  (context: Context, { connection, gatherer }: ClusterObserver) =>
   (screen: Screen, quitController: AbortController): FullScreen => {
     const { clock, output } = context;
     const { paint } = output;
@@ -49,25 +73,21 @@ const createTopScreen =
     let firstVisibleRow = 0;
     let visibleRows = 1;
     const draw = (): void => {
-      const keyHints = `q quit   a ${showsActors ? 'nodes only' : 'all actors'}`;
+      const keyHints = `q quit   a ${showsActors ? 'processes only' : 'all actors'}`;
       if (view === undefined) {
-        screen.draw([plain(errorMessage ?? 'querying the nodes …'), paint('dim', keyHints)]);
+        screen.draw([plain(errorMessage ?? 'querying the processes …'), paint('dim', keyHints)]);
         return;
       }
       const { width, height } = screen;
-      const headerLines = [
-        errorMessage === undefined ? healthLine(view, paint) : paint('red', plain(errorMessage)),
-        '',
-        ...clusterTable(view, { paint, width, nowMs: clock.now() }),
-        '',
-      ];
+      const [summary = '', ...details] = headerLines(connection, view, { paint, width, nowMs: clock.now() });
+      const header = [errorMessage === undefined ? summary : paint('red', plain(errorMessage)), ...details, ''];
       const [titles = '', ...rows] = rowLines(context, showsActors ? allRows(view) : nodeRows(view), width);
-      visibleRows = Math.max(1, height - headerLines.length - reservedLines);
+      visibleRows = Math.max(1, height - header.length - reservedLines);
       firstVisibleRow = Math.min(firstVisibleRow, Math.max(0, rows.length - visibleRows));
       const pageRows = rows.slice(firstVisibleRow, firstVisibleRow + visibleRows);
       const scrollHint = `   ↑↓ scroll   ${firstVisibleRow + 1}–${firstVisibleRow + pageRows.length} of ${rows.length}`;
       screen.draw([
-        ...headerLines,
+        ...header,
         titles,
         ...pageRows,
         '',

@@ -3,7 +3,8 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { isThisMachine } from '../../../bus/networkInterfaces.ts';
-import { connectObserver, tryFindCluster } from '../../../cluster/connect.ts';
+import { flattenTree } from '../../../cluster/actorRouting.ts';
+import { connectObserver } from '../../../cluster/connect.ts';
 import { ClusterStoppedError, ClusterUnavailableError, messageOf, UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths, readClusterFiles } from '../../../cluster/files/clusterFiles.ts';
 import {
@@ -13,8 +14,9 @@ import {
 } from '../../../cluster/files/configSchema.ts';
 import { readText } from '../../../cluster/files/read.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
-import { type FoundCluster, findCluster, InMemoryClusterError, NoClusterError } from '../../../cluster/findCluster.ts';
+import { type FoundCluster, findCluster, InMemoryClusterError } from '../../../cluster/findCluster.ts';
 import { findNodeDir } from '../../../cluster/status/localNode.ts';
+import { isApplication, targetOf } from '../../../cluster/target.ts';
 import { listWebsocketAddresses } from '../../../cluster/webUi/websocketProxy.ts';
 import { isBootstrapAddress } from '../../../protocol/membership/multiaddr.ts';
 import type { Arguments } from '../../arguments.ts';
@@ -46,26 +48,28 @@ export const run = async (baseContext: Context, args: Arguments<'doctor'>): Prom
 };
 
 const runAllChecks = async (context: Context, args: Arguments<'doctor'>): Promise<readonly CheckResult[]> => {
-  const nodeDir = findNodeDir(context);
-  if (nodeDir !== undefined) return localNodeChecks(context, nodeDir);
-  const url = findStandaloneServerUrl(context);
-  if (url !== undefined)
+  const target = await targetOf(context);
+  if (isApplication(target))
     return [
       ...(await machineChecks(context, { serverCount: 0 })),
-      ...(await standaloneServerChecks(context, url, args.monitor)),
+      ...(target.kind === 'nats'
+        ? await standaloneServerChecks(context, target.url, args.monitor)
+        : await localApplicationChecks({ ...context, target })),
     ];
-  return [...(await machineChecks(context, findServerUse(context))), ...(await clusterChecks(context))];
+  const nodeDir = findNodeDir(context);
+  if (nodeDir !== undefined) return localNodeChecks(context, nodeDir);
+  return [...(await machineChecks(context, findServerUse(context))), ...(await clusterChecks({ ...context, target }))];
 };
 
-/** Returns the NATS URL that the user specified, unless that server belongs to an Isochron cluster. */
-const findStandaloneServerUrl = (context: Context): string | undefined => {
-  try {
-    const cluster = tryFindCluster(context);
-    return cluster instanceof NoClusterError ? cluster.url : undefined;
-  } catch {
-    // The error is ignored here, because `clusterChecks` repeats the lookup and reports it.
-    return undefined;
-  }
+const localApplicationChecks = async (context: Context): Promise<readonly CheckResult[]> => {
+  const { nodes: processes } = await (await connectObserver(context)).gatherer.gather({ trees: true });
+  return processes.map(({ name, tree }) => {
+    if (tree === undefined) return fail(name, 'is not responding');
+    const failedIds = flattenTree(tree).flatMap(({ id, status }) => (status === 'failed' ? [id] : []));
+    return failedIds.length === 0
+      ? ok(name, `responding as process ${tree.pid}`)
+      : warn(name, `these actors have failed: ${failedIds.join(', ')}; see why with: isochron tree`);
+  });
 };
 
 /** @throws UsageError */

@@ -7,6 +7,7 @@ import { resolveRealDir } from '../../../cluster/files/clusterFiles.ts';
 import { type FoundCluster, locateCluster } from '../../../cluster/findCluster.ts';
 import { findRecordedProcess } from '../../../cluster/processIdentity.ts';
 import { findHiddenCluster } from '../../../cluster/status/localNode.ts';
+import { describeApplication } from '../../../cluster/target.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { pollUntil } from '../../../timing/waiting.ts';
@@ -24,10 +25,13 @@ export const down = async (context: Context, args: Arguments<'down'>): Promise<E
   if (record === undefined) {
     if (targetDir !== undefined) await confirmStopped(context, targetDir, args.timeout);
     const runningDirs = new ClusterRecords(context.env).live().map(({ dir }) => dir);
+    const { target } = context;
+    const idleText =
+      target?.kind === 'local'
+        ? `No cluster is running, and down does not apply to ${describeApplication(target)}.`
+        : 'Nothing is running.';
     output.result({ stopped: false, dir: null, pid: null }, () =>
-      runningDirs.length === 0
-        ? 'Nothing is running.'
-        : `That cluster is not running. Running clusters: ${runningDirs.join(', ')}`,
+      runningDirs.length === 0 ? idleText : `That cluster is not running. Running clusters: ${runningDirs.join(', ')}`,
     );
     return undefined;
   }

@@ -17,10 +17,10 @@ const columns: readonly TableColumn<ServerView>[] = [
     text: ({ running }) => (running ? 'running' : 'missing'),
     colour: ({ running }) => (running ? 'green' : 'red'),
   },
-  { title: 'VERSION', text: ({ version }) => plain(version ?? unknownCell) },
+  { title: 'VERSION', text: ({ version }) => plain(version ?? unknownCell), dropPriority: 1 },
   { title: 'UP', text: ({ uptimeMs }) => (uptimeMs === null ? unknownCell : formatDuration(uptimeMs)), align: 'right' },
-  { title: 'CLIENTS', text: ({ clients }) => String(clients ?? unknownCell), align: 'right' },
-  { title: 'CONNECTED TO', text: ({ routes }) => plain(routes?.join(', ') || unknownCell) },
+  { title: 'CLIENTS', text: ({ clients }) => String(clients ?? unknownCell), align: 'right', dropPriority: 2 },
+  { title: 'CONNECTED TO', text: ({ routes }) => plain(routes?.join(', ') || unknownCell), minWidth: 14 },
   { title: 'URL', text: ({ url }) => plain(url ?? unknownCell) },
 ];
 
@@ -32,7 +32,7 @@ export const run = async (context: Context): Promise<ExitCode> => {
   const { problems, servers, silence: noResponseNote } = view;
   output.result({ cluster: files.config.cluster, ...view }, (paint) =>
     [
-      ...tableLines(columns, servers, { paint }),
+      ...tableLines(columns, servers, output),
       ...problems.map((problem) => `problem  ${paint('yellow', plain(problem))}`),
       ...(noResponseNote === null ? [] : [noResponseNote]),
     ].join('\n'),

@@ -1,8 +1,7 @@
 /** `isochron status [id]` reports whether the cluster, a node or an actor is active, with LSB exit codes 0, 3 and 4. */
 
-import { findInTree, parseActorAddress, unknownIdError } from '../../../cluster/actorRouting.ts';
-import { commandText } from '../../../cluster/commandText.ts';
-import { type ClusterObserver, connectObserver, type OperatorConnection } from '../../../cluster/connect.ts';
+import { type ActorAddress, findInTree, resolveAddress, unknownIdError } from '../../../cluster/actorRouting.ts';
+import { type ClusterObserver, commandOn, connectObserver, type OperatorConnection } from '../../../cluster/connect.ts';
 import {
   ClusterHiddenError,
   ClusterStoppedError,
@@ -29,6 +28,7 @@ import {
   validatorsOnlyText,
 } from '../../../cluster/status/storage.ts';
 import { type ClusterView, isTruncated } from '../../../cluster/status/view.ts';
+import { isApplication, targetOf } from '../../../cluster/target.ts';
 import type { ComponentStatus, HealthReport } from '../../../protocol/health.ts';
 import { roundOf } from '../../../protocol/messages.ts';
 import { unreadableStatusPattern } from '../../../runtime/durable/record.ts';
@@ -51,7 +51,7 @@ import { countStuckActors, deadLettersText, unreadableText } from '../../stuckAc
 import { formatDuration } from '../../times.ts';
 
 export const run = async (context: Context, args: Arguments<'status'>): Promise<ExitCode | undefined> => {
-  const nodeDir = findNodeDir(context);
+  const nodeDir = isApplication(await targetOf(context)) ? undefined : findNodeDir(context);
   if (nodeDir !== undefined) return showLocalNode(context, args, nodeDir);
   const { id } = args;
   const observer = await connectObserver(context).catch((error: unknown) => {
@@ -60,7 +60,7 @@ export const run = async (context: Context, args: Arguments<'status'>): Promise<
   });
   if (observer instanceof ClusterStoppedError) return showStopped(context, observer, id);
   const { connection, gatherer } = observer;
-  if (id === undefined && connection.dir === '') return showProcesses(context, args, observer);
+  if (id === undefined && connection.isApplication) return showProcesses(context, args, observer);
   if (id === undefined) {
     const { dir, record } = connection;
     const inspectStorage = () =>
@@ -75,7 +75,7 @@ export const run = async (context: Context, args: Arguments<'status'>): Promise<
     return showReport(context, args, report, (words) => commandFor(context, dir, words));
   }
   const view = await gatherer.gather({ trees: true });
-  const row = findRow(view, connection, id);
+  const row = findRow(view, connection, await resolveAddress(connection, id));
   const actor = row.role === null ? view.nodes.map(({ tree }) => findInTree(tree, row.id)).find(Boolean) : undefined;
   return showRow(context, row, (actor && lastExitText(actor)) ?? row.lastExit);
 };
@@ -115,7 +115,7 @@ const showProcesses = async (
   unreadableStateProblems.push(...actors.flatMap(unreadableText));
   const problems = [...unreadableStateProblems, ...(storage ? confirmedStorageProblems(storage) : [])];
   context.output.result({ programs: processNames, problems, actors, storage }, (paint) => {
-    const summary = `no cluster, but these processes are running actors: ${processNames.map(plain).join(', ')}; list them with: ${commandText(['ps', '--all'])}`;
+    const summary = `these processes are running actors: ${processNames.map(plain).join(', ')}; list them with: ${commandOn(context, connection, ['ps', '--all'])}`;
     const lines = unreadableStateProblems.map((problem) => labelledLine('problem', paint('yellow', plain(problem))));
     const notes = actors.flatMap(deadLettersText).map((note) => labelledLine('warning', plain(note)));
     return [summary, ...lines, ...notes, ...storageLines(storage, paint)].join('\n');
@@ -252,8 +252,7 @@ const labelledLine = (label: string, text: string): string => `${label.padEnd(14
 // ── A node or an actor ──────────────────────────────────────────────────────
 
 /** @throws UnknownIdError if the id is neither in a supervision tree nor in the membership */
-const findRow = (view: ClusterView, { nodes }: OperatorConnection, text: string): ChildRow => {
-  const address = parseActorAddress(text);
+const findRow = (view: ClusterView, { nodes }: OperatorConnection, address: ActorAddress): ChildRow => {
   const { id } = address;
   const matchingRow = allRows(view).find((row) => row.id === id);
   if (matchingRow !== undefined) return matchingRow;

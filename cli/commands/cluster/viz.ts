@@ -7,14 +7,14 @@ import { resolve } from 'node:path';
 import type { MemoryHub } from '../../../bus/memory.ts';
 import type { ServerLogin } from '../../../bus/nats/credentials.ts';
 import { commandText } from '../../../cluster/commandText.ts';
-import { listApplications, tryFindCluster } from '../../../cluster/connect.ts';
 import { ClusterUnavailableError, messageOf, UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths, readClusterFiles, readNkey } from '../../../cluster/files/clusterFiles.ts';
 import { withFileErrors } from '../../../cluster/files/read.ts';
-import { canFallBackToApplications, withServerOrApplications } from '../../../cluster/findApplications.ts';
-import { type FoundCluster, NoClusterError } from '../../../cluster/findCluster.ts';
+import { type FoundCluster, findCluster } from '../../../cluster/findCluster.ts';
 import { connectLocalApplications } from '../../../cluster/localApplications.ts';
+import { listApplications } from '../../../cluster/serverApplications.ts';
 import { resolveServerLogin } from '../../../cluster/serverLogin.ts';
+import { isApplication, targetOf } from '../../../cluster/target.ts';
 import { simulateMachine } from '../../../cluster/webUi/machineSimulation.ts';
 import { createProgramHub } from '../../../cluster/webUi/programs.ts';
 import { createRunStore, serveClusterWebUi, serveWebUi } from '../../../cluster/webUi/server.ts';
@@ -71,16 +71,21 @@ interface AccessOptions {
  */
 const showRunningActors = async (context: Context, access: AccessOptions): Promise<ExitCode | undefined> => {
   const { as: role, port } = access;
+  const target = await targetOf(context);
   try {
-    return await withServerOrApplications(
-      context,
-      () => serveWebUiOverNats(context, access),
-      async ({ hub }) => printAndWait(context, await serveStandalone(context, { getLocalHub: () => hub }, access)),
-    );
+    if (!isApplication(target)) return await showCluster(context, access);
+    if (target.kind === 'nats') await listApplications(context, target);
+    const source =
+      target.kind === 'nats' ? { server: resolveServerLogin(context, target.url) } : { getLocalHub: () => target.hub };
+    return await printAndWait(context, await serveStandalone(context, source, access));
   } catch (error) {
-    if (role === 'operator' || !(error instanceof ClusterUnavailableError)) throw error;
+    if (!(error instanceof ClusterUnavailableError)) throw error;
+    const hint = target.kind === 'cluster' ? target.hint : undefined;
+    if (hint !== undefined) error.message += ` (${hint})`;
+    if (role === 'operator') throw error;
     context.output.message(error.message);
-    const webUiUrl = canFallBackToApplications(context, error)
+    const isNothingSelected = hint !== undefined || (target.kind === 'nats' && !target.isSelected);
+    const webUiUrl = isNothingSelected
       ? await serveWhileAwaitingApplications(context, port)
       : await serveApplications(context, { port });
     return printAndWait(context, webUiUrl);
@@ -114,16 +119,8 @@ const serveWhileAwaitingApplications = async (context: Context, port: number | u
   return `${url}/`;
 };
 
-const serveWebUiOverNats = async (
-  context: Context,
-  { as: role, port }: AccessOptions,
-): Promise<ExitCode | undefined> => {
-  const cluster = tryFindCluster(context);
-  if (cluster instanceof NoClusterError) {
-    await listApplications(context, cluster);
-    const server = resolveServerLogin(context, cluster.url);
-    return printAndWait(context, await serveStandalone(context, { server }, { as: role, port }));
-  }
+const showCluster = async (context: Context, { as: role, port }: AccessOptions): Promise<ExitCode | undefined> => {
+  const cluster = findCluster(context);
   const existingUrl = port === undefined ? findWebUiUrl(cluster, role) : undefined;
   if (existingUrl === undefined)
     return printAndWait(

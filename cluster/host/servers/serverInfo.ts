@@ -75,3 +75,7 @@ const completeTlsHandshake = async (socket: Socket, signal: AbortSignal): Promis
   await new Promise<void>((resolve) => tlsSocket.end(resolve));
   return fingerprint;
 };
+
+/** Returns the name of the Isochron cluster that a server was configured for, or undefined for any other server. */
+export const clusterNameOf = ({ cluster, server_name: serverName }: ServerInfoMessage): string | undefined =>
+  /^isochron-(.+)$/.exec(cluster || serverName)?.[1];

@@ -275,17 +275,13 @@ describe('an invalid control command', () => {
   it.each<[number, string[], RegExp]>([
     [2, ['stop', 'host'], /'host' is the whole cluster: stop it with npx isochron down/],
     [2, ['explain', 'host'], /'host' has no supervisor to restart it/],
-    [4, ['dead-letters', 'nope'], /no 'nope' in this cluster; known: nats-server, nats-server-2, validator-1/],
-    [4, ['dead-letters', 'validator-1/nope'], /no 'validator-1\/nope' in this cluster; known: .*validator-1\/epoch/],
+    [4, ['dead-letters', 'nope'], /no 'nope'; known: nats-server, nats-server-2, validator-1/],
+    [4, ['dead-letters', 'validator-1/nope'], /no 'validator-1\/nope'; known: .*validator-1\/epoch/],
     [2, ['kill', 'host'], /'host' is the whole cluster/],
     [2, ['send', 'validator-1', 'Y'], /send needs an actor, such as validator-1\/election/],
-    [
-      4,
-      ['kill', 'nope'],
-      /no 'nope' in this cluster; known: nats-server, nats-server-2, validator-1, validator-2, device-1/,
-    ],
-    [4, ['kill', 'device-1/nope'], /no 'device-1\/nope' in this cluster; known: .*device-1\/epoch/],
-    [4, ['kill', 'device-1/epcoh'], /no 'device-1\/epcoh' in this cluster; did you mean device-1\/epoch\?/],
+    [4, ['kill', 'nope'], /no 'nope'; known: nats-server, nats-server-2, validator-1, validator-2, device-1/],
+    [4, ['kill', 'device-1/nope'], /no 'device-1\/nope'; known: .*device-1\/epoch/],
+    [4, ['kill', 'device-1/epcoh'], /no 'device-1\/epcoh'; did you mean device-1\/epoch\?/],
     [4, ['kill', 'device-1/time/epohc'], /did you mean device-1\/epoch\?/],
   ])('exits %d for %j', async (code, args, line) => {
     const ended = await cli.call(...args);

@@ -1,0 +1,70 @@
+/** `isochron ps --keyed` lists stored keyed actors and their states, without activating them. */
+
+import { requestForActor, resolveKeyedAddress } from '../../../cluster/actorRouting.ts';
+import { connectTarget } from '../../../cluster/connect.ts';
+import { UsageError } from '../../../cluster/errors.ts';
+import { IsochronError } from '../../../protocol/errors.ts';
+import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
+import type { VerbReply } from '../../../protocol/verbs.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../context.ts';
+import { parseJsonOption } from '../../manifest/values.ts';
+import { type TableColumn, tableLines } from '../../render/table.ts';
+import { plain } from '../../render/text.ts';
+import { dateTimeText } from '../../times.ts';
+
+type ListedActor = NonNullable<VerbReply<'actor.keys'>['actors']>[number];
+
+const pageSizeMax = 1_000;
+
+export const listKeyedActors = async (context: Context, name: string, args: Arguments<'ps'>): Promise<undefined> => {
+  const { output } = context;
+  const filter = parseFilter(args);
+  // Scripts read one key per line, so a pipe gets the table only on request.
+  const showsTable = output.interactive || args.all;
+  const details = showsTable || output.json || filter.status !== undefined;
+  const connection = await connectTarget(context);
+  const address = await resolveKeyedAddress(connection, name);
+  const { id } = address;
+  const fetchPage = (after: string | undefined, limit: number): Promise<VerbReply<'actor.keys'>> =>
+    requestForActor(connection, address, 'actor.keys', { ...filter, id, details, after, limit }).catch(
+      (error: unknown) => {
+        // Large indexed fields can make a full page exceed the size limit of a message.
+        if (!(error instanceof IsochronError) || error.code !== 'PAYLOAD_TOO_LARGE' || limit === 1) throw error;
+        return fetchPage(after, Math.ceil(limit / 4));
+      },
+    );
+  const keys: string[] = [];
+  const actors: ListedActor[] = [];
+  for (let total = 1; keys.length < total; ) {
+    const page = await fetchPage(keys.at(-1), pageSizeMax);
+    // Releases up to 0.5 ignore the status filter. That is an error, because a cleanup script would otherwise get the
+    // keys of active actors.
+    if (filter.status !== undefined && page.statuses === undefined)
+      throw new UsageError(`${id} runs an earlier version of Isochron, which does not support --status`);
+    total = page.keys.length === 0 ? 0 : page.total;
+    keys.push(...page.keys);
+    actors.push(...(page.actors ?? page.keys.map((key) => ({ key, value: null, fields: {} }))));
+  }
+  output.result({ actor: id, keys, actors }, () =>
+    (showsTable ? tableLines(columns, actors, output) : keys.map(plain)).join('\n'),
+  );
+};
+
+const parseFilter = ({ search, state, status, where }: Arguments<'ps'>) => {
+  const fields = where === undefined ? undefined : parseJsonOption('--where', where);
+  if (fields !== undefined && (typeof fields !== 'object' || fields === null))
+    throw new UsageError(`--where: expected a JSON object, such as '{"customer":"Ann"}'`);
+  return { state, status, search, where: fields as Record<string, unknown> | undefined };
+};
+
+const columns: readonly TableColumn<ListedActor>[] = [
+  { title: 'KEY', text: ({ key }) => plain(key), minWidth: 16 },
+  { title: 'STATE', text: ({ value }) => (value === null ? '' : plain(stateText(value))) || '-', minWidth: 12 },
+  {
+    title: 'STATUS',
+    text: ({ status }) => status ?? '-',
+    colour: ({ status }) => (status === 'unreadable' ? 'yellow' : undefined),
+  },
+  { title: 'LAST EVENT', text: ({ atMs }) => (atMs === undefined ? '-' : dateTimeText(atMs)), dropPriority: 1 },
+];
