@@ -14,6 +14,7 @@ import { machinesPage } from './reference/machines.ts';
 import { metricsPage } from './reference/metrics.ts';
 import { openApiYaml } from './reference/openapi.ts';
 import { withServerVersions } from './reference/serverVersions.ts';
+import { subjectsPage } from './reference/subjects.ts';
 
 const pages: Readonly<Record<string, () => string>> = {
   'api.md': apiPage,
@@ -27,6 +28,7 @@ const pages: Readonly<Record<string, () => string>> = {
   'machines.md': machinesPage,
   'metrics.md': metricsPage,
   'openapi.yaml': openApiYaml,
+  'subjects.md': subjectsPage,
 };
 
 /** Relative to dist/scripts/, where this script runs. */

@@ -1,12 +1,14 @@
 /**
- * Generates docs/asyncapi.yaml (AsyncAPI 3.0) from the tables of RPC methods and topics. The bus, the NATS permissions
+ * Generates docs/asyncapi.yaml (AsyncAPI 3.0) from the tables of RPC methods, topics and events. The bus, the NATS permissions
  * and service discovery use the same tables.
  */
+
 import { stringify } from 'yaml';
 import { z } from 'zod';
 import { contentTypes } from '../../bus/codec.ts';
 import { discoveryKinds } from '../../bus/discovery.ts';
 import type { RpcMethodSpec, TopicSpec } from '../../protocol/declaration.ts';
+import { type EventSpec, type EventTopic, events } from '../../protocol/events.ts';
 import {
   getSchema,
   keyedMethodSummaries,
@@ -18,7 +20,8 @@ import { messageTypes } from '../../protocol/messages.ts';
 import type { Role } from '../../protocol/roles.ts';
 import { exitReasonSchema, liveEnvelopeSchema, treeNodeSchema } from '../../protocol/supervisor/verbs.ts';
 import { topics } from '../../protocol/topics.ts';
-import { verbs } from '../../protocol/verbs.ts';
+import { type Verb, verbs } from '../../protocol/verbs.ts';
+import { eventExamples, keyedExamples, methodExamples } from './natsExamples.ts';
 
 type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json | undefined };
 export type JsonObject = { readonly [key: string]: Json | undefined };
@@ -90,6 +93,7 @@ const schemas = (): JsonObject => {
     if (!sharedSchemas.some(([, schema]) => schema === reply))
       registry.add(reply.clone(), { id: `${toPascalCase(verb)}Reply` });
   }
+  for (const [topic, { payload }] of allEvents) registry.add(payload, { id: toPascalCase(topic) });
   const generatedSchemas = z.toJSONSchema(registry, {
     target: 'draft-7',
     io: 'input',
@@ -118,6 +122,10 @@ const channelParameters = (...names: readonly (keyof typeof parameters)[]): Json
 
 const traceHeaders: JsonObject = { headers: ref('components/schemas/Headers') };
 
+/** Returns the `examples` field of a message, or nothing if there is no example. */
+const exampleOf = (payload: unknown): JsonObject =>
+  payload === undefined ? {} : { examples: [{ payload: payload as Json }] };
+
 const methodChannels = ([verb, spec]: readonly [string, RpcMethodSpec]): readonly (readonly [string, JsonObject])[] => [
   [
     `ask.${verb}`,
@@ -125,18 +133,24 @@ const methodChannels = ([verb, spec]: readonly [string, RpcMethodSpec]): readonl
       address: `iso.v1.{cluster}.ask.{to}.{from}.${verb}`,
       summary: spec.summary,
       parameters: channelParameters('cluster', spec.any ? 'toOrAny' : 'to', 'from'),
-      messages: { request: { ...traceHeaders, payload: ref(`${schemaPath}/${toPascalCase(verb)}Request`) } },
+      messages: {
+        request: {
+          ...traceHeaders,
+          payload: ref(`${schemaPath}/${toPascalCase(verb)}Request`),
+          ...exampleOf(methodExamples[verb as Verb]?.request),
+        },
+      },
     },
   ],
-  replyChannel(verb, replySchema(verb, spec)),
+  replyChannel(verb, replySchema(verb, spec), methodExamples[verb as Verb]?.reply),
 ];
 
-const replyChannel = (verb: string, schema: string): readonly [string, JsonObject] => [
+const replyChannel = (verb: string, schema: string, example: unknown): readonly [string, JsonObject] => [
   `reply.${verb}`,
   {
     address: null,
     messages: {
-      reply: { ...traceHeaders, payload: ref(`${schemaPath}/${schema}`) },
+      reply: { ...traceHeaders, payload: ref(`${schemaPath}/${schema}`), ...exampleOf(example) },
       error: ref('components/messages/error'),
     },
   },
@@ -195,6 +209,31 @@ const topicOperations = ([topic, spec]: readonly [string, TopicSpec]): readonly 
     { action, summary: spec.summary, channel: ref(`channels/${spec.mode}.${topic}`) },
   ]);
 
+const allEvents = Object.entries<EventSpec>(events);
+
+const eventChannel = ([topic, { summary }]: readonly [string, EventSpec]): readonly [string, JsonObject] => [
+  topic,
+  {
+    address: `iso.v1.{cluster}.say.{from}.${topic}`,
+    summary,
+    parameters: channelParameters('cluster', 'from'),
+    messages: {
+      event: { payload: ref(`${schemaPath}/${toPascalCase(topic)}`), ...exampleOf(eventExamples[topic as EventTopic]) },
+    },
+  },
+];
+
+const eventOperation = ([topic, spec]: readonly [string, EventSpec]): readonly [string, JsonObject] => [
+  topic,
+  {
+    action: 'send',
+    summary: spec.summary,
+    channel: ref(`channels/${topic}`),
+    'x-published-by': roleList(spec.publishedBy),
+    'x-read-by': roleList(spec.readBy),
+  },
+];
+
 const liveChannel: JsonObject = {
   address: 'iso.v1.{cluster}.live.{node}.{actor}',
   summary: 'Inspection events of an actor, published while a `live.watch` lease is active.',
@@ -225,10 +264,16 @@ const keyedChannels: readonly (readonly [string, JsonObject])[] = [
         address: `{subject}.${method}`,
         summary: keyedMethodSummaries[method],
         parameters: channelParameters('subject'),
-        messages: { request: { ...traceHeaders, payload: ref(`${schemaPath}/Keyed${toPascalCase(method)}Request`) } },
+        messages: {
+          request: {
+            ...traceHeaders,
+            payload: ref(`${schemaPath}/Keyed${toPascalCase(method)}Request`),
+            ...exampleOf(keyedExamples[method].request),
+          },
+        },
       },
     ],
-    replyChannel(`keyed.${method}`, reply),
+    replyChannel(`keyed.${method}`, reply, keyedExamples[method].reply),
   ]),
   [
     'keyed.changed',
@@ -254,6 +299,7 @@ const allTopics = Object.entries<TopicSpec>(topics);
 
 const channels = (): JsonObject =>
   Object.fromEntries([
+    ...allEvents.map(eventChannel),
     ...allTopics.map(topicChannel),
     ...allMethods.flatMap(methodChannels),
     ...keyedChannels,
@@ -263,6 +309,7 @@ const channels = (): JsonObject =>
 
 const operations = (): JsonObject =>
   Object.fromEntries([
+    ...allEvents.map(eventOperation),
     ...allTopics.flatMap(topicOperations),
     ...allMethods.map(methodOperation),
     ...keyedOperations,
@@ -273,7 +320,9 @@ const operations = (): JsonObject =>
     ]),
   ]);
 
-const description = `Payloads are JSON or CBOR, except for radio messages, which are raw TLV. A reply uses the same format as its request.
+const description = `docs/nats-interface.md explains how to connect, and has recipes.
+
+Payloads are JSON or CBOR, except for radio messages, which are raw TLV. A reply uses the same format as its request.
 
 Without a \`Content-Type\` header, an empty payload is read as \`{}\`, a payload that starts with \`{\` or \`[\` as JSON, and any
 other payload as CBOR.
@@ -291,7 +340,12 @@ export const asyncApiDocument = (): JsonObject => ({
   info: { title: 'Isochron', version: 'v1', description, license: { name: 'Apache-2.0' } },
   defaultContentType: contentTypes.json,
   servers: {
-    local: { host: '127.0.0.1:4222', protocol: 'nats', description: 'The server that `isochron up` starts.' },
+    local: {
+      host: '127.0.0.1:{port}',
+      protocol: 'nats',
+      description: 'A server that `isochron up` starts.',
+      variables: { port: { description: 'Each cluster gets free ports, which `isochron servers` prints.' } },
+    },
   },
   channels: channels(),
   operations: operations(),
@@ -329,7 +383,7 @@ export const asyncApiDocument = (): JsonObject => ({
 });
 
 export const asyncApiYaml = (): string =>
-  `# Generated from protocol/verbs.ts and protocol/topics.ts by \`npm run docs\`; a test keeps it up to date.\n${stringify(
+  `# Generated from protocol/verbs.ts, topics.ts and events.ts by \`npm run docs\`; a test keeps it up to date.\n${stringify(
     asyncApiDocument(),
     { lineWidth: 120, aliasDuplicateObjects: false },
   )}`;

@@ -1,11 +1,15 @@
 /** Checks that docs/asyncapi.yaml matches the code. `npm run check` validates it against the specification. */
+
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { permissionsFor } from '../../bus/permissions.ts';
+import { type EventTopic, events } from '../../protocol/events.ts';
+import { getSchema, outcomeSchema, sendSchema, stateSchema } from '../../protocol/keyed/messages.ts';
 import { topics } from '../../protocol/topics.ts';
-import { verbs } from '../../protocol/verbs.ts';
+import { type Verb, verbs } from '../../protocol/verbs.ts';
 import { asyncApiDocument, asyncApiYaml } from '../../scripts/reference/asyncapi.ts';
+import { eventExamples, keyedExamples, methodExamples } from '../../scripts/reference/natsExamples.ts';
 
 const written = readFileSync(new URL('../../docs/asyncapi.yaml', import.meta.url), 'utf8');
 
@@ -19,6 +23,7 @@ it('every RPC method and topic has an AsyncAPI 3 operation', () => {
   expect(Object.keys(operations)).toEqual(
     expect.arrayContaining([
       ...Object.keys(verbs),
+      ...Object.keys(events),
       ...Object.keys(topics).map((topic) => expect.stringContaining(topic)),
     ]),
   );
@@ -46,4 +51,16 @@ it('every reference resolves', { tags: 'slow' }, () => {
       .reduce<unknown>((at, key) => (at as Record<string, unknown> | undefined)?.[key], document);
     expect([reference, found !== undefined]).toEqual([reference, true]);
   }
+});
+
+it('every example matches its schema', () => {
+  for (const [topic, example] of Object.entries(eventExamples))
+    expect(events[topic as EventTopic].payload.parse(example)).toEqual(example);
+  for (const [verb, { request, reply }] of Object.entries(methodExamples)) {
+    expect(verbs[verb as Verb].request.parse(request)).toEqual(request);
+    expect(verbs[verb as Verb].reply.parse(reply)).toEqual(reply);
+  }
+  const { get, send } = keyedExamples;
+  expect({ request: sendSchema.parse(send.request), reply: outcomeSchema.parse(send.reply) }).toEqual(send);
+  expect({ request: getSchema.parse(get.request), reply: stateSchema.parse(get.reply) }).toEqual(get);
 });

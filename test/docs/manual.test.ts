@@ -1,4 +1,5 @@
 /** Checks that the commands, identifiers and links in the manual exist, and that its topics can be found. */
+
 import { existsSync, readdirSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -8,6 +9,7 @@ import { version } from '../../runtime/version.ts';
 import { apiPage, entryPoints, listExportedFunctions, readExamples } from '../../scripts/reference/api.ts';
 import { configurationPage } from '../../scripts/reference/configuration.ts';
 import { logPage } from '../../scripts/reference/log.ts';
+import { subjectsPage } from '../../scripts/reference/subjects.ts';
 import { variables } from '../../scripts/reference/variables.ts';
 import { blocksOf, generatedPages, isMoved, pageText, writtenPages } from '../support/pages.ts';
 import { isProduct, readRepository, root } from '../support/repository.ts';
@@ -20,6 +22,7 @@ describe('generated pages', () => {
     ['api', apiPage],
     ['configuration', configurationPage],
     ['log', logPage],
+    ['subjects', subjectsPage],
   ])('docs/%s.md is up to date (npm run docs)', { tags: 'slow' }, (name, generate) => {
     expect(pageText(`docs/${name}.md`)).toBe(generate());
   });
@@ -107,7 +110,7 @@ describe.each(pages)('%s', (page) => {
   });
 
   it('mentions only identifiers that exist', () => {
-    const text = pageText(page).replace(/^```(?:js|ts|py|json|yaml|ini)[\s\S]*?^```$/gm, '');
+    const text = pageText(page).replace(/^```(?:js|ts|go|py|json|yaml|ini)[\s\S]*?^```$/gm, '');
     const named = [...text.matchAll(/`([^`\n]+)`/g)].flatMap(([, code = '']) => code.match(/[A-Za-z_]\w+/g) ?? []);
     const missing = new Set(
       named.filter(

@@ -3,7 +3,7 @@
  * directory in which `isochron` resolves to this package, and are run in page order.
  *
  * - A `js` or `ts` block starts with a comment that gives its file name. A `json` block has the name after the
- * language.
+ * language. A `go` block is named like a `js` block, and is run only by the page's shell commands.
  * - An `sh` block is run in a shell.
  * - A block marked `elsewhere` needs other machines or devices, and one marked `part` is a fragment. Neither is run.
  * - A `text` block directly after a listing is its expected output, in which `…` matches anything.
@@ -20,9 +20,15 @@ import { temporaryDirectory } from './temporary.ts';
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
 /** Pages that are generated from the code and have their own tests. */
-export const generatedPages: readonly string[] = ['api', 'cli', 'configuration', 'log', 'machines', 'metrics'].map(
-  (name) => `docs/${name}.md`,
-);
+export const generatedPages: readonly string[] = [
+  'api',
+  'cli',
+  'configuration',
+  'log',
+  'machines',
+  'metrics',
+  'subjects',
+].map((name) => `docs/${name}.md`);
 
 export const pageText = (page: string): string => readFileSync(join(root, page), 'utf8');
 
@@ -70,7 +76,7 @@ const listingName = ({ language, about, code }: Block, page: string): string | u
   if (about === 'part' || about === 'elsewhere') return undefined;
   if (language === 'sh') return 'sh';
   if (language === 'json') return about === '' ? undefined : about;
-  if (language !== 'js' && language !== 'ts') return undefined;
+  if (!['js', 'ts', 'go'].includes(language)) return undefined;
   const name = named.exec(code)?.[1];
   if (name === undefined) throw new Error(`a listing in ${page} has no name: ${code.slice(0, 40)}`);
   return name;
@@ -141,7 +147,7 @@ export const runListing = async (
   const run = async (file: string, ...args: readonly string[]): Promise<string> =>
     (await promisify(execFile)(file, args, options)).stdout;
   if (name === 'sh') return run('bash', '-euc', code);
-  if (name.endsWith('.json')) return '';
+  if (name.endsWith('.json') || name.endsWith('.go')) return '';
   if (name.endsWith('.mts')) await emitTypes(folder, name);
   if (name.endsWith('.test.mjs')) return (await run(process.execPath, '--test', '--test-reporter=tap', name)) && '';
   return run(process.execPath, name.replace(/\.mts$/, '.mjs'));

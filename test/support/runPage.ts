@@ -4,8 +4,11 @@ import { expect } from 'vitest';
 import { listingsOf, outputPattern, pageText, runListing, stopClusters, writeListings, writtenPages } from './pages.ts';
 import { startJetStream } from './servers/jetStreamServer.ts';
 
-/** Returns the pages that have runnable listings. */
-export const pagesToRun = (): readonly string[] => writtenPages().filter((page) => listingsOf(page).length > 0);
+const needsGo = (page: string): boolean => listingsOf(page).some(({ name }) => name.endsWith('.go'));
+
+/** Returns the pages that have runnable listings. A page that needs Go has its own test, with that prerequisite. */
+export const pagesToRun = (): readonly string[] =>
+  writtenPages().filter((page) => listingsOf(page).length > 0 && !needsGo(page));
 
 const runsCluster = (page: string): boolean =>
   listingsOf(page).some(({ name, code }) => name === 'sh' && /\bisochron (?:up|sim)\b/.test(code));
