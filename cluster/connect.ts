@@ -61,6 +61,7 @@ export const connectTarget = async (caller: TargetCaller): Promise<OperatorConne
     const bus = target.hub.connect({ ...standaloneOperator, clock: caller.clock, random: caller.random });
     return standaloneConnection(caller, bus, target.names, '');
   }
+  if (target.kind === 'cluster' && target.ambiguity !== undefined) throw target.ambiguity;
   return connectToCluster(caller).catch((error: unknown) => {
     if (target.kind === 'cluster' && target.hint && error instanceof ClusterUnavailableError)
       error.message += ` (${target.hint})`;

@@ -20,6 +20,8 @@ interface ClusterTarget {
   readonly kind: 'cluster';
   /** How to reach a local application. It is set if the user selected nothing, and nothing was found. */
   readonly hint?: string;
+  /** Set if local applications are running, but have the same name. Only commands that would address them fail. */
+  readonly ambiguity?: UsageError | undefined;
 }
 
 export interface NodeTarget {
@@ -81,7 +83,7 @@ export const resolveTarget = async (caller: Caller, warn: (text: string) => void
   if (cluster instanceof IsochronError) return { kind: 'cluster' };
   if (isLocalRequested)
     warn(`ISOCHRON_INSPECT is set, but no local application is running; using the cluster in ${cluster.dir}`);
-  if (env.NATS_URL && env.NATS_URL !== cluster.nats && !isConfiguredServer(cluster, env.NATS_URL))
+  if (env.NATS_URL && env.NATS_URL !== cluster.nats && isUnknownServer(cluster, env.NATS_URL))
     warn(`using the cluster in ${cluster.dir}, and not NATS_URL; to select that server, pass --nats`);
   return { kind: 'cluster' };
 };
@@ -109,10 +111,12 @@ const isClusterOfNode = (cluster: FoundCluster | IsochronError, nodeDir: string)
   }
 };
 
-const isConfiguredServer = ({ dir, record }: FoundCluster, url: string): boolean => {
+/** Returns false if the configuration is unreadable, which the command itself then reports. */
+const isUnknownServer = ({ dir, record }: FoundCluster, url: string): boolean => {
+  if (readClusterName(dir) === null) return false;
   const { servers = [], url: firstUrl } = readClusterFiles(dir).config.nats;
   const knownUrls = [firstUrl, ...servers, record?.nats ?? ''].flatMap((text) => splitServerUrls(text));
-  return splitServerUrls(url).some((candidate) => knownUrls.includes(candidate));
+  return !splitServerUrls(url).some((candidate) => knownUrls.includes(candidate));
 };
 
 const probeTimeoutMs = 2_000;
@@ -122,25 +126,25 @@ const probeTimeoutMs = 2_000;
  * the two cases apart. A server that does not respond counts as the cluster's, so that commands still work offline.
  */
 const isForeignServer = async ({ clock }: Caller, cluster: FoundCluster, url: string): Promise<boolean> => {
-  const name = readClusterName(cluster.dir);
-  if (name === null || isConfiguredServer(cluster, url)) return false;
+  if (!isUnknownServer(cluster, url)) return false;
   const { clusterNameOf, probeServerInfo } = await import('./host/servers/serverInfo.ts');
   const infos = await Promise.all(splitServerUrls(url).map((text) => probeServerInfo(text, clock, probeTimeoutMs)));
   const info = infos.find((candidate) => candidate !== undefined);
-  return info !== undefined && clusterNameOf(info) !== name;
+  return info !== undefined && clusterNameOf(info) !== readClusterName(cluster.dir);
 };
 
 /** Without a selection and without a cluster, the applications at `NATS_URL` come first, and local ones second. */
 const resolveWithoutCluster = async (caller: Caller, warn: (text: string) => void): Promise<Target> => {
   let hint = 'to reach an application without NATS, start it with ISOCHRON_INSPECT=1';
+  let ambiguity: UsageError | undefined;
   const applications = await connectLocally(caller).catch((error: unknown): undefined => {
-    if (error instanceof UsageError && !caller.env.NATS_URL) throw error;
+    if (error instanceof UsageError) ambiguity = error;
     // An unusable socket directory is only a hint, so that it does not hide the "no cluster" error.
     hint = messageOf(error);
   });
   const { NATS_URL: url } = caller.env;
   const server = url ? ({ kind: 'nats', url, isSelected: false } as const) : undefined;
-  if (applications === undefined) return server ?? { kind: 'cluster', hint };
+  if (applications === undefined) return server ?? { kind: 'cluster', hint, ambiguity };
   if (server !== undefined) {
     const { listApplications } = await import('./serverApplications.ts');
     if (await listApplications(caller, server).then(Boolean, () => false)) return server;

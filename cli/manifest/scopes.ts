@@ -28,7 +28,7 @@ export const scopes: Readonly<Record<CommandName, Scope>> = {
   config: { ...cluster, isClusterOptional: true, advice: 'its options are those that it passes to createSystem' },
   conflicts: none,
   'dead-letters': all,
-  delivery: cluster,
+  delivery: { ...cluster, advice: 'select a cluster with --dir, or as a holder, a delivery endpoint with --server' },
   deputies: cluster,
   doctor: { ...all, acceptsNode: true },
   down: { ...cluster, isClusterOptional: true, advice: 'stop it with a signal, or through its process manager' },

@@ -90,6 +90,7 @@ test('several applications appear together, unless two have the same name', { ta
   expect((await cli.call('ps')).stdout).toMatch(/north.*south/s);
   await startShop({ inspect: true, name: 'south' });
   expect((await cli.call('ps')).stderr).toContain("both named 'south'");
+  expect((await cli.call('down')).code).toBe(0);
 });
 
 test('the socket of a killed application is removed', { tags: 'slow' }, async () => {
