@@ -1,9 +1,12 @@
-# Generated from protocol/verbs.ts and protocol/topics.ts by `npm run docs`; a test keeps it up to date.
+# Generated from protocol/verbs.ts, topics.ts and events.ts by `npm run docs`; a test keeps it up to date.
 asyncapi: 3.0.0
 info:
   title: Isochron
   version: v1
   description: >
+    docs/nats-interface.md explains how to connect, and has recipes.
+
+
     Payloads are JSON or CBOR, except for radio messages, which are raw TLV. A reply uses the same format as its
     request.
 
@@ -31,10 +34,138 @@ info:
 defaultContentType: application/json
 servers:
   local:
-    host: 127.0.0.1:4222
+    host: 127.0.0.1:{port}
     protocol: nats
-    description: The server that `isochron up` starts.
+    description: A server that `isochron up` starts.
+    variables:
+      port:
+        description: Each cluster gets free ports, which `isochron servers` prints.
 channels:
+  event.epochBegan:
+    address: iso.v1.{cluster}.say.{from}.event.epochBegan
+    summary: A new epoch has begun.
+    parameters:
+      cluster:
+        $ref: "#/components/parameters/cluster"
+      from:
+        $ref: "#/components/parameters/from"
+    messages:
+      event:
+        payload:
+          $ref: "#/components/schemas/EventEpochBegan"
+        examples:
+          - payload:
+              id: epochBegan:7
+              type: epochBegan
+              node: validator-1
+              atMs: 1800000035002
+              epoch: 7
+              epochStartMs: 1800000035000
+              epochDurationMs: 5000
+              synchronized: true
+  event.leaderChanged:
+    address: iso.v1.{cluster}.say.{from}.event.leaderChanged
+    summary: A leader has started a new term.
+    parameters:
+      cluster:
+        $ref: "#/components/parameters/cluster"
+      from:
+        $ref: "#/components/parameters/from"
+    messages:
+      event:
+        payload:
+          $ref: "#/components/schemas/EventLeaderChanged"
+        examples:
+          - payload:
+              id: leaderChanged:513:validator-1
+              type: leaderChanged
+              node: validator-1
+              atMs: 1800000035002
+              leader: validator-1
+              term: 513
+  event.membershipChanged:
+    address: iso.v1.{cluster}.say.{from}.event.membershipChanged
+    summary: A new version of the membership has been accepted.
+    parameters:
+      cluster:
+        $ref: "#/components/parameters/cluster"
+      from:
+        $ref: "#/components/parameters/from"
+    messages:
+      event:
+        payload:
+          $ref: "#/components/schemas/EventMembershipChanged"
+        examples:
+          - payload:
+              id: membershipChanged:2:9c41d07be2a35f68
+              type: membershipChanged
+              node: validator-1
+              atMs: 1800000035002
+              version: 2
+              added:
+                - device-2
+              removed: []
+  event.tokenRevoked:
+    address: iso.v1.{cluster}.say.{from}.event.tokenRevoked
+    summary: An admission token has been revoked.
+    parameters:
+      cluster:
+        $ref: "#/components/parameters/cluster"
+      from:
+        $ref: "#/components/parameters/from"
+    messages:
+      event:
+        payload:
+          $ref: "#/components/schemas/EventTokenRevoked"
+        examples:
+          - payload:
+              id: tokenRevoked:3f9a1c0e5b7d42a68c1e0f4b9d2a7c55
+              type: tokenRevoked
+              node: validator-1
+              atMs: 1800000035002
+              matId: 3f9a1c0e5b7d42a68c1e0f4b9d2a7c55
+  event.actorExited:
+    address: iso.v1.{cluster}.say.{from}.event.actorExited
+    summary: A supervised actor or process has exited.
+    parameters:
+      cluster:
+        $ref: "#/components/parameters/cluster"
+      from:
+        $ref: "#/components/parameters/from"
+    messages:
+      event:
+        payload:
+          $ref: "#/components/schemas/EventActorExited"
+        examples:
+          - payload:
+              id: actorExited:validator-1:1800000000000:1
+              type: actorExited
+              node: validator-1
+              atMs: 1800000035002
+              actor: validator-1/gossip
+              incarnation: 1
+              reason: killed
+              willRestart: true
+  event.actorRestarted:
+    address: iso.v1.{cluster}.say.{from}.event.actorRestarted
+    summary: A supervised actor or process is running again.
+    parameters:
+      cluster:
+        $ref: "#/components/parameters/cluster"
+      from:
+        $ref: "#/components/parameters/from"
+    messages:
+      event:
+        payload:
+          $ref: "#/components/schemas/EventActorRestarted"
+        examples:
+          - payload:
+              id: actorRestarted:validator-1:1800000000000:2
+              type: actorRestarted
+              node: validator-1
+              atMs: 1800000035002
+              actor: validator-1/gossip
+              incarnation: 2
   say.beacon.beacon:
     address: iso.v1.{cluster}.say.{from}.beacon.beacon
     summary: The signed cluster time, sent by the leader.
@@ -269,6 +400,8 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/EpochGetRequest"
+        examples:
+          - payload: {}
   reply.epoch.get:
     address: null
     messages:
@@ -277,6 +410,20 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/EpochGetReply"
+        examples:
+          - payload:
+              epoch: 7
+              epochStartMs: 1800000035000
+              epochDurationMs: 5000
+              synchronized: true
+              toleratedEpochs:
+                - 6
+                - 7
+                - 8
+              clusterHead: validator-1
+              term: 513
+              configVersion: 1
+              offsetMs: 0
       error:
         $ref: "#/components/messages/error"
   ask.epoch.valid:
@@ -295,6 +442,9 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/EpochValidRequest"
+        examples:
+          - payload:
+              epoch: 7
   reply.epoch.valid:
     address: null
     messages:
@@ -303,6 +453,9 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/EpochValidReply"
+        examples:
+          - payload:
+              valid: true
       error:
         $ref: "#/components/messages/error"
   ask.config.get:
@@ -347,6 +500,8 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/ElectionGetRequest"
+        examples:
+          - payload: {}
   reply.election.get:
     address: null
     messages:
@@ -355,6 +510,14 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/ElectionGetReply"
+        examples:
+          - payload:
+              clusterHead: validator-1
+              term: 513
+              state: leading
+              sinceMs: 9000
+              hadHead: true
+              headSilentMs: 0
       error:
         $ref: "#/components/messages/error"
   ask.membership.get:
@@ -529,6 +692,8 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/SupervisorTreeRequest"
+        examples:
+          - payload: {}
   reply.supervisor.tree:
     address: null
     messages:
@@ -537,6 +702,30 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/TreeNode"
+        examples:
+          - payload:
+              id: validator-1
+              actor: node
+              state: running
+              status: running
+              restarts: 0
+              incarnation: 1
+              mailbox: 0
+              uptimeMs: 35000
+              isolation: process
+              pid: 4711
+              children:
+                - id: validator-1/gossip
+                  actor: gossip
+                  state: idle
+                  status: running
+                  restarts: 0
+                  incarnation: 1
+                  mailbox: 0
+                  uptimeMs: 35000
+                  isolation: inline
+                  pid: null
+                  children: []
       error:
         $ref: "#/components/messages/error"
   ask.health.get:
@@ -581,6 +770,9 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/SupervisorRestartRequest"
+        examples:
+          - payload:
+              id: validator-1/gossip
   reply.supervisor.restart:
     address: null
     messages:
@@ -589,6 +781,9 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/SupervisorRestartReply"
+        examples:
+          - payload:
+              done: true
       error:
         $ref: "#/components/messages/error"
   ask.supervisor.stop:
@@ -607,6 +802,9 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/SupervisorStopRequest"
+        examples:
+          - payload:
+              id: validator-1/gossip
   reply.supervisor.stop:
     address: null
     messages:
@@ -615,6 +813,9 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/SupervisorStopReply"
+        examples:
+          - payload:
+              done: true
       error:
         $ref: "#/components/messages/error"
   ask.supervisor.start:
@@ -633,6 +834,9 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/SupervisorStartRequest"
+        examples:
+          - payload:
+              id: validator-1/gossip
   reply.supervisor.start:
     address: null
     messages:
@@ -641,6 +845,9 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/SupervisorStartReply"
+        examples:
+          - payload:
+              done: true
       error:
         $ref: "#/components/messages/error"
   ask.supervisor.kill:
@@ -659,6 +866,9 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/SupervisorKillRequest"
+        examples:
+          - payload:
+              id: validator-1/gossip
   reply.supervisor.kill:
     address: null
     messages:
@@ -667,6 +877,9 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/SupervisorKillReply"
+        examples:
+          - payload:
+              done: true
       error:
         $ref: "#/components/messages/error"
   ask.supervisor.deadLetters:
@@ -763,6 +976,13 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/ActorSendRequest"
+        examples:
+          - payload:
+              id: validator-1/order
+              key: A-17
+              event:
+                type: pay
+                amount: 5
   reply.actor.send:
     address: null
     messages:
@@ -771,6 +991,42 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/ActorSendReply"
+        examples:
+          - payload:
+              done: true
+      error:
+        $ref: "#/components/messages/error"
+  ask.actor.delete:
+    address: iso.v1.{cluster}.ask.{to}.{from}.actor.delete
+    summary: Permanently deletes a keyed actor, with its state, timers, history and dead letters.
+    parameters:
+      cluster:
+        $ref: "#/components/parameters/cluster"
+      to:
+        $ref: "#/components/parameters/to"
+      from:
+        $ref: "#/components/parameters/from"
+    messages:
+      request:
+        headers:
+          $ref: "#/components/schemas/Headers"
+        payload:
+          $ref: "#/components/schemas/ActorDeleteRequest"
+        examples:
+          - payload:
+              id: validator-1/order
+              key: A-17
+  reply.actor.delete:
+    address: null
+    messages:
+      reply:
+        headers:
+          $ref: "#/components/schemas/Headers"
+        payload:
+          $ref: "#/components/schemas/ActorDeleteReply"
+        examples:
+          - payload:
+              deleted: true
       error:
         $ref: "#/components/messages/error"
   ask.actor.snapshot:
@@ -789,6 +1045,11 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/ActorSnapshotRequest"
+        examples:
+          - payload:
+              id: validator-1/order
+              key: A-17
+              wakes: false
   reply.actor.snapshot:
     address: null
     messages:
@@ -797,6 +1058,16 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/ActorSnapshotReply"
+        examples:
+          - payload:
+              id: validator-1/order
+              actor: order
+              value: paid
+              tags: []
+              context:
+                amount: 5
+              operable:
+                - pay
       error:
         $ref: "#/components/messages/error"
   ask.actor.keys:
@@ -815,6 +1086,10 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/ActorKeysRequest"
+        examples:
+          - payload:
+              id: validator-1/order
+              state: paid
   reply.actor.keys:
     address: null
     messages:
@@ -823,6 +1098,11 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/ActorKeysReply"
+        examples:
+          - payload:
+              total: 1
+              keys:
+                - A-17
       error:
         $ref: "#/components/messages/error"
   ask.actor.history:
@@ -999,6 +1279,11 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/LiveWatchRequest"
+        examples:
+          - payload:
+              actor: election
+              ttlMs: 10000
+              joins: true
   reply.live.watch:
     address: null
     messages:
@@ -1007,6 +1292,10 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/LiveWatchReply"
+        examples:
+          - payload:
+              subject: live.validator-1.election
+              ttlMs: 10000
       error:
         $ref: "#/components/messages/error"
   ask.health.counters:
@@ -1087,6 +1376,32 @@ channels:
           $ref: "#/components/schemas/KeysGetReply"
       error:
         $ref: "#/components/messages/error"
+  ask.keys.replicate:
+    address: iso.v1.{cluster}.ask.{to}.{from}.keys.replicate
+    summary: Copies keys that applications are using to another validator, so that they outlive the sender.
+    parameters:
+      cluster:
+        $ref: "#/components/parameters/cluster"
+      to:
+        $ref: "#/components/parameters/to"
+      from:
+        $ref: "#/components/parameters/from"
+    messages:
+      request:
+        headers:
+          $ref: "#/components/schemas/Headers"
+        payload:
+          $ref: "#/components/schemas/KeysReplicateRequest"
+  reply.keys.replicate:
+    address: null
+    messages:
+      reply:
+        headers:
+          $ref: "#/components/schemas/Headers"
+        payload:
+          $ref: "#/components/schemas/KeysReplicateReply"
+      error:
+        $ref: "#/components/messages/error"
   ask.keys.enrol:
     address: iso.v1.{cluster}.ask.{to}.{from}.keys.enrol
     summary: "Enrols fleet devices: non-members that get their keys from this validator. Re-enrolling a device replaces its
@@ -1143,7 +1458,7 @@ channels:
         $ref: "#/components/messages/error"
   ask.keys.fleet:
     address: iso.v1.{cluster}.ask.{to}.{from}.keys.fleet
-    summary: Returns the number of devices that this validator derives keys for, and its capacity per epoch.
+    summary: Returns the number of devices that this validator derives keys for.
     parameters:
       cluster:
         $ref: "#/components/parameters/cluster"
@@ -1261,6 +1576,10 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/MatGrantRequest"
+        examples:
+          - payload:
+              device: device-1
+              epoch: 7
   reply.mat.grant:
     address: null
     messages:
@@ -1269,6 +1588,18 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/MatGrantReply"
+        examples:
+          - payload:
+              token: AQIDBAUGBwg=
+              mat:
+                matId: 3f9a1c0e5b7d42a68c1e0f4b9d2a7c55
+                issuers:
+                  - validator-1
+                devicePseudonym: 5be0c41a77d9023f6e8a1b94
+                epoch: 7
+                ttlMs: 10000
+                region: lab
+                issuedAtMs: 1800000035002
       error:
         $ref: "#/components/messages/error"
   ask.mat.verify:
@@ -1287,6 +1618,9 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/MatVerifyRequest"
+        examples:
+          - payload:
+              token: AQIDBAUGBwg=
   reply.mat.verify:
     address: null
     messages:
@@ -1295,6 +1629,10 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/MatVerifyReply"
+        examples:
+          - payload:
+              valid: true
+              reason: ok
       error:
         $ref: "#/components/messages/error"
   ask.mat.state:
@@ -1365,6 +1703,9 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/MatRevokeRequest"
+        examples:
+          - payload:
+              matId: 3f9a1c0e5b7d42a68c1e0f4b9d2a7c55
   reply.mat.revoke:
     address: null
     messages:
@@ -1373,6 +1714,9 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/MatRevokeReply"
+        examples:
+          - payload:
+              revoked: true
       error:
         $ref: "#/components/messages/error"
   ask.signer.prepare:
@@ -2351,6 +2695,13 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/KeyedSendRequest"
+        examples:
+          - payload:
+              key: A-17
+              id: payment-1
+              event:
+                type: pay
+                amount: 5
   reply.keyed.send:
     address: null
     messages:
@@ -2359,6 +2710,16 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/KeyedOutcome"
+        examples:
+          - payload:
+              outcome: handled
+              view:
+                status: active
+                value: paid
+                context:
+                  amount: 5
+                tags: []
+                version: 2
       error:
         $ref: "#/components/messages/error"
   ask.keyed.get:
@@ -2373,6 +2734,9 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/KeyedGetRequest"
+        examples:
+          - payload:
+              key: A-17
   reply.keyed.get:
     address: null
     messages:
@@ -2381,6 +2745,16 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/KeyedState"
+        examples:
+          - payload:
+              key: A-17
+              view:
+                status: active
+                value: paid
+                context:
+                  amount: 5
+                tags: []
+                version: 2
       error:
         $ref: "#/components/messages/error"
   keyed.changed:
@@ -2431,6 +2805,88 @@ channels:
       question:
         payload: {}
 operations:
+  event.epochBegan:
+    action: send
+    summary: A new epoch has begun.
+    channel:
+      $ref: "#/channels/event.epochBegan"
+    x-published-by:
+      - validator
+    x-read-by:
+      - validator
+      - device
+      - client
+      - host
+      - operator
+      - viewer
+  event.leaderChanged:
+    action: send
+    summary: A leader has started a new term.
+    channel:
+      $ref: "#/channels/event.leaderChanged"
+    x-published-by:
+      - validator
+    x-read-by:
+      - validator
+      - device
+      - client
+      - host
+      - operator
+      - viewer
+  event.membershipChanged:
+    action: send
+    summary: A new version of the membership has been accepted.
+    channel:
+      $ref: "#/channels/event.membershipChanged"
+    x-published-by:
+      - validator
+    x-read-by:
+      - validator
+      - device
+      - client
+      - host
+      - operator
+      - viewer
+  event.tokenRevoked:
+    action: send
+    summary: An admission token has been revoked.
+    channel:
+      $ref: "#/channels/event.tokenRevoked"
+    x-published-by:
+      - validator
+    x-read-by:
+      - validator
+      - device
+      - client
+      - host
+      - operator
+      - viewer
+  event.actorExited:
+    action: send
+    summary: A supervised actor or process has exited.
+    channel:
+      $ref: "#/channels/event.actorExited"
+    x-published-by:
+      - validator
+      - device
+      - host
+    x-read-by:
+      - host
+      - operator
+      - viewer
+  event.actorRestarted:
+    action: send
+    summary: A supervised actor or process is running again.
+    channel:
+      $ref: "#/channels/event.actorRestarted"
+    x-published-by:
+      - validator
+      - device
+      - host
+    x-read-by:
+      - host
+      - operator
+      - viewer
   send.say.beacon.beacon:
     action: send
     summary: The signed cluster time, sent by the leader.
@@ -3097,6 +3553,31 @@ operations:
       - host
     x-any: false
     x-audited: true
+  actor.delete:
+    action: receive
+    summary: Permanently deletes a keyed actor, with its state, timers, history and dead letters.
+    channel:
+      $ref: "#/channels/ask.actor.delete"
+    messages:
+      - $ref: "#/channels/ask.actor.delete/messages/request"
+    reply:
+      address:
+        description: The reply subject of the request, which must start with `_INBOX.`.
+        location: $message.header#/reply-to
+      channel:
+        $ref: "#/channels/reply.actor.delete"
+      messages:
+        - $ref: "#/channels/reply.actor.delete/messages/reply"
+        - $ref: "#/channels/reply.actor.delete/messages/error"
+    x-asked-by:
+      - host
+      - operator
+    x-answered-by:
+      - validator
+      - device
+      - host
+    x-any: false
+    x-audited: true
   actor.snapshot:
     action: receive
     summary: Returns an actor's state, tags and context. By default, it neither creates nor activates a keyed actor.
@@ -3406,6 +3887,28 @@ operations:
       - validator
     x-any: true
     x-audited: false
+  keys.replicate:
+    action: receive
+    summary: Copies keys that applications are using to another validator, so that they outlive the sender.
+    channel:
+      $ref: "#/channels/ask.keys.replicate"
+    messages:
+      - $ref: "#/channels/ask.keys.replicate/messages/request"
+    reply:
+      address:
+        description: The reply subject of the request, which must start with `_INBOX.`.
+        location: $message.header#/reply-to
+      channel:
+        $ref: "#/channels/reply.keys.replicate"
+      messages:
+        - $ref: "#/channels/reply.keys.replicate/messages/reply"
+        - $ref: "#/channels/reply.keys.replicate/messages/error"
+    x-asked-by:
+      - validator
+    x-answered-by:
+      - validator
+    x-any: false
+    x-audited: false
   keys.enrol:
     action: receive
     summary: "Enrols fleet devices: non-members that get their keys from this validator. Re-enrolling a device replaces its
@@ -3455,7 +3958,7 @@ operations:
     x-audited: false
   keys.fleet:
     action: receive
-    summary: Returns the number of devices that this validator derives keys for, and its capacity per epoch.
+    summary: Returns the number of devices that this validator derives keys for.
     channel:
       $ref: "#/channels/ask.keys.fleet"
     messages:
@@ -5287,6 +5790,9 @@ components:
             - none
             - time
             - full
+        uptimeMs:
+          description: The time since the validator's process started. Absent up to version 0.6.
+          type: number
       required:
         - clusterHead
         - term
@@ -5563,6 +6069,9 @@ components:
         usage:
           description: Whether to measure the memory and CPU use of each process.
           type: boolean
+        background:
+          description: Omits the health checks and the event loop lag, whose measurement would keep an idle node awake.
+          type: boolean
     HealthGetRequest:
       type: object
       properties: {}
@@ -5806,6 +6315,33 @@ components:
           const: true
       required:
         - done
+    ActorDeleteRequest:
+      type: object
+      properties:
+        id:
+          type: string
+          minLength: 1
+          maxLength: 400
+          description: A node (`validator-1`), or an actor on the receiving node (`validator-1/election`).
+        key:
+          type: string
+          minLength: 1
+          maxLength: 128
+        by:
+          description: The caller as user@host/pid, for the audit log. It is self-declared and not verified.
+          type: string
+          maxLength: 128
+      required:
+        - id
+        - key
+    ActorDeleteReply:
+      type: object
+      properties:
+        deleted:
+          type: boolean
+          description: False if the key had no state.
+      required:
+        - deleted
     ActorSnapshotRequest:
       type: object
       properties:
@@ -6755,6 +7291,91 @@ components:
         - validUntilMs
         - channel
         - sealed
+    KeysReplicateRequest:
+      type: object
+      properties:
+        keys:
+          minItems: 1
+          maxItems: 256
+          type: array
+          items:
+            type: object
+            properties:
+              epoch:
+                type: integer
+                minimum: 0
+                maximum: 4294967295
+              deviceMac:
+                type: string
+                pattern: ^[0-9a-f]{12}$
+                description: 6 bytes, lower-case hex
+              validator:
+                type: string
+                pattern: ^[a-z0-9-]{1,32}$
+                description: The validator that derived the keys. Its MAC address is an input to the derivation.
+              nonce:
+                type: string
+                pattern: ^[0-9a-f]{32}$
+                description: 16 bytes, lower-case hex
+              counter:
+                type: integer
+                minimum: 0
+                maximum: 4294967295
+                description: "Ci: the number of times keys were already derived for the device in this epoch."
+              planDigest:
+                type: string
+                pattern: ^[0-9a-f]{64}$
+                description: Digest of the feature configuration that was used in the derivation.
+              pseudonym:
+                type: string
+                pattern: ^[0-9a-f]{24}$
+                description: 12 bytes, lower-case hex
+              digest:
+                type: string
+                pattern: ^[0-9a-f]{64}$
+                description: A check value that matches on both ends if they derived the same keys.
+              channel:
+                type: string
+                enum:
+                  - sampler
+                  - test
+                  - request
+                description: Source of the channel bits.
+              revocationVersion:
+                description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
+                  Absent up to version 0.6.
+                type: integer
+              deviceKey:
+                description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
+                type: string
+                pattern: ^[0-9a-f]{64}$
+            required:
+              - epoch
+              - deviceMac
+              - validator
+              - nonce
+              - counter
+              - planDigest
+              - pseudonym
+              - digest
+              - channel
+        sealed:
+          type: string
+          format: base64
+          contentEncoding: base64
+          pattern: ^$|^(?:[0-9a-zA-Z+/]{4})*(?:(?:[0-9a-zA-Z+/]{2}==)|(?:[0-9a-zA-Z+/]{3}=))?$
+          description: K and Ks of each entry, sealed together for the receiver (docs/wire.md).
+      required:
+        - keys
+        - sealed
+    KeysReplicateReply:
+      type: object
+      properties:
+        accepted:
+          type: integer
+          description: The number of entries that no known revocation contradicts.
+      required:
+        - accepted
     KeysEnrolRequest:
       type: object
       properties:
@@ -6854,12 +7475,12 @@ components:
           type: integer
         devicesMax:
           type: integer
-          description: Maximum number of devices whose keys this machine can derive within the first 15% of an epoch.
+          description: The fleet size that the epoch duration allows. Since version 0.7 there is no limit, and this is 2^53 − 1.
         epochDurationMs:
           type: number
         epochDurationMsMin:
           type: number
-          description: The minimum epoch length needed to derive keys for all devices.
+          description: The epoch duration that the fleet needs. It is 0 since version 0.7.
       required:
         - devices
         - devicesMax
@@ -7335,6 +7956,27 @@ components:
     MatStateRequest:
       type: object
       properties:
+        since:
+          description: The `cursor` of earlier replies. A validator that finds its own lists only the changes since then.
+          maxItems: 16
+          type: array
+          items:
+            type: object
+            properties:
+              run:
+                type: string
+                pattern: ^[0-9a-f]{16}$
+                description: Identifies the validator's process, because versions start again in each one.
+              version:
+                type: integer
+                minimum: 0
+              validator:
+                type: string
+                pattern: ^[a-z0-9-]{1,32}$
+            required:
+              - run
+              - version
+              - validator
         revocationsHash:
           description: The hash from an earlier reply. If it is unchanged, no revocations are listed.
           type: string
@@ -7357,6 +7999,27 @@ components:
         request:
           type: object
           properties:
+            since:
+              description: The `cursor` of earlier replies. A validator that finds its own lists only the changes since then.
+              maxItems: 16
+              type: array
+              items:
+                type: object
+                properties:
+                  run:
+                    type: string
+                    pattern: ^[0-9a-f]{16}$
+                    description: Identifies the validator's process, because versions start again in each one.
+                  version:
+                    type: integer
+                    minimum: 0
+                  validator:
+                    type: string
+                    pattern: ^[a-z0-9-]{1,32}$
+                required:
+                  - run
+                  - version
+                  - validator
             revocationsHash:
               description: The hash from an earlier reply. If it is unchanged, no revocations are listed.
               type: string
@@ -7440,6 +8103,20 @@ components:
         more:
           type: boolean
           description: Whether more revocations follow.
+        cursor:
+          description: The state of the revocations that this reply completes. Absent up to version 0.6.
+          type: object
+          properties:
+            run:
+              type: string
+              pattern: ^[0-9a-f]{16}$
+              description: Identifies the validator's process, because versions start again in each one.
+            version:
+              type: integer
+              minimum: 0
+          required:
+            - run
+            - version
         unconfirmedMs:
           description: The time since this validator's revocations matched those of a majority, or null if they have not since it
             started. Absent up to version 0.6.
@@ -7641,6 +8318,10 @@ components:
               - index
               - hiding
               - binding
+        batches:
+          description: Whether `signer.sign` accepts `more` on this validator. Absent up to version 0.6.
+          type: boolean
+          const: true
       required:
         - groupKey
         - commitments
@@ -7684,6 +8365,54 @@ components:
               - index
               - hiding
               - binding
+        more:
+          description: Further tokens to sign in the same round.
+          maxItems: 31
+          type: array
+          items:
+            type: object
+            properties:
+              token:
+                type: string
+                format: base64
+                contentEncoding: base64
+                pattern: ^$|^(?:[0-9a-zA-Z+/]{4})*(?:(?:[0-9a-zA-Z+/]{2}==)|(?:[0-9a-zA-Z+/]{3}=))?$
+                description: The token with 64 zero bytes instead of its signature.
+              proof:
+                type: string
+                pattern: ^[0-9a-f]{64}$
+                description: 32 bytes, lower-case hex
+              deviceMac:
+                description: "MAC address that belongs to this pseudonym, used to find its keys. Default: the sender, if it is a
+                  device."
+                type: string
+                pattern: ^[0-9a-f]{12}$
+              commitments:
+                minItems: 2
+                maxItems: 255
+                type: array
+                items:
+                  type: object
+                  properties:
+                    index:
+                      type: integer
+                      minimum: 1
+                      maximum: 255
+                    hiding:
+                      type: string
+                      pattern: ^[0-9a-f]{64}$
+                      description: 32 bytes, lower-case hex
+                    binding:
+                      type: string
+                      pattern: ^[0-9a-f]{64}$
+                      description: 32 bytes, lower-case hex
+                  required:
+                    - index
+                    - hiding
+                    - binding
+            required:
+              - token
+              - commitments
       required:
         - token
         - commitments
@@ -7691,11 +8420,23 @@ components:
       type: object
       properties:
         part:
+          description: The signature share. Present if the request has no `more`.
           type: string
           pattern: ^[0-9a-f]{64}$
-          description: 32 bytes, lower-case hex
-      required:
-        - part
+        parts:
+          description: If the request has `more`, the signature share of every token, or the reason for refusing it.
+          type: array
+          items:
+            anyOf:
+              - type: string
+                pattern: ^[0-9a-f]{64}$
+                description: 32 bytes, lower-case hex
+              - type: object
+                properties:
+                  refused:
+                    type: string
+                required:
+                  - refused
     HardwareStatusRequest:
       type: object
       properties: {}
@@ -10156,6 +10897,215 @@ components:
           description: The locked block, as bytes (docs/wire.md, section 8). Requires a CBOR request.
       required:
         - height
+    EventEpochBegan:
+      type: object
+      properties:
+        id:
+          type: string
+          description: Identifies the change. Nodes that report the same change use the same ID.
+        type:
+          type: string
+          description: The last token of the subject, such as `epochBegan`.
+        node:
+          type: string
+          pattern: ^[a-z0-9-]{1,32}$
+          description: The node that published the event.
+        atMs:
+          type: number
+          description: When the node saw the change, in Unix ms on that node's system clock.
+        epoch:
+          type: integer
+          minimum: 0
+          maximum: 4294967295
+        epochStartMs:
+          type: number
+          description: Start of this epoch in cluster time, as Unix ms.
+        epochDurationMs:
+          type: integer
+        synchronized:
+          type: boolean
+          description: False if the validator is in holdover.
+      required:
+        - id
+        - type
+        - node
+        - atMs
+        - epoch
+        - epochStartMs
+        - epochDurationMs
+        - synchronized
+    EventLeaderChanged:
+      type: object
+      properties:
+        id:
+          type: string
+          description: Identifies the change. Nodes that report the same change use the same ID.
+        type:
+          type: string
+          description: The last token of the subject, such as `epochBegan`.
+        node:
+          type: string
+          pattern: ^[a-z0-9-]{1,32}$
+          description: The node that published the event.
+        atMs:
+          type: number
+          description: When the node saw the change, in Unix ms on that node's system clock.
+        leader:
+          type: string
+          pattern: ^[a-z0-9-]{1,32}$
+        term:
+          type: integer
+          minimum: 0
+          maximum: 4294967295
+          description: The election term. A higher term replaces a lower one.
+      required:
+        - id
+        - type
+        - node
+        - atMs
+        - leader
+        - term
+    EventMembershipChanged:
+      type: object
+      properties:
+        id:
+          type: string
+          description: Identifies the change. Nodes that report the same change use the same ID.
+        type:
+          type: string
+          description: The last token of the subject, such as `epochBegan`.
+        node:
+          type: string
+          pattern: ^[a-z0-9-]{1,32}$
+          description: The node that published the event.
+        atMs:
+          type: number
+          description: When the node saw the change, in Unix ms on that node's system clock.
+        version:
+          type: integer
+          description: The sequence number of the membership.
+        added:
+          type: array
+          items:
+            type: string
+            pattern: ^[a-z0-9-]{1,32}$
+          description: The members that this validator's previous version lacked.
+        removed:
+          type: array
+          items:
+            type: string
+            pattern: ^[a-z0-9-]{1,32}$
+          description: The members that only this validator's previous version had.
+      required:
+        - id
+        - type
+        - node
+        - atMs
+        - version
+        - added
+        - removed
+    EventTokenRevoked:
+      type: object
+      properties:
+        id:
+          type: string
+          description: Identifies the change. Nodes that report the same change use the same ID.
+        type:
+          type: string
+          description: The last token of the subject, such as `epochBegan`.
+        node:
+          type: string
+          pattern: ^[a-z0-9-]{1,32}$
+          description: The node that published the event.
+        atMs:
+          type: number
+          description: When the node saw the change, in Unix ms on that node's system clock.
+        matId:
+          type: string
+          pattern: ^[0-9a-f]{32}$
+          description: The ID of the token.
+      required:
+        - id
+        - type
+        - node
+        - atMs
+        - matId
+    EventActorExited:
+      type: object
+      properties:
+        id:
+          type: string
+          description: Identifies the change. Nodes that report the same change use the same ID.
+        type:
+          type: string
+          description: The last token of the subject, such as `epochBegan`.
+        node:
+          type: string
+          pattern: ^[a-z0-9-]{1,32}$
+          description: The node that published the event.
+        atMs:
+          type: number
+          description: When the node saw the change, in Unix ms on that node's system clock.
+        actor:
+          type: string
+          description: The ID of the actor. In events from `host`, it is the name of a node or nats-server.
+        incarnation:
+          type: integer
+          description: Counts the starts of this actor since its supervisor started.
+        reason:
+          type: string
+          enum:
+            - normal
+            - shutdown
+            - killed
+            - error
+            - timeout
+            - hung
+            - outOfMemory
+        code:
+          description: The error code, if there is one. The message is only in the log.
+          type: string
+        willRestart:
+          type: boolean
+          description: Whether its supervisor will start it again.
+      required:
+        - id
+        - type
+        - node
+        - atMs
+        - actor
+        - incarnation
+        - reason
+        - willRestart
+    EventActorRestarted:
+      type: object
+      properties:
+        id:
+          type: string
+          description: Identifies the change. Nodes that report the same change use the same ID.
+        type:
+          type: string
+          description: The last token of the subject, such as `epochBegan`.
+        node:
+          type: string
+          pattern: ^[a-z0-9-]{1,32}$
+          description: The node that published the event.
+        atMs:
+          type: number
+          description: When the node saw the change, in Unix ms on that node's system clock.
+        actor:
+          type: string
+          description: The ID of the actor. In events from `host`, it is the name of a node or nats-server.
+        incarnation:
+          type: integer
+          description: Counts the starts of this actor since its supervisor started.
+      required:
+        - id
+        - type
+        - node
+        - atMs
+        - actor
+        - incarnation
     Error:
       type: object
       required:
