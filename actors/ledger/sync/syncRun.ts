@@ -68,7 +68,7 @@ export class SyncRun {
     await this.#repair(signal);
     await this.#catchUpDatabase();
     // Keep the previous target if the peers now report a lower one, because a finality proof stays valid.
-    const previousTip = this.#goal?.proven;
+    const previousTip = isCertain && this.#isGoalUnavailableToVoter ? undefined : this.#goal?.proven;
     const proven = (target?.header.height ?? 0) > (previousTip?.header.height ?? 0) ? target : previousTip;
     const { height } = blocks;
     const tipHeight = Math.max(height, proven?.header.height ?? 0);
@@ -85,6 +85,20 @@ export class SyncRun {
       isNearTip: goalHeight - height <= config.strategySwitchThreshold,
       needsSnapshot: state?.restore !== undefined && this.isNextBlockPruned,
     };
+  }
+
+  /**
+   * Whether this validator is not voting because of blocks that no peer could serve. The only validator that committed
+   * them may be gone, and then only a vote can commit them again. Voting is as safe as after a restart, which also
+   * forgets the goal, because a quorum is locked on every committed block.
+   */
+  get #isGoalUnavailableToVoter(): boolean {
+    return this.context.consensus !== undefined && this.#didDownloadFindNoPeer;
+  }
+
+  get #didDownloadFindNoPeer(): boolean {
+    const { last: failure } = this.failures;
+    return failure instanceof NoPeerError && Number(failure.details.to) > this.context.blocks.height;
   }
 
   /**
@@ -124,9 +138,8 @@ export class SyncRun {
 
   /** Whether the last attempt failed because every peer has a gap in its blocks, which only a snapshot can skip. */
   get #havePeersLostBlocks(): boolean {
-    const { blocks, peers } = this.context;
-    const { last: failure } = this.failures;
-    if (!(failure instanceof NoPeerError) || Number(failure.details.to) <= blocks.height) return false;
+    if (!this.#didDownloadFindNoPeer) return false;
+    const { peers } = this.context;
     const errors = peers.all.map((peer) => peers.errorOf(peer));
     return (
       errors.length > 0 && errors.every((error) => error instanceof PeerUnavailableError && error.refused === 'pruned')

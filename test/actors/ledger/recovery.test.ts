@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { nextRecoveryStep } from '../../../actors/ledger/recoveryStep.ts';
 import { ValidatorSet } from '../../../protocol/ledger/certificate.ts';
-import { ledgerParametersSchema } from '../../../protocol/ledger/config.ts';
+import { ledgerParametersSchema, syncRetryMsMax } from '../../../protocol/ledger/config.ts';
 import { ledgerValidatorsOf, type RecoveryFields, signRecovery } from '../../../protocol/ledger/recovery.ts';
 import { issueAdminProof } from '../../../protocol/material.ts';
 import { signSnapshot } from '../../../protocol/membership/sign.ts';
@@ -65,6 +65,31 @@ describe('recovery', { tags: 'slow' }, () => {
     expect(await status()).toMatchObject({ height });
     lift();
     await replace(lost);
+    await recover();
+    await expectGrowth();
+    expect(await hashAt(lost, height + 1)).toBe(committed);
+  });
+
+  test('a survivor that saw the proof of a block, but could not download it, votes again', async () => {
+    const { cluster, status, replace, recover, expectGrowth, hashAt } = await start();
+    const { height } = await status();
+    let allowedFetches = 0;
+    const lift = cluster.onStep(
+      ({ name, from }) =>
+        name === 'ledger.round:decided' || (name === 'ledger.fetch' && from === survivor && allowedFetches-- <= 0),
+    );
+    await ask(cluster, lost, 'mat.revoke', { matId: 'ab'.repeat(16) });
+    await cluster.clock.advance(4_000);
+    const committed = await hashAt(lost, height + 1);
+    // The first request of a sync asks for the chain tip.
+    allowedFetches = 1;
+    await ask(cluster, survivor, 'ledger.start', {});
+    await cluster.clock.advance(15_000);
+    expect(await status()).toMatchObject({ height, targetHeight: height + 1, votes: false });
+    cluster.crash(lost);
+    lift();
+    await replace(lost);
+    await cluster.clock.advance(syncRetryMsMax);
     await recover();
     await expectGrowth();
     expect(await hashAt(lost, height + 1)).toBe(committed);
