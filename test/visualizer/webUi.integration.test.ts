@@ -218,8 +218,11 @@ it('keeps updating after all NATS servers were restarted', async () => {
     await expect.poll(() => cli.call('epoch', '--check')).toMatchObject({ code: 0 });
   }
   const head = await headOf(page);
-  expect(await cli.call('send', `${head}/election`, 'operator.stepDown')).toMatchObject({ code: 0 });
+  // A leader that only steps down can win the next election before the page has shown another one.
+  expect(await cli.call('stop', head, '--yes')).toMatchObject({ code: 0 });
   await expect.poll(() => headOf(page)).not.toBe(head);
+  expect(await cli.call('start', head)).toMatchObject({ code: 0 });
+  await expect.poll(() => cli.call('epoch', '--check')).toMatchObject({ code: 0 });
   await page.close();
 });
 
