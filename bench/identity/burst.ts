@@ -60,7 +60,10 @@ const runBurst = async (cluster: RealCluster, clients: readonly Client[], macs: 
   const startMs = cluster.clock.elapsed();
   await repeat(macs.length, devicesDefault, async (index) => {
     const client = clients[index % clients.length];
-    await client?.issueToken(await client.deriveKeys({ deviceMac: macs[index] ?? "", epoch }, callOptions), callOptions);
+    await client?.issueToken(
+      await client.deriveKeys({ deviceMac: macs[index] ?? '', epoch }, callOptions),
+      callOptions,
+    );
   });
   return (1_000 * macs.length) / (cluster.clock.elapsed() - startMs);
 };

@@ -149,7 +149,10 @@ export class VerifierStateReplica {
     const sentAtWallMs = clock.now();
     const { reply, roundTripMs } = await this.#fetchPage('any', {
       revocationsHash: this.#latestReply?.reply.revocationsHash,
-      since: this.#cursors.size === 0 ? undefined : [...this.#cursors].map(([validator, cursor]) => ({ ...cursor, validator })),
+      since:
+        this.#cursors.size === 0
+          ? undefined
+          : [...this.#cursors].map(([validator, cursor]) => ({ ...cursor, validator })),
       confirmWithinMs: trust && Math.min(this.maxAgeMs / refreshesPerMaxAge, Number.MAX_SAFE_INTEGER),
     });
     const timedReply = {

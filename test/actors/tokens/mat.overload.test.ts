@@ -2,8 +2,8 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { prepareCommitments } from '../../../actors/tokens/coSigning.ts';
-import type { NodeActorWorld } from '../../../actors/world.ts';
 import { mat } from '../../../actors/tokens/mat.ts';
+import type { NodeActorWorld } from '../../../actors/world.ts';
 import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import type { SimulationOptions } from '../../../simulation/cluster.ts';
 import { claimOf, installKeys, keysOf, startSimulatedCluster } from '../../support/cluster/tokens.ts';

@@ -131,7 +131,10 @@ describe('an offline verifier', () => {
   });
 
   test("rejects a reply to another client's cursors", async () => {
-    const { refresh } = verifierOf((request) => ({ ...request, since: [{ run: '00'.repeat(8), version: 1, validator: 'v' }] }));
+    const { refresh } = verifierOf((request) => ({
+      ...request,
+      since: [{ run: '00'.repeat(8), version: 1, validator: 'v' }],
+    }));
     await expect(refresh()).rejects.toMatchObject({ code: 'REPLY_INVALID' });
   });
 });
