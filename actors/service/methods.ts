@@ -28,7 +28,7 @@ import { clockFact, keyValidityPeriod, membersFact } from '../facts.ts';
 import { type KeyMaterial, keyring } from '../identity/keyring.ts';
 import { assertChannelAllowed } from '../identity/keyUse.ts';
 import { parseChannelBits } from '../identity/validatorKeys.ts';
-import { decryptKeyReply, UnknownPseudonymError } from '../tokens/keys.ts';
+import { decryptKeyReply, fetchKeysFromPeers, UnknownPseudonymError } from '../tokens/keys.ts';
 import type { NodeWorld } from '../world.ts';
 
 /** The parts of a node that its service uses. */
@@ -151,7 +151,10 @@ const fetchServiceKeys = async (
 /** @throws UnknownPseudonymError, BadRequestError */
 const issueToken = async (node: ServedNode, request: ServiceRequest<'issue_mat_token'>) => {
   const { pseudonym, epoch, sessionKey } = request;
-  const material = await keyring.of(node).findOrRestore(node.clock, [epoch], pseudonym);
+  let material = await keyring.of(node).findOrRestore(node.clock, [epoch], pseudonym);
+  // The copy from the validator that derived the keys may not have arrived yet.
+  if (node.identity.role === 'validator')
+    material ??= await fetchKeysFromPeers(node, { epoch, devicePseudonym: pseudonym });
   if (material === undefined) throw new UnknownPseudonymError(epoch);
   if (!equalBytes(material.sessionKey, fromHex(sessionKey)))
     throw new BadRequestError('sessionKey', 'expected the session key for this pseudonym');

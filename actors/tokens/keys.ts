@@ -85,7 +85,7 @@ export const peerTimeoutMs = ({ config }: Pick<NodeActorWorld, 'config'>): numbe
 
 /** Fetches keys from the first validator that has them, and caches them. */
 export const fetchKeysFromPeers = async (
-  world: NodeActorWorld,
+  world: KeyReplyWorld & { readonly bus: Pick<NodeActorWorld['bus'], 'ask'> },
   claim: KeyLookup,
   shouldAsk: (validator: string) => boolean = () => true,
 ): Promise<KeyMaterial | undefined> => {

@@ -1,4 +1,5 @@
 /** A node's local service for applications: its replies, its access control, and what works without a NATS server. */
+
 import { chmodSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { type IncomingHttpHeaders, request } from 'node:http';
 import { createServer } from 'node:net';
@@ -11,6 +12,7 @@ import type { NodeConfigJson } from '../../../cluster/files/configSchema.ts';
 import { createServiceServer } from '../../../cluster/service/http.ts';
 import { serveNode } from '../../../cluster/service/serve.ts';
 import { toHex } from '../../../protocol/bytes.ts';
+import { x25519Public } from '../../../protocol/crypto.ts';
 import { macText } from '../../../protocol/identity/identity.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
@@ -54,6 +56,19 @@ describe('the service of a node', () => {
     expect(await validator.verify_mat_token({ token })).toEqual({ valid: true, reason: 'ok' });
     expect(await validator.revoke_mat_token({ matId: mat.matId })).toEqual({ revoked: true });
     expect(await validator.verify_mat_token({ token })).toEqual({ valid: false, reason: 'revoked' });
+  });
+
+  it('issues a token for keys whose copy has not arrived from the leader', async () => {
+    const cluster = await started();
+    cluster.onStep(({ name }) => name === 'keys.replicate');
+    const follower = createServiceMethods(served(cluster, 'validator-1'));
+    const leader = createServiceMethods(served(cluster, 'validator-2'));
+    const devices = [{ deviceMac: '060000000001', kexKey: toHex(x25519Public(new Uint8Array(32).fill(9))) }];
+    await settled(cluster, cluster.ask('validator-2', 'keys.enrol', { devices }));
+    const wanted = { deviceMac: '060000000001', epoch: cluster.epochNow('validator-2') };
+    const keys = await settled(cluster, leader.generate_or_get_key_material(wanted));
+    const { mat } = await settled(cluster, follower.issue_mat_token(keys));
+    expect(mat.devicePseudonym).toBe(keys.pseudonym);
   });
 
   it('returns the same keys at both ends of a link, and rejects the same invalid vectors', async () => {
