@@ -174,7 +174,7 @@ const revoke: Handler<'mat'> = async (context, args) => {
 };
 
 const unknownTokenText =
-  'is not a currently valid token (it may have expired); its id was added to the revocation list anyway';
+  'is not a currently valid token that the validators remember (it may have expired, or be older than their restart); its id was added to the revocation list anyway';
 
 /**
  * Describes a revocation whose reply lists no token ids. The validator may still have set a cutoff, which revokes all
