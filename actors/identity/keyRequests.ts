@@ -28,7 +28,7 @@ import { type KeyMaterial, keyring } from './keyring.ts';
 import { assertAgreementAllowed, assertChannelAllowed, awaitAgreement, needsNewKeys } from './keyUse.ts';
 import { replaceEnrolments } from './lockOut.ts';
 import { fetchCurrentKeys, fetchKeysByPseudonym } from './peerKeys.ts';
-import { handleFleetComparison, type KeyMethod } from './sharedFleet.ts';
+import { assertRemovalsAreShared, handleFleetComparison, type KeyMethod } from './sharedFleet.ts';
 import {
   deriveAndReplaceKeys,
   isDerivedFrom,
@@ -224,9 +224,10 @@ const serveKeysByPseudonym = async (
 
 /** Returns the handlers. In them, `context.epoch` is this validator's epoch, or null while it is not synchronised. */
 export const keyHandlers = (world: NodeActorWorld): AnswersOf<typeof keyRotationMachine> => ({
-  'keys.enrol': (_, request) => {
+  'keys.enrol': async (_, request) => {
     const { devices } = request.payload;
     audit(world.log, request, { devices: devices.length });
+    await assertRemovalsAreShared(world, devices);
     const removedMacs = devices.flatMap(({ deviceMac, kexKey }) => (kexKey === removedDeviceKey ? [deviceMac] : []));
     const unknown = removedMacs.filter((mac) => {
       const device = findEnrolled(world, mac);

@@ -14,11 +14,17 @@ import { compareBytes, fromBase64, fromHex, toBase64, toHex } from '../../protoc
 import { equalBytes } from '../../protocol/crypto.ts';
 import { KeyAgreementError } from '../../protocol/cryptoTypes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import type { DeriveRequest, KeyMaterialReply } from '../../protocol/identity/verbs.ts';
+import {
+  type DeriveRequest,
+  type EnrolRequest,
+  type KeyMaterialReply,
+  removedDeviceKey,
+} from '../../protocol/identity/verbs.ts';
+import { epochAt } from '../../protocol/time/epochs.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { memo } from '../../runtime/world/memory.ts';
 import { everyAligned, sleepUnlessAborted } from '../../timing/waiting.ts';
-import { clockFact, membersFact } from '../facts.ts';
+import { clockFact, clusterNow, epochTiming, keyValidityPeriod, membersFact } from '../facts.ts';
 import { tryStore } from '../tryStore.ts';
 import type { NodeActorWorld, NodeIdentity } from '../world.ts';
 import {
@@ -27,6 +33,7 @@ import {
   enrol,
   enrolledDevices,
   findEnrolled,
+  isRemoved,
   listDevicesInDifferingBuckets,
 } from './enrolled.ts';
 import { UnknownDeviceError } from './fleet.ts';
@@ -109,11 +116,11 @@ const syncFleetWith = async (world: NodeActorWorld, name: string, signal: AbortS
   }
 };
 
-const pullDevicesFrom = async (world: NodeActorWorld, name: string, signal: AbortSignal) => {
+/** Yields pages of another validator's devices, which include every device whose key differs from the local one. */
+async function* fetchDifferingDevices(world: NodeActorWorld, name: string, signal?: AbortSignal) {
   const checksums = toBase64(bucketChecksums(world));
-  const counts = { differing: 0, merged: 0 };
-  for (let firstBucket: number | null = 0; firstBucket !== null && !signal.aborted; ) {
-    const options = { timeoutMs: compareTimeoutMs, signal };
+  for (let firstBucket: number | null = 0; firstBucket !== null && !signal?.aborted; ) {
+    const options = { timeoutMs: compareTimeoutMs, ...(signal && { signal }) };
     const { devices, next: nextBucket }: VerbReply<'keys.enrolled'> = await askVerb(
       world.bus,
       name,
@@ -121,14 +128,61 @@ const pullDevicesFrom = async (world: NodeActorWorld, name: string, signal: Abor
       { sums: checksums, from: firstBucket },
       options,
     );
+    yield devices;
+    firstBucket = nextBucket;
+  }
+}
+
+const pullDevicesFrom = async (world: NodeActorWorld, name: string, signal: AbortSignal) => {
+  const counts = { differing: 0, merged: 0 };
+  for await (const devices of fetchDifferingDevices(world, name, signal)) {
     counts.differing += devices.length;
     for (let offset = 0; offset < devices.length; offset += devicesPerYield) {
       counts.merged += mergeDevices(world, devices.slice(offset, offset + devicesPerYield));
       await sleepUnlessAborted(world.clock, 0, signal);
     }
-    firstBucket = nextBucket;
   }
   return counts;
+};
+
+/**
+ * Refuses to enrol a removed device again while another validator may have missed the removal. Only the latest
+ * enrolment is replicated, so with the same key, that validator would never end the earlier keys and tokens.
+ * @throws FLEET_AWAY
+ */
+export const assertRemovalsAreShared = async (
+  world: NodeActorWorld,
+  devices: EnrolRequest['devices'],
+): Promise<void> => {
+  const removedAtMsByMac = new Map<string, number>();
+  for (const { deviceMac, kexKey } of devices) {
+    const device = findEnrolled(world, deviceMac);
+    if (kexKey === removedDeviceKey || device === undefined || !isRemoved(device)) continue;
+    const { enrolledAtMs: removedAtMs = 0 } = device;
+    // Keys can be derived ahead of their epoch.
+    const lastEpoch = epochAt(removedAtMs, epochTiming(world)) + 1 + world.config.parameters.epochTolerance;
+    if (clusterNow(world) < keyValidityPeriod(world, lastEpoch).validUntilMs)
+      removedAtMsByMac.set(deviceMac, removedAtMs);
+  }
+  const [firstMac] = removedAtMsByMac.keys();
+  if (firstMac === undefined) return;
+  const isBeforeRemoval = ({ deviceMac, kexKey, enrolledAtMs }: RemoteDevice): boolean =>
+    kexKey !== removedDeviceKey && enrolledAtMs < (removedAtMsByMac.get(deviceMac) ?? 0);
+  const assertSharedWith = async (name: string): Promise<void> => {
+    let missed: RemoteDevice | undefined;
+    try {
+      for await (const page of fetchDifferingDevices(world, name)) missed ??= page.find(isBeforeRemoval);
+    } catch (error) {
+      throw error instanceof IsochronError ? removalPendingError(firstMac, name) : error;
+    }
+    if (missed !== undefined) throw removalPendingError(missed.deviceMac, name);
+  };
+  await Promise.all(otherValidators(world).map(assertSharedWith));
+};
+
+const removalPendingError = (deviceMac: string, validator: string): IsochronError => {
+  const message = `device ${deviceMac} was removed, but ${validator} may not know that yet; enrol it again when that validator has caught up, or after the device's old keys have expired`;
+  return new IsochronError('FLEET_AWAY', 503, message, { details: { deviceMac } });
 };
 
 type RemoteDevice = VerbReply<'keys.enrolled'>['devices'][number];

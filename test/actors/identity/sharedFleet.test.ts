@@ -7,7 +7,7 @@ import { keyRotation } from '../../../actors/identity/keyRotation.ts';
 import { fromBase64, fromHex, toBase64, toHex } from '../../../protocol/bytes.ts';
 import { createSigner, x25519Agree, x25519Public } from '../../../protocol/crypto.ts';
 import { inverseSecret } from '../../../protocol/identity/inverseSecret.ts';
-import type { KeyMaterialReply } from '../../../protocol/identity/verbs.ts';
+import { type KeyMaterialReply, removedDeviceKey } from '../../../protocol/identity/verbs.ts';
 import { decodeToken } from '../../../protocol/tokens/mats.ts';
 import { signMessage } from '../../../protocol/wire.ts';
 import { anyDefinition } from '../../../runtime/core/definition/define.ts';
@@ -54,6 +54,30 @@ test('a validator with a new disk copies the fleet from the others, and then wor
   await cluster.clock.advance(10_000);
   expect(await keysBy(cluster, 'validator-3')).toEqual(own('validator-3'));
   await expect(keysBy(cluster, 'validator-3', '060000000002')).rejects.toMatchObject({ code: 'DEVICE_UNKNOWN' });
+});
+
+test('a removed device is enrolled again only when every validator has ended its keys', { tags: 'slow' }, async () => {
+  const cluster = await startSimulatedCluster({ validators: 3, parameters: { epochDurationMs: 600_000 } });
+  const [first, second, third] = ['validator-1', 'validator-2', 'validator-3'];
+  await enrol(cluster, [first, second, third]);
+  const before = await keysBy(cluster, third);
+  cluster.crash(third);
+  await enrol(cluster, [first, second], removedDeviceKey);
+  await expect(enrol(cluster, [first])).rejects.toMatchObject({ code: 'FLEET_AWAY' });
+  cluster.start(third);
+  await cluster.clock.advance(10_000);
+  await enrol(cluster, [first, second, third]);
+  expect((await keysBy(cluster, third)).digest).not.toBe(before.digest);
+});
+
+test('a validator that stays down does not keep a removed device out for good', { tags: 'slow' }, async () => {
+  const cluster = await startSimulatedCluster({ validators: 3 });
+  await enrol(cluster, ['validator-1', 'validator-2', 'validator-3']);
+  cluster.crash('validator-3');
+  await enrol(cluster, ['validator-1', 'validator-2'], removedDeviceKey);
+  await cluster.clock.advance(40_000);
+  await enrol(cluster, ['validator-1', 'validator-2']);
+  expect(await keysBy(cluster, 'validator-1')).toEqual(own('validator-1'));
 });
 
 test("a validator that was down adopts the key that replaced a device's old one", { tags: 'slow' }, async () => {

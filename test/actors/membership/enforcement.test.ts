@@ -237,6 +237,8 @@ describe('an enrolled device', () => {
     expect(await enrol(node, removedDeviceKey)).toMatchObject({ unknown: [deviceMac] });
     await expect(admit(node, deviceMac)).rejects.toMatchObject({ code: 'DEVICE_UNKNOWN' });
     expect(await keyActor(node).request('operator', 'keys.fleet', {})).toMatchObject({ devices: 2 });
+    for (const peer of ['validator-1', 'validator-3'])
+      node.connect(peer).answer('keys.enrolled', () => ({ devices: [], next: null }));
     await enrol(node, firstKey);
     expect(await (await admit(node, deviceMac))()).toEqual(everything);
   });
