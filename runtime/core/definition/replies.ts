@@ -122,8 +122,10 @@ export interface Requestable<
    * `REPLY_EXPIRED` if an earlier attempt was handled, but its reply is no longer stored
    */
   request<Type extends string = EventFromLogic<M>['type']>(
-    // A mistyped event makes the intersection `never`, so the second member gives the compiler something to explain.
-    event: (EventFromLogic<M> & { readonly type: Type }) | NoInfer<EventFromLogic<M>>,
+    // Without the condition, a mistyped event would make the intersection `never`, and the error unreadable.
+    event: EventFromLogic<M> & {
+      readonly type: [Type] extends [EventFromLogic<M>['type']] ? Type : EventFromLogic<M>['type'];
+    },
     options?: RequestOptions<M>,
   ): Promise<RequestOutcome<M, (Replies & AnyReplies)[Type], (Errors & AnyErrors)[Type]>>;
 }
