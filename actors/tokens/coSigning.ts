@@ -66,7 +66,7 @@ export const createSignatureShares = async (
   });
   if (more !== undefined)
     return { parts: outcomes.map((outcome) => (typeof outcome === 'string' ? outcome : { refused: outcome.message })) };
-  const [outcome] = outcomes;
+  const [outcome = new SignerError('the signer skipped this token')] = outcomes;
   if (outcome instanceof IsochronError) throw outcome;
   return { part: outcome };
 };

@@ -118,12 +118,12 @@ const requestParts = async (world: NodeActorWorld, name: string, drafts: readonl
   const send = async ([first, ...more]: readonly SignRequest[]) => {
     if (first === undefined) return [];
     const request = more.length === 0 ? first : { ...first, more };
-    const reply = await askVerb(world.bus, name, 'signer.sign', request, { timeoutMs: signerTimeoutMs }).catch(
-      (error: unknown) => ({ part: { refused: String(error) }, parts: undefined }),
+    const batch = [first, ...more];
+    const parts = await askVerb(world.bus, name, 'signer.sign', request, { timeoutMs: signerTimeoutMs }).then(
+      (reply) => ('parts' in reply ? reply.parts : [reply.part]),
+      (error: unknown) => batch.map(() => ({ refused: String(error) })),
     );
-    const missing = typeof reply.part === 'object' ? reply.part : { refused: 'the reply has no signature share' };
-    const parts = reply.parts ?? [reply.part];
-    return [first, ...more].map((_, position) => parts[position] ?? missing);
+    return batch.map((_, position) => parts[position] ?? { refused: 'the reply has no signature share' });
   };
   const parts = (await Promise.all(batches.map(send))).flat();
   const refusal = parts.find((part) => typeof part === 'object');

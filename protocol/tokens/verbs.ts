@@ -215,13 +215,14 @@ export const tokenMethods = {
         .optional()
         .describe('Further tokens to sign in the same round.'),
     }),
-    reply: z.object({
-      part: hex(32).optional().describe('The signature share. Present if the request has no `more`.'),
-      parts: z
-        .array(z.union([hex(32), z.object({ refused: z.string() })]))
-        .optional()
-        .describe('If the request has `more`, the signature share of every token, or the reason for refusing it.'),
-    }),
+    reply: z.union([
+      z.object({ part: hex(32).describe('The signature share, if the request has no `more`.') }),
+      z.object({
+        parts: z
+          .array(z.union([hex(32), z.object({ refused: z.string() })]))
+          .describe('If the request has `more`, the signature share of every token, or the reason for refusing it.'),
+      }),
+    ]),
     ...validatorMethodOptions,
   },
 } as const satisfies RpcMethodTable;

@@ -265,7 +265,7 @@ describe('co-signing', () => {
     await node.clock.settle();
     expect(node.events).toMatchObject([{ request: { task: { items: { length: 2 } } } }]);
     settleSignerTask(node.world, 1, { value: [{ value: filled(32, 1) }, { value: filled(32, 2) }] });
-    expect((await reply).parts).toEqual([
+    expect(await reply).toHaveProperty('parts', [
       { refused: expect.stringContaining('proof') },
       '01'.repeat(32),
       { refused: expect.stringContaining('region') },
