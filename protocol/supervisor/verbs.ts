@@ -95,6 +95,10 @@ const treeNodeFieldsSchema = z.object({
     .describe('The state the child was in when it failed. Present until the child is running again.'),
   startsInMs: z.number().optional().describe('Time until the child is restarted.'),
   hasKeys: z.boolean().optional().describe('Whether the child is a group of keyed actors, which `actor.keys` lists.'),
+  storageId: z
+    .string()
+    .optional()
+    .describe('For keyed actors that have started: an opaque ID that is equal in the processes that share them.'),
   isSingleton: z.boolean().optional().describe('Whether the child is a singleton.'),
   supervision: supervisionSchema.optional().describe('For a running supervisor: its strategy and restart budget.'),
   detachedCrashes: z

@@ -116,6 +116,8 @@ export class Child implements MailboxHost, DirectoryEntry {
   finalView: MachineView | undefined;
   /** The dead letters of a singleton that has finished. */
   finalDeadLetters: DeadLetterSource | undefined;
+  /** Identifies the child's keyed actors. It outlives the incarnation, so that a stopped child still reports it. */
+  storageId: string | undefined;
   /** The number of the current or last incarnation, or 0 before the first start. */
   incarnation = 0;
   /** The number of messages to this child that became dead letters. */
@@ -431,6 +433,7 @@ export class Incarnation implements ChildHooks, AttributionTarget {
   started(): void {
     const { child, number } = this;
     if (!this.#isCurrent) return;
+    child.storageId = this.unit?.byKey?.storageId;
     child.supervisor.input({ type: 'child.started', id: child.name, incarnation: number });
     // A child that was told to stop meanwhile does not count as up.
     if (child.supervisor.childState(child.name)?.status === 'up') child.notifyWaiters({ type: 'up' });

@@ -125,6 +125,7 @@ export const toTreeNode = (state: ChildState, child: Child, nowMs: number): Tree
     ...(lastExit?.type === 'killed' && child.killedBy !== undefined && { killedBy: child.killedBy }),
     ...(handle === undefined && describePendingRestart(child, lastExit)),
     ...(definition.kind === 'program' && definition.definition.hasKeys && { hasKeys: true }),
+    ...(child.storageId !== undefined && { storageId: child.storageId }),
     ...(definition.kind === 'program' && definition.definition.isSingleton && { isSingleton: true }),
     ...(hasChildren(handle) && { supervision: supervisionOf(handle.state, nowMs) }),
     children: hasChildren(handle) ? handle.children() : stoppedChildren(definition, child.directory.idOf),

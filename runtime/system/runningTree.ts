@@ -129,8 +129,9 @@ export class RunningTree {
    * @throws if the id is not a child of this tree; UnitStateError if it hosts none
    */
   actorsOf(id: string): KeyedActors {
-    const actors = this.child(id).current?.unit?.byKey;
-    if (actors === undefined) throw new UnitStateError(id, 'has no keyed actors');
+    const { current, hasKeys } = this.child(id);
+    const actors = current?.unit?.byKey;
+    if (actors === undefined) throw new UnitStateError(id, hasKeys ? 'is not running' : 'has no keyed actors');
     return actors;
   }
 

@@ -15,6 +15,8 @@ import type { StoredEvent } from './recipient.ts';
 export interface KeyedActors {
   readonly definition: AnyDefinition;
   readonly project?: Projection | undefined;
+  /** @internal Equal in the processes that share these actors. Undefined before the child has started. */
+  readonly storageId?: string | undefined;
   /** Sends an event. Resolves with true once the resulting state is stored. */
   send(token: string, key: string, event: AnyEventObject): Promise<boolean>;
   /**

@@ -30,7 +30,7 @@ interface StorageClient<T> {
   /** Registers a function to call when the child exits. */
   readonly onCleanup: (cleanup: () => void) => void;
   /** Starts using the storage. On a broker, it is called again after a timeout. */
-  readonly join: (storage: ActorStorage) => Promise<T>;
+  readonly join: (storage: ActorStorage, storageId: string) => Promise<T>;
 }
 
 export const openKeyedStorage = <T>(settings: StorageSettings, user: StorageClient<T>): Promise<T> => {
@@ -40,7 +40,8 @@ export const openKeyedStorage = <T>(settings: StorageSettings, user: StorageClie
   const { definition, historyMs, runsHere } = settings;
   if (!runsHere) log.warn('runs_here_ignored', { unit: id });
   migrateLegacyTokens(store, definition.name);
-  return join(createLocalActorStorage({ store, clock, random, name: definition.name, historyMs, reporter: monitor }));
+  const options = { store, clock, random, name: definition.name, historyMs, reporter: monitor };
+  return join(createLocalActorStorage(options), `local:${id}`);
 };
 
 const openSharedStorage = async <T>(broker: Broker, settings: StorageSettings, user: StorageClient<T>): Promise<T> => {
@@ -60,7 +61,7 @@ const openSharedStorage = async <T>(broker: Broker, settings: StorageSettings, u
   const history = historyMs === undefined ? undefined : { maxAgeMs: historyMs, updates: true };
   const options = { broker, address, clock, random, history, shards: settings.shards, observer: monitor };
   const storage = await retryOnTimeout(() => createSharedActorStorage({ ...options, restoreGeneration }));
-  return retryOnTimeout(() => join(storage));
+  return retryOnTimeout(() => join(storage, `shared:${address.name}`));
 };
 
 /** Returns the definition's name, qualified with the namespace of its service. */

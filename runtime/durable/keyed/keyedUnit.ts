@@ -71,6 +71,7 @@ export interface KeyedSettings {
 /** The components that are created once the storage is open. */
 interface OpenResources {
   readonly storage: ActorStorage;
+  readonly storageId: string;
   readonly actors: LocalActors;
   readonly placement: Placement;
   readonly forwarder: Forwarder;
@@ -147,7 +148,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
       monitor: this.#monitor,
       isWanted: () => this.#exitReason === undefined,
       onCleanup: (cleanup) => this.#cleanups.push(cleanup),
-      join: (storage) => this.#join(storage),
+      join: (storage, storageId) => this.#join(storage, storageId),
     });
     storageOpening.then(
       (resources) => this.#onStarted(resources),
@@ -155,7 +156,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     );
   }
 
-  async #join(storage: ActorStorage): Promise<OpenResources> {
+  async #join(storage: ActorStorage, storageId: string): Promise<OpenResources> {
     const { world, reach: router } = this.#context;
     const { definition, historyMs, sanitize, runsHere, subject } = this.#settings;
     const deadLetters = new DeadLetterStore(storage.deadLetters, world, definition.name);
@@ -206,6 +207,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     if (deployment !== undefined) actors.startDeploymentPass(placement);
     return {
       storage,
+      storageId,
       actors,
       placement,
       forwarder: new Forwarder({ id: this.id, placement, clock: world.clock }),
@@ -240,6 +242,10 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   get #resources(): OpenResources {
     if (this.#openResources === undefined) throw new UnitStateError(this.id, 'is not running');
     return this.#openResources;
+  }
+
+  get storageId(): string | undefined {
+    return this.#openResources?.storageId;
   }
 
   /** This process's id, and the liveness of the other processes that run these actors. */
