@@ -25,13 +25,18 @@ interface RequestConnection {
 }
 
 /** Returns the node names of the applications, sorted. */
-export const findProcesses = async (connection: RequestConnection): Promise<readonly string[]> => {
-  const names = new Set<string>();
+export const findProcesses = async (connection: RequestConnection): Promise<readonly string[]> => [
+  ...new Set(await pingProcesses(connection)),
+];
+
+/** Returns one node name for each process, sorted. A name is repeated if several processes use it. */
+export const pingProcesses = async (connection: RequestConnection): Promise<readonly string[]> => {
+  const names: string[] = [];
   for await (const message of await connection.requestMany('$SRV.PING', '', discoveryOptions)) {
     const { data } = pingSchema.safeParse(message.json());
     // Applications advertise the role `validator`, which distinguishes them from clients such as the CLI.
     if (data?.metadata.cluster === standaloneClusterName && data.metadata.role === 'validator')
-      names.add(data.metadata.node);
+      names.push(data.metadata.node);
   }
-  return [...names].sort();
+  return names.sort();
 };

@@ -54,7 +54,7 @@ export const countStuckActors = (
   const childrenByPath = new Map<string, TreeNode>();
   for (const tree of trees) {
     for (const child of findDurableChildren(tree))
-      childrenByPath.set(tree.actor + child.id.slice(child.id.indexOf('/')), child);
+      childrenByPath.set(child.storageId ?? tree.actor + child.id.slice(child.id.indexOf('/')), child);
   }
   return Promise.all([...childrenByPath.values()].map((child) => queryCounts(connection, child)));
 };

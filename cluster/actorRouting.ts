@@ -39,7 +39,7 @@ export const parseActorAddress = (id: string): ActorAddress => {
     : { id: `${node}/${path.at(-1)}`, to: node, isBare: false };
 };
 
-export type Connection = Pick<OperatorConnection, 'bus' | 'isApplication' | 'nodes'>;
+export type Connection = Pick<OperatorConnection, 'bus' | 'isApplication' | 'nodes' | 'duplicateNames'>;
 
 /**
  * Resolves an ID as the user typed it. In an application, a bare ID is a process, or the name of an actor that only one
@@ -55,36 +55,29 @@ export const resolveAddress = async (connection: Connection, text: string): Prom
     if (!names.includes(address.to)) throw new UnknownIdError(address.id, names);
     return address;
   }
-  const [id = '', ...otherIds] = await findActorIds(connection, text);
+  const [id = '', ...otherIds] = (await findActors(connection, text)).actors.map((actor) => actor.id);
   if (otherIds.length > 0)
     throw new UsageError(`several processes run '${text}'; specify one of ${[id, ...otherIds].join(', ')}`);
-  return parseActorAddress(id);
-};
-
-/**
- * Resolves the ID of keyed actors or a job pool. The process may be omitted, as in `order`, because every process that
- * hosts the actors gives the same reply.
- * @throws UnknownIdError
- */
-export const resolveKeyedAddress = async (connection: Connection, text: string): Promise<ActorAddress> => {
-  if (text.includes('/') || connection.nodes.some(({ name }) => name === text)) return resolveAddress(connection, text);
-  const [id = ''] = await findActorIds(connection, text);
   return parseActorAddress(id);
 };
 
 const lookupRequestOptions = { timeoutMs: 2_000 };
 
 /**
- * Returns the IDs of the actors with this name, in the processes that respond.
- * @throws UnknownIdError if there are none; the bus error if no process responds
+ * Returns the actors with this name, and the names of the processes that did not respond.
+ * @throws UnknownIdError if there are no such actors; the bus error if no process responds
  */
-const findActorIds = async ({ bus, nodes }: Connection, name: string): Promise<readonly string[]> => {
+export const findActors = async (
+  { bus, nodes }: Connection,
+  name: string,
+): Promise<{ readonly actors: readonly [TreeNode, ...TreeNode[]]; readonly silentNames: readonly string[] }> => {
   const results = await Promise.allSettled(
     nodes.map((node) => askVerb(bus, node.name, 'supervisor.tree', {}, lookupRequestOptions)),
   );
   const trees = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
-  const ids = trees.flatMap((tree) => findInTree(tree, `${tree.id}/${name}`)?.id ?? []);
-  if (ids.length > 0) return ids;
+  const [actor, ...otherActors] = trees.flatMap((tree) => findInTree(tree, `${tree.id}/${name}`) ?? []);
+  const silentNames = nodes.flatMap((node, i) => (results[i]?.status === 'rejected' ? [node.name] : []));
+  if (actor !== undefined) return { actors: [actor, ...otherActors], silentNames };
   const [firstResult] = results;
   if (trees.length === 0 && firstResult?.status === 'rejected') throw firstResult.reason;
   const names = trees.flatMap(flattenTree).map(({ id }) => id.slice(id.indexOf('/') + 1));

@@ -34,6 +34,8 @@ export interface OperatorConnection {
   readonly record: ClusterRecord | undefined;
   /** Members in the membership file, validators first. The processes of applications are listed as clients. */
   readonly nodes: readonly { readonly name: string; readonly role: MemberRole }[];
+  /** The names that several processes use. Each of those processes executes every request to that name. */
+  readonly duplicateNames?: readonly string[];
   /** The credentials for commands that open their own NATS connection. `server` is empty without NATS. */
   readonly login: { readonly server: string; readonly seed: string };
   /** Closes the connection. `main` calls it when the command finishes, but it may be called earlier. */
@@ -125,7 +127,7 @@ const standaloneConnection = (
 ): OperatorConnection => {
   const close = (): Promise<void> => bus.drain();
   caller.onExit(close);
-  const nodes = names.map((name) => ({ name, role: 'client' }) as const);
+  const nodes = [...new Set(names)].map((name) => ({ name, role: 'client' }) as const);
   return {
     bus,
     isApplication: true,
@@ -133,6 +135,7 @@ const standaloneConnection = (
     dir: '',
     record: undefined,
     nodes,
+    duplicateNames: names.filter((name, i) => names.indexOf(name) !== i),
     login: { server, seed: '' },
     close,
   };

@@ -1,5 +1,5 @@
 /** Discovers the applications that run actors on a NATS server without a cluster. */
-import { findProcesses } from '../bus/findProcesses.ts';
+import { pingProcesses } from '../bus/findProcesses.ts';
 import { withoutCredentials } from '../bus/nats/servers.ts';
 import { errorText } from '../protocol/errors.ts';
 import { ClusterRecords } from './clusterRecords.ts';
@@ -11,7 +11,7 @@ import { loginFailureText, resolveServerLogin } from './serverLogin.ts';
 const retryMs = 300;
 
 /**
- * Returns the names of the applications' processes.
+ * Returns the names of the applications' processes. A name is repeated if several processes use it.
  * @throws NoClusterError if the user selected a server without applications, and otherwise ClusterUnavailableError
  */
 export const listApplications = async (
@@ -23,7 +23,7 @@ export const listApplications = async (
   let reason = `no application is running actors at ${withoutCredentials(url)}`;
   try {
     const connection = await createConnector({ ...login, node: 'operator', echo: false }, () => retryMs)();
-    const names = await findProcesses(connection).finally(() => connection.close());
+    const names = await pingProcesses(connection).finally(() => connection.close());
     if (names.length > 0) return names;
   } catch (error) {
     // "No responders" only means that the server has no applications, which the default reason already says.

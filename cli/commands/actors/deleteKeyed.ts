@@ -1,7 +1,8 @@
 /** `isochron stop <id> --key <key> --delete` permanently deletes one keyed actor. */
-import { requestForActor, resolveKeyedAddress } from '../../../cluster/actorRouting.ts';
+import { requestForActor } from '../../../cluster/actorRouting.ts';
 import { callerName, connectTarget } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
+import { resolveUnambiguousKeyedAddress } from '../../../cluster/keyedRouting.ts';
 import { NoStateError } from '../../../runtime/core/errors.ts';
 import type { Arguments } from '../../arguments.ts';
 import { confirmRisk } from '../../confirm.ts';
@@ -21,7 +22,7 @@ export const deleteKeyedActor = async (context: Context, args: Arguments<'stop'>
   if (key === undefined || name === undefined || otherNames.length > 0)
     throw new UsageError('--delete needs one keyed actor and its key, as in: isochron stop order --key A-17 --delete');
   const connection = await connectTarget(context);
-  const address = await resolveKeyedAddress(connection, name);
+  const address = await resolveUnambiguousKeyedAddress(connection, name);
   const { id } = address;
   const actor = `${id} (key ${key})`;
   const risk = `the state, history and dead letters of ${actor} would be deleted permanently`;

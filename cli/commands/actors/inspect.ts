@@ -9,12 +9,12 @@ import {
   findInTree,
   requestForActor,
   resolveAddress,
-  resolveKeyedAddress,
   suggestActorId,
   unknownIdError,
 } from '../../../cluster/actorRouting.ts';
 import { commandOn, connectTarget, type OperatorConnection } from '../../../cluster/connect.ts';
 import { UnknownIdError } from '../../../cluster/errors.ts';
+import { resolveKeyedAddress } from '../../../cluster/keyedRouting.ts';
 import { applicationRootName } from '../../../cluster/status/view.ts';
 import { ignoreIsochronError } from '../../../protocol/errors.ts';
 import type { HistoryStep, PendingWork, TreeNode } from '../../../protocol/supervisor/verbs.ts';
@@ -33,7 +33,10 @@ import { isObject, stateLines } from './stateOutline.ts';
 export const run = async (context: Context, args: Arguments<'inspect'>): Promise<undefined> => {
   const { id: text, key } = args;
   const connection = await connectTarget(context);
-  const address = await (key === undefined ? resolveAddress : resolveKeyedAddress)(connection, text);
+  const address =
+    key === undefined
+      ? await resolveAddress(connection, text)
+      : await resolveKeyedAddress(connection, text, context.output);
   if (address.isBare) await inspectNode(context.output, connection, address);
   else await inspectActor(context, connection, address, key);
 };

@@ -1,8 +1,9 @@
 /** `isochron ps --keyed` lists stored keyed actors and their states, without activating them. */
 
-import { requestForActor, resolveKeyedAddress } from '../../../cluster/actorRouting.ts';
+import { requestForActor } from '../../../cluster/actorRouting.ts';
 import { connectTarget } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
+import { resolveKeyedAddress } from '../../../cluster/keyedRouting.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
@@ -24,7 +25,7 @@ export const listKeyedActors = async (context: Context, name: string, args: Argu
   const showsTable = output.interactive || args.all;
   const details = showsTable || output.json || filter.status !== undefined;
   const connection = await connectTarget(context);
-  const address = await resolveKeyedAddress(connection, name);
+  const address = await resolveKeyedAddress(connection, name, output);
   const { id } = address;
   const fetchPage = (after: string | undefined, limit: number): Promise<VerbReply<'actor.keys'>> =>
     requestForActor(connection, address, 'actor.keys', { ...filter, id, details, after, limit }).catch(

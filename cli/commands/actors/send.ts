@@ -8,12 +8,12 @@ import {
   findInTree,
   requestForActor,
   resolveAddress,
-  resolveKeyedAddress,
   suggestActorId,
 } from '../../../cluster/actorRouting.ts';
 import { callerName, connectTarget } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { readInput } from '../../../cluster/files/read.ts';
+import { resolveKeyedAddress } from '../../../cluster/keyedRouting.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
@@ -32,7 +32,10 @@ export const run = async (context: Context, args: Arguments<'send'>): Promise<Ex
   const { id: text, event: type, key } = args;
   const event = { ...(await readEventData(context, args.data)), type };
   const connection = await connectTarget(context);
-  const address = await (key === undefined ? resolveAddress : resolveKeyedAddress)(connection, text);
+  const address =
+    key === undefined
+      ? await resolveAddress(connection, text)
+      : await resolveKeyedAddress(connection, text, context.output);
   const { id } = address;
   if (address.isBare) throw await notAnActorError(connection, id);
   if (args.dryRun) {
