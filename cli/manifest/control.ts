@@ -30,7 +30,7 @@ export const controlCommands = [
   {
     name: 'send',
     summary: 'send an event to an actor',
-    description: `An actor accepts only events that it declares as operable (see isochron inspect). Other events are rejected (exit 7). A warning is printed if the actor's current state does not handle the event. If a keyed actor rejects the event, the command exits 3 and creates no actor. ${auditNote}`,
+    description: `An actor accepts only events that it declares as operable (see isochron inspect). Other events are rejected (exit 7). A warning is printed if the actor's current state does not handle the event. If a keyed actor rejects the event, the command exits 3 and creates no actor. For an existing keyed actor, failed guards count as a rejection only if its definition has an errors entry for the event. ${auditNote}`,
     json: '{id, event, done}; with --dry-run, {id, event, value, tags, status, changed, taken, actions}',
     args: [requiredIdArgument, { name: 'event', summary: 'the event type', required: true }],
     options: [

@@ -11,15 +11,16 @@ import type { BusRequest, RequestHandler } from '../../bus/bus.ts';
 import type { RpcMethodSpec } from '../../protocol/declaration.ts';
 import type { HistoryStep, TreeNode } from '../../protocol/supervisor/verbs.ts';
 import { type GivenReply, type Verb, type VerbRequest, verbs } from '../../protocol/verbs.ts';
+import type { RequestError } from '../core/definition/replies.ts';
 import { NoStateError, NotOperableError, UnitStateError } from '../core/errors.ts';
 import { Instance } from '../core/instance/instance.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import { withCaller } from '../core/messaging/caller.ts';
-import type { KeyedActorSummary } from '../core/messaging/keyedActors.ts';
+import type { CallResult, KeyedActorSummary } from '../core/messaging/keyedActors.ts';
 import type { StateEntry } from '../durable/evolution/matchStored.ts';
 import { initialViewOf, isRejectedAtStart } from '../durable/keyed/queries/initialView.ts';
 import { idPartOf, tokenOf } from '../durable/record.ts';
-import { DeadLetterQueue, LetterNotFoundError } from '../durable/requests.ts';
+import { DeadLetterQueue, decodeCallReply, LetterNotFoundError } from '../durable/requests.ts';
 import { pendingWorkOf } from '../durable/state/pendingWork.ts';
 import { isPlainObject } from '../durable/state/values.ts';
 import { IsolatedChild } from '../isolation/isolatedUnit.ts';
@@ -168,11 +169,9 @@ const handleSend = async (
   // The event may crash a temporary child, which is then no longer in the tree.
   const { current, baseDefinition } = tree.child(id);
   if (current === undefined) throw new UnitStateError(id, 'is not running');
-  if (key !== undefined) await checkFirstEvent(tree, world, { id, key, event });
-  else if (current.unit?.byKey !== undefined) throw new UnitStateError(id, 'hosts keyed actors: specify a key');
-  const isAccepted = resolveDestination(tree, id, key).send(withCaller(event, undefined));
-  if (key !== undefined && !(await isAccepted))
-    throw new UnitStateError(id, `did not accept the event ${event.type} for the key '${key}'`);
+  if (key !== undefined) return sendToKeyedActor(tree, world, { id, key, event });
+  if (current.unit?.byKey !== undefined) throw new UnitStateError(id, 'hosts keyed actors: specify a key');
+  const isAccepted = tree.destination(id).send(withCaller(event, undefined));
   // Wait until a singleton has stored the event or its effect, so that a successful reply means the event is durable.
   const { kind, definition } = baseDefinition;
   if (kind === 'program' && definition.isSingleton && isAccepted instanceof Promise && !(await isAccepted))
@@ -180,15 +179,34 @@ const handleSend = async (
   return { done: true };
 };
 
+interface KeyedEvent {
+  readonly id: string;
+  readonly key: string;
+  readonly event: AnyEventObject;
+}
+
+const sendToKeyedActor = async (tree: RunningTree, world: World, request: KeyedEvent): Promise<{ done: true }> => {
+  await checkFirstEvent(tree, world, request);
+  const { id, key } = request;
+  const actors = tree.actorsOf(id);
+  const { name, errors = {} } = actors.definition;
+  const token = tokenOf(name, key);
+  const event = withCaller(request.event, undefined);
+  // An `errors` entry makes failed guards a refusal, but only a request evaluates it.
+  const result: CallResult = Object.hasOwn(errors, event.type)
+    ? await actors.call(token, key, event)
+    : { outcome: await actors.send(token, key, event) };
+  if (result.outcome === true) return { done: true };
+  const code = (decodeCallReply(result) as RequestError | undefined)?.code;
+  const reason = code === undefined ? '' : `: ${code}`;
+  throw new UnitStateError(id, `did not accept the event ${event.type} for the key '${key}'${reason}`);
+};
+
 /**
  * Rejects an event that a new keyed actor would not accept, without starting that actor. Once started, an actor with an
  * initial timer or task is stored, so a mistyped key would leave one behind.
  */
-const checkFirstEvent = async (
-  tree: RunningTree,
-  world: World,
-  { id, key, event }: { readonly id: string; readonly key: string; readonly event: AnyEventObject },
-): Promise<void> => {
+const checkFirstEvent = async (tree: RunningTree, world: World, { id, key, event }: KeyedEvent): Promise<void> => {
   const { definition, reading: storedActors } = tree.actorsOf(id);
   // A record that cannot be read here may still exist, so its owner decides.
   const isNew = await storedActors.peek(tokenOf(definition.name, key)).then(

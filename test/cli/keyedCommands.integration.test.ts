@@ -111,3 +111,12 @@ test('the processes of one application are not ambiguous, and a running one serv
   for (const line of [...releasedLines, 'stop order --key A --delete --yes'])
     expect(await call(line), line).toMatchObject({ code: 0, stderr: '' });
 });
+
+test('send fails for an event that a request would report as refused', async () => {
+  const { call } = await startProcesses('local', [['shop', 'shop']]);
+  expect(await call('send order reserve --key A --json')).toMatchObject({
+    code: 3,
+    stdout: '',
+    stderr: expect.stringContaining('OUT_OF_STOCK'),
+  });
+});
