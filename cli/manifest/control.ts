@@ -67,8 +67,8 @@ export const controlCommands = [
   {
     name: 'stop',
     summary: 'stop a node or actor, or delete a keyed actor',
-    description: `A stopped node stays stopped even if the cluster is restarted. A stopped actor or nats-server starts again when its parent process does. On a terminal, stopping a whole node requires confirmation. The last nats-server cannot be stopped (exit 7), because commands need it to reach the cluster.\n\nWith --key and --delete, it permanently deletes a keyed actor, and exits 4 if the key has no state. Without a terminal, this requires --yes. ${auditNote}`,
-    json: `${controlJsonHelp}; with --delete, {id, key, action, done}`,
+    description: `A stopped node stays stopped even if the cluster is restarted. A stopped actor or nats-server starts again when its parent process does. On a terminal, stopping a whole node requires confirmation. The last nats-server cannot be stopped (exit 7), because commands need it to reach the cluster.\n\nWith --key and --delete, it permanently deletes a keyed actor, and exits 4 if the key has neither state nor dead letters. Without a terminal, this requires --yes. ${auditNote}`,
+    json: `${controlJsonHelp}; with --delete, {id, key, action, done, hadState, deadLetters}`,
     args: [idsArgument],
     options: [keyOption, { name: 'delete', summary: "with --key: delete the actor's state, history and dead letters" }],
     examples: {

@@ -391,7 +391,10 @@ export const supervisorMethods = {
   'actor.delete': {
     ...controlMethod('Permanently deletes a keyed actor, with its state, timers, history and dead letters.'),
     request: z.object({ id: actorIdSchema, key: actorKeySchema.unwrap(), by: callerSchema }),
-    reply: z.object({ deleted: z.boolean().describe('False if the key had no state.') }),
+    reply: z.object({
+      deleted: z.boolean().describe('False if the key had no state.'),
+      deadLetters: z.int().describe('Number of dead letters that were deleted. A key without state can have some.'),
+    }),
   },
   'actor.snapshot': {
     summary: "Returns an actor's state, tags and context. By default, it neither creates nor activates a keyed actor.",

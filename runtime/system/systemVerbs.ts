@@ -225,7 +225,9 @@ const handleDelete = async (tree: RunningTree, { id, key }: VerbRequest<'actor.d
   // A pool must cancel a running job before it deletes the job's actor.
   if (!Object.is(actors, tree.child(id).current?.unit))
     throw new UnitStateError(id, 'is a job pool: the application must delete its jobs with `forget`');
-  return { deleted: await actors.forget(tokenOf(actors.definition.name, key), key) };
+  const token = tokenOf(actors.definition.name, key);
+  const { total: deadLetters } = await actors.letters.list(token, { limit: 1 });
+  return { deleted: await actors.forget(token, key), deadLetters };
 };
 
 const handleSnapshot = async (

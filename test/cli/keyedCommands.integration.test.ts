@@ -3,7 +3,10 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { createMachine } from 'xstate';
+import { connectNats } from '../../bus/nats/transport.ts';
 import { type ActorSystem, createSystem, defineActor, keyed } from '../../index.ts';
+import { createClock } from '../../runtime/clock/clock.ts';
+import { createRandom } from '../../runtime/world/random.ts';
 import { createSharedCli } from '../support/cli.ts';
 import { startJetStream } from '../support/servers/jetStreamServer.ts';
 import { requireNatsServer } from '../support/servers/natsServer.ts';
@@ -118,5 +121,28 @@ test('send fails for an event that a request would report as refused', async () 
     code: 3,
     stdout: '',
     stderr: expect.stringContaining('OUT_OF_STOCK'),
+  });
+});
+
+test('deleting a key that has only a dead letter reports that dead letter', async () => {
+  const { call } = await startProcesses('local', [['shop', 'shop']]);
+  await call('send order jam --key B');
+  expect(await call('stop order --key B --delete --yes')).toMatchObject({
+    code: 0,
+    stdout: 'deleted 1 dead letter of shop/order (key B), which had no state\n',
+  });
+  expect((await call('stop order --key B --delete --yes')).code).toBe(4);
+});
+
+test('a process that lacks the method for deleting is not mistaken for a missing actor', async () => {
+  const parts = { clock: createClock(), random: createRandom() };
+  const bus = await connectNats({ ...parts, servers: server.url, cluster: 'local', node: 'old' });
+  onTestFinished(() => bus.drain());
+  // Serving any method makes the process discoverable.
+  bus.answer('supervisor.stop', () => ({ done: true }));
+  await bus.flush();
+  expect(await cli.call('stop', 'old/order', '--key', 'A', '--delete', '--yes', '--nats', server.url)).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('nothing was deleted'),
   });
 });

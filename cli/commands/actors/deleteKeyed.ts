@@ -3,11 +3,13 @@ import { requestForActor } from '../../../cluster/actorRouting.ts';
 import { callerName, connectTarget } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { resolveUnambiguousKeyedAddress } from '../../../cluster/keyedRouting.ts';
+import { IsochronError } from '../../../protocol/errors.ts';
 import { NoStateError } from '../../../runtime/core/errors.ts';
 import type { Arguments } from '../../arguments.ts';
 import { confirmRisk } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
+import { formatCount } from '../../render/text.ts';
 
 /** The application retries a deletion for 20 seconds during a failover. */
 const deleteRequestOptions = { timeoutMs: 30_000 };
@@ -28,8 +30,24 @@ export const deleteKeyedActor = async (context: Context, args: Arguments<'stop'>
   const risk = `the state, history and dead letters of ${actor} would be deleted permanently`;
   if (!(await confirmRisk(context, risk, `Permanently delete ${actor}?`))) return exitCodes.failure;
   const request = { id, key, by: callerName() };
-  const { deleted } = await requestForActor(connection, address, 'actor.delete', request, deleteRequestOptions);
-  if (!deleted) throw new NoStateError(id, key);
-  context.output.confirmation({ id, key, action: 'delete', done: true }, () => `deleted ${actor}`);
+  const { deleted: hadState, deadLetters } = await requestForActor(
+    connection,
+    address,
+    'actor.delete',
+    request,
+    deleteRequestOptions,
+  ).catch((error: unknown) => {
+    // This error has the exit code 4, which a script would take to mean that the actor is already gone.
+    if (!(error instanceof IsochronError) || error.code !== 'UNKNOWN_VERB') throw error;
+    throw new UsageError(
+      `${id} runs an earlier version of Isochron, which does not support --delete, so nothing was deleted; upgrade it, or call system.forget in the application`,
+    );
+  });
+  if (!hadState && deadLetters === 0) throw new NoStateError(id, key);
+  const letters = formatCount(deadLetters, 'dead letter');
+  context.output.confirmation({ id, key, action: 'delete', done: true, hadState, deadLetters }, () => {
+    if (!hadState) return `deleted ${letters} of ${actor}, which had no state`;
+    return deadLetters === 0 ? `deleted ${actor}` : `deleted ${actor} and ${letters}`;
+  });
   return exitCodes.ok;
 };
