@@ -6,8 +6,8 @@
 /** Every number with up to 15 digits and a short exponent is exact, so most texts need no closer look. */
 const candidatePattern = /\d{16}|\d[eE]\+?\d\d|\.\d+[eE]/;
 const stringOrNumberPattern = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/gs;
-/** Programs print a floating-point number with up to this many digits, of which the last may be inexact. */
-const floatDigitsMax = 17;
+/** C programs commonly print a float with this many digits (`%.17g`), instead of in its shortest form. */
+const longFloatDigits = 17;
 const shownCharsMax = 40;
 
 const significantDigits = (literal: string): string => {
@@ -22,8 +22,8 @@ const isRounded = (literal: string): boolean => {
   if (Math.abs(value) <= Number.MAX_SAFE_INTEGER) return false;
   if (!Number.isFinite(value)) return true;
   const digits = significantDigits(literal);
-  const isFloat = /[eE]/.test(literal) && digits.length <= floatDigitsMax;
-  return !isFloat && digits !== significantDigits(String(value));
+  if (digits === significantDigits(String(value))) return false;
+  return !/[eE]/.test(literal) || digits !== significantDigits(value.toPrecision(longFloatDigits));
 };
 
 /** Returns an error message about the first integer that would be rounded, if there is one. `json` must be valid. */
@@ -32,7 +32,7 @@ export const checkForRoundedInteger = (json: string): string | undefined => {
   for (const [token] of json.matchAll(stringOrNumberPattern)) {
     if (token.startsWith('"') || !isRounded(token)) continue;
     const shown = token.length > shownCharsMax ? `${token.slice(0, shownCharsMax)}…` : token;
-    return `the number ${shown} is too large to be represented exactly; write it as a string, in quotation marks`;
+    return `the number ${shown} would be read back as ${Number(token)}; write it as a string, in quotation marks`;
   }
   return undefined;
 };
