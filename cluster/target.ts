@@ -66,6 +66,23 @@ export const resolveTarget = async (caller: Caller, warn: (text: string) => void
   const applications = isLocalRequested ? await connectLocally(caller) : undefined;
   if (applications !== undefined) return { kind: 'local', isSelected: true, ...applications };
 
+  const target = await resolveOtherTarget(caller, warn);
+  // If nothing else was found either, the command's own error says so.
+  if (isLocalRequested && target.kind !== 'local' && !('hint' in target))
+    warn(`ISOCHRON_INSPECT is set, but no local application is running; using ${describeFallback(caller, target)}`);
+  return target;
+};
+
+const describeFallback = (caller: Caller, target: Target): string => {
+  if (isApplication(target)) return describeApplication(target);
+  if (target.kind === 'node') return `the node in ${target.dir}`;
+  const cluster = tryLocateCluster(caller);
+  return cluster instanceof IsochronError ? 'a cluster' : `the cluster in ${cluster.dir}`;
+};
+
+/** Resolves the target when `ISOCHRON_INSPECT` has not selected one. */
+const resolveOtherTarget = async (caller: Caller, warn: (text: string) => void): Promise<Target> => {
+  const { env, globals } = caller;
   const cluster = tryLocateCluster(caller);
   const nodeDir = findNodeDir(caller);
   if (nodeDir !== undefined && !isClusterOfNode(cluster, nodeDir)) return { kind: 'node', dir: nodeDir };
@@ -81,8 +98,6 @@ export const resolveTarget = async (caller: Caller, warn: (text: string) => void
   }
   if (cluster instanceof ClusterUnavailableError) return resolveWithoutCluster(caller, warn);
   if (cluster instanceof IsochronError) return { kind: 'cluster' };
-  if (isLocalRequested)
-    warn(`ISOCHRON_INSPECT is set, but no local application is running; using the cluster in ${cluster.dir}`);
   if (env.NATS_URL && env.NATS_URL !== cluster.nats && isUnknownServer(cluster, env.NATS_URL))
     warn(`using the cluster in ${cluster.dir}, and not NATS_URL; to select that server, pass --nats`);
   return { kind: 'cluster' };

@@ -323,6 +323,15 @@ describe('a selection that is not followed', () => {
     expect([stdout, stderr]).toEqual([expect.stringContaining('validator-1'), expect.stringContaining(name)]);
   });
 
+  test.each([
+    ['ISOCHRON_NATS', () => server.url, 'the application at'],
+    ['NATS_URL', () => server.url, 'the cluster in'],
+    ['ISOCHRON_DIR', () => clusterDir, 'the cluster in'],
+  ])('ISOCHRON_INSPECT causes a warning although %s is set too', async (name, value, target) => {
+    const env = { ISOCHRON_INSPECT: join(base.root, 'empty'), [name]: value() };
+    expect((await base.with({ env }).call('ps')).stderr).toContain(`no local application is running; using ${target}`);
+  });
+
   test('--nats causes a warning for a command without a target', async () => {
     expect((await call('nats', 'ls')).stderr).toContain('--nats does not apply to ls');
   });
@@ -337,5 +346,7 @@ describe('a selection that is not followed', () => {
 
 test('down stops the cluster, which no command for an application has stopped', async () => {
   const { cluster } = JSON.parse(readFileSync(join(clusterDir, 'isochron.json'), 'utf8'));
-  expect((await inCluster.run('down')).stdout).toContain(`Stopped the cluster in ${join(base.root, cluster)}`);
+  const { stdout, stderr } = await inCluster.with({ env: { ISOCHRON_INSPECT: join(base.root, 'empty') } }).run('down');
+  expect(stdout).toContain(`Stopped the cluster in ${join(base.root, cluster)}`);
+  expect(stderr).toContain('ISOCHRON_INSPECT is set');
 });
