@@ -80,7 +80,7 @@ export const monitoringCommands = [
     name: 'ps',
     summary: 'list nodes or processes (add -a to include their actors)',
     description:
-      'Shows one row per node: status, restarts, election state (epoch state for a device), uptime, pid, queued messages, memory and CPU time. With --watch, the CPU column shows the current use, where 100% is one core. A node that is running but not responding has the status silent. For an application, it shows one row per process.\n\nWith --keyed, it lists stored actors with their states. In a pipe, it prints only the keys, unless you add --all or --json.',
+      'Shows one row per node: status, restarts, election state (epoch state for a device), uptime, pid, queued messages, memory and CPU time. With --watch, the CPU column shows the current use, where 100% is one core. A node that is running but not responding has the status silent. For an application, it shows one row per process.\n\nWith --keyed, it lists stored actors with their states. In a pipe, it prints only the keys, unless you add --json.',
     json: '{cluster, units: [{id, role, activity, status, restarts, uptimeMs, pid, mailbox, lastExit, usage, …}]}; with --keyed, {actor, keys, actors: [{key, value, status, fields, atMs}]}',
     args: [subtreeArgument],
     listAliasArgs: [],

@@ -7,6 +7,7 @@
 import { flattenTree } from '../../cluster/actorRouting.ts';
 import { healthReportOf } from '../../cluster/status/health.ts';
 import {
+  applicationRootName,
   type ClusterView,
   describeAbsence,
   epochAndPhaseAt,
@@ -30,8 +31,8 @@ import { bytesText, orDash, plain, progressBar } from './text.ts';
 
 export interface ChildRow {
   readonly id: string;
-  /** The node's role, or null for anything that is not a node. */
-  readonly role: MemberRole | null;
+  /** The node's role, `application` for an application's process, or null for anything else. */
+  readonly role: MemberRole | typeof applicationRootName | null;
   /** The current activity: a validator's election state, whether a device is synchronized, or an actor's state. */
   readonly activity: string;
   /** The role of a node, or the definition name of an actor. */
@@ -99,12 +100,13 @@ export const nodeRow = (node: NodeView): ChildRow => {
   const { name, process, tree } = node;
   const treeNode = process ?? tree;
   const activity = isResponding(node) ? nodeActivity(node) : '';
+  const role = node.isApplication ? applicationRootName : node.role;
   return {
     ...(treeNode === undefined ? emptyRow : childRow(treeNode)),
     id: name,
-    actor: node.role ?? treeNode?.actor ?? 'node',
+    actor: role ?? treeNode?.actor ?? 'node',
     status: nodeStatusOf(node),
-    role: node.role ?? null,
+    role: role ?? null,
     activity,
     state: activity,
     restarts: restartsOf(node),

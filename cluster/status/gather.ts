@@ -118,7 +118,8 @@ export class Gatherer {
     const fetchProcess = async ({ name }: MemberView): Promise<NodeView> => {
       const { value, trouble } = await settleRequest(this.#fetchTree(name, selection));
       const tree = value && { ...value.tree, actor: applicationRootName };
-      return { name, role: undefined, process: undefined, tree, epoch: undefined, election: undefined, trouble };
+      const clusterFields = { role: undefined, process: undefined, epoch: undefined, election: undefined };
+      return { name, isApplication: true, tree, trouble, ...clusterFields };
     };
     const nodes = await Promise.all(this.#members.map(fetchProcess));
     return { cluster: bus.cluster, atMs: clock.now(), host: undefined, hostFailure: undefined, nodes };

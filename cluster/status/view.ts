@@ -32,6 +32,8 @@ export interface NodeView {
   readonly name: string;
   /** The node's role, or undefined if the membership is unknown. */
   readonly role: MemberRole | undefined;
+  /** Set for a process of an application, which has no role in a cluster. */
+  readonly isApplication?: true;
   /** The node as a child of `host`; undefined when `host` does not run it. */
   readonly process: TreeNode | undefined;
   /** The node's supervision tree, or undefined if it did not reply or was not asked. */
@@ -75,7 +77,7 @@ export interface ClusterView {
 /** The ID of `host`'s first nats-server child. The others are `nats-server-2` and so on. */
 export const natsServerName = 'nats-server';
 
-/** What commands show as the definition of an application's root, which the runtime calls a node. */
+/** What commands show as the role and definition of an application's root, which the runtime calls a node. */
 export const applicationRootName = 'application';
 
 export const isNatsServer = (id: string): boolean => /^nats-server(-\d+)?$/.test(id);

@@ -240,6 +240,10 @@ describe.each(['nats', 'local', 'cluster'] as const)('the target %s', (kind) => 
     );
   });
 
+  test.each(['ps', 'top', 'status shop', 'inspect shop'])('%s --json gives a process a role', async (line) => {
+    expect((await call(kind, `${line} --json`)).stdout).toContain('"role":"application"');
+  });
+
   test.each([
     ['inspect tll', 4, 'did you mean till?'],
     ['restart host', 4, 'known: shop, till, Order'],
@@ -260,7 +264,9 @@ describe.each(['nats', 'local', 'cluster'] as const)('the target %s', (kind) => 
       expect((await call(kind, `send Order ${line}`)).code).toBe(3);
     expectWorks(await call(kind, 'send Order pay --key A-1 --data {"ref":1}'));
     expect(expectWorks(await call(kind, 'ps --keyed Order'))).toBe('A-1\n');
-    expect(expectWorks(await call(kind, 'ps --keyed Order --all'))).toMatch(/^KEY +STATE.*\nA-1 +paid +active /);
+    expect(expectWorks(await call(kind, 'ps --keyed Order --all'))).toBe('A-1\n');
+    const terminal = cliOf(kind).with({ columns: 80 });
+    expect(expectWorks(await terminal.call(...argvOf(kind, 'ps --keyed Order')))).toMatch(/STATE.*\nA-1 +paid +active /);
     expectWorks(await call(kind, 'send Order ship --key A-1'));
     expectWorks(await call(kind, 'stop Order --key A-1 --delete --yes'));
     expect(await systems[kind]?.peek(order, 'A-1')).toBeUndefined();

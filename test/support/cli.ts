@@ -58,8 +58,8 @@ export interface Cli {
   call(...args: readonly string[]): Promise<CommandResult>;
   /** Starts a long-running command. */
   start(args: readonly string[], env?: Readonly<Record<string, string>>): RunningCommand;
-  /** Returns a CLI with a different working directory or environment. */
-  with(options: { readonly cwd?: string; readonly env?: Readonly<Record<string, string>> }): Cli;
+  /** Returns a CLI with a different working directory, environment or terminal width. */
+  with(options: Partial<Options>): Cli;
   /** Kills all started processes and their children. It is called when the test ends. */
   close(): Promise<void>;
 }
@@ -83,7 +83,12 @@ const createCliAt = (root: string): Cli => {
   return buildCli(root, { cwd: root, env: {} }, []);
 };
 
-type Options = { readonly cwd: string; readonly env: Readonly<Record<string, string>> };
+interface Options {
+  readonly cwd: string;
+  readonly env: Readonly<Record<string, string>>;
+  /** Makes `call` write to a terminal of this width. */
+  readonly columns?: number;
+}
 
 const buildCli = (root: string, options: Options, started: RunningCommand[]): Cli => {
   const start = (args: readonly string[], env: Readonly<Record<string, string>> = {}): RunningCommand => {
@@ -95,9 +100,8 @@ const buildCli = (root: string, options: Options, started: RunningCommand[]): Cl
     root,
     start,
     run: (...args) => start(args).ended,
-    call: (...args) => call(args, { cwd: options.cwd, env: { ...environment(root), ...options.env } }),
-    with: (overrides) =>
-      buildCli(root, { cwd: overrides.cwd ?? options.cwd, env: { ...options.env, ...overrides.env } }, started),
+    call: (...args) => call(args, { ...options, env: { ...environment(root), ...options.env } }),
+    with: (overrides) => buildCli(root, { ...options, ...overrides, env: { ...options.env, ...overrides.env } }, started),
     close: async () => {
       for (const { child } of started) if (child.exitCode === null) child.kill('SIGKILL');
       await Promise.all(started.map(({ ended }) => ended));
@@ -126,9 +130,10 @@ const environment = (root: string): Record<string, string> => ({
   ...inherited('NODE_COMPILE_CACHE'),
 });
 
-const call = async (args: readonly string[], { cwd, env }: Options): Promise<CommandResult> => {
+const call = async (args: readonly string[], { cwd, env, columns }: Options): Promise<CommandResult> => {
   const text = { stdout: '', stderr: '' };
   const createSink = (name: keyof typeof text) => ({
+    ...(columns !== undefined && { isTTY: true, columns }),
     write: (chunk: string, written?: () => void) => {
       text[name] += chunk;
       written?.();

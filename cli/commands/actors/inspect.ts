@@ -63,7 +63,7 @@ const inspectNode = async (output: Output, connection: Connection, address: Acto
 
 /** Returns the `role` and `activity` fields, as `ps` reports them. */
 const fetchNodeFields = async ({ bus, isApplication, nodes }: Connection, name: string, tree: TreeNode | undefined) => {
-  if (isApplication) return { role: null, activity: '' };
+  if (isApplication) return { role: applicationRootName, activity: '' };
   const role = nodes.find((node) => node.name === name)?.role ?? null;
   if (tree === undefined) return { role, activity: '' };
   // The epoch only adds detail to the activity, so a failed request is ignored.

@@ -21,8 +21,8 @@ const pageSizeMax = 1_000;
 export const listKeyedActors = async (context: Context, name: string, args: Arguments<'ps'>): Promise<undefined> => {
   const { output } = context;
   const filter = parseFilter(args);
-  // Scripts read one key per line, so a pipe gets the table only on request.
-  const showsTable = output.interactive || args.all;
+  // Scripts read one key per line, so a pipe never gets the table.
+  const showsTable = output.interactive;
   const details = showsTable || output.json || filter.status !== undefined;
   const connection = await connectTarget(context);
   const address = await resolveKeyedAddress(connection, name, output);
