@@ -40,6 +40,13 @@ export const escapeKeepingColours = (line: string): string =>
     .map((part, i) => (i % 2 === 0 ? plain(part) : part))
     .join('');
 
+// biome-ignore lint/suspicious/noControlCharactersInRegex: the escape character is what is looked for
+const anyColourCodePattern = /\u001b\[\d+m/g;
+
+/** Adapts the output of `util.inspect`, whose other colours and closing codes would be escaped as text. */
+export const withAllowedColours = (text: string): string =>
+  text.replace(anyColourCodePattern, (code) => (allowedColourCodePattern.test(code) ? code : '\u001b[0m'));
+
 /** Applies `escapeLine` to everything except line feeds and tabs. */
 const escapeLines = (text: string, escapeLine = plain): string => text.replace(/[^\n\t]+/g, escapeLine);
 

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { createMachine } from 'xstate';
 import { connectNats } from '../../bus/nats/transport.ts';
+import { withoutColours } from '../../cli/render/text.ts';
 import { type ActorSystem, createSystem, defineActor, keyed } from '../../index.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
@@ -14,6 +15,7 @@ import { requireNatsServer } from '../support/servers/natsServer.ts';
 const order = defineActor({
   name: 'order',
   machine: createMachine({
+    context: { total: 0, coupon: null, tags: ['new'] },
     initial: 'placed',
     on: {
       note: {},
@@ -58,7 +60,7 @@ const startProcesses = async (kind: 'nats' | 'local', processes: readonly (reado
     await system.actor(order, 'A').send({ type: 'pay' });
   }
   const env = kind === 'nats' ? { ISOCHRON_NATS: server.url } : { ISOCHRON_INSPECT: sockets };
-  const call = (line: string) => cli.with({ env }).call(...line.split(' '));
+  const call = (line: string, terminal: { columns?: number } = {}) => cli.with({ env, ...terminal }).call(...line.split(' '));
   const states = () => Promise.all(systems.map(async (system) => (await system.peek(order, 'A'))?.value));
   return { call, states, systems };
 };
@@ -145,4 +147,10 @@ test('a process that lacks the method for deleting is not mistaken for a missing
     code: 2,
     stderr: expect.stringContaining('nothing was deleted'),
   });
+});
+
+test('inspect colours a context on a terminal without printing escape codes as text', async () => {
+  const { call } = await startProcesses('local', [['shop', 'shop']]);
+  const { stdout } = await call('inspect order --key A', { columns: 80 });
+  expect(withoutColours(stdout)).toContain("{ total: 0, coupon: null, tags: [ 'new' ] }");
 });

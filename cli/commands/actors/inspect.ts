@@ -22,7 +22,7 @@ import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
 import { type Context, interactiveTimeout } from '../../context.ts';
-import type { Output, Paint } from '../../output.ts';
+import { type Output, type Paint, withAllowedColours } from '../../output.ts';
 import { lastExitText, nodeActivity, statusColour } from '../../render/cluster.ts';
 import { bytesText, formatCount, plain } from '../../render/text.ts';
 import { renderTree, type TreeItem } from '../../render/tree.ts';
@@ -258,15 +258,17 @@ const snapshotLines = (
     : [labelledLine('problem', paint('yellow', `unreadable: ${plain(unreadableReason)}`))]),
   ...(pendingWork === undefined ? [] : pendingLines(pendingWork, paint)),
   heading('context', paint),
-  inspect(context, {
-    depth: depthMax,
-    maxArrayLength: arrayItemsMax,
-    maxStringLength: textCharsMax,
-    breakLength: Math.max(40, output.columns),
-    // `paint` returns its text unchanged when colours are disabled.
-    colors: paint('dim', 'x') !== 'x',
-    sorted: false,
-  }),
+  withAllowedColours(
+    inspect(context, {
+      depth: depthMax,
+      maxArrayLength: arrayItemsMax,
+      maxStringLength: textCharsMax,
+      breakLength: Math.max(40, output.columns),
+      // `paint` returns its text unchanged when colours are disabled.
+      colors: paint('dim', 'x') !== 'x',
+      sorted: false,
+    }),
+  ),
 ];
 
 const timerLine = ({ dueMs, event, child }: PendingWork['timers'][number]): string =>
