@@ -28,6 +28,8 @@ export interface WebsocketListener {
 export interface ServerUse {
   /** The number of servers in the cluster, or 0 if none of them runs on this machine. */
   readonly serverCount: number;
+  /** Set for an application, whose server Isochron never starts. */
+  readonly isApplication?: true;
   readonly websockets?: readonly WebsocketListener[];
 }
 
@@ -41,8 +43,9 @@ export const inspectLocalServer = async (env: Env) => {
 /** Checks this machine's nats-server. The first result is about the binary itself. */
 export const localServerChecks = async (
   env: Env,
-  { serverCount, websockets = [] }: ServerUse,
+  { serverCount, isApplication, websockets = [] }: ServerUse,
 ): Promise<readonly CheckResult[]> => {
+  if (isApplication) return [ok('nats-server', 'not needed here: Isochron starts no server for an application')];
   if (serverCount === 0) return [ok('nats-server', "not needed here: the cluster's servers run on other machines")];
   try {
     const { binary, version } = await inspectLocalServer(env);

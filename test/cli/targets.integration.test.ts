@@ -186,6 +186,7 @@ describe.each(['nats', 'local', 'cluster'] as const)('the target %s', (kind) => 
   test('doctor checks this target', async () => {
     const { stdout } = await call(kind, 'doctor');
     expect(/validator-1/.test(stdout)).toBe(kind === 'cluster');
+    if (kind !== 'cluster') expect(stdout).not.toMatch(/cluster's|other machines/);
     if (kind === 'local') expect(stdout).toMatch(/shop +ok/);
   });
 

@@ -51,7 +51,7 @@ const runAllChecks = async (context: Context, args: Arguments<'doctor'>): Promis
   const target = await targetOf(context);
   if (isApplication(target))
     return [
-      ...(await machineChecks(context, { serverCount: 0 })),
+      ...(await machineChecks(context, { serverCount: 0, isApplication: true })),
       ...(target.kind === 'nats'
         ? await standaloneServerChecks(context, target.url, args.monitor)
         : await localApplicationChecks({ ...context, target })),
