@@ -184,7 +184,13 @@ const uptimeText = ({ uptimeMs, pid, status }: ChildRow): string =>
 export const childColumns: readonly TableColumn<ChildRow>[] = [
   { title: 'ID', text: ({ id }) => plain(id), minWidth: 16 },
   { title: 'STATUS', text: ({ status }) => status, colour: ({ status }) => statusColour(status) },
-  { title: 'STATE', text: ({ state }) => plain(withoutStackTrace(state)) || '-', minWidth: 10, shrinksFirst: true },
+  {
+    title: 'STATE',
+    text: ({ state }) => plain(withoutStackTrace(state)) || '-',
+    minWidth: 10,
+    shrinksFirst: true,
+    isDroppedIfEmpty: true,
+  },
   {
     title: 'RESTARTS',
     text: ({ restarts }) => String(restarts),
@@ -192,15 +198,15 @@ export const childColumns: readonly TableColumn<ChildRow>[] = [
     align: 'right',
   },
   { title: 'UPTIME', text: uptimeText, align: 'right' },
-  { title: 'PID', text: ({ pid }) => (pid === null ? '-' : String(pid)), align: 'right', dropPriority: 1 },
-  { title: 'MAILBOX', text: ({ mailbox }) => String(mailbox), align: 'right', dropPriority: 2 },
+  { title: 'PID', text: ({ pid }) => (pid === null ? '-' : String(pid)), align: 'right', dropPriority: 4 },
+  { title: 'MAILBOX', text: ({ mailbox }) => String(mailbox), align: 'right', dropPriority: 3 },
   {
     title: 'MEMORY',
     text: ({ usage }) => (usage ? bytesText(usage.memoryBytes) : '-'),
     align: 'right',
-    dropPriority: 3,
+    dropPriority: 1,
   },
-  { title: 'CPU', text: ({ usage }) => (usage ? formatDuration(usage.cpuMs) : '-'), align: 'right', dropPriority: 4 },
+  { title: 'CPU', text: ({ usage }) => (usage ? formatDuration(usage.cpuMs) : '-'), align: 'right', dropPriority: 2 },
 ];
 
 /** The columns of a table that refreshes. It can show the current CPU use instead of the total CPU time. */

@@ -17,6 +17,8 @@ export interface TableColumn<Row> {
   readonly shrinksFirst?: true;
   /** Allows the column to be dropped if the table is too wide. The highest number is dropped first. */
   readonly dropPriority?: number;
+  /** If the table is too wide and all cells are `-`, drops this column before any other. */
+  readonly isDroppedIfEmpty?: true;
 }
 
 export interface TableOptions {
@@ -40,7 +42,7 @@ export const tableLines = <Row>(
   { paint, width }: TableOptions,
 ): string[] => {
   const naturalLayouts = columns.map((column): ColumnLayout<Row> => ({ column, width: naturalWidth(column, rows) }));
-  const layouts = width === undefined ? naturalLayouts : fitToWidth(naturalLayouts, width);
+  const layouts = width === undefined ? naturalLayouts : fitToWidth(naturalLayouts, rows, width);
   const renderLine = (renderCell: (layout: ColumnLayout<Row>, pad: (text: string) => string) => string): string => {
     const cells = layouts.map((layout, i) =>
       renderCell(layout, (text) => padCell(text, layout, i === layouts.length - 1)),
@@ -118,7 +120,15 @@ const shrinkableWidth = <Row>({ column, width }: ColumnLayout<Row>): number =>
   Math.max(0, width - (column.minWidth ?? width));
 
 /** Fits the columns to the width, dropping optional ones only if truncation is not enough. */
-const fitToWidth = <Row>(layouts: readonly ColumnLayout<Row>[], width: number): readonly ColumnLayout<Row>[] => {
+const fitToWidth = <Row>(
+  allLayouts: readonly ColumnLayout<Row>[],
+  rows: readonly Row[],
+  width: number,
+): readonly ColumnLayout<Row>[] => {
+  if (totalWidth(allLayouts) <= width) return allLayouts;
+  const layouts = allLayouts.filter(
+    ({ column }) => !column.isDroppedIfEmpty || rows.some((row) => column.text(row) !== '-'),
+  );
   const totalShrinkableWidth = layouts.reduce((sum, layout) => sum + shrinkableWidth(layout), 0);
   return shrink(dropOptionalColumns(layouts, width + totalShrinkableWidth), width);
 };

@@ -154,3 +154,18 @@ test('inspect colours a context on a terminal without printing escape codes as t
   const { stdout } = await call('inspect order --key A', { columns: 80 });
   expect(withoutColours(stdout)).toContain("{ total: 0, coupon: null, tags: [ 'new' ] }");
 });
+
+test('a narrow terminal shows the columns that matter, and no line exceeds it', async () => {
+  const { call } = await startProcesses('local', [['shop', 'shop']]);
+  await call('send order jam --key order-2026-0001 --data {"note":"a-note-that-is-too-long-for-the-column"}');
+  const show = async (line: string, columns: number): Promise<string> => {
+    const text = withoutColours((await call(line, { columns })).stdout);
+    expect(text.split('\n').filter(({ length }) => length > columns)).toEqual([]);
+    return text;
+  };
+  expect(await show('ps', 60)).toMatch(/^ID +STATUS +RESTARTS .* MEMORY +CPU\n/);
+  for (const columns of [60, 80]) {
+    expect(await show('dead-letters order --kept', columns)).toMatch(/ERROR\n.*jammed/);
+    expect(await show('status', columns)).toContain('isochron dead-letters shop/order --kept\n');
+  }
+});

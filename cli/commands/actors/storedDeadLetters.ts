@@ -108,11 +108,11 @@ const printPage = ({ output }: Context, page: DeadLetterPage): ExitCode => {
 
 const columns: readonly TableColumn<StoredDeadLetter>[] = [
   { title: 'NUMBER', text: ({ number }) => String(number), align: 'right' },
-  { title: 'TIME', text: ({ atMs }) => timeText(atMs) },
+  { title: 'TIME', text: ({ atMs }) => timeText(atMs), dropPriority: 1 },
   { title: 'KEY', text: ({ key }) => plain(key), minWidth: 8 },
   { title: 'REASON', text: ({ reason }) => plain(reason), colour: () => 'yellow' },
-  { title: 'EVENT', text: ({ event }) => plain(eventJson(event)), minWidth: 20 },
-  { title: 'ERROR', text: ({ error = '' }) => plain(withoutStackTrace(error)), minWidth: 20, dropPriority: 1 },
+  { title: 'EVENT', text: ({ event }) => plain(eventJson(event)), minWidth: 12 },
+  { title: 'ERROR', text: ({ error = '' }) => plain(withoutStackTrace(error)), minWidth: 12 },
 ];
 
 type DeadLetterNumbers = readonly number[] | AsyncIterable<number>;

@@ -46,7 +46,7 @@ import {
   nodeRow,
   statusColour,
 } from '../../render/cluster.ts';
-import { plain } from '../../render/text.ts';
+import { displayWidth, plain, wrapHanging } from '../../render/text.ts';
 import { countStuckActors, deadLettersText, unreadableText } from '../../stuckActors.ts';
 import { formatDuration } from '../../times.ts';
 
@@ -118,9 +118,21 @@ const showProcesses = async (
     const summary = `these processes are running actors: ${processNames.map(plain).join(', ')}; list them with: ${commandOn(context, connection, ['ps', '--all'])}`;
     const lines = unreadableStateProblems.map((problem) => labelledLine('problem', paint('yellow', plain(problem))));
     const notes = actors.flatMap(deadLettersText).map((note) => labelledLine('warning', plain(note)));
-    return [summary, ...lines, ...notes, ...storageLines(storage, paint)].join('\n');
+    return [summary, ...lines, ...notes, ...storageLines(storage, paint)]
+      .flatMap((line) => wrapLine(line, line === summary ? '' : labelledLine('', ''), context.output.width))
+      .join('\n');
   });
   return args.check && problems.length > 0 ? exitCodes.inactive : exitCodes.ok;
+};
+
+/** Wraps a line that is too wide. A suggested command at its end gets a line of its own, so that it can be copied. */
+const wrapLine = (line: string, indent: string, width: number | undefined): readonly string[] => {
+  if (width === undefined || displayWidth(line) <= width) return [line];
+  const [text = '', ...commands] = line.slice(indent.length).split(/(?<=with:) /);
+  return [
+    ...wrapHanging(text, width, line.slice(0, indent.length), indent),
+    ...commands.map((command) => (displayWidth(indent + command) <= width ? indent : '') + command),
+  ];
 };
 
 const storageReportFromError = (error: unknown): StorageReport => unknownStorageReport(messageOf(error));
