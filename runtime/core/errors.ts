@@ -67,8 +67,9 @@ export class CommandRefusedError extends IsochronError {
 
 /** The tree has no child with the given id. */
 export class UnitNotFoundError extends IsochronError {
-  constructor(id: string) {
-    super('NOT_FOUND', 404, `there is no child '${id}' in this tree`, { details: { id } });
+  constructor(id: string, advice?: string) {
+    const message = `there is no child '${id}' in this tree${advice === undefined ? '' : `: ${advice}`}`;
+    super('NOT_FOUND', 404, message, { details: { id } });
   }
 }
 

@@ -159,7 +159,10 @@ export class RunningTree {
     const node = id.split('/')[0];
     if (node !== name && id.includes('/')) throw new WrongNodeError(id, name);
     if (id === name) throw new UnitStateError(id, "is the whole node: send this request to 'host'");
-    throw new UnitNotFoundError(id);
+    // Only the tree of `host` has children whose ids lack a slash.
+    if (id.includes('/') || this.idOf(id) === id) throw new UnitNotFoundError(id);
+    const advice = `the id of an actor starts with '${name}/', and a request about a cluster's node must be sent to 'host'`;
+    throw new UnitNotFoundError(id, advice);
   }
 
   /**

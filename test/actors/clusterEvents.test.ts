@@ -92,6 +92,10 @@ test('a request to the wrong kind of target says where to send it', slow, async 
     code: 'UNKNOWN_VERB',
     message: expect.stringContaining("replace 'any' in the subject with the name of a validator or a device or 'host'"),
   });
+  await fails('validator-1', 'supervisor.restart', { id: 'validator-2' }).toMatchObject({
+    code: 'NOT_FOUND',
+    message: expect.stringContaining("must be sent to 'host'"),
+  });
   await fails('device-1', 'election.get').toThrow("send it to a validator, or to 'any'");
   await fails('device-1', 'supervisor.restart', { id: 'validator-1/mat' }).toThrow(
     "send this request to 'validator-1'",
