@@ -108,7 +108,7 @@ export const methodExamples: { readonly [V in Verb]?: { request: VerbRequest<V>;
     reply: { id: order.id, actor: 'order', value: 'paid', tags: [], context: { amount: 5 }, operable: ['pay'] },
   },
   'actor.keys': { request: { id: order.id, state: 'paid' }, reply: { total: 1, keys: [order.key] } },
-  'actor.delete': { request: order, reply: { deleted: true } },
+  'actor.delete': { request: order, reply: { deleted: true, deadLetters: 0 } },
   'live.watch': {
     request: { actor: 'election', ttlMs: 10_000, joins: true },
     reply: { subject: 'live.validator-1.election', ttlMs: 10_000 },
