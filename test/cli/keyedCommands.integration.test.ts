@@ -60,7 +60,8 @@ const startProcesses = async (kind: 'nats' | 'local', processes: readonly (reado
     await system.actor(order, 'A').send({ type: 'pay' });
   }
   const env = kind === 'nats' ? { ISOCHRON_NATS: server.url } : { ISOCHRON_INSPECT: sockets };
-  const call = (line: string, terminal: { columns?: number } = {}) => cli.with({ env, ...terminal }).call(...line.split(' '));
+  const call = (line: string, terminal: { columns?: number } = {}) =>
+    cli.with({ env, ...terminal }).call(...line.split(' '));
   const states = () => Promise.all(systems.map(async (system) => (await system.peek(order, 'A'))?.value));
   return { call, states, systems };
 };

@@ -267,7 +267,9 @@ describe.each(['nats', 'local', 'cluster'] as const)('the target %s', (kind) => 
     expect(expectWorks(await call(kind, 'ps --keyed Order'))).toBe('A-1\n');
     expect(expectWorks(await call(kind, 'ps --keyed Order --all'))).toBe('A-1\n');
     const terminal = cliOf(kind).with({ columns: 80 });
-    expect(expectWorks(await terminal.call(...argvOf(kind, 'ps --keyed Order')))).toMatch(/STATE.*\nA-1 +paid +active /);
+    expect(expectWorks(await terminal.call(...argvOf(kind, 'ps --keyed Order')))).toMatch(
+      /STATE.*\nA-1 +paid +active /,
+    );
     expectWorks(await call(kind, 'send Order ship --key A-1'));
     expectWorks(await call(kind, 'stop Order --key A-1 --delete --yes'));
     expect(await systems[kind]?.peek(order, 'A-1')).toBeUndefined();

@@ -101,7 +101,8 @@ const buildCli = (root: string, options: Options, started: RunningCommand[]): Cl
     start,
     run: (...args) => start(args).ended,
     call: (...args) => call(args, { ...options, env: { ...environment(root), ...options.env } }),
-    with: (overrides) => buildCli(root, { ...options, ...overrides, env: { ...options.env, ...overrides.env } }, started),
+    with: (overrides) =>
+      buildCli(root, { ...options, ...overrides, env: { ...options.env, ...overrides.env } }, started),
     close: async () => {
       for (const { child } of started) if (child.exitCode === null) child.kill('SIGKILL');
       await Promise.all(started.map(({ ended }) => ended));
