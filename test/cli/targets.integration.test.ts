@@ -97,7 +97,7 @@ const applicationLines: Partial<Record<CommandName, readonly string[]>> = {
   'dead-letters': ['dead-letters', 'dead-letters ACTOR'],
   explain: ['explain ACTOR'],
   inspect: ['inspect ACTOR'],
-  kill: ['kill ACTOR', 'start ACTOR --wait'],
+  kill: ['kill ACTOR'],
   ps: ['ps', 'ps --all', 'ps ACTOR'],
   restart: ['restart ACTOR --wait'],
   start: ['start ACTOR --wait'],
@@ -160,6 +160,8 @@ describe.each(['nats', 'local', 'cluster'] as const)('the target %s', (kind) => 
       const text = expectWorks(await call(kind, line));
       if (/ACTOR|--all|^t/.test(line) && !line.startsWith('dead-letters')) expect(text, line).toMatch(/presence|till/);
     }
+    // A killed actor is restarted after a delay, during which the next test could not control it.
+    await expect.poll(() => call(kind, 'status ACTOR')).toMatchObject({ code: 0 });
   });
 
   test('top shows the memory and CPU use of a process', async () => {
