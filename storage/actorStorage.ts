@@ -121,6 +121,8 @@ export interface Partition extends Ownership {
    * Whether `dueTimes` has omitted times far in the future, so that it must be called again after `dueScanIntervalMs`.
    */
   readonly hasUnreadDueTimes?: boolean;
+  /** When an earlier owner began to apply `JoinOptions.deployment`, if it did not finish (rollout.ts). */
+  readonly resumedRolloutMs?: number | undefined;
   /**
    * Confirms the ownership before state is served from memory. Returns undefined if a recent write has confirmed it,
    * and otherwise a promise that rejects if another process owns the records.
@@ -269,7 +271,7 @@ export interface JoinOptions {
   readonly version: number;
   /** How long this process retains finished actors. */
   readonly keepMs?: number | undefined;
-  /** A signature of the schedules and the migration in this process. An owner with another signature clears the marker. */
+  /** A signature of the schedules and the migration in this process. An owner with another signature starts a rollout. */
   readonly deployment?: string | undefined;
   readonly listener: PlacementListener;
   /** Called if the shard count has changed since the storage was opened. The caller must leave and open it again. */

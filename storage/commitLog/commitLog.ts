@@ -8,6 +8,7 @@ import { CommitHold } from '../distributed/commitHold.ts';
 import { shardNumbersOf } from '../distributed/layout.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
 import type { Layout, ShardStore, ShardStoreOptions } from '../distributed/shardStore.ts';
+import { noSignature } from '../rollout.ts';
 import { StreamPairEraser } from './erasure.ts';
 import { startHistoryExpiry } from './historyExpiry.ts';
 import { LogReader } from './logReader.ts';
@@ -23,7 +24,7 @@ export const commitLog = (
   context: LayoutContext,
   historyMs: number | undefined,
   keepMs = Number.POSITIVE_INFINITY,
-  deployment?: string,
+  deployment = noSignature,
 ): Layout => {
   const { address } = context;
   const records = new LogReader(context);

@@ -37,7 +37,7 @@ const entrySchema = z.object({
   changedIndex: z.number(),
   deletedIndex: z.number(),
   /**
-   * This field and the next three are hints that save a new owner a scan of all records. Release 0.5 drops them when it
+   * This field and the next four are hints that save a new owner a scan of all records. Release 0.5 drops them when it
    * writes. `dueIndex` is present only while the stored due index is up to date (`dueIndex.ts`).
    */
   dueIndex: z.object({ generation: z.number(), pageCount: z.number(), versionSum: z.number() }).optional(),
@@ -45,6 +45,8 @@ const entrySchema = z.object({
   keepMs: z.number().optional(),
   /** The `JoinOptions.deployment` that all actors in the shard follow. Release 0.6 drops it too. */
   deployment: z.string().optional(),
+  /** The deployment that some actors do not follow yet (`rollout.ts`). Releases up to 0.6 drop it. */
+  rollout: z.object({ signature: z.string(), startedMs: z.number() }).optional(),
   /** The number of tombstones that checkpoints have written since the compaction with this sequence number. */
   tombstones: z.object({ compactionSeq: z.number(), count: z.number() }).optional(),
   /** Set in a log that release 0.5 can write to, once that release's deletions are compacted or marked for it. */

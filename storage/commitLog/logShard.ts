@@ -22,6 +22,7 @@ import type { SpaceReserve } from '../distributed/space/spaceReserve.ts';
 import type { TombstoneCounter } from '../distributed/space/tombstones.ts';
 import { StorageLostError } from '../distributed/watermarks.ts';
 import { FencedWriter } from '../distributed/writer.ts';
+import { appliedMarker, findResumedRollout, isApplied, markerForClaim, noSignature } from '../rollout.ts';
 import type { CheckpointScope } from './checkpointer.ts';
 import { Checkpointer } from './checkpointer.ts';
 import type { LogEntry, StoredEntry } from './logEntry.ts';
@@ -64,6 +65,7 @@ interface LogShardOptions extends ShardStoreOptions {
   readonly pair: StreamPair;
   /** How long this owner retains finished actors. */
   readonly keepMs: number;
+  /** The signature of this owner's definition. It is omitted if the shard is opened for maintenance. */
   readonly deployment?: string | undefined;
   /** `erasure` and `onLoaded` are omitted if the shard is opened only to checkpoint its log. */
   readonly erasure?: ShardErasure;
@@ -84,6 +86,14 @@ const hintsForClaim = (
 ): OwnerHints => {
   const longestRetentionMs = Math.max(keepMs, ownRetentionMs);
   return { dueIndex, keepMs: Number.isFinite(longestRetentionMs) ? longestRetentionMs : undefined };
+};
+
+const noMarker = { deployment: undefined, rollout: undefined };
+
+/** Maintenance may add actors that follow no deployment, but it must not change when a rollout started. */
+const markerBeforeLoad = (head: LogEntry, signature: string | undefined, isEmpty: boolean) => {
+  if (signature === undefined) return { deployment: undefined, rollout: head.rollout };
+  return isEmpty ? { ...noMarker, ...appliedMarker(signature) } : {};
 };
 
 /**
@@ -109,6 +119,7 @@ const markLegacyDeletions = async (
 };
 
 export class LogShard implements ShardStore {
+  resumedRolloutMs: number | undefined;
   readonly stream: Stream;
   readonly writer: FencedWriter;
   readonly reserve: SpaceReserve;
@@ -216,8 +227,8 @@ export class LogShard implements ShardStore {
     const hints = hintsForClaim(isEmpty ? emptyShardHints : head, options.keepMs);
     const usesTombstones = await markLegacyDeletions(context, names, head);
     const shardCount = address.storedShardCount;
-    const deployment = isEmpty || head.deployment === options.deployment ? options.deployment : undefined;
-    const shard = new LogShard(context, options, { ...head, ...hints, deployment, usesTombstones, shardCount });
+    const marker = markerBeforeLoad(head, options.deployment, isEmpty);
+    const shard = new LogShard(context, options, { ...head, ...hints, ...marker, usesTombstones, shardCount });
     // Raise the watermarks to the stored positions, because the previous owner may have died before saving them.
     if (head.changedIndex > 0) shard.#raiseLogWatermarks(head.seq);
     shard.#raiseCheckpointWatermarks(checkpointSeq ?? 0);
@@ -249,6 +260,7 @@ export class LogShard implements ShardStore {
     broker.publish(claimSubject(address, number), utf8(head.owner));
     await Promise.all([this.#tail.load(head), this.#applyStreamSizeLimit()]);
     if (this.#isSizeLimited) await this.#purge();
+    await this.#startRollout();
     this.#isLoaded = true;
     for (const damage of this.#tail.decodeErrors) reporter.failed('replay', damage);
     this.#checkpointRequests = broker.subscribe(checkpointSubject(address, number), (request) => {
@@ -259,6 +271,16 @@ export class LogShard implements ShardStore {
     });
     this.#checkpointer.schedule();
     this.#observer = this.#options.onLoaded?.();
+  }
+
+  /** This needs a write of its own, because only the claim has measured the server's clock. */
+  async #startRollout(): Promise<void> {
+    const { deployment: signature, clock } = this.#options;
+    if (signature === undefined || this.isDeploymentApplied) return;
+    this.resumedRolloutMs = findResumedRollout(this.#log.head, signature)?.startedMs;
+    if (this.resumedRolloutMs !== undefined) return;
+    const marker = { ...noMarker, ...markerForClaim(this.#log.head, signature, clock.now()) };
+    await getBallast(this.#context).writeUsingReserve(() => this.#log.update(marker));
   }
 
   verify(): Promise<void> {
@@ -310,11 +332,12 @@ export class LogShard implements ShardStore {
   }
 
   get isDeploymentApplied(): boolean {
-    return this.#log.head.deployment === this.#options.deployment;
+    return isApplied(this.#log.head, this.#options.deployment ?? noSignature);
   }
 
   async markDeploymentApplied(): Promise<void> {
-    if (!this.isDeploymentApplied) await this.#log.update({ deployment: this.#options.deployment });
+    const { deployment = noSignature } = this.#options;
+    if (!this.isDeploymentApplied) await this.#log.update({ ...noMarker, ...appliedMarker(deployment) });
   }
 
   async markRetentionApplied(): Promise<void> {

@@ -33,7 +33,7 @@ export interface LogWriterOptions {
 type LogUpdate = Partial<
   Pick<
     LogEntry,
-    'owner' | 'savedIndex' | 'savedSeq' | 'shardCount' | 'dueIndex' | 'keepMs' | 'deployment' | 'tombstones'
+    'owner' | 'savedIndex' | 'savedSeq' | 'shardCount' | 'dueIndex' | 'keepMs' | 'deployment' | 'rollout' | 'tombstones'
   >
 >;
 
@@ -206,7 +206,18 @@ export class LogWriter {
     const head = this.#head;
     const index = head.index + 1;
     const rows = changes.flatMap(expandPageChanges);
-    const { owner, savedIndex, savedSeq, shardCount, dueIndex, keepMs, deployment, tombstones, usesTombstones } = {
+    const {
+      owner,
+      savedIndex,
+      savedSeq,
+      shardCount,
+      dueIndex,
+      keepMs,
+      deployment,
+      rollout,
+      tombstones,
+      usesTombstones,
+    } = {
       ...head,
       ...update,
     };
@@ -223,6 +234,7 @@ export class LogWriter {
       ...(dueIndex && { dueIndex }),
       ...(keepMs !== undefined && { keepMs }),
       ...(deployment !== undefined && { deployment }),
+      ...(rollout && { rollout }),
       ...(tombstones && { tombstones }),
       ...(usesTombstones && { usesTombstones }),
       changedIndex: changes.length > 0 ? index : head.changedIndex,

@@ -76,6 +76,8 @@ export interface ShardStore {
   /** See `Placement.deployment`. */
   readonly isDeploymentApplied?: boolean;
   markDeploymentApplied?(): Promise<void>;
+  /** See `Partition.resumedRolloutMs`. */
+  readonly resumedRolloutMs?: number | undefined;
   erased(): Promise<void>;
   /** Ends the background work before a graceful release. */
   finish(): Promise<void>;

@@ -1,24 +1,27 @@
 /**
  * The store entry `holder.keyed.<actor>`, which the next process reads at its start. If it still contains a process id,
  * that process crashed. Its other fields each save a scan: `keepMs` is the retention period that has been applied to all
- * finished actors, and `deployment` is the signature that all actors follow.
+ * finished actors, and `deployment` or `rollout` tells which deployment the actors follow (rollout.ts).
  *
  * A restore, or an earlier release, may add actors to which neither applies. Each of them also overwrites this entry,
  * which invalidates the fields that it does not know.
  */
+import type { Clock } from '../../timing/clock.ts';
 import type { ScanMarker } from '../actorStorage.ts';
 import type { FailureReporter } from '../retry.ts';
+import { appliedMarker, type DeploymentMarker, findResumedRollout, markerForClaim, noSignature } from '../rollout.ts';
 import type { Store, StoreValue } from '../store.ts';
 
 const ownerPrefix = 'holder.keyed.';
 
-type AppliedOptions = { readonly keepMs?: number; readonly deployment?: string };
+type AppliedOptions = DeploymentMarker & { readonly keepMs?: number };
 
 /** Without applied options, the entry is just the process id, and a graceful stop deletes it. */
 type StoredOwner = string | (AppliedOptions & { readonly processId?: string });
 
 export interface OwnerOptions {
   readonly store: Store;
+  readonly clock: Clock;
   /** The name of the definition. */
   readonly name: string;
   readonly processId: string;
@@ -29,6 +32,8 @@ export interface OwnerOptions {
 
 export class OwnerEntry {
   readonly hasPreviousOwnerCrashed: boolean;
+  /** See `Partition.resumedRolloutMs`. */
+  readonly resumedRolloutMs: number | undefined;
   /** The owner entry, if writing it failed. The next commit must include it, because the stored one may be outdated. */
   unsavedEntries: Readonly<Record<string, StoreValue>> | undefined;
   readonly #options: OwnerOptions;
@@ -36,7 +41,7 @@ export class OwnerEntry {
   #applied: AppliedOptions;
 
   constructor(options: OwnerOptions, hasRecords: boolean) {
-    const { store, name, keepMs = Number.POSITIVE_INFINITY, deployment } = options;
+    const { store, clock, name, keepMs = Number.POSITIVE_INFINITY, deployment = noSignature } = options;
     this.#options = options;
     this.#key = ownerPrefix + name;
     const previousOwner = store.get(this.#key) as StoredOwner | undefined;
@@ -45,19 +50,33 @@ export class OwnerEntry {
     const isRetentionUnchangedOrLonger = previous.keepMs !== undefined && keepMs >= previous.keepMs;
     this.#applied = {
       ...(Number.isFinite(keepMs) && (isRetentionUnchangedOrLonger || !hasRecords) && { keepMs }),
-      ...(deployment !== undefined && (deployment === previous.deployment || !hasRecords) && { deployment }),
+      ...(hasRecords ? markerForClaim(previous, deployment, clock.now()) : appliedMarker(deployment)),
     };
+    this.resumedRolloutMs = findResumedRollout(previous, deployment)?.startedMs;
     this.#saveAsRunning();
   }
 
-  markerOf(option: keyof AppliedOptions): ScanMarker {
+  get retention(): ScanMarker {
+    const { keepMs } = this.#options;
     return {
-      isApplied: option in this.#applied,
+      isApplied: 'keepMs' in this.#applied,
+      markApplied: () => this.#save({ ...this.#applied, ...(keepMs !== undefined && { keepMs }) }),
+    };
+  }
+
+  get deployment(): ScanMarker {
+    return {
+      isApplied: this.#applied.rollout === undefined,
       markApplied: () => {
-        this.#applied = { ...this.#applied, [option]: this.#options[option] };
-        this.#saveAsRunning();
+        const { rollout: _, ...others } = this.#applied;
+        this.#save({ ...others, ...appliedMarker(this.#options.deployment ?? noSignature) });
       },
     };
+  }
+
+  #save(applied: AppliedOptions): void {
+    this.#applied = applied;
+    this.#saveAsRunning();
   }
 
   get #hasAppliedOptions(): boolean {

@@ -33,7 +33,6 @@ export const toStoreKey = (name: string, token: string): string =>
 
 export interface LocalPartitionOptions extends OwnerOptions {
   readonly groupCommit: GroupCommit;
-  readonly clock: Clock;
   readonly listener: PlacementListener;
 }
 
@@ -74,11 +73,15 @@ export class LocalPartition implements Partition, Placement {
   }
 
   get retention(): ScanMarker {
-    return this.#ownerEntry.markerOf('keepMs');
+    return this.#ownerEntry.retention;
   }
 
   get deployment(): ScanMarker {
-    return this.#ownerEntry.markerOf('deployment');
+    return this.#ownerEntry.deployment;
+  }
+
+  get resumedRolloutMs(): number | undefined {
+    return this.#ownerEntry.resumedRolloutMs;
   }
 
   get hasUnreadDueTimes(): boolean {

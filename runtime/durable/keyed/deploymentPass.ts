@@ -3,7 +3,8 @@
  * actors that have a new schedule, or a timer or a task from a migration.
  *
  * A finished pass stores the deployment's signature with the partition, so that later starts read nothing. An
- * interrupted pass needs no cursor: the next one finds that the actors updated so far are current, and skips them.
+ * interrupted pass needs no cursor: the next one finds that the actors updated so far are current, and skips them. It
+ * gives the others the deployment time that the partition has stored (storage/rollout.ts).
  */
 import type { Placement } from '../../../storage/actorStorage.ts';
 import type { FailureReporter } from '../../../storage/retry.ts';
@@ -79,7 +80,8 @@ export class DeploymentPass {
   }
 
   #schedule(): void {
-    if (this.#isWanted && this.#progress === undefined && !this.#nextPass.isPending)
+    if (!this.#isWanted || this.#options.placement.deployment.isApplied) return;
+    if (this.#progress === undefined && !this.#nextPass.isPending)
       this.#nextPass.start(backoffMs(this.#unfinishedPassCount, passBackoff), () => void this.#run());
   }
 

@@ -193,18 +193,17 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
       this.#monitor,
     );
     const version = definition.durable?.version ?? 1;
-    const deployment = deploymentSignatureOf(definition);
     const placement = await storage.join({
       ownsPartitions: runsHere,
       version,
       keepMs: this.#settings.keepMs,
-      deployment,
+      deployment: deploymentSignatureOf(definition),
       listener: actors,
       // The supervisor restarts this child, which then opens the storage with the new shard count.
       onResharded: (error) => this.#abort(toExitReason(error)),
     });
     actors.startRetentionSweep(placement);
-    if (deployment !== undefined) actors.startDeploymentPass(placement);
+    actors.startDeploymentPass(placement);
     return {
       storage,
       storageId,

@@ -63,7 +63,8 @@ export class LocalActors implements PlacementListener {
     this.#host = {
       ...host,
       onEnded: (actor, dueMs) => this.#onActorEnded(actor, dueMs),
-      deployedAtMsOf: (partition) => this.#acquiredAtMsOf(partition),
+      deployedAtMsOf: (partition) =>
+        Math.min(this.#acquiredAtMsOf(partition), partition.resumedRolloutMs ?? Number.POSITIVE_INFINITY),
     };
     this.#reporter = reporter;
     this.#mayStartTask = createTaskStartPredicate(host.definition.machine);

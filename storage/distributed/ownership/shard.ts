@@ -268,8 +268,13 @@ export class Shard implements Partition {
     this.#saveMarker(this.#store.markRetentionApplied?.());
   }
 
-  get isDeploymentApplied(): boolean {
-    return this.#store.isDeploymentApplied === true;
+  /** Undefined if the layout stores no marker. */
+  get isDeploymentApplied(): boolean | undefined {
+    return this.#store.isDeploymentApplied;
+  }
+
+  get resumedRolloutMs(): number | undefined {
+    return this.#store.resumedRolloutMs;
   }
 
   markDeploymentApplied(): void {

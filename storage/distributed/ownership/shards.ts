@@ -140,7 +140,9 @@ export class Shards implements Placement {
   get deployment(): ScanMarker {
     const shards = Array.from(this.#ownedShards.values(), ({ shard }) => shard);
     return {
-      isApplied: shards.every(({ isDeploymentApplied }) => isDeploymentApplied),
+      isApplied: shards.every(
+        ({ isDeploymentApplied }) => isDeploymentApplied ?? this.#options.deployment === undefined,
+      ),
       markApplied: () => {
         for (const shard of shards) shard.markDeploymentApplied();
       },

@@ -1,11 +1,29 @@
 /** Passivated actors follow a deployment, and edited schedules repeat no occurrence. */
 // @module-tag slow
 import { describe, expect, test } from 'vitest';
-import { createMachine } from 'xstate';
+import { assign, createMachine } from 'xstate';
 import { type AnyDefinition, anyDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
 import type { PersistedState } from '../../../../runtime/core/machine/persistedState.ts';
 import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
 import { createDeployment, storageKinds } from '../../../support/durable/deployment.ts';
+
+const hourMs = 3_600_000;
+const dayMs = 24 * hourMs;
+
+const billedAt = (at = '0 0 * * *', onActivated: () => unknown = () => {}) =>
+  defineActor({
+    name: 'plan',
+    machine: createMachine({
+      context: { billCount: 0 },
+      on: { use: {}, bill: { actions: assign({ billCount: ({ context }) => context.billCount + 1 }) } },
+    }),
+    durable: { version: 1 },
+    every: { bill: { at, timeZone: 'UTC' } },
+    effects: () => {
+      onActivated();
+      return {};
+    },
+  });
 
 describe.each(storageKinds)('on %s', (kind) => {
   const timerId = 'xstate.after.1000.plan.open';
@@ -34,5 +52,32 @@ describe.each(storageKinds)('on %s', (kind) => {
     const third = await start([keyed(after)]);
     await clock.advance(5_000);
     expect(third.logged('deployment_applied')).toEqual([]);
+  });
+
+  test.each([
+    ['before the pass', 0],
+    ['during the pass', 40],
+  ])('a process that is killed %s loses no occurrence', async (_, activationsMax) => {
+    const { start, settle, clock } = createDeployment(kind);
+    const keys = Array.from({ length: 80 }, (_, index) => `key${index}`);
+    const midnightMs = clock.now() - (clock.now() % dayMs) + dayMs;
+    const first = await start([keyed(billedAt('0 20 * * *'))]);
+    await settle(Promise.all(keys.map((key) => first.system.actor(billedAt(), key).send({ type: 'use' }))));
+    await first.stop();
+
+    await clock.advance(midnightMs - 10 * hourMs - clock.now());
+    let activationCount = 0;
+    const second = await start([
+      keyed(billedAt('0 15 * * *', () => ++activationCount === activationsMax && second.kill())),
+    ]);
+    await clock.advance(900);
+    if (activationsMax === 0) second.kill();
+    await clock.advance(2 * hourMs);
+    expect([second.isDead(), second.logged('deployment_applied')]).toEqual([true, []]);
+
+    const third = await start([keyed(billedAt('0 15 * * *'))]);
+    await clock.advance(30_000);
+    const views = await settle(Promise.all(keys.map((key) => third.system.peek(billedAt(), key))));
+    expect(views.map((view) => view?.context.billCount)).toEqual(keys.map(() => 1));
   });
 });
