@@ -15,6 +15,7 @@ import {
   afterSending,
   earliestDueMs,
   findChangedEntries,
+  lastDueMs,
   nextDueMs,
   type PendingSchedule,
   readPendingSchedules,
@@ -104,7 +105,8 @@ export class ScheduleRunner {
     const nowMs = this.#clock.now();
     const sent = afterSending(dueSchedule, nowMs);
     this.#pendingSchedules = this.#pendingSchedules.map((schedule) => (schedule === dueSchedule ? sent : schedule));
-    this.#send({ type: sent.type, atMs: nextDueMs(dueSchedule, nowMs), lateMs: Math.floor(nowMs - sent.sentMs) });
+    const atMs = nextDueMs(dueSchedule, nowMs);
+    this.#send({ type: sent.type, atMs, lateMs: Math.floor(nowMs - (lastDueMs(dueSchedule, nowMs) ?? atMs)) });
     // Store the new time only after sending, so that the event is sent again if the process dies in between.
     this.save();
   }
@@ -136,7 +138,8 @@ export class ScheduleRunner {
   save(): void {
     const schedules = this.#pendingSchedules;
     if (schedules === undefined || schedules === this.#savedSchedules || this.#hasFinished) return;
-    const entries = findChangedEntries(this.#schedules, this.#store, this.#owner.id, schedules);
+    const { id, deployedAtMs = this.#clock.now() } = this.#owner;
+    const entries = findChangedEntries(this.#schedules, this.#store, id, schedules, deployedAtMs);
     if (entries !== undefined) this.#store.putAll(entries);
     this.#savedSchedules = schedules;
     this.#waitForNext(schedules);

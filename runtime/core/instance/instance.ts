@@ -13,6 +13,7 @@ import type { AnyActorRef, AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { Clock } from '../../../timing/clock.ts';
+import { hasActiveSchedules } from '../../durable/schedules/pending.ts';
 import { ScheduleRunner } from '../../durable/schedules.ts';
 import type { Repair } from '../../durable/state/failedTasks.ts';
 import { finalStateOf, lostOutputEvent, storeWithFallbacks, withoutOutput } from '../../durable/state/finished.ts';
@@ -215,8 +216,10 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   // ── Deadlines ────────────────────────────────────────────────────────────
 
   #createScheduleRunner(): ScheduleRunner | undefined {
-    const { every } = this.definition;
     const { store } = this.#environment.world;
+    const { durable } = this.definition;
+    // A definition without schedules still has to record that it has removed the stored ones.
+    const every = this.definition.every ?? (durable && hasActiveSchedules(store, this.id) ? {} : undefined);
     const send = (event: AnyEventObject): void => this.accept(markScheduled(event));
     return every && new ScheduleRunner(every, this, { clock: this.#parts.scope, store }, send);
   }

@@ -8,6 +8,7 @@ import type { StateEntry } from '../evolution/matchStored.ts';
 import { tryDecodeRecord } from '../record.ts';
 import { type EventSchedules, resolveSchedules } from '../schedules/declared.ts';
 import { getProcessTimeZone } from '../schedules/occurrences.ts';
+import { hasActiveSchedules } from '../schedules/pending.ts';
 import { previewSchedules } from '../schedules/preview.ts';
 import { entriesOf, matchRecord, readRecordEntry } from './queries/storedActor.ts';
 import { earliestDueMs } from './storedMachine.ts';
@@ -60,10 +61,13 @@ export const findCurrency = (
   if (record === undefined || record.done !== undefined) return 'current';
   const { state: storedState, version } = (readRecordEntry(definition, token, record) ?? {}) as Partial<StateEntry>;
   const { every, durable, name } = definition;
-  if (storedState === undefined || (every === undefined && version === durable?.version)) return 'current';
+  const site = { store: entriesOf(record), id: `${name}/${token}`, nowMs };
+  const isMigrated = durable?.migrate !== undefined && version !== durable.version;
+  const hasSchedules = every !== undefined || hasActiveSchedules(site.store, site.id);
+  if (storedState === undefined || !(hasSchedules || isMigrated)) return 'current';
   const { running, findings } = matchRecord(definition, token, record);
   if (running === undefined || findBlockingFinding(findings) !== undefined) return 'incompatible';
-  const schedules = previewSchedules(definition, running, { store: entriesOf(record), id: `${name}/${token}`, nowMs });
+  const schedules = previewSchedules(definition, running, site);
   if (schedules.failure?.severity === 'ambiguous') return 'incompatible';
   const never = Number.POSITIVE_INFINITY;
   // An actor whose timers the migration leaves alone keeps its old version, so that a rollback can still run it.

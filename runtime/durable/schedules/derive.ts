@@ -3,11 +3,18 @@
  *
  * An edited schedule starts at the deployment. An occurrence of the old pattern that was due before then is still sent.
  * The first occurrence of the new pattern is skipped if it would repeat the last one of the old pattern, as when a
- * monthly invoice moves from 06:00 to 07:00 at half past six.
+ * monthly invoice moves from 06:00 to 07:00 at half past six. A schedule that was removed and added again counts as edited.
  */
 import { type EventSchedules, resolveSchedules, type ScheduleState, withDefinitionErrors } from './declared.ts';
-import { isOneTime, lastPassedOccurrence, nextOccurrenceAfter, type ZonedSchedule } from './occurrences.ts';
-import { nextDueMs, type PendingSchedule } from './pending.ts';
+import {
+  getProcessTimeZone,
+  isOneTime,
+  lastOccurrenceUntil,
+  nextOccurrenceAfter,
+  type Occurrence,
+  type ZonedSchedule,
+} from './occurrences.ts';
+import { lastDueMs, nextDueMs, type PendingSchedule } from './pending.ts';
 
 interface Derivation {
   readonly actorName: string;
@@ -38,18 +45,23 @@ const deriveForEvent = (
     (zonedTime, index, all) => all.findIndex((other) => isSameTime(other, zonedTime)) === index,
   );
   const stored = previous.filter((schedule) => schedule.type === type);
-  const replaced = stored.filter((schedule) => !zonedTimes.some((zonedTime) => isSameTime(schedule, zonedTime)));
+  const isDeclared = (schedule: PendingSchedule): boolean => zonedTimes.some((other) => isSameTime(schedule, other));
+  const replaced = stored.filter((schedule) => !isDeclared(schedule));
   let addedCount = 0;
   const add = ({ at, timeZone }: ZonedSchedule): PendingSchedule => {
     const zonedTime = { at, ...(timeZone !== undefined && { timeZone }) };
     const isComputedDate = typeof time === 'function' && isOneTime(zonedTime);
-    const schedule = { type, ...zonedTime, sinceMs: isComputedDate ? 0 : (deployedAtMs ?? nowMs) };
+    const sinceMs = isComputedDate ? 0 : (deployedAtMs ?? nowMs);
+    const schedule = { type, ...zonedTime, sinceMs, ...(!isComputedDate && { startedMs: sinceMs }) };
+    const removed = stored.find((candidate) => isSameTime(candidate, zonedTime));
+    if (removed !== undefined) return succeed(removed, schedule, deployedAtMs ?? nowMs, { inheritsMissed: true });
     const predecessor = replaced[addedCount++] ?? replaced.at(-1);
     if (deployedAtMs === undefined || predecessor === undefined) return schedule;
     return succeed(predecessor, schedule, deployedAtMs, { inheritsMissed: addedCount <= replaced.length });
   };
   return zonedTimes.map((zonedTime) => {
-    const schedule = stored.find((candidate) => isSameTime(candidate, zonedTime)) ?? add(zonedTime);
+    const kept = stored.find((candidate) => isSameTime(candidate, zonedTime) && candidate.removedMs === undefined);
+    const schedule = kept ?? add(zonedTime);
     // Only the search for an occurrence reveals an unknown time zone.
     nextDueMs(schedule, nowMs);
     return schedule;
@@ -63,33 +75,37 @@ const succeed = (
   { inheritsMissed }: { readonly inheritsMissed: boolean },
 ): PendingSchedule => {
   const sinceMs = Math.max(deployedAtMs, predecessor.sinceMs);
+  const endMs = predecessor.removedMs ?? deployedAtMs;
+  const last = lastOccurrenceOf(predecessor, endMs);
+  if (last === undefined) return schedule;
   const dueMs = nextDueMs(predecessor, sinceMs);
-  const isMissed = dueMs <= deployedAtMs;
-  const sentMs = isMissed ? lastPassedOccurrence(predecessor, dueMs, deployedAtMs) : lastSentMsOf(predecessor);
-  if (sentMs === undefined) return schedule;
   const firstMs = nextOccurrenceAfter(schedule, sinceMs);
-  const isRepeat =
-    firstMs !== undefined && isSamePeriod({ ...predecessor, atMs: sentMs }, { ...schedule, atMs: firstMs });
+  const isRepeat = firstMs !== undefined && isSamePeriod(last, { ...schedule, atMs: firstMs });
   return {
     ...schedule,
     sinceMs,
-    sentMs,
-    ...(isMissed && inheritsMissed && { missedMs: dueMs }),
+    startedMs: sinceMs,
+    inherited: last,
+    ...(dueMs <= endMs && inheritsMissed && { missedMs: dueMs }),
     ...(isRepeat && { skippedMs: firstMs }),
   };
 };
 
-const minuteMs = 60_000;
-const dayMs = 24 * 60 * minuteMs;
-
-/** Releases up to 0.6 stored no `sentMs`, but an event that was sent on time left a `sinceMs` just after it. */
-const lastSentMsOf = (schedule: PendingSchedule): number | undefined => {
-  const { sentMs, sinceMs } = schedule;
-  const occurrenceMs = nextOccurrenceAfter(schedule, isOneTime(schedule) ? 0 : sinceMs - minuteMs);
-  return sentMs ?? (occurrenceMs !== undefined && occurrenceMs <= sinceMs ? occurrenceMs : undefined);
+/**
+ * Returns the last occurrence whose event was sent, or is due at `endMs`. It keeps its own pattern and time zone through
+ * any number of edits, because they define its period.
+ *
+ * Releases up to 0.6 did not record whether a schedule had sent anything, so their schedules are assumed to have.
+ */
+const lastOccurrenceOf = (schedule: PendingSchedule, endMs: number): Occurrence | undefined => {
+  const { at, timeZone = getProcessTimeZone(), sinceMs, startedMs, inherited } = schedule;
+  const hasSent = sinceMs !== startedMs;
+  const atMs = lastDueMs(schedule, endMs) ?? (hasSent ? lastOccurrenceUntil(schedule, sinceMs) : undefined);
+  return atMs === undefined ? inherited : { at, ...(timeZone !== '' && { timeZone }), atMs };
 };
 
-type Occurrence = ZonedSchedule & { readonly atMs: number };
+const minuteMs = 60_000;
+const dayMs = 24 * 60 * minuteMs;
 
 /** This many intervals include the shortest one of a pattern such as `0 6 * * 1-5`. */
 const sampledIntervalCount = 4;

@@ -4,6 +4,8 @@ import { Cron } from 'croner';
 // This is a type alias, because an interface is not assignable to `StoreValue`.
 export type ZonedSchedule = { readonly at: string; readonly timeZone?: string };
 
+export type Occurrence = ZonedSchedule & { readonly atMs: number };
+
 const parseCron = ({ at, timeZone }: ZonedSchedule): Cron =>
   // croner accepts a date only with a time of day, so a bare date means the start of that day.
   new Cron(/^\d{4}-\d\d-\d\d$/.test(at) ? `${at}T00:00:00` : at, timeZone === undefined ? {} : { timezone: timeZone });
@@ -37,12 +39,14 @@ const computeNextOccurrence = (zonedTime: ZonedSchedule, afterMs: number): numbe
 
 export const isOneTime = (zonedTime: ZonedSchedule): boolean => parseCron(zonedTime).getOnce() !== null;
 
-/** Returns the most recent occurrence up to `nowMs`. `firstMs` is an occurrence that is known to have passed. */
-export const lastPassedOccurrence = (zonedTime: ZonedSchedule, firstMs: number, nowMs: number): number =>
-  Math.max(
-    firstMs,
-    isOneTime(zonedTime) ? 0 : (parseCron(zonedTime).previousRuns(1, new Date(nowMs))[0]?.getTime() ?? 0),
-  );
+/** Returns the most recent occurrence up to and including `untilMs`, if there is one. */
+export const lastOccurrenceUntil = (zonedTime: ZonedSchedule, untilMs: number): number | undefined => {
+  const isDate = isOneTime(zonedTime);
+  // croner's backward search leaves out the current second.
+  const recentMs = nextOccurrenceAfter(zonedTime, isDate ? 0 : untilMs - 1_000);
+  if (recentMs !== undefined && recentMs <= untilMs) return recentMs;
+  return isDate ? undefined : parseCron(zonedTime).previousRuns(1, new Date(untilMs))[0]?.getTime();
+};
 
 let processTimeZone: string | undefined;
 

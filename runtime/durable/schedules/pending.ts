@@ -11,18 +11,28 @@ import type { AnyEventObject } from 'xstate';
 import { ownValue } from '../../../protocol/ownValue.ts';
 import type { Store, StoreValue } from '../../../storage/store.ts';
 import { type EventSchedules, toZonedSchedule } from './declared.ts';
-import { getProcessTimeZone, lastPassedOccurrence, nextOccurrenceAfter, type ZonedSchedule } from './occurrences.ts';
+import {
+  getProcessTimeZone,
+  lastOccurrenceUntil,
+  nextOccurrenceAfter,
+  type Occurrence,
+  type ZonedSchedule,
+} from './occurrences.ts';
 
 export type PendingSchedule = ZonedSchedule & {
   readonly type: string;
   /** When the event was last sent, or when the actor began to wait for it. With 0, even a past date is due. */
   readonly sinceMs: number;
-  /** The occurrence for which the event was last sent. */
-  readonly sentMs?: number;
+  /** Equals `sinceMs` until this pattern has sent an event. Releases up to 0.6 do not store it. */
+  readonly startedMs?: number;
+  /** The last occurrence of an earlier pattern, until this pattern has sent an event. */
+  readonly inherited?: Occurrence;
   /** An occurrence of the previous pattern that was due before the deployment, and whose event is still to be sent. */
   readonly missedMs?: number;
   /** An occurrence that would repeat the last one of the previous pattern. */
   readonly skippedMs?: number;
+  /** When a deployment removed the schedule. It stays stored, so that it repeats nothing if it is added again. */
+  readonly removedMs?: number;
 };
 
 type StoredSchedule = PendingSchedule & { readonly processTimeZone?: string };
@@ -51,14 +61,18 @@ const isDue = (schedule: PendingSchedule, nowMs: number): boolean => nextDueMs(s
 export const earliestDueMs = (schedules: readonly PendingSchedule[], nowMs: number): number =>
   Math.min(...schedules.map((schedule) => nextDueMs(schedule, nowMs)));
 
+/** Returns the latest occurrence of the schedule's own pattern that is due at `nowMs`, if there is one. */
+export const lastDueMs = ({ missedMs: _, ...schedule }: PendingSchedule, nowMs: number): number | undefined => {
+  const firstMs = nextDueMs(schedule, nowMs);
+  return firstMs <= nowMs ? Math.max(firstMs, lastOccurrenceUntil(schedule, nowMs) ?? 0) : undefined;
+};
+
 /** Returns a due schedule as it is once its event has been sent. */
-export const afterSending = (
-  schedule: PendingSchedule,
-  nowMs: number,
-): PendingSchedule & { readonly sentMs: number } => {
-  const { missedMs, ...rest } = schedule;
-  const sentMs = missedMs ?? lastPassedOccurrence(schedule, nextDueMs(schedule, nowMs), nowMs);
-  return { ...rest, sinceMs: nowMs, sentMs };
+export const afterSending = ({ missedMs: _, ...schedule }: PendingSchedule, nowMs: number): PendingSchedule => {
+  // The event was due only under the previous pattern.
+  if (!isDue(schedule, nowMs)) return schedule;
+  const { type, at, timeZone } = schedule;
+  return { type, at, ...(timeZone !== undefined && { timeZone }), sinceMs: nowMs };
 };
 
 const fixedKey = (id: string): string => `actor.${id}.every`;
@@ -77,9 +91,30 @@ const readComputed = (store: ReadableStore, id: string) =>
 const toStored = (schedule: PendingSchedule): StoredSchedule =>
   schedule.timeZone === undefined ? { ...schedule, processTimeZone: getProcessTimeZone() } : schedule;
 
-/** A schedule that followed another default time zone keeps that zone, so that it counts as edited. */
-const fromStored = ({ processTimeZone, ...schedule }: StoredSchedule): PendingSchedule =>
-  processTimeZone && processTimeZone !== getProcessTimeZone() ? { ...schedule, timeZone: processTimeZone } : schedule;
+const fromStored = ({ processTimeZone, removedMs, ...schedule }: StoredSchedule): PendingSchedule => ({
+  ...schedule,
+  // A schedule that followed another default time zone keeps that zone, so that it counts as edited.
+  ...(processTimeZone && processTimeZone !== getProcessTimeZone() && { timeZone: processTimeZone }),
+  // Release 0.6 keeps `removedMs` when it sends the event of a computed schedule.
+  ...(removedMs !== undefined && removedMs >= schedule.sinceMs && { removedMs }),
+});
+
+/** Returns the stored schedules of event types that `times` lacks. A fixed one without its pattern is left out. */
+const readUndeclared = (times: EventSchedules, store: ReadableStore, id: string) => {
+  const fixedEntry = readFixed(store, id);
+  const fixed = Object.entries(fixedEntry.$patterns ?? {}).map(
+    ([type, pattern]): StoredSchedule => ({ ...pattern, type, sinceMs: ownValue<number>(fixedEntry, type) ?? 0 }),
+  );
+  const isUndeclared = ({ type }: StoredSchedule): boolean => !Object.hasOwn(times, type);
+  return { fixed: fixed.filter(isUndeclared), computed: readComputed(store, id).filter(isUndeclared) };
+};
+
+/** Whether an actor has stored schedules whose removal it has not recorded yet. */
+export const hasActiveSchedules = (store: ReadableStore, id: string): boolean => {
+  const { $patterns = {}, ...sinceMsByType } = readFixed(store, id);
+  const fixed = Object.keys(sinceMsByType).map((type) => ownValue($patterns, type));
+  return [...fixed, ...readComputed(store, id)].some((schedule) => schedule?.removedMs === undefined);
+};
 
 /** Returns the stored schedules for the event types in `times`, with the patterns under which they were stored. */
 export const readPendingSchedules = (
@@ -105,29 +140,36 @@ export const lacksStoredPattern = (store: ReadableStore, id: string, type: strin
   return Object.hasOwn(fixedEntry, type) && fixedEntry.$patterns === undefined;
 };
 
-/** Returns the entries that must be written to store these schedules, or undefined if they are stored already. */
+/**
+ * Returns the entries that must be written to store these schedules, or undefined if they are stored already. Stored
+ * schedules that `times` lacks are marked as removed at `deployedAtMs`.
+ */
 export const findChangedEntries = (
   times: EventSchedules,
   store: ReadableStore,
   id: string,
   schedules: readonly PendingSchedule[],
+  deployedAtMs: number,
 ): Readonly<Record<string, StoreValue>> | undefined => {
   const isComputed = ({ type }: PendingSchedule): boolean => typeof times[type] === 'function';
-  const fixed = schedules.filter((schedule) => !isComputed(schedule)).map(toStored);
+  const undeclared = readUndeclared(times, store, id);
+  const markRemoved = (schedule: StoredSchedule): StoredSchedule => ({
+    ...schedule,
+    removedMs: Math.max(schedule.removedMs ?? deployedAtMs, schedule.sinceMs),
+  });
+  const fixed = [
+    ...undeclared.fixed.map(markRemoved),
+    ...schedules.filter((schedule) => !isComputed(schedule)).map(toStored),
+  ];
   const $patterns = Object.fromEntries(fixed.map(({ type, sinceMs: _, ...pattern }) => [type, pattern]));
   const fixedEntry = {
     ...Object.fromEntries(fixed.map(({ type, sinceMs }) => [type, sinceMs])),
     ...(fixed.length > 0 && { $patterns }),
   };
-  // Keep the schedules of event types that this version lacks, in case the version that stored them is deployed again.
-  const storedComputed = readComputed(store, id);
-  const computedEntry = [
-    ...storedComputed.filter(({ type }) => !Object.hasOwn(times, type)),
-    ...schedules.filter(isComputed).map(toStored),
-  ];
+  const computedEntry = [...undeclared.computed.map(markRemoved), ...schedules.filter(isComputed).map(toStored)];
   const entries = {
     ...(!isDeepStrictEqual(fixedEntry, readFixed(store, id)) && { [fixedKey(id)]: fixedEntry }),
-    ...(!isDeepStrictEqual(computedEntry, storedComputed) && { [computedKey(id)]: computedEntry }),
+    ...(!isDeepStrictEqual(computedEntry, readComputed(store, id)) && { [computedKey(id)]: computedEntry }),
   };
   return Object.keys(entries).length === 0 ? undefined : entries;
 };
@@ -166,5 +208,5 @@ export const skipScheduledEvent = (
   const schedules = readPendingSchedules(times, store, id);
   if (!schedules.some(isMissed)) return;
   const skipped = schedules.map((schedule) => (isMissed(schedule) ? afterSending(schedule, nowMs) : schedule));
-  store.putAll(findChangedEntries(times, store, id, skipped) ?? {});
+  store.putAll(findChangedEntries(times, store, id, skipped, nowMs) ?? {});
 };

@@ -9,6 +9,7 @@ import { deriveSchedules } from './derive.ts';
 import {
   earliestDueMs,
   findChangedEntries,
+  hasActiveSchedules,
   lacksStoredPattern,
   type PendingSchedule,
   readPendingSchedules,
@@ -40,13 +41,13 @@ export const previewSchedules = (
   { store, id, nowMs }: StoredActorSite,
 ): SchedulePreview => {
   const { name, machine, every } = definition;
-  if (every === undefined) return { previous: [], current: [], isChanged: false };
+  if (every === undefined) return { previous: [], current: [], isChanged: hasActiveSchedules(store, id) };
   const times = every as EventSchedules;
   const previous = readPendingSchedules(times, store, id);
   try {
     const view = storedStateToView(machine, state, 'active');
     const current = deriveSchedules(times, { actorName: name, state: view, previous, nowMs, deployedAtMs: nowMs });
-    return { previous, current, isChanged: findChangedEntries(times, store, id, current) !== undefined };
+    return { previous, current, isChanged: findChangedEntries(times, store, id, current, nowMs) !== undefined };
   } catch (error) {
     // A restore may add context fields that are not stored, in which case the error proves nothing.
     const severity = contextOptionsOf(definition).hasInput === true ? 'warning' : 'ambiguous';

@@ -10,7 +10,7 @@ const sentMs = msOf('02-01T06:00');
 
 const nextAfterEdit = (at: string, time: ScheduleTime | (() => ScheduleTime), deployedAt: string): number => {
   const nowMs = msOf(deployedAt);
-  const previous = [{ type: 'bill', ...utc(at), sinceMs: sentMs, sentMs }];
+  const previous = [{ type: 'bill', ...utc(at), sinceMs: sentMs }];
   const derivation = { actorName: 'plan', state: { value: '', context: {} }, previous, nowMs, deployedAtMs: nowMs };
   return Math.min(...deriveSchedules({ bill: time }, derivation).map((schedule) => nextDueMs(schedule, nowMs)));
 };
@@ -34,4 +34,12 @@ test('a computed date that was sent is not sent again when its function is edite
   expect(nextAfterEdit('2030-02-01T06:00', () => utc('2030-02-01T07:00'), '02-20T00:00')).toBe(
     Number.POSITIVE_INFINITY,
   );
+});
+
+test('a schedule of release 0.6 that sent its event late does not repeat it after an edit', () => {
+  const nowMs = msOf('02-05T00:00');
+  const previous = [{ type: 'bill', ...utc('0 6 1 * *'), sinceMs: msOf('02-02T12:00') }];
+  const derivation = { actorName: 'plan', state: { value: '', context: {} }, previous, nowMs, deployedAtMs: nowMs };
+  const schedules = deriveSchedules({ bill: utc('0 6 15 * *') }, derivation);
+  expect(schedules.map((schedule) => nextDueMs(schedule, nowMs))).toEqual([msOf('03-15T06:00')]);
 });
