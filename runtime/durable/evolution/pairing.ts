@@ -83,10 +83,11 @@ const hasNoOrigin: PairingRule = ({ work }) => work.origin === undefined;
 const isPending: PairingRule = ({ work }) => work.isPending;
 const hasExplicitId: PairingRule = (_, { kind, id }) => kind === 'invoke' && !generatedIdPattern.test(id);
 /**
- * Whether a declaration is an invoke or a named delay. A numeric delay does not identify a timer, because another
- * transition may now use the same number.
+ * Whether the name of the delay or the logic is what identifies the work. A numeric delay does not, because another
+ * transition may now use the same number. Nor does the logic of an invoke that has, or had, an id of its own.
  */
-const isNamed: PairingRule = (_, { kind, source }) => kind === 'invoke' || Number.isNaN(Number(source));
+const isIdentifiedByName: PairingRule = ({ work }, { kind, id, source }) =>
+  kind === 'invoke' ? [work.id, id].every((name) => generatedIdPattern.test(name)) : Number.isNaN(Number(source));
 const isStateMissing: PairingRule = ({ path }) => path === undefined;
 
 /**
@@ -169,7 +170,7 @@ export const matchToDeclarations = (
   pairBy(sameState, sameName, sameHandlers, samePosition, areTwinsInPlace);
   pairBy(sameId, hasExplicitId, isSameLogic);
   pairBy(sameState, sameName, sameHandlers);
-  pairBy(sameState, sameName, isNamed);
+  pairBy(sameState, sameName, isIdentifiedByName);
   pairBy(sameState, sameHandlers, hasDistinctHandlers);
   pairBy(sameState, samePosition, isSameLogic, isLayoutUnchanged, hasNoNewRival);
   // These rules cover a hand-written migration that renamed a state, but not the state's timers and invokes.

@@ -263,6 +263,15 @@ export const edits: Readonly<Record<string, Edit>> = {
     },
     expected: 'reported',
   },
+  'replace an invoke by another use of its logic': {
+    needsActiveState: true,
+    appliesTo: (site) => hasInvokes(1)(site) && site.state.invoke[0].id === undefined,
+    apply: (site) => {
+      const onDone = { target: `#${site.draft.config.id}`, ...misrouted(site) };
+      site.state.invoke[0] = { id: 'deposit', src: site.state.invoke[0].src, input: 'deposit', onDone };
+    },
+    expected: 'reported',
+  },
   'make a substate final': {
     needsActiveState: true,
     appliesTo: ({ state, parent, path }) => path.length > 1 && parent.initial && !state.type && !state.states,

@@ -83,6 +83,12 @@ test.each([
   ],
   ['a renamed assigned field', { entry: assign({ total: 1 }) }, { entry: assign({ sum: 1 }) }, "may replace 'total'"],
   ['another logic', { invoke: { src: 'watch' } }, { invoke: { src: 'audit' } }, 'matches no `invoke`'],
+  [
+    'another use of the same logic',
+    { invoke: { id: 'fee', src: 'watch', input: 'fee', onDone: 'renewed' } },
+    { invoke: { id: 'deposit', src: 'watch', input: 'deposit', onDone: 'blocked' } },
+    'matches no `invoke`',
+  ],
   ['a state that became final', {}, { type: 'final' }, 'is now final'],
   [
     'a renamed delayed event',
