@@ -277,6 +277,8 @@ export interface BuiltInAction {
   readonly assignment?: object;
   /** The event of `raise` or `sendTo`. */
   readonly event?: unknown;
+  /** The delay of `raise` or `sendTo`. */
+  readonly delay?: unknown;
   /** The logic of `spawnChild`, or its name. */
   readonly src?: unknown;
   readonly id?: unknown;

@@ -5,7 +5,7 @@ import { isPlainObject } from '../state/values.ts';
 import type { ReportFinding } from './findings.ts';
 import { evaluateInitialContext, type Fields, hashFieldNames, initialContextOf } from './initialContext.ts';
 import { findConstantFields } from './inputDependence.ts';
-import { assignedFieldsOf, evaluateAssignedFields } from './machineActions.ts';
+import { assignedFieldsOf, evaluateAssignedFields, hasAssignFunction } from './machineActions.ts';
 import { outlinePrefixOf, wasAssignedField } from './outline.ts';
 
 /** Limits the search in `findFieldNamesForSignature`. Each further name doubles both its cost and the chance of a false match. */
@@ -58,7 +58,7 @@ export const matchContext = (
   { except = [], hasInput = false, isCheck = false }: ContextOptions,
   report: ReportFinding,
 ): StoredContext => {
-  const { values, spreadsInput, signature } = initialContextOf(machine, except);
+  const { values, usesArguments, spreadsInput, signature } = initialContextOf(machine, except);
   if (typeof context !== 'object' || context === null || !isPlainObject(context)) return {};
   if (values === undefined) {
     if (!hasInput && (isCheck || (fields !== undefined && fields !== signature)))
@@ -68,7 +68,11 @@ export const matchContext = (
   const stored = context as Fields;
   const isOutlineCurrent = outline?.startsWith(outlinePrefixOf(machine, except)) !== false;
   const droppedName = isOutlineCurrent ? undefined : matchAssignedFields(machine, stored, outline ?? '', report);
-  if (isCheck && !spreadsInput) reportUnusedFields(machine, stored, report);
+  // If every field name that the machine declares is unchanged, a further field comes from a branch of the context
+  // function that the dummy input does not reach.
+  const areNamesUnchanged = fields === signature && outline !== undefined && isOutlineCurrent;
+  const isFromInput = spreadsInput || (usesArguments && areNamesUnchanged && !hasAssignFunction(machine));
+  if (isCheck && !isFromInput) reportUnusedFields(machine, stored, report);
   if (fields === signature) return {};
   return addNewFields(machine, { stored, fields, droppedName }, { except, hasInput }, report);
 };

@@ -40,6 +40,8 @@ export interface Declaration extends Origin {
   readonly exitsState: boolean;
   /** Whether the transitions mention a state, an action or a field. Only then does their signature identify anything. */
   readonly hasNamedHandlers: boolean;
+  /** For an invoke with an `onDone`, the signature that its transitions would have if there were none. */
+  readonly unhandledSignature?: string | undefined;
   /** For an inline function, what its signature is computed from. */
   readonly inlineFunction?: { readonly isTask: boolean; readonly targets: readonly AnyStateNode[] } | undefined;
   readonly systemId?: string | undefined;
@@ -85,6 +87,7 @@ const collectDeclarations = (node: AnyStateNode): readonly Declaration[] => {
       ...createOrigin(name, transitionsSignature(transitions, input)),
       exitsState: alwaysExitsState(node, onDone),
       hasNamedHandlers: transitions.some(mentionsName),
+      unhandledSignature: onDone.length === 0 ? undefined : transitionsSignature([], input),
       inlineFunction,
       systemId,
       syncSnapshot: onSnapshot !== undefined,

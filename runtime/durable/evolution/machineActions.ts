@@ -92,6 +92,11 @@ export const evaluateAssign = (action: BuiltInAction): AssignEffects => {
   return effects;
 };
 
+/** Whether an action sets fields that `assignedFieldsOf` cannot name. */
+export const hasAssignFunction = cachedByMachine((machine): boolean =>
+  allBuiltInActions(machine).some(({ assignment }) => typeof assignment === 'function'),
+);
+
 /** All fields that the machine's actions set, or undefined if some action cannot be evaluated. */
 export const evaluateAssignedFields = cachedByMachine((machine): readonly string[] | undefined => {
   const fieldLists = allBuiltInActions(machine).map((action) => {

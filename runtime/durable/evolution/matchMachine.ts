@@ -29,7 +29,7 @@ import { type ContextOptions, matchContext } from './contextFields.ts';
 import { type Declaration, declarationsOf } from './declarations.ts';
 import type { ReportFinding } from './findings.ts';
 import { matchToDeclarations, type StoredTimerOrChild } from './pairing.ts';
-import { reportSkippedSteps } from './skippedSteps.ts';
+import { reportMissedCompletion, reportSkippedSteps } from './skippedSteps.ts';
 import { findSpawnedSource } from './spawnedSources.ts';
 import { type RenamedStates, StateResolver } from './stateNames.ts';
 
@@ -133,7 +133,8 @@ class TreeMatcher {
       ...matchContext(machine, stored, isRoot ? this.#options : { isCheck }, report),
       children: this.#matchTimersAndChildren(level, stored, declarationsOf(machine, states)),
     };
-    reportSkippedSteps({ ...matched, machine, states, isCheck }, report);
+    const timers = [...this.#timers.values()].flat().filter(({ from }) => pathKey(from) === pathKey(storedPath));
+    reportSkippedSteps({ ...matched, machine, states, timers, isCheck }, report);
     return matched;
   }
 
@@ -158,8 +159,10 @@ class TreeMatcher {
     const unchangedIds = [...children.keys(), ...completedWork].flatMap((work) =>
       work.origin || pairs.get(work) ? [] : work.id,
     );
-    for (const [work, declaration] of pairs)
+    for (const [work, declaration] of pairs) {
       if (declaration === undefined && work.isPending) reportUndeclaredWork(level, work);
+      if (declaration !== undefined && !work.isPending) reportMissedCompletion(work, declaration, stored, level.report);
+    }
     const hasUnpairedTimer = timers.some((timer) => pairs.get(timer) === undefined);
     for (const declaration of declarations)
       if (!pairedIds.has(declaration.id) && !unchangedIds.includes(declaration.id))

@@ -3,12 +3,13 @@
  * entry action from one whose child has been stopped since, and a renamed field from one that was always optional.
  *
  * Format: two runs of signatures (signature.ts), with a space between them. The first run names the context fields that
- * only `assign` sets. The second describes the active states: their entry actions that can spawn a child, and their
- * transitions that need no event. Releases up to 0.6 stored no outline.
+ * only `assign` sets. The second describes the active states: their entry actions that can spawn a child, raise an
+ * event or start a timer, and their transitions that need no event.
+ * Releases up to 0.6 stored no outline.
  */
-import type { AnyStateMachine, AnyStateNode } from 'xstate';
+import type { AnyEventObject, AnyStateMachine, AnyStateNode } from 'xstate';
 import { stateNodesOf } from '../../core/definition/machineNames.ts';
-import { type BuiltInAction, doneTransitionsOf } from '../../core/machine/xstatePrivate.ts';
+import { afterEventPrefix, type BuiltInAction, doneTransitionsOf } from '../../core/machine/xstatePrivate.ts';
 import { initialContextOf } from './initialContext.ts';
 import { assignedFieldsOf, cachedByMachine, resolveBuiltInActions } from './machineActions.ts';
 import { actionSignature, signatureLength, signatureOf, transitionsSignature } from './signature.ts';
@@ -16,6 +17,28 @@ import { actionSignature, signatureLength, signatureOf, transitionsSignature } f
 /** Returns the entry actions of a state that can spawn a child. */
 export const spawningEntryActionsOf = ({ machine, entry }: AnyStateNode): readonly BuiltInAction[] =>
   resolveBuiltInActions(machine, entry).filter(({ type }) => type === 'xstate.spawnChild' || type === 'xstate.assign');
+
+/**
+ * Returns the entry actions of a state that raise an event, or send one after a delay. It leaves out the actions that
+ * XState generates for `after`, because those timers have origins (declarations.ts).
+ */
+export const sendingEntryActionsOf = ({ machine, entry }: AnyStateNode): readonly BuiltInAction[] =>
+  resolveBuiltInActions(machine, entry)
+    .filter(({ type, delay }) => type === 'xstate.raise' || (type === 'xstate.sendTo' && delay !== undefined))
+    .filter((action) => !eventTypeOf(action)?.startsWith(afterEventPrefix));
+
+/** Returns undefined if a function computes the event. */
+export const eventTypeOf = ({ event }: BuiltInAction): string | undefined =>
+  typeof event === 'object' ? (event as AnyEventObject).type : undefined;
+
+/** The length of a delay and the payload of an event are left out, because editing them does not add an action. */
+const entrySignatureOf = (action: BuiltInAction): string =>
+  action.event === undefined
+    ? actionSignature(action)
+    : signatureOf(`${eventTypeOf(action)} ${action.delay === undefined ? 'now' : 'later'}`);
+
+const entrySignaturesOf = (node: AnyStateNode): readonly string[] =>
+  [...spawningEntryActionsOf(node), ...sendingEntryActionsOf(node)].map(entrySignatureOf);
 
 /** Returns the signature of everything that decides whether a state is left without an event, or '' if nothing does. */
 const exitSignatureOf = (node: AnyStateNode): string => {
@@ -26,7 +49,7 @@ const exitSignatureOf = (node: AnyStateNode): string => {
 
 const signaturesByState = cachedByMachine((machine): ReadonlyMap<string, string> => {
   const signaturesOf = (node: AnyStateNode): string =>
-    exitSignatureOf(node) + spawningEntryActionsOf(node).map(actionSignature).join('');
+    exitSignatureOf(node) + entrySignaturesOf(node).join('');
   return new Map(stateNodesOf(machine.root).map((node) => [node.id, signaturesOf(node)]));
 });
 
@@ -69,7 +92,7 @@ export const hasNewExit = (outline: string, node: AnyStateNode): boolean =>
 
 /** Whether the active states now have more entry actions like this one. Inline functions all look alike. */
 export const isNewEntryAction = (outline: string, states: readonly AnyStateNode[], action: BuiltInAction): boolean => {
-  const signature = actionSignature(action);
-  const currentSignatures = states.flatMap(spawningEntryActionsOf).map(actionSignature);
+  const signature = entrySignatureOf(action);
+  const currentSignatures = states.flatMap(entrySignaturesOf);
   return currentSignatures.filter((other) => other === signature).length > countIn(outline, 1, signature);
 };

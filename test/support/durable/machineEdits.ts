@@ -2,7 +2,7 @@
  * Edits generated machines as a developer would. Each edit also says how an actor that is never interrupted behaves
  * once the edit is deployed, so that plain XState can serve as the reference.
  */
-import { assign, fromPromise, spawnChild } from 'xstate';
+import { assign, createMachine, fromPromise, raise, sendTo, spawnChild } from 'xstate';
 import type { DurableOptions } from '../../../runtime/durable/state/restore.ts';
 import { type Draft, tickMs, type Untyped } from './randomMachines.ts';
 
@@ -50,6 +50,9 @@ export const makeRealistic = (draft: Draft): void => {
       transition.actions = [...(transition.actions ?? []), `${name} action ${index}`];
   }
   draft.config.entry = [assign({ note: 1 }), ...draft.config.entry];
+  if (draft.level > 0) return;
+  draft.actors.greeting = createMachine({ initial: 'sent', states: { sent: { type: 'final' } } });
+  draft.config.invoke = [...(draft.config.invoke ?? []), { id: 'greeting', src: 'greeting' }];
 };
 
 /** Replaces most explicit state ids with generated ones, which change with the state's name and the machine's id. */
@@ -124,6 +127,9 @@ const renameByHand = ({ name }: EditSite): Partial<DurableOptions> => ({
 
 const insertInvoke = (site: EditSite, src: unknown): void => {
   site.state.invoke.unshift({ src, onDone: misrouted(site) });
+};
+const addEntryAction = ({ state }: EditSite, action: unknown): void => {
+  state.entry = [...(state.entry ?? []), action];
 };
 const endless = () => fromPromise(() => new Promise(() => {}));
 
@@ -293,8 +299,23 @@ export const edits: Readonly<Record<string, Edit>> = {
     failsOnlyCheck: true,
   },
   'spawn a child on entry': {
-    apply: ({ state }) =>
-      Object.assign(state, { entry: [...(state.entry ?? []), spawnChild('reducer', { id: 'new' })] }),
+    apply: (site) => addEntryAction(site, spawnChild('reducer', { id: 'new' })),
+    expected: 'reported',
+    failsOnlyCheck: true,
+  },
+  'raise a delayed event on entry': {
+    apply: (site) => addEntryAction(site, raise({ type: 'overdue' }, { delay: neverMs })),
+    expected: 'reported',
+    failsOnlyCheck: true,
+  },
+  'send a delayed event on entry': {
+    apply: (site) => addEntryAction(site, sendTo(({ self }) => self, { type: 'overdue' }, { delay: neverMs })),
+    expected: 'reported',
+    failsOnlyCheck: true,
+  },
+  'add an `onDone` to a finished invoke': {
+    appliesTo: (site) => isRoot(site) && site.draft.level === 0,
+    apply: (site) => Object.assign(site.state.invoke.at(-1), { onDone: misrouted(site) }),
     expected: 'reported',
     failsOnlyCheck: true,
   },

@@ -1,6 +1,6 @@
 /** Changes to a machine either continue correctly or leave the stored state for a rollback. */
 import { describe, expect, test } from 'vitest';
-import { type AnyStateMachine, assign, createMachine, fromPromise, raise, setup, spawnChild } from 'xstate';
+import { type AnyStateMachine, assign, createMachine, fromPromise, raise, sendTo, setup, spawnChild } from 'xstate';
 import { type ActorWorld, defineActor } from '../../../../runtime/core/definition/define.ts';
 import { task } from '../../../../runtime/core/definition/placeholder.ts';
 import type { PersistedState } from '../../../../runtime/core/machine/persistedState.ts';
@@ -178,6 +178,66 @@ test.each([
 ])('%s fails the check', (_, state, value, why) => {
   const { findings } = match(plan(state), { value, fields: fieldsSignatureOf(plan({})), outline: ' ' });
   expect(findings).toEqual([{ severity: 'stalled', why: expect.stringContaining(why) }]);
+});
+
+describe('a check of a stored actor', () => {
+  const actors = { quick: createMachine({ initial: 'sent', states: { sent: { type: 'final' } } }) };
+  const findingsAfterEdit = async (before: object, after: object, context?: unknown) => {
+    const it = await restartable('durable', plan(before, { actors, context }));
+    await it.send('start');
+    await it.run.clock.advance(100);
+    const stored = it.run.world.store.get('actor.node-1/it') as never;
+    return matchStoredState({ machine: plan(after, { actors, context }), durable: { version: 1 } }, stored).findings;
+  };
+  const due = { type: 'due' };
+  const on = { due: 'blocked' };
+  const spawnInto = (field: string) => assign({ [field]: ({ spawn }) => spawn('watch' as never) });
+  const quick = { id: 'send', src: 'quick' };
+
+  test.each([
+    ['a new delayed `raise`', {}, { entry: raise(due, { delay: 300 }), on }, "delayed event 'due'"],
+    ['a new delayed `sendTo`', {}, { entry: sendTo(({ self }) => self, due, { delay: 300 }), on }, "delayed event 'due'"],
+    ['a new `raise` that leaves the state', {}, { entry: raise(due), on }, "raises the event 'due'"],
+    ['an `onDone` of a finished invoke', { invoke: quick }, { invoke: { ...quick, onDone: 'renewed' } }, 'already ended'],
+    [
+      'a target for the `onDone` of a finished invoke',
+      { invoke: { ...quick, onDone: { actions: () => {} } } },
+      { invoke: { ...quick, onDone: 'renewed' } },
+      'already ended',
+    ],
+    ['a target for a timer that has fired', { after: { 10: {} } }, { after: { 10: 'renewed' } }, 'already ended'],
+    ['a second child without an id', { entry: spawnInto('a') }, { entry: [spawnInto('a'), spawnInto('b')] }, 'spawns'],
+    [
+      'an enabled `always` that only assigns',
+      {},
+      { always: { guard: ({ context }: { context: object }) => !('n' in context), actions: assign({ n: 1 }) } },
+      'set `context`',
+    ],
+  ])('fails for %s', async (_, before, after, why) => {
+    expect(await findingsAfterEdit(before, after)).toEqual([{ severity: 'stalled', why: expect.stringContaining(why) }]);
+  });
+
+  test.each([10, 9_000])('accepts a new delay for an event that was raised with a delay of %i ms', async (delay) => {
+    const stateWith = (delay: number) => ({ entry: raise(due, { delay }), on: { due: {} } });
+    expect(await findingsAfterEdit(stateWith(delay), stateWith(20_000))).toEqual([]);
+  });
+
+  test('accepts a field that the context function sets only for some inputs', async () => {
+    const context = ({ input }: { input: unknown }) => (input === undefined ? { trialDays: 7 } : { seats: 3 });
+    expect(await findingsAfterEdit({}, {}, context)).toEqual([]);
+  });
+
+  test('advises no migration for an unchanged guard that has become true', async () => {
+    let evaluatesTo = false;
+    const state = { always: { guard: () => evaluatesTo, target: 'renewed' } };
+    const it = await restartable('durable', plan(state));
+    await it.send('start');
+    evaluatesTo = true;
+    const stored = it.run.world.store.get('actor.node-1/it') as never;
+    expect(matchStoredState({ machine: plan(state), durable: { version: 1 } }, stored).findings).toEqual([
+      { severity: 'warning', why: expect.not.stringContaining('migrate') },
+    ]);
+  });
 });
 
 test('a stored field that no `assign` function sets any more causes a warning', () => {
