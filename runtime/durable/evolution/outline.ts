@@ -48,8 +48,7 @@ const exitSignatureOf = (node: AnyStateNode): string => {
 };
 
 const signaturesByState = cachedByMachine((machine): ReadonlyMap<string, string> => {
-  const signaturesOf = (node: AnyStateNode): string =>
-    exitSignatureOf(node) + entrySignaturesOf(node).join('');
+  const signaturesOf = (node: AnyStateNode): string => exitSignatureOf(node) + entrySignaturesOf(node).join('');
   return new Map(stateNodesOf(machine.root).map((node) => [node.id, signaturesOf(node)]));
 });
 

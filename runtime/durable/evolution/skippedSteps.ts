@@ -76,7 +76,11 @@ const reportEnabledTransition = (
     outline !== undefined && [node, ...states.filter(isFinalSubstate)].some((state) => hasNewExit(outline, state));
   const edit = outline === undefined ? 'the transition is new or edited' : 'its guard was edited';
   if (isNew) report('stalled', `${reason}: set \`${exitsState(branch) ? 'value' : 'context'}\` in \`migrate\``);
-  else report('warning', `${reason}: either ${edit}, or the guard has become true since, as one that reads the clock does`);
+  else
+    report(
+      'warning',
+      `${reason}: either ${edit}, or the guard has become true since, as one that reads the clock does`,
+    );
 };
 
 /** The event that led to a stored state is unknown, so any use of it ends the evaluation. */

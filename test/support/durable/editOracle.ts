@@ -124,7 +124,9 @@ const compareAcrossEdit = async (seed: number): Promise<EditResult | undefined> 
   const stuckReason = checked?.stuck[0]?.why;
   const label = `seed ${seed}, ${kindOf(seed)}, ${name} in ${site.name}: ${stuckReason ?? 'check passes'}`;
   // A state without an outline cannot show that a missing child or timer was started and has ended.
-  const warnings = checked?.warnings?.filter(({ why }) => !(name.endsWith('0.5') && why.includes('an entry action of')));
+  const warnings = checked?.warnings?.filter(
+    ({ why }) => !(name.endsWith('0.5') && why.includes('an entry action of')),
+  );
   expect([checked?.total, warnings ?? []], label).toEqual([1, []]);
   if (edit.expected === 'continues') expect(stuckReason, label).toBeUndefined();
   if (edit.expected === 'reported' && wasAffected) expect(stuckReason, label).toBeDefined();

@@ -309,7 +309,11 @@ export const edits: Readonly<Record<string, Edit>> = {
     failsOnlyCheck: true,
   },
   'send a delayed event on entry': {
-    apply: (site) => addEntryAction(site, sendTo(({ self }) => self, { type: 'overdue' }, { delay: neverMs })),
+    apply: (site) =>
+      addEntryAction(
+        site,
+        sendTo(({ self }) => self, { type: 'overdue' }, { delay: neverMs }),
+      ),
     expected: 'reported',
     failsOnlyCheck: true,
   },

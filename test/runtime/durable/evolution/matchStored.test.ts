@@ -196,9 +196,19 @@ describe('a check of a stored actor', () => {
 
   test.each([
     ['a new delayed `raise`', {}, { entry: raise(due, { delay: 300 }), on }, "delayed event 'due'"],
-    ['a new delayed `sendTo`', {}, { entry: sendTo(({ self }) => self, due, { delay: 300 }), on }, "delayed event 'due'"],
+    [
+      'a new delayed `sendTo`',
+      {},
+      { entry: sendTo(({ self }) => self, due, { delay: 300 }), on },
+      "delayed event 'due'",
+    ],
     ['a new `raise` that leaves the state', {}, { entry: raise(due), on }, "raises the event 'due'"],
-    ['an `onDone` of a finished invoke', { invoke: quick }, { invoke: { ...quick, onDone: 'renewed' } }, 'already ended'],
+    [
+      'an `onDone` of a finished invoke',
+      { invoke: quick },
+      { invoke: { ...quick, onDone: 'renewed' } },
+      'already ended',
+    ],
     [
       'a target for the `onDone` of a finished invoke',
       { invoke: { ...quick, onDone: { actions: () => {} } } },
@@ -214,7 +224,9 @@ describe('a check of a stored actor', () => {
       'set `context`',
     ],
   ])('fails for %s', async (_, before, after, why) => {
-    expect(await findingsAfterEdit(before, after)).toEqual([{ severity: 'stalled', why: expect.stringContaining(why) }]);
+    expect(await findingsAfterEdit(before, after)).toEqual([
+      { severity: 'stalled', why: expect.stringContaining(why) },
+    ]);
   });
 
   test.each([10, 9_000])('accepts a new delay for an event that was raised with a delay of %i ms', async (delay) => {
