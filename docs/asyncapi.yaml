@@ -1027,6 +1027,7 @@ channels:
         examples:
           - payload:
               deleted: true
+              deadLetters: 0
       error:
         $ref: "#/components/messages/error"
   ask.actor.snapshot:
@@ -5282,6 +5283,9 @@ components:
         hasKeys:
           description: Whether the child is a group of keyed actors, which `actor.keys` lists.
           type: boolean
+        storageId:
+          description: "For keyed actors that have started: an opaque ID that is equal in the processes that share them."
+          type: string
         isSingleton:
           description: Whether the child is a singleton.
           type: boolean
@@ -6340,8 +6344,12 @@ components:
         deleted:
           type: boolean
           description: False if the key had no state.
+        deadLetters:
+          type: integer
+          description: Number of dead letters that were deleted. A key without state can have some.
       required:
         - deleted
+        - deadLetters
     ActorSnapshotRequest:
       type: object
       properties:
@@ -8417,26 +8425,33 @@ components:
         - token
         - commitments
     SignerSignReply:
-      type: object
-      properties:
-        part:
-          description: The signature share. Present if the request has no `more`.
-          type: string
-          pattern: ^[0-9a-f]{64}$
-        parts:
-          description: If the request has `more`, the signature share of every token, or the reason for refusing it.
-          type: array
-          items:
-            anyOf:
-              - type: string
-                pattern: ^[0-9a-f]{64}$
-                description: 32 bytes, lower-case hex
-              - type: object
-                properties:
-                  refused:
-                    type: string
-                required:
-                  - refused
+      anyOf:
+        - type: object
+          properties:
+            part:
+              type: string
+              pattern: ^[0-9a-f]{64}$
+              description: The signature share, if the request has no `more`.
+          required:
+            - part
+        - type: object
+          properties:
+            parts:
+              type: array
+              items:
+                anyOf:
+                  - type: string
+                    pattern: ^[0-9a-f]{64}$
+                    description: 32 bytes, lower-case hex
+                  - type: object
+                    properties:
+                      refused:
+                        type: string
+                    required:
+                      - refused
+              description: If the request has `more`, the signature share of every token, or the reason for refusing it.
+          required:
+            - parts
     HardwareStatusRequest:
       type: object
       properties: {}
