@@ -205,7 +205,7 @@ export class EpochKeys {
     this.#write(this.#reusableSlot(mac) ?? this.#allocateSlot(keys.validatorMac), mac, keys);
   }
 
-  /** Adds the seeded keys of a device that has no keys. */
+  /** Adds seeded keys for a device that has no keys yet. */
   putSeeded(mac: string, keys: KeyMaterial): void {
     this.#slotsByMac.delete(mac);
     this.#supersededSlots.delete(mac);

@@ -184,7 +184,7 @@ export class Keyring {
     return this.listKeys(mac).map(({ pseudonym }) => toHex(pseudonym));
   }
 
-  /** Returns all keys of a device, including replaced and received ones. The MAC is in hex. */
+  /** Returns all of a device's keys, including replaced and received ones. The MAC is in hex. */
   listKeys(mac: string): readonly KeyMaterial[] {
     this.#restoreDevice(mac);
     const derivedKeys = [...this.#derivedKeys.values()].flatMap((keys) => keys.listByDevice(mac));

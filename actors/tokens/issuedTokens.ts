@@ -121,7 +121,8 @@ class IssuedTokens {
 
   /** Returns up to `countMax` valid tokens after a sequence number, oldest entry first. */
   listValid(now: ValidationTime, afterSequence: number, countMax: number): readonly TokenEntry[] {
-    let [low, high] = [0, this.#log.length];
+    let low = 0;
+    let high = this.#log.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if ((this.#log[middle]?.sequence ?? 0) <= afterSequence) low = middle + 1;

@@ -11,7 +11,8 @@ export const sortById = (entries: readonly RevocationEntry[]): readonly Revocati
 
 /** Returns the offset of the first entry whose ID is not below `id`. */
 const findOffset = (list: Uint8Array, id: Uint8Array): number => {
-  let [low, high] = [0, list.length / entryBytes];
+  let low = 0;
+  let high = list.length / entryBytes;
   while (low < high) {
     const middle = (low + high) >>> 1;
     if (compareBytes(list.subarray(middle * entryBytes, middle * entryBytes + idBytes), id) < 0) low = middle + 1;
@@ -23,7 +24,8 @@ const findOffset = (list: Uint8Array, id: Uint8Array): number => {
 /** Returns an encoded list with entries added or replaced. The other entries are copied, but not sorted or encoded. */
 export const withEntries = (list: Uint8Array, entries: readonly RevocationEntry[]): Uint8Array => {
   const merged = new Uint8Array(list.length + entries.length * entryBytes);
-  let [readOffset, length] = [0, 0];
+  let readOffset = 0;
+  let length = 0;
   const append = (bytes: Uint8Array): void => {
     merged.set(bytes, length);
     length += bytes.length;

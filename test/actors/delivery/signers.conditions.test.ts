@@ -135,7 +135,7 @@ describe('approvals', () => {
   });
 });
 
-test('a validator that booted in 1970 judges requests by the cluster time', async () => {
+test('a validator that booted in 1970 checks requests against the cluster time', async () => {
   const validator = await startValidator();
   validator.time.isClockLost = true;
   await validator.restart();
