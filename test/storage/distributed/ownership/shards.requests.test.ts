@@ -31,7 +31,8 @@ const hold = async (write: Write, definition: AnyDefinition = counter, more: Par
   const run = createVirtualWorld();
   const { clock, random } = run.world;
   const broker = new MemoryBroker(new MemoryBrokerServer(run.clock, random), run.clock);
-  const joining = vi.spyOn(Shards, 'join').mockResolvedValue({ processId: 'me', owned: () => undefined } as never);
+  const placement = { processId: 'me', owned: () => undefined, deployment: { isApplied: true } };
+  const joining = vi.spyOn(Shards, 'join').mockResolvedValue(placement as never);
   vi.spyOn(LayoutRegistry.prototype, 'resolve').mockResolvedValueOnce({ layout: 'commit-log' });
   vi.spyOn(RestoreMarkers.prototype, 'read').mockResolvedValueOnce({ markers: [], revision: 0 });
   const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [keyed(definition)] });
