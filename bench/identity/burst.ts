@@ -31,10 +31,13 @@ export const enrolDevices = async ({ bus, nodes }: RealCluster, count: number): 
   const macs = Array.from({ length: count }, (_, index) =>
     Uint8Array.of(6, 0, 0, index >>> 16, (index >>> 8) & 0xff, index & 0xff),
   );
-  const devices = macs.map((mac) => ({ deviceMac: toHex(mac), kexKey: toHex(x25519Public(random.bytes(32))) }));
-  for (const node of nodes)
-    for (let offset = 0; offset < count; offset += enrolDevicesMax)
-      await askVerb(bus, node, 'keys.enrol', { devices: devices.slice(offset, offset + enrolDevicesMax) }, callOptions);
+  // Generating all keys of a large fleet at once would block this process until the server dropped its connection.
+  for (let offset = 0; offset < count; offset += enrolDevicesMax) {
+    const devices = macs
+      .slice(offset, offset + enrolDevicesMax)
+      .map((mac) => ({ deviceMac: toHex(mac), kexKey: toHex(x25519Public(random.bytes(32))) }));
+    for (const node of nodes) await askVerb(bus, node, 'keys.enrol', { devices }, callOptions);
+  }
   return macs;
 };
 
