@@ -1,10 +1,27 @@
 /** The client's subscriptions against a real handler, through a proxy that can answer in its place. */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../../client/remote/index.ts';
 import type { Access, AccessGrant } from '../../../runtime/gateway/access.ts';
 import { deferred } from '../../../timing/promises.ts';
 import { counter } from '../../support/durable/counter.ts';
 import { startGateway } from '../../support/web/gateway.ts';
+
+const realSetTimeout = globalThis.setTimeout;
+
+/** Runs a body with fake timers of its own. The worker is shared, so other files may still be setting real timers. */
+const withOwnTimers = async (body: () => Promise<void>): Promise<void> => {
+  const isOwn = new AsyncLocalStorage<true>();
+  const fakeSetTimeout = globalThis.setTimeout;
+  const route = (run: () => void, ms: number) => (isOwn.getStore() ? fakeSetTimeout : realSetTimeout)(run, ms);
+  Object.assign(globalThis, { setTimeout: route });
+  try {
+    await isOwn.run(true, body);
+  } finally {
+    globalThis.setTimeout = fakeSetTimeout;
+    isOwn.disable();
+  }
+};
 
 const setUp = async (
   allows: (access: Access) => boolean = () => true,
@@ -53,19 +70,21 @@ const setUp = async (
 
 test('changing subscriptions share one stream, and leave no state or timer behind', async () => {
   const { app, subscribe, wait, add, shown, requests, openCount, statuses, expireStreams } = await setUp();
-  const subscriptions = ['a', 'b', 'c'].map(subscribe);
-  await wait();
-  subscriptions.shift()?.unsubscribe();
-  subscriptions.push(subscribe('d'));
-  await wait();
-  expect(String(requests[1]?.body).match(/lastId/g)).toHaveLength(2);
-  await expireStreams();
-  for (const key of ['a', 'b', 'd']) await add(key);
-  expect([shown, requests.length, openCount()]).toEqual([{ a: 0, b: 1, c: 0, d: 1 }, 3, 1]);
-  for (const { unsubscribe } of subscriptions) unsubscribe();
-  await wait();
-  expect([app.actor('counter', 'b').getSnapshot(), openCount(), vi.getTimerCount()]).toEqual([undefined, 0, 0]);
-  expect(statuses).toEqual(['idle', 'connecting', 'connected', 'idle']);
+  await withOwnTimers(async () => {
+    const subscriptions = ['a', 'b', 'c'].map(subscribe);
+    await wait();
+    subscriptions.shift()?.unsubscribe();
+    subscriptions.push(subscribe('d'));
+    await wait();
+    expect(String(requests[1]?.body).match(/lastId/g)).toHaveLength(2);
+    await expireStreams();
+    for (const key of ['a', 'b', 'd']) await add(key);
+    expect([shown, requests.length, openCount()]).toEqual([{ a: 0, b: 1, c: 0, d: 1 }, 3, 1]);
+    for (const { unsubscribe } of subscriptions) unsubscribe();
+    await wait();
+    expect([app.actor('counter', 'b').getSnapshot(), openCount(), vi.getTimerCount()]).toEqual([undefined, 0, 0]);
+    expect(statuses).toEqual(['idle', 'connecting', 'connected', 'idle']);
+  });
 });
 
 test.each([200, 404, 429, 500])("a proxy's %i interrupts subscriptions only until its Retry-After", async (status) => {
