@@ -127,7 +127,7 @@ const electionEffects = (world: NodeActorWorld): EffectsOf<typeof electionMachin
   const fitnessMonitor = new FitnessMonitor(world);
   const leaderProbe = new LeaderProbe(world);
   return {
-    // A leader counts as alive if any validator has heard from it within two heartbeat intervals. That is too short to
+    // A leader counts as alive if any validator got its heartbeat within two heartbeat intervals. That is too short to
     // include the last heartbeat before this validator's own timeout.
     pollValidators: ({ term }) => pollLeaderAndTerms(world, term, 2 * config.parameters.heartbeatIntervalMs),
     probeLeader: (params) => void leaderProbe.run(params).then((event) => event && world.self.send(event)),

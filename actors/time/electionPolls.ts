@@ -67,7 +67,7 @@ const sampleDevices = ({ facts, random }: NodeActorWorld): readonly Member[] => 
 /**
  * Asks every other validator which leader it follows, and a few devices which terms they have seen.
  * @param ownTerm the highest term known to this validator, whether persisted or not
- * @param silentMsMax the leader counts as alive if another validator has heard from it within this time
+ * @param silentMsMax the leader counts as alive if another validator received its heartbeat within this time
  */
 export const pollLeaderAndTerms = async (
   world: NodeActorWorld,

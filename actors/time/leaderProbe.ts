@@ -4,7 +4,7 @@
  * silent network partition leaves no evidence, and the timeouts apply.
  *
  * NATS reports a closed connection or route in the same way as a crash. Its report therefore counts only if this
- * validator's own connection is stable, and if the other members can be reached and have not heard from the leader
+ * validator's own connection is stable, and if the other members can be reached and have no message from the leader
  * either. If the leader returns without having restarted, the link is unstable, and such reports are ignored until it
  * has been stable for a long time. Trade-off: the first short disconnection of a leader can cause one election that
  * the timeouts would have avoided.

@@ -17,7 +17,7 @@ import type { Fields } from './initialContext.ts';
 interface Read {
   /** The properties and calls that led to the value, such as `.input.name.trim()`. */
   readonly path: string;
-  /** Whether the function went on to read, call, convert or spread the value. */
+  /** Whether the function then read, called, converted or spread the value. */
   isUsed: boolean;
 }
 
