@@ -24,24 +24,17 @@ import { gossip } from '../../actors/tokens/gossip.ts';
 import { mat } from '../../actors/tokens/mat.ts';
 import { signer } from '../../actors/tokens/signer.ts';
 import { allMachines } from '../../cli/allMachines.ts';
+import { type AnyDefinition, type ChildDefinition, createVirtualWorld, defineActor, type Pool } from '../../index.ts';
 import { deliveryMachine } from '../../machines/delivery.ts';
 import type { FeatureConfig } from '../../protocol/messages.ts';
 import { defineReplicaSupervisor } from '../../replication/replica/actors.ts';
 import type { ReplicaContext } from '../../replication/replica/context.ts';
-import {
-  type AnyDefinition,
-  anyDefinition,
-  defineActor,
-  placeholdersOf,
-} from '../../runtime/core/definition/define.ts';
+import { anyDefinition, placeholdersOf } from '../../runtime/core/definition/define.ts';
 import { FactBoard } from '../../runtime/core/messaging/facts.ts';
 import { throwRequestUnavailable } from '../../runtime/core/messaging/recipient.ts';
-import type { Pool } from '../../runtime/jobs/job.ts';
-import type { ChildDefinition } from '../../runtime/supervisor/tree.ts';
 import type { System } from '../../runtime/system/system.ts';
-import { createVirtualWorld } from '../../runtime/world/libraryWorld.ts';
 import { MemoStore } from '../../runtime/world/memory.ts';
-import { SimulatedCluster } from '../../simulation/cluster.ts';
+import { SimulatedCluster } from '../../simulation/index.ts';
 import { models } from '../machines/models/all.ts';
 import { isTransient, statesOf } from '../machines/models/parts.ts';
 import { momentOf, walk } from '../machines/models/walk.ts';

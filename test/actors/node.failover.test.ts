@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { leaderFact } from '../../actors/facts.ts';
 import { keyring } from '../../actors/identity/keyring.ts';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
-import { SimulatedCluster } from '../../simulation/cluster.ts';
+import { SimulatedCluster } from '../../simulation/index.ts';
 
 const [first, second, device] = ['validator-1', 'validator-2', 'device-1'] as const;
 const macs = new Map([

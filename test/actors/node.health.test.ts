@@ -6,7 +6,7 @@ import { runNodeChecks } from '../../cluster/host/nodeHealth.ts';
 import { signSnapshot } from '../../protocol/membership/sign.ts';
 import { nextSnapshot, withoutMember } from '../../protocol/membership/successor.ts';
 import { nkeySigner } from '../../protocol/nkeys.ts';
-import type { SimulatedCluster } from '../../simulation/cluster.ts';
+import type { SimulatedCluster } from '../../simulation/index.ts';
 import { startSimulatedCluster } from '../support/cluster/tokens.ts';
 
 const settledMs = 9_000;

@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
 import { leaderFact } from '../../actors/facts.ts';
-import { runScenario } from '../../simulation/run.ts';
-import { soak } from '../../simulation/scenarios.ts';
+import { runScenario, soak } from '../../simulation/index.ts';
 import { startSimulatedCluster } from '../support/cluster/tokens.ts';
 
 const seed = Number(process.env.ISOCHRON_SEED ?? 20_261_121);

@@ -5,7 +5,7 @@ import { parseParameters } from '../../protocol/parameters.ts';
 import { createVirtualClock } from '../../runtime/clock/virtualClock.ts';
 import { FactBoard } from '../../runtime/core/messaging/facts.ts';
 import { MemoStore } from '../../runtime/world/memory.ts';
-import { SimulatedCluster } from '../../simulation/cluster.ts';
+import { SimulatedCluster } from '../../simulation/index.ts';
 
 /** A node with a nonce cache and a controllable epoch. */
 const node = (epochTolerance = 1) => {

@@ -4,7 +4,7 @@ import { clockFact, leaderFact, membersFact } from '../../actors/facts.ts';
 import { type Beacon, roundOf, termOf, type UnsignedMessage } from '../../protocol/messages.ts';
 import { makeFeatureConfig } from '../../protocol/time/featureConfig.ts';
 import { decodeMessage } from '../../protocol/wire.ts';
-import { SimulatedCluster } from '../../simulation/cluster.ts';
+import { SimulatedCluster } from '../../simulation/index.ts';
 import { signedBy as signed } from '../support/cluster/beacons.ts';
 
 const nodeName = 'device-1';

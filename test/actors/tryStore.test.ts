@@ -3,11 +3,8 @@
  */
 import { expect, test } from 'vitest';
 import { clockFact, leaderFact } from '../../actors/facts.ts';
-import type { Log } from '../../runtime/world/world.ts';
-import { SimulatedCluster } from '../../simulation/cluster.ts';
-import { runScenario } from '../../simulation/run.ts';
-import { parseScenario } from '../../simulation/scenario.ts';
-import type { TraceEntry } from '../../simulation/trace.ts';
+import type { Log } from '../../index.ts';
+import { parseScenario, runScenario, SimulatedCluster, type TraceEntry } from '../../simulation/index.ts';
 
 const clusterWith = async (fullDisk: string) => {
   const logged: string[] = [];

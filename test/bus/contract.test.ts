@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe } from 'vitest';
 import type { Bus } from '../../bus/bus.ts';
 import { MemoryHub } from '../../bus/memory.ts';
-import { createClock } from '../../runtime/clock/clock.ts';
+import { createClock } from '../../index.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { type BusUnderTest, busContract, contractCluster, contractVerbs } from '../support/contracts/busContract.ts';
 

@@ -7,11 +7,11 @@ import { connect, errors, type Msg, type NatsConnection, nkeyAuthenticator, type
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type { Bus } from '../../bus/bus.ts';
 import { connectNats } from '../../bus/nats/transport.ts';
+import { createClock } from '../../index.ts';
 import type { RpcMethodSpec } from '../../protocol/declaration.ts';
 import { type EventSpec, events } from '../../protocol/events.ts';
 import type { Role } from '../../protocol/roles.ts';
 import { verbs } from '../../protocol/verbs.ts';
-import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { connectJetStream } from '../../storage/jetstream/connection.ts';
 import { startTestServer, type TestServer } from '../support/servers/natsServer.ts';

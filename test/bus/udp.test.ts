@@ -1,7 +1,7 @@
 /** Runs the UDP contract tests in memory. udp.integration.test.ts runs them on real sockets. */
 
 import { MemoryUdpNetwork } from '../../bus/memoryUdp.ts';
-import { createClock } from '../../runtime/clock/clock.ts';
+import { createClock } from '../../index.ts';
 import { datagramTransportContract } from '../support/contracts/airContract.ts';
 
 const air = new MemoryUdpNetwork({ clock: createClock() });

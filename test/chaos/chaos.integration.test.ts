@@ -8,7 +8,7 @@ import { dirname } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { createClock } from '../../runtime/clock/clock.ts';
+import { createClock } from '../../index.ts';
 import { sendSignal } from '../../runtime/isolation/childProcess.ts';
 import { relayTo } from '../support/faults/relay.ts';
 import { requireNatsServer } from '../support/servers/natsServer.ts';

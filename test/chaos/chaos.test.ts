@@ -9,7 +9,7 @@ import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import { signMessage } from '../../protocol/wire.ts';
 import { hungAfterMsDefault } from '../../runtime/watchdog/activityBoard.ts';
 import { createSeededRandom } from '../../runtime/world/random.ts';
-import type { TraceEntry } from '../../simulation/trace.ts';
+import type { TraceEntry } from '../../simulation/index.ts';
 import { childOf } from '../support/cluster/clusterViews.ts';
 import { beaconFields } from '../support/protocol/messages.ts';
 import type { FaultEvent } from './runner/faults.ts';

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { supportsFsync } from '../../bus/nats/versions.ts';
 import { readClusterFiles } from '../../cluster/files/clusterFiles.ts';
 import { clusterStoreLogin } from '../../cluster/storeLogin.ts';
-import { createClock } from '../../runtime/clock/clock.ts';
+import { createClock } from '../../index.ts';
 import { JetStreamBroker } from '../../storage/jetstream/broker.ts';
 import { connectJetStream } from '../../storage/jetstream/connection.ts';
 import { type Cli, createCli } from '../support/cli.ts';

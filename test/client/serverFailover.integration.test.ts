@@ -5,7 +5,7 @@ import { natsConfig } from '../../bus/nats/serverConfig.ts';
 import { connectClient, readLogin } from '../../client/index.ts';
 import { clusterPaths, readNkey } from '../../cluster/files/clusterFiles.ts';
 import { startNatsServer } from '../../cluster/host/servers/natsServer.ts';
-import { createClock } from '../../runtime/clock/clock.ts';
+import { createClock } from '../../index.ts';
 import { createCli } from '../support/cli.ts';
 
 test('a client leaves a server through which no validator can be reached', async () => {

@@ -6,7 +6,7 @@ import { IsochronError } from '../../protocol/errors.ts';
 import type { Verb } from '../../protocol/verbs.ts';
 import { createVirtualClock } from '../../runtime/clock/virtualClock.ts';
 import { silentLog } from '../../runtime/observability/log/log.ts';
-import type { SimulatedCluster } from '../../simulation/cluster.ts';
+import type { SimulatedCluster } from '../../simulation/index.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { startSimulatedCluster } from '../support/cluster/tokens.ts';
 

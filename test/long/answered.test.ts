@@ -1,7 +1,7 @@
 /** Sends thousands of events across three processes while the server, its replies and the processes fail at random. */
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { createClock } from '../../runtime/clock/clock.ts';
+import { createClock } from '../../index.ts';
 import { createSeededRandom } from '../../runtime/world/random.ts';
 import { delay, settlesWithin } from '../../timing/waiting.ts';
 import { createCli } from '../support/cli.ts';

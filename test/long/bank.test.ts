@@ -10,7 +10,7 @@
  * also prints the logs of the processes and every failed attempt.
  */
 import { expect, onTestFinished, test } from 'vitest';
-import { createClock } from '../../runtime/clock/clock.ts';
+import { createClock } from '../../index.ts';
 import { delay } from '../../timing/waiting.ts';
 import { BankBackups } from '../support/durable/bankBackups.ts';
 import { BankApp, BankLoad, print, trace } from '../support/durable/bankLoad.ts';

@@ -7,9 +7,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
-import { DeliveryClient } from '../../client/delivery/client.ts';
-import { overRest } from '../../client/delivery/httpTransports.ts';
-import { keyFromText } from '../../client/delivery/key.ts';
+import { DeliveryClient, keyFromText, overRest } from '../../client/delivery/index.ts';
 import { findFreePorts } from '../../cluster/host/servers/ports.ts';
 import { shareToText } from '../../protocol/delivery/share.ts';
 import { createRandom } from '../../runtime/world/random.ts';

@@ -5,7 +5,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { askService } from '../../client/service.ts';
+import { askService } from '../../client/index.ts';
 import { clusterPaths, readClusterFiles, readMembership } from '../../cluster/files/clusterFiles.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { type Cli, createCli } from '../support/cli.ts';

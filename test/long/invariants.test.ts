@@ -3,10 +3,15 @@
  */
 import { availableParallelism } from 'node:os';
 import { expect, onTestFinished, test } from 'vitest';
-import { drawScenario } from '../../simulation/fuzz.ts';
-import { SimulationPool } from '../../simulation/pool.ts';
-import { runScenario } from '../../simulation/run.ts';
-import { type Fault, nodesOf, parseScenario, type Scenario } from '../../simulation/scenario.ts';
+import {
+  drawScenario,
+  type Fault,
+  nodesOf,
+  parseScenario,
+  runScenario,
+  type Scenario,
+  SimulationPool,
+} from '../../simulation/index.ts';
 import { runWithApplication } from '../support/cluster/simulatedApplication.ts';
 
 const first = Number(process.env.ISOCHRON_SEED ?? 1_000_000);

@@ -1,7 +1,6 @@
 /** Simulates a full day on a bad network. */
 import { expect, test } from 'vitest';
-import { runScenario } from '../../simulation/run.ts';
-import { soak } from '../../simulation/scenarios.ts';
+import { runScenario, soak } from '../../simulation/index.ts';
 
 const seed = Number(process.env.ISOCHRON_SEED ?? 20_261_121);
 

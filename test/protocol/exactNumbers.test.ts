@@ -1,8 +1,8 @@
 /** An integer in JSON is either preserved or rejected. */
 import { expect, test } from 'vitest';
 import { parseJsonOption } from '../../cli/manifest/values.ts';
+import { createClock } from '../../index.ts';
 import { checkForRoundedInteger } from '../../protocol/exactNumbers.ts';
-import { createClock } from '../../runtime/clock/clock.ts';
 import { readJson } from '../../runtime/gateway/httpRequest.ts';
 import { parseEventDraft } from '../../visualizer/webUi/actor/panes/eventDraft.ts';
 

@@ -1,6 +1,6 @@
 /** The functions outside the runtime warn about unknown options too. */
 import { expect, test } from 'vitest';
-import { overRest } from '../../client/delivery/httpTransports.ts';
+import { overRest } from '../../client/delivery/index.ts';
 import { createVirtualClock } from '../../runtime/clock/virtualClock.ts';
 import { deadline } from '../../timing/waiting.ts';
 import { captureWarnings } from '../support/runtime/warnings.ts';

@@ -6,12 +6,11 @@ import { parameterChanges } from '../../cli/commands/cluster/parameterChanges.ts
 import { defaultTemporaryCluster } from '../../cli/manifest/defaults.ts';
 import { makeTemporaryCluster, removeTemporaryCluster } from '../../cluster/files/makeCluster.ts';
 import { loadCluster } from '../../cluster/files/readCluster.ts';
+import { createClock } from '../../index.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { type ParameterError, parametersSchema, parseParameters } from '../../protocol/parameters.ts';
-import { createClock } from '../../runtime/clock/clock.ts';
 import { createSeededRandom } from '../../runtime/world/random.ts';
-import { SimulatedCluster } from '../../simulation/cluster.ts';
-import { Watch } from '../../simulation/watch.ts';
+import { SimulatedCluster, Watch } from '../../simulation/index.ts';
 import { ask, grant, startSimulatedCluster, verdict } from '../support/cluster/tokens.ts';
 
 const node = 'validator-2';

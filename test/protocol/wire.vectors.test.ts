@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { publicKeyToLine } from '../../client/delivery/key.ts';
+import { publicKeyToLine } from '../../client/delivery/index.ts';
 import { concatBytes, fromBase64, fromHex, toHex } from '../../protocol/bytes.ts';
 import { createSigner, ed25519Public, sha256, x25519Agree, x25519Public } from '../../protocol/crypto.ts';
 import { nodeCurve, openCurve } from '../../protocol/delivery/curve.ts';

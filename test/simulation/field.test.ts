@@ -1,7 +1,7 @@
 // @module-tag slow
 /** The faults of a field site in the simulator, on a cluster that carries an application. */
 import { expect, test } from 'vitest';
-import { nodesOf, parseScenario } from '../../simulation/scenario.ts';
+import { nodesOf, parseScenario } from '../../simulation/index.ts';
 import { runWithApplication } from '../support/cluster/simulatedApplication.ts';
 
 const scenarioWith = (validators: number, fault: object) =>

@@ -2,13 +2,16 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import type { LedgerStatus } from '../../protocol/ledger/verbs.ts';
-import { SimulatedCluster } from '../../simulation/cluster.ts';
-import { livenessInvariants } from '../../simulation/invariants/all.ts';
-import { runScenario } from '../../simulation/run.ts';
-import { parseScenario, type ScenarioInput } from '../../simulation/scenario.ts';
-import { protocolSteps } from '../../simulation/steps.ts';
-import type { TraceEntry } from '../../simulation/trace.ts';
-import { Watch } from '../../simulation/watch.ts';
+import {
+  livenessInvariants,
+  parseScenario,
+  protocolSteps,
+  runScenario,
+  type ScenarioInput,
+  SimulatedCluster,
+  type TraceEntry,
+  Watch,
+} from '../../simulation/index.ts';
 import { ask } from '../support/cluster/tokens.ts';
 
 type Faults = NonNullable<ScenarioInput['faults']>;

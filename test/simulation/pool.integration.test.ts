@@ -1,7 +1,6 @@
 // @module-tag slow
 import { expect, it, onTestFinished } from 'vitest';
-import { SimulationPool } from '../../simulation/pool.ts';
-import { parseScenario } from '../../simulation/scenario.ts';
+import { parseScenario, SimulationPool } from '../../simulation/index.ts';
 
 it.each([
   ['crashed', "await new Promise(() => setImmediate(() => { throw new Error('uncaught'); }));", 'uncaught'],

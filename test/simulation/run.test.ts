@@ -3,13 +3,20 @@
 import { expect, test } from 'vitest';
 import { clockFact, leaderFact } from '../../actors/facts.ts';
 import { epoch } from '../../actors/time/epoch.ts';
-import { type AnyDefinition, anyDefinition } from '../../runtime/core/definition/define.ts';
-import { SimulatedCluster } from '../../simulation/cluster.ts';
-import { drawScenario, shrink } from '../../simulation/fuzz.ts';
-import { Faults, runScenario } from '../../simulation/run.ts';
-import { type Fault, parseScenario, type Scenario } from '../../simulation/scenario.ts';
-import type { TraceEntry } from '../../simulation/trace.ts';
-import { Watch } from '../../simulation/watch.ts';
+import type { AnyDefinition } from '../../index.ts';
+import { anyDefinition } from '../../runtime/core/definition/define.ts';
+import {
+  drawScenario,
+  type Fault,
+  Faults,
+  parseScenario,
+  runScenario,
+  type Scenario,
+  SimulatedCluster,
+  shrink,
+  type TraceEntry,
+  Watch,
+} from '../../simulation/index.ts';
 
 const seed = Number(process.env.ISOCHRON_SEED ?? 20_261_121);
 const minuteMs = 60_000;

@@ -1,11 +1,16 @@
 /** Tests that each built-in scenario runs, satisfies all invariants, and behaves as its description says. */
 // @module-tag slow
 import { describe, expect, it } from 'vitest';
-import { drawScenario } from '../../simulation/fuzz.ts';
-import { type RunResult, runScenario } from '../../simulation/run.ts';
-import { parseScenario, ScenarioError } from '../../simulation/scenario.ts';
-import { namedScenarios, scenarioNamed } from '../../simulation/scenarios.ts';
-import type { TraceEntry } from '../../simulation/trace.ts';
+import {
+  drawScenario,
+  namedScenarios,
+  parseScenario,
+  type RunResult,
+  runScenario,
+  ScenarioError,
+  scenarioNamed,
+  type TraceEntry,
+} from '../../simulation/index.ts';
 
 const minuteMs = 60_000;
 

@@ -4,16 +4,17 @@ import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { openTrace } from '../../cli/sim/loadedTrace.ts';
-import { type RunResult, runScenario } from '../../simulation/run.ts';
-import { scenarioNamed } from '../../simulation/scenarios.ts';
 import {
+  type RunResult,
+  runScenario,
+  scenarioNamed,
   TraceDamagedError,
   type TraceLine,
   TraceReader,
   type TraceRecord,
   TraceTruncatedError,
   TraceWriter,
-} from '../../simulation/traceFile.ts';
+} from '../../simulation/index.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 
 const scenario = scenarioNamed('flapping', { durationMs: 180_000 });

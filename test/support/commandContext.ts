@@ -10,7 +10,7 @@ import type { Context } from '../../cli/context.ts';
 import { type CommandName, manifest } from '../../cli/manifest.ts';
 import { Output } from '../../cli/output.ts';
 import type { GlobalOptions } from '../../cluster/findCluster.ts';
-import { createClock } from '../../runtime/clock/clock.ts';
+import { createClock } from '../../index.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { TestTerminal } from './terminal.ts';
 

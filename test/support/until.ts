@@ -1,5 +1,5 @@
 /** Polls for a condition that has no event to wait on. */
-import { createClock } from '../../runtime/clock/clock.ts';
+import { createClock } from '../../index.ts';
 import { backoffMs } from '../../timing/backoff.ts';
 import { delay } from '../../timing/waiting.ts';
 

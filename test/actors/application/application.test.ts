@@ -1,17 +1,13 @@
 /** Tests an application's actors on simulated nodes. */
 import { expect, test } from 'vitest';
 import { assign, createMachine } from 'xstate';
-import { askNode, type NodeChildren, nodeFacts } from '../../../actors/application/api.ts';
+import { askNode, type NodeChildren, nodeFacts } from '../../../actors/application/index.ts';
 import { builtInNames } from '../../../actors/application/supervisor.ts';
 import { requestsInFlightMax } from '../../../bus/responder.ts';
+import { actor, defineActor, defineVerb, hears } from '../../../index.ts';
 import { toHex } from '../../../protocol/bytes.ts';
-import { defineActor, hears } from '../../../runtime/core/definition/define.ts';
 import { flattenTree } from '../../../runtime/observability/health.ts';
-import { actor } from '../../../runtime/supervisor/tree.ts';
-import { defineVerb } from '../../../runtime/system/userVerbs.ts';
-import type { SimulatedCluster } from '../../../simulation/cluster.ts';
-import { runScenario } from '../../../simulation/run.ts';
-import { parseScenario } from '../../../simulation/scenario.ts';
+import { parseScenario, runScenario, type SimulatedCluster } from '../../../simulation/index.ts';
 import { ask, grant, settled, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const recorder = defineActor({

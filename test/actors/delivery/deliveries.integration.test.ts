@@ -12,10 +12,16 @@ import { Client, credentials, type ServiceDefinition } from '@grpc/grpc-js';
 import { fromJSON } from '@grpc/proto-loader';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Bus } from '../../../bus/bus.ts';
-import { DeliveryClient } from '../../../client/delivery/client.ts';
-import { overGrpc, overRest } from '../../../client/delivery/httpTransports.ts';
-import { type DeliveryKey, keyFromText, keyToText } from '../../../client/delivery/key.ts';
-import { createBusTransport, type DeliveryTransport } from '../../../client/delivery/transport.ts';
+import {
+  DeliveryClient,
+  type DeliveryKey,
+  type DeliveryTransport,
+  keyFromText,
+  keyToText,
+  overGrpc,
+  overRest,
+} from '../../../client/delivery/index.ts';
+import { createBusTransport } from '../../../client/delivery/transport.ts';
 import { findFreePorts } from '../../../cluster/host/servers/ports.ts';
 import { fromBase64, toBase64 } from '../../../protocol/bytes.ts';
 import { openCurve } from '../../../protocol/delivery/curve.ts';

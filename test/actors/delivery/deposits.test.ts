@@ -1,9 +1,7 @@
 /** Secrets that are uploaded in parts are stored completely or not at all, and only exactly as they were signed. */
 import { expect, test } from 'vitest';
 import { handlers, runMaintenance } from '../../../actors/delivery/service.ts';
-import { DeliveryClient } from '../../../client/delivery/client.ts';
-import { Dealer, type DealerOptions } from '../../../client/delivery/dealer.ts';
-import { Dealings } from '../../../client/delivery/dealings.ts';
+import { Dealer, type DealerOptions, Dealings, DeliveryClient } from '../../../client/delivery/index.ts';
 import { toBase64 } from '../../../protocol/bytes.ts';
 import { openCurve } from '../../../protocol/delivery/curve.ts';
 import { secretBytesMax } from '../../../protocol/delivery/limits.ts';

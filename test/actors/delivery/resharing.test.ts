@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { verifyHolderSet } from '../../../actors/delivery/holderSets.ts';
-import { DeliveryClient } from '../../../client/delivery/client.ts';
+import { DeliveryClient } from '../../../client/delivery/index.ts';
 import { concatBytes, fromBase64, toBase64, utf8 } from '../../../protocol/bytes.ts';
 import { openCurve } from '../../../protocol/delivery/curve.ts';
 import { systemKeyMac } from '../../../protocol/delivery/holderSet.ts';

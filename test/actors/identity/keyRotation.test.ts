@@ -10,9 +10,7 @@ import { deriveFeatureKeys, pseudonymOf } from '../../../protocol/identity/featu
 import { openKeys, openSealed } from '../../../protocol/identity/seal.ts';
 import type { KeyMaterialReply } from '../../../protocol/identity/verbs.ts';
 import type { Verb } from '../../../protocol/verbs.ts';
-import type { SimulatedCluster, SimulationOptions } from '../../../simulation/cluster.ts';
-import { drawScenario } from '../../../simulation/fuzz.ts';
-import { runScenario } from '../../../simulation/run.ts';
+import { drawScenario, runScenario, type SimulatedCluster, type SimulationOptions } from '../../../simulation/index.ts';
 import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const epochMs = 5_000;

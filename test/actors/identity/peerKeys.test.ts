@@ -1,9 +1,9 @@
 /** Tests that all nodes return the same keys, although only one validator derived them. */
 // @module-tag slow
 import { expect, test } from 'vitest';
-import { Client } from '../../../client/client.ts';
+import { Client } from '../../../client/index.ts';
 import { toHex } from '../../../protocol/bytes.ts';
-import type { SimulatedCluster } from '../../../simulation/cluster.ts';
+import type { SimulatedCluster } from '../../../simulation/index.ts';
 import { localApiOf } from '../../../simulation/invariants/keys.ts';
 import { settled, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 

@@ -12,7 +12,7 @@ import { decodeToken } from '../../../protocol/tokens/mats.ts';
 import { signMessage } from '../../../protocol/wire.ts';
 import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
-import type { SimulatedCluster, SimulationOptions } from '../../../simulation/cluster.ts';
+import type { SimulatedCluster, SimulationOptions } from '../../../simulation/index.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import { grant, settled, startSimulatedCluster, verdict } from '../../support/cluster/tokens.ts';
 

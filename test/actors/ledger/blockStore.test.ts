@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest';
 import { BlockStore } from '../../../actors/ledger/blockStore.ts';
 import { MissingBlockError } from '../../../actors/ledger/errors.ts';
+import { TestChain } from '../../../actors/ledger/index.ts';
 import { originOf } from '../../../protocol/ledger/block.ts';
-import { TestChain } from '../../../simulation/ledger/testChain.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 
 test('a lost block is reported as missing even if the entry before it is cached', () => {

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { draftBlock, validateBlock } from '../../../actors/ledger/content.ts';
-import { KeyValueMachine } from '../../../actors/ledger/keyValue.ts';
+import { KeyValueMachine } from '../../../actors/ledger/index.ts';
 import { revocations } from '../../../actors/tokens/revocations.ts';
 import { toHex, utf8 } from '../../../protocol/bytes.ts';
 import { sha256 } from '../../../protocol/crypto.ts';

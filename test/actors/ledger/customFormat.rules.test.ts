@@ -2,9 +2,9 @@
 
 import { expect, test } from 'vitest';
 import { parseConsecutiveBlocks, parseTrustedBlock } from '../../../actors/ledger/blockFormat.ts';
-import type { BlockFormat } from '../../../actors/ledger/chain.ts';
 import { CustomFormatSync } from '../../../actors/ledger/customFormat.ts';
 import { ConflictError, PeerFaultError } from '../../../actors/ledger/errors.ts';
+import type { BlockFormat } from '../../../actors/ledger/index.ts';
 import { type ChainOptions, createContext } from '../../../actors/ledger/sync/context.ts';
 import { importBlocks } from '../../../actors/ledger/sync/fill.ts';
 import { encodeBlocks } from '../../../protocol/ledger/block.ts';

@@ -10,9 +10,9 @@ import {
   type SyncManager,
   type SyncManagerOptions,
 } from '../../../actors/ledger/index.ts';
+import { createVirtualWorld } from '../../../index.ts';
 import { fromUtf8, utf8 } from '../../../protocol/bytes.ts';
 import { createSigner, ed25519Verify, sha256 } from '../../../protocol/crypto.ts';
-import { createVirtualWorld } from '../../../runtime/world/libraryWorld.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { until } from '../../support/until.ts';
 

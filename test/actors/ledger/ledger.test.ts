@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { clockFact } from '../../../actors/facts.ts';
 import type { BlockSummary, LedgerStatus } from '../../../protocol/ledger/verbs.ts';
-import { SimulatedCluster, type SimulationOptions } from '../../../simulation/cluster.ts';
+import { SimulatedCluster, type SimulationOptions } from '../../../simulation/index.ts';
 import type { Store } from '../../../storage/store.ts';
 import { ask } from '../../support/cluster/tokens.ts';
 

@@ -1,7 +1,7 @@
 /** A sole validator has the only copy of the ledger, so one lost record must not cost it the others. */
 import { expect, test } from 'vitest';
 import type { BlockSummary, LedgerStatus } from '../../../protocol/ledger/verbs.ts';
-import { SimulatedCluster } from '../../../simulation/cluster.ts';
+import { SimulatedCluster } from '../../../simulation/index.ts';
 import { SimulatedOperator } from '../../../simulation/operator.ts';
 import { ask, settled } from '../../support/cluster/tokens.ts';
 

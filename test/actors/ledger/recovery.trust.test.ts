@@ -12,7 +12,7 @@ import { nextSnapshot, withoutMember } from '../../../protocol/membership/succes
 import type { SnapshotFields } from '../../../protocol/membership/types.ts';
 import { verifySnapshot } from '../../../protocol/membership/verify.ts';
 import { nkeySigner } from '../../../protocol/nkeys.ts';
-import type { SimulatedCluster } from '../../../simulation/cluster.ts';
+import type { SimulatedCluster } from '../../../simulation/index.ts';
 import { lost, start, survivor } from '../../support/cluster/ledgerRecovery.ts';
 import { ask, settled } from '../../support/cluster/tokens.ts';
 

@@ -4,6 +4,7 @@ import { Proposer } from '../../../actors/ledger/rounds.ts';
 import { applyAnnouncedBlock } from '../../../actors/ledger/sync/apply.ts';
 import { createContext } from '../../../actors/ledger/sync/context.ts';
 import { Voter } from '../../../actors/ledger/voter.ts';
+import { createMetrics } from '../../../index.ts';
 import { toHex, utf8 } from '../../../protocol/bytes.ts';
 import { createSigner, sha256 } from '../../../protocol/crypto.ts';
 import type { Signer } from '../../../protocol/cryptoTypes.ts';
@@ -19,7 +20,6 @@ import {
 import type { RoundReply, RoundRequest } from '../../../protocol/ledger/verbs.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
-import { createMetrics } from '../../../runtime/observability/metrics/metrics.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 

@@ -2,7 +2,7 @@
 // @module-tag slow
 import { describe, expect, test } from 'vitest';
 import { clusterNow, leaderFact } from '../../../actors/facts.ts';
-import { KeyValueMachine } from '../../../actors/ledger/keyValue.ts';
+import { KeyValueMachine } from '../../../actors/ledger/index.ts';
 import { currentSnapshot } from '../../../actors/membership/currentSnapshot.ts';
 import { revocations } from '../../../actors/tokens/revocations.ts';
 import type { BusCore } from '../../../bus/core.ts';
@@ -14,7 +14,7 @@ import { issueAdminProof } from '../../../protocol/material.ts';
 import { signSnapshot } from '../../../protocol/membership/sign.ts';
 import { nextSnapshot } from '../../../protocol/membership/successor.ts';
 import { nkeySigner } from '../../../protocol/nkeys.ts';
-import type { SimulatedCluster, SimulationOptions } from '../../../simulation/cluster.ts';
+import type { SimulatedCluster, SimulationOptions } from '../../../simulation/index.ts';
 import { SimulatedOperator } from '../../../simulation/operator.ts';
 import { ask, settled, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 

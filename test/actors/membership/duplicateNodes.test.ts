@@ -1,7 +1,7 @@
 /** Duplicate nodes are detected within seconds and one of them stops. A restart is never mistaken for a duplicate. */
 import { expect, test } from 'vitest';
 import { duplicateDetector, duplicateStopReason } from '../../../actors/membership/duplicateNodes.ts';
-import type { SimulatedCluster } from '../../../simulation/cluster.ts';
+import type { SimulatedCluster } from '../../../simulation/index.ts';
 import { ask, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const soonMs = 8_000;

@@ -12,7 +12,7 @@ import {
 import type { Snapshot, SnapshotFields } from '../../../protocol/membership/types.ts';
 import { verifySnapshot } from '../../../protocol/membership/verify.ts';
 import { nkeySigner } from '../../../protocol/nkeys.ts';
-import { SimulatedCluster } from '../../../simulation/cluster.ts';
+import { SimulatedCluster } from '../../../simulation/index.ts';
 import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 let cluster: SimulatedCluster;

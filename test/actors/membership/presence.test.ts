@@ -7,7 +7,7 @@ import { createSigner } from '../../../protocol/crypto.ts';
 import type { PresenceStatus } from '../../../protocol/membership/verbs.ts';
 import { decodeNkeySeed } from '../../../protocol/nkeys.ts';
 import { signMessage } from '../../../protocol/wire.ts';
-import type { SimulatedCluster } from '../../../simulation/cluster.ts';
+import type { SimulatedCluster } from '../../../simulation/index.ts';
 import { ask, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const [first, second, device] = ['validator-1', 'validator-2', 'device-1'] as const;

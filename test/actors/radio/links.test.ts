@@ -15,7 +15,7 @@ import {
 } from '../../../protocol/radio/agreement.ts';
 import { LinkHistory } from '../../../protocol/radio/history.ts';
 import type { Verb } from '../../../protocol/verbs.ts';
-import type { SimulatedCluster } from '../../../simulation/cluster.ts';
+import type { SimulatedCluster } from '../../../simulation/index.ts';
 import { localApiOf } from '../../../simulation/invariants/keys.ts';
 import { settled, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 

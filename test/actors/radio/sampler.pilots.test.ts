@@ -8,12 +8,12 @@ import type { BusCore } from '../../../bus/core.ts';
 import { runMonitors } from '../../../cluster/checks/monitor.ts';
 import { RadioMonitor } from '../../../cluster/checks/radio.ts';
 import { createChannel } from '../../../hardware/channel.ts';
+import type { CsiFrame } from '../../../hardware/index.ts';
 import { pilotSignature } from '../../../hardware/iq/signature.ts';
-import type { CsiFrame } from '../../../hardware/ports.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import type { HardwareStatus } from '../../../protocol/radio/verbs.ts';
 import { anyDefinition } from '../../../runtime/core/definition/define.ts';
-import { SimulatedCluster } from '../../../simulation/cluster.ts';
+import { SimulatedCluster } from '../../../simulation/index.ts';
 import { delay } from '../../../timing/waiting.ts';
 import { settled } from '../../support/cluster/tokens.ts';
 

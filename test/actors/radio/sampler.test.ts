@@ -11,7 +11,7 @@ import type { HardwareCapture, HardwareStatus } from '../../../protocol/radio/ve
 import type { Verb } from '../../../protocol/verbs.ts';
 import type { NodeClock } from '../../../runtime/clock/virtualClock.ts';
 import { anyDefinition } from '../../../runtime/core/definition/define.ts';
-import { SimulatedCluster } from '../../../simulation/cluster.ts';
+import { SimulatedCluster } from '../../../simulation/index.ts';
 import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 import { type Fault, TestRadio } from '../../support/hardware/radio.ts';
 

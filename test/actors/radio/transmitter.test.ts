@@ -5,8 +5,8 @@ import { clusterNow, configFact } from '../../../actors/facts.ts';
 import { PilotTransmitter } from '../../../actors/radio/transmitter.ts';
 import { findPlanProblem, nextPilotTime } from '../../../actors/radio/turns.ts';
 import type { NodeActorWorld } from '../../../actors/world.ts';
-import { SourceError } from '../../../hardware/ports.ts';
-import type { SimulatedCluster } from '../../../simulation/cluster.ts';
+import { SourceError } from '../../../hardware/index.ts';
+import type { SimulatedCluster } from '../../../simulation/index.ts';
 import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const samplesPerMs = 250;

@@ -3,8 +3,8 @@
 import { expect, test } from 'vitest';
 import { air } from '../../../actors/time/air.ts';
 import { MemoryUdpNetwork } from '../../../bus/memoryUdp.ts';
+import type { ActorWorld } from '../../../index.ts';
 import { termOf } from '../../../protocol/messages.ts';
-import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import { beaconOf, TestNode } from '../../support/cluster/testNode.ts';
 
 test.each([

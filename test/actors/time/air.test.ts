@@ -3,7 +3,7 @@ import { clockFact, clusterNow, udpBeaconFact } from '../../../actors/facts.ts';
 import { airMachine, type ReceivedBeacon } from '../../../machines/air.ts';
 import { type Beacon, termOf } from '../../../protocol/messages.ts';
 import { encodeMessage } from '../../../protocol/wire.ts';
-import { SimulatedCluster, type SimulationOptions } from '../../../simulation/cluster.ts';
+import { SimulatedCluster, type SimulationOptions } from '../../../simulation/index.ts';
 import { drive } from '../../support/runtime/machine.ts';
 
 const timing = { beaconIntervalMs: 1_000, beaconTimeoutMs: 3_000 };

@@ -11,7 +11,7 @@ import {
 } from '../../../protocol/time/featureConfig.ts';
 import type { FeatureConfigReply } from '../../../protocol/time/verbs.ts';
 import { encodeFeatureConfig } from '../../../protocol/wire.ts';
-import type { SimulatedCluster } from '../../../simulation/cluster.ts';
+import type { SimulatedCluster } from '../../../simulation/index.ts';
 import { beaconWith, damaged } from '../../support/cluster/beacons.ts';
 import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 

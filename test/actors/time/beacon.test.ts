@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { clockFact } from '../../../actors/facts.ts';
 import type { Beacon } from '../../../protocol/messages.ts';
 import { decodeMessage } from '../../../protocol/wire.ts';
-import { SimulatedCluster } from '../../../simulation/cluster.ts';
+import { SimulatedCluster } from '../../../simulation/index.ts';
 
 test('a restarted beacon actor continues with the next sequence number of its term', async () => {
   const cluster = await SimulatedCluster.create({ seed: 1, preset: 'lab' });

@@ -2,8 +2,7 @@
 import { expect, test } from 'vitest';
 import { clockFact, leaderFact } from '../../../actors/facts.ts';
 import { labParameters } from '../../../protocol/parameters.ts';
-import { SimulatedCluster } from '../../../simulation/cluster.ts';
-import { type Violation, Watch } from '../../../simulation/watch.ts';
+import { SimulatedCluster, type Violation, Watch } from '../../../simulation/index.ts';
 
 const first = Number(process.env.ISOCHRON_SEED ?? 1);
 const count = 5;

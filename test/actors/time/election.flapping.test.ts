@@ -1,7 +1,7 @@
 /** A validator whose link keeps failing must not take the leadership back each time the link returns. */
 import { expect, test } from 'vitest';
 import { leaderFact } from '../../../actors/facts.ts';
-import { SimulatedCluster } from '../../../simulation/cluster.ts';
+import { SimulatedCluster } from '../../../simulation/index.ts';
 
 const flapping = 'validator-3';
 const others = ['validator-1', 'validator-2'];

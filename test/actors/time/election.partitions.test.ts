@@ -1,8 +1,7 @@
 /** A network partition. Each side must elect its own leader, and the simulation must report a side that does not. */
 // @module-tag slow
 import { expect, test } from 'vitest';
-import { runScenario } from '../../../simulation/run.ts';
-import { parseScenario } from '../../../simulation/scenario.ts';
+import { parseScenario, runScenario } from '../../../simulation/index.ts';
 
 const partitioned = (loss: number) =>
   parseScenario({

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { clockFact, leaderFact } from '../../../actors/facts.ts';
 import { termOf } from '../../../protocol/messages.ts';
-import { SimulatedCluster } from '../../../simulation/cluster.ts';
+import { SimulatedCluster } from '../../../simulation/index.ts';
 import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const hourMs = 3_600_000;

@@ -7,7 +7,7 @@ import type { EpochRecord } from '../../../machines/epoch.ts';
 import { signSnapshot } from '../../../protocol/membership/sign.ts';
 import { nextSnapshot } from '../../../protocol/membership/successor.ts';
 import { nkeySigner } from '../../../protocol/nkeys.ts';
-import { SimulatedCluster } from '../../../simulation/cluster.ts';
+import { SimulatedCluster } from '../../../simulation/index.ts';
 import { ask } from '../../support/cluster/tokens.ts';
 
 const hourMs = 3_600_000;

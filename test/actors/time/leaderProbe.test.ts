@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { leaderFact } from '../../../actors/facts.ts';
 import { labParameters } from '../../../protocol/parameters.ts';
-import { SimulatedCluster } from '../../../simulation/cluster.ts';
+import { SimulatedCluster } from '../../../simulation/index.ts';
 
 const { electionTimeoutMs, heartbeatIntervalMs, holdDownMs } = labParameters;
 

@@ -8,14 +8,18 @@ import {
   timeRequestFact,
 } from '../../../actors/facts.ts';
 import { epoch } from '../../../actors/time/epoch.ts';
-import { type AnyDefinition, anyDefinition, type EffectsOf } from '../../../runtime/core/definition/define.ts';
+import type { AnyDefinition, EffectsOf, Log } from '../../../index.ts';
+import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
 import { MemoStore } from '../../../runtime/world/memory.ts';
-import type { Log, LogFields } from '../../../runtime/world/world.ts';
-import { SimulatedCluster } from '../../../simulation/cluster.ts';
-import { refusedReplays, soonResynchronized } from '../../../simulation/invariants/all.ts';
-import { runScenario } from '../../../simulation/run.ts';
-import { scenarioNamed } from '../../../simulation/scenarios.ts';
+import type { LogFields } from '../../../runtime/world/world.ts';
+import {
+  refusedReplays,
+  runScenario,
+  SimulatedCluster,
+  scenarioNamed,
+  soonResynchronized,
+} from '../../../simulation/index.ts';
 import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const nodeName = 'device-1';

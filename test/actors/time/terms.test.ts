@@ -3,9 +3,10 @@ import { beforeEach, expect, test } from 'vitest';
 import { clockFact, leaderFact } from '../../../actors/facts.ts';
 import { epoch } from '../../../actors/time/epoch.ts';
 import { initialRoundCredit } from '../../../actors/time/terms.ts';
+import type { AnyDefinition } from '../../../index.ts';
 import { termOf } from '../../../protocol/messages.ts';
-import { type AnyDefinition, anyDefinition } from '../../../runtime/core/definition/define.ts';
-import { SimulatedCluster } from '../../../simulation/cluster.ts';
+import { anyDefinition } from '../../../runtime/core/definition/define.ts';
+import { SimulatedCluster } from '../../../simulation/index.ts';
 import { signedBy } from '../../support/cluster/beacons.ts';
 
 const dayMs = 86_400_000;

@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { countIndexedTokens, recordToken } from '../../../actors/tokens/issuedTokens.ts';
 import { revocations, StoredRevocations } from '../../../actors/tokens/revocations.ts';
 import type { NodeConfig } from '../../../actors/world.ts';
+import type { Log } from '../../../index.ts';
 import { fromHex } from '../../../protocol/bytes.ts';
 import { labParameters } from '../../../protocol/parameters.ts';
 import { revocationsMax } from '../../../protocol/tokens/mats.ts';
@@ -10,8 +11,8 @@ import { type TokenReply, tokensPerReplyMax } from '../../../protocol/tokens/ver
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import { signMessage } from '../../../protocol/wire.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
-import type { Log, LogFields } from '../../../runtime/world/world.ts';
-import { SimulatedCluster, type SimulationOptions } from '../../../simulation/cluster.ts';
+import type { LogFields } from '../../../runtime/world/world.ts';
+import { SimulatedCluster, type SimulationOptions } from '../../../simulation/index.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 import {
   ask,

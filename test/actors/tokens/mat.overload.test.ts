@@ -5,7 +5,7 @@ import { prepareCommitments } from '../../../actors/tokens/coSigning.ts';
 import { mat } from '../../../actors/tokens/mat.ts';
 import type { NodeActorWorld } from '../../../actors/world.ts';
 import { anyDefinition } from '../../../runtime/core/definition/define.ts';
-import type { SimulationOptions } from '../../../simulation/cluster.ts';
+import type { SimulationOptions } from '../../../simulation/index.ts';
 import { claimOf, installKeys, keysOf, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const burst = async (to: string, length: number, timeoutMs: number, options: Partial<SimulationOptions> = {}) => {

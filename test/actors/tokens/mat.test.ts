@@ -1,15 +1,15 @@
 /** Admission tokens: issuing, threshold signing, excluding faulty signers, and expiry. */
 import { describe, expect, test, vi } from 'vitest';
 import { keyring } from '../../../actors/identity/keyring.ts';
+import type { AnyDefinition } from '../../../index.ts';
 import { fromBase64, fromHex, toHex } from '../../../protocol/bytes.ts';
 import { x25519Agree } from '../../../protocol/crypto.ts';
 import { computeTokenRequestProof } from '../../../protocol/identity/featureKeys.ts';
 import { openKeys } from '../../../protocol/identity/seal.ts';
 import type { KeyMaterialReply } from '../../../protocol/identity/verbs.ts';
 import type { TokenReply } from '../../../protocol/tokens/verbs.ts';
-import type { AnyDefinition } from '../../../runtime/core/definition/define.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
-import type { SimulatedCluster } from '../../../simulation/cluster.ts';
+import type { SimulatedCluster } from '../../../simulation/index.ts';
 import {
   ask,
   claimOf,

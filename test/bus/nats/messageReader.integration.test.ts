@@ -10,7 +10,7 @@ import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import type { Frame } from '../../../bus/bus.ts';
 import { type Handlers, MessageReader, type Parser } from '../../../bus/nats/messageReader.ts';
 import { connectNats } from '../../../bus/nats/transport.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { writeCertificate } from '../../support/cluster/certificate.ts';
 import { startTestServer, type TestServer } from '../../support/servers/natsServer.ts';

@@ -4,7 +4,7 @@ import { connect, type NatsConnection, headers as natsHeaders, nkeyAuthenticator
 import { afterAll, afterEach, beforeAll, describe } from 'vitest';
 import type { Bus } from '../../../bus/bus.ts';
 import { connectNats } from '../../../bus/nats/transport.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { type BusUnderTest, busContract, contractCluster, contractVerbs } from '../../support/contracts/busContract.ts';
 import type { EndFault } from '../../support/faults/lift.ts';

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Bus } from '../../../bus/bus.ts';
 import type { ServerConfig } from '../../../bus/nats/serverConfig.ts';
 import { connectNats, type NatsOptions } from '../../../bus/nats/transport.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { connectJetStream, type JetStreamOptions } from '../../../storage/jetstream/connection.ts';
 import { writeCertificate } from '../../support/cluster/certificate.ts';

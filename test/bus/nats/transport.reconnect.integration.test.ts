@@ -5,7 +5,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import type { Bus, BusMessage, BusStatus } from '../../../bus/bus.ts';
 import { checkServers } from '../../../bus/nats/servers.ts';
 import { connectNats, type NatsOptions } from '../../../bus/nats/transport.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { contractVerbs, inbox, waitForStatus } from '../../support/contracts/busContract.ts';
 import { startClosingServer } from '../../support/servers/closingServer.ts';

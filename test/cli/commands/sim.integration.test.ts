@@ -3,10 +3,7 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { runScenario } from '../../../simulation/run.ts';
-import { parseScenario } from '../../../simulation/scenario.ts';
-import type { TraceEntry } from '../../../simulation/trace.ts';
-import { TraceWriter } from '../../../simulation/traceFile.ts';
+import { parseScenario, runScenario, type TraceEntry, TraceWriter } from '../../../simulation/index.ts';
 import { type Cli, createCli, linesOf } from '../../support/cli.ts';
 
 let cli: Cli;

@@ -20,12 +20,16 @@ import {
   summaryToJson,
 } from '../../../cli/sim/results.ts';
 import { formatSimulationTime, parseSimulationTime } from '../../../cli/times.ts';
-import { drawScenario } from '../../../simulation/fuzz.ts';
-import { type RunResult, runScenario } from '../../../simulation/run.ts';
-import { parseScenario } from '../../../simulation/scenario.ts';
-import { namedScenarios, scenarioNamed } from '../../../simulation/scenarios.ts';
-import type { TraceEntry } from '../../../simulation/trace.ts';
-import { TraceWriter } from '../../../simulation/traceFile.ts';
+import {
+  drawScenario,
+  namedScenarios,
+  parseScenario,
+  type RunResult,
+  runScenario,
+  scenarioNamed,
+  type TraceEntry,
+  TraceWriter,
+} from '../../../simulation/index.ts';
 import { deferred } from '../../../timing/promises.ts';
 import { argumentsOf, commandContext } from '../../support/commandContext.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';

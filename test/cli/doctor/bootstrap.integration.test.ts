@@ -10,7 +10,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { bootstrapChecks } from '../../../cli/doctor/bootstrap.ts';
 import { createAuthority } from '../../../cluster/files/servers/certificates.ts';
 import { findFreePorts } from '../../../cluster/host/servers/ports.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { startDnsServer } from '../../support/servers/dnsServer.ts';
 import { startTestServer } from '../../support/servers/natsServer.ts';

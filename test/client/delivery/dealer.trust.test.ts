@@ -1,7 +1,6 @@
 /** A dealer verifies the keys and secrets that a validator reports, and keeps its copy until enough holders confirm. */
 import { expect, test } from 'vitest';
-import type { DealerOptions } from '../../../client/delivery/dealer.ts';
-import { Dealings } from '../../../client/delivery/dealings.ts';
+import { type DealerOptions, Dealings } from '../../../client/delivery/index.ts';
 import { toBase64, utf8 } from '../../../protocol/bytes.ts';
 import { signAdminProof } from '../../../protocol/membership/sign.ts';
 import { proofFields, stranger, system } from '../../support/cluster/membership.ts';

@@ -1,10 +1,7 @@
 /** Tests the remote client against a real handler, over a network that can lose responses and connections. */
 import { expect, expectTypeOf, it, onTestFinished } from 'vitest';
 import { connect, type RemoteView } from '../../../client/remote/index.ts';
-import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
-import { httpHandler } from '../../../runtime/gateway/http.ts';
-import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
-import { createSystem } from '../../../runtime/system/createSystem.ts';
+import { createSystem, defineSupervisor, httpHandler, keyed } from '../../../index.ts';
 import { counter } from '../../support/durable/counter.ts';
 
 type Fault = (response: Response) => Response;

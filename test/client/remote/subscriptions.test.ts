@@ -2,7 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../../client/remote/index.ts';
-import type { Access, AccessGrant } from '../../../runtime/gateway/access.ts';
+import type { Access, AccessGrant } from '../../../index.ts';
 import { deferred } from '../../../timing/promises.ts';
 import { counter } from '../../support/durable/counter.ts';
 import { startGateway } from '../../support/web/gateway.ts';

@@ -6,7 +6,8 @@ import type { BusCore } from '../../../bus/core.ts';
 import { runMonitors } from '../../../cluster/checks/monitor.ts';
 import { RadioMonitor } from '../../../cluster/checks/radio.ts';
 import { summarizeChecks } from '../../../cluster/status/health.ts';
-import { type AnyDefinition, anyDefinition } from '../../../runtime/core/definition/define.ts';
+import type { AnyDefinition } from '../../../index.ts';
+import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const unplugged = defineSampler(() => Promise.reject(Object.assign(new Error('no such device'), { code: 'ENOENT' })));

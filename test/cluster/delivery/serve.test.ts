@@ -9,8 +9,8 @@ import { Client, credentials, type ServiceDefinition, status } from '@grpc/grpc-
 import { fromJSON } from '@grpc/proto-loader';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { UnknownVerbError } from '../../../bus/errors.ts';
-import { grpcTarget, overGrpc, overRest, pinOf } from '../../../client/delivery/httpTransports.ts';
-import type { DeliveryTransport } from '../../../client/delivery/transport.ts';
+import { grpcTarget } from '../../../client/delivery/httpTransports.ts';
+import { type DeliveryTransport, overGrpc, overRest, pinOf } from '../../../client/delivery/index.ts';
 import { badSignaturesPerWindowMax } from '../../../cluster/delivery/badSignatures.ts';
 import { createForwarder, type ForwardingContext } from '../../../cluster/delivery/forward.ts';
 import { nodeConfigSchema } from '../../../cluster/files/configSchema.ts';

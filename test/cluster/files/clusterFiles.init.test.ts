@@ -21,11 +21,11 @@ import { readNodeFiles } from '../../../cluster/files/nodeFiles.ts';
 import { loadCluster } from '../../../cluster/files/readCluster.ts';
 import { defaultWebsocketPort, hostAndPort } from '../../../cluster/files/servers/addresses.ts';
 import { makeDirectory } from '../../../cluster/files/write.ts';
+import { createClock } from '../../../index.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import { decodeAdminBundle } from '../../../protocol/membership/sign.ts';
 import { verifyAdminProof } from '../../../protocol/membership/verify.ts';
 import { parseGroupShare } from '../../../protocol/tokens/groupKey.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
 import { sharedCluster, writeCluster } from '../../support/cluster/clusterFiles.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 

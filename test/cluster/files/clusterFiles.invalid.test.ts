@@ -12,7 +12,7 @@ import { clusterPaths, readMembership } from '../../../cluster/files/clusterFile
 import { nodePaths, readNodeFiles } from '../../../cluster/files/nodeFiles.ts';
 import { loadCluster } from '../../../cluster/files/readCluster.ts';
 import { openMembership } from '../../../cluster/membership/members.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
 import { argumentsOf, commandContext } from '../../support/commandContext.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';

@@ -11,7 +11,7 @@ import { connectNats } from '../../../bus/nats/transport.ts';
 import { nodePaths, readNodeFiles } from '../../../cluster/files/nodeFiles.ts';
 import { loadCluster } from '../../../cluster/files/readCluster.ts';
 import { recoverDevice } from '../../../cluster/membership/joining.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { closeDatabase } from '../../../storage/sqlite/database.ts';
 import { openStore } from '../../../storage/sqlite/store.ts';

@@ -12,8 +12,8 @@ import {
 } from '../../../cluster/files/clusterFiles.ts';
 import { signNextMembership } from '../../../cluster/files/nextMembership.ts';
 import { followMembership } from '../../../cluster/host/membershipChanges.ts';
+import { createClock } from '../../../index.ts';
 import { snapshotSummaryOf, withoutMember } from '../../../protocol/membership/successor.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { sharedCluster } from '../../support/cluster/clusterFiles.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { defineNodeProcess } from '../../../cluster/host/nodeProcess.ts';
 import { StoppedNodes } from '../../../cluster/host/stoppedNodes.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 

@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { openServiceProxy } from '../../../cluster/host/serviceProxy.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { deferred } from '../../../timing/promises.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';

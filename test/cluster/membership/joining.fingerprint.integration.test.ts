@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { run } from '../../../cli/commands/membership/join.ts';
 import { fingerprintsFile, joinCluster } from '../../../cluster/membership/joining.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { writeCertificate } from '../../support/cluster/certificate.ts';
 import { systemKey } from '../../support/cluster/membership.ts';

@@ -5,7 +5,7 @@ import { readClusterFiles, readClusterMembership } from '../../../cluster/files/
 import { makeCluster } from '../../../cluster/files/makeCluster.ts';
 import { planLocalServers, publicAddress } from '../../../cluster/host/servers/ports.ts';
 import { findServers } from '../../../cluster/membership/discovery.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { startDnsServer } from '../../support/servers/dnsServer.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';

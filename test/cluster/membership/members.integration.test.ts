@@ -8,7 +8,7 @@ import { askVerb } from '../../../bus/requester.ts';
 import { checkedSigningTime } from '../../../cli/commands/membership/signedChange.ts';
 import { readAdministrator, signNextMembership } from '../../../cluster/files/nextMembership.ts';
 import { openMembership, replaceMembership } from '../../../cluster/membership/members.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 import { type Cli, connectAsOperator, createCli, pidsOf, unitOf } from '../../support/cli.ts';
 import { commandContext, initCluster } from '../../support/commandContext.ts';
 import { wrongClock } from '../../support/faults/clocks.ts';

@@ -8,7 +8,7 @@ import { type MonitoredNode, runMonitors } from '../../../cluster/checks/monitor
 import { healthReportOf } from '../../../cluster/status/health.ts';
 import type { NodeView } from '../../../cluster/status/view.ts';
 import type { ComponentName, HealthCheck } from '../../../protocol/health.ts';
-import type { SimulatedCluster } from '../../../simulation/cluster.ts';
+import type { SimulatedCluster } from '../../../simulation/index.ts';
 import { StoreError } from '../../../storage/errors.ts';
 import { childOf, nodeOf, silentNode, viewOf } from '../../support/cluster/clusterViews.ts';
 import { ask, startSimulatedCluster } from '../../support/cluster/tokens.ts';

@@ -12,7 +12,7 @@ import { deriveSystemAccountKey } from '../../../cluster/files/servers/serverFil
 import { findFreePorts } from '../../../cluster/host/servers/ports.ts';
 import { probeServerInfo } from '../../../cluster/host/servers/serverInfo.ts';
 import type { ServersView } from '../../../cluster/status/servers.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { type Cli, createCli, epochOf, unitOf } from '../../support/cli.ts';
 import { connectAs, waitForPeers } from '../../support/servers/jetStreamPeers.ts';

@@ -5,7 +5,7 @@ import { type AddressInfo, createServer, type Server, type Socket } from 'node:n
 import { expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { bridgeWebSocket } from '../../../cluster/webUi/bridge.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 
 const host = '127.0.0.1';
 

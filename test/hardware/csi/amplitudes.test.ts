@@ -1,8 +1,8 @@
 /** Tests the selection of usable tones and the normalisation of their amplitudes. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { amplitudesOf } from '../../../hardware/csi/amplitudes.ts';
-import { type CsiFormat, type CsiFrame, frameDefaults } from '../../../hardware/ports.ts';
+import { amplitudesOf, type CsiFrame } from '../../../hardware/index.ts';
+import { type CsiFormat, frameDefaults } from '../../../hardware/ports.ts';
 import {
   buildPcap,
   captures,

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { measuredCsi } from '../../../hardware/csi/measured.ts';
+import type { CsiFrame } from '../../../hardware/index.ts';
 import { openCsi } from '../../../hardware/open.ts';
-import type { CsiFrame } from '../../../hardware/ports.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 import { complex } from '../../support/hardware/reading.ts';
 import { capturePath } from '../../support/hardware/realCaptures.ts';
 

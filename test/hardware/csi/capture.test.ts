@@ -2,8 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { meanSnrDb } from '../../../actors/radio/window.ts';
-import { openCapture } from '../../../hardware/csi/capture.ts';
-import { SourceError } from '../../../hardware/ports.ts';
+import { openCapture, SourceError } from '../../../hardware/index.ts';
 import {
   atherosRecord,
   buildPcap,

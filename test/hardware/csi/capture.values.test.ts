@@ -3,7 +3,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import { unixUsOf } from '../../../hardware/csi/frameTime.ts';
-import { measuredTones } from '../../../hardware/csi/measured.ts';
+import { measuredTones } from '../../../hardware/index.ts';
 import { csiFrame } from '../../../hardware/ports.ts';
 import {
   atherosRecord,

@@ -1,8 +1,7 @@
 /** Reopening a live stream whose header was sent only once. */
 import { expect, test } from 'vitest';
-import { openCapture } from '../../../hardware/csi/capture.ts';
 import type { HeaderStore } from '../../../hardware/csi/streamHeader.ts';
-import type { CsiFrame } from '../../../hardware/ports.ts';
+import { type CsiFrame, openCapture } from '../../../hardware/index.ts';
 import { buildPcap, buildPcapng, nexmonDatagram, packet, toolLine } from '../../support/hardware/captures.ts';
 import { piecesOf } from '../../support/hardware/reading.ts';
 

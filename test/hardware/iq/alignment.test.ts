@@ -1,7 +1,7 @@
 /** Tests that a byte stream recovers from the loss of part of a sample, and is otherwise left alone. */
 // @module-tag slow
 import { expect, test } from 'vitest';
-import { iqCsi, isOwnPilot } from '../../../hardware/iq/iqCsi.ts';
+import { iqCsi, isOwnPilot } from '../../../hardware/index.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import {
   encode,

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parseFileName } from '../../../hardware/iq/fileName.ts';
 import { openCsi } from '../../../hardware/open.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 import { pack } from '../../support/hardware/pack.ts';
 import { collect, never, pilots } from '../../support/hardware/samples.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';

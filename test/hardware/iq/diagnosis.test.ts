@@ -1,7 +1,7 @@
 /** Tests that the real cause is named when a stream of samples is unusable. */
 import { expect, test } from 'vitest';
 import { explainNoFrames } from '../../../cli/capture/noFrames.ts';
-import { iqCsi } from '../../../hardware/iq/iqCsi.ts';
+import { iqCsi } from '../../../hardware/index.ts';
 import { encode, pipeOf, signedPilot, swapIq, trainingPattern } from '../../support/hardware/byteStream.ts';
 import { receive } from '../../support/hardware/reception.ts';
 import { collect, joined, never } from '../../support/hardware/samples.ts';

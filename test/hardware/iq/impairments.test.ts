@@ -1,7 +1,7 @@
 /** Tests the channel estimate and the diagnosis with the faults of cheap radios. */
 // @module-tag slow
 import { describe, expect, test } from 'vitest';
-import { pilotSamples } from '../../../hardware/iq/preamble.ts';
+import { pilotSamples } from '../../../hardware/index.ts';
 import { amplitudeErrorDb, analyse, pilotSpacing, type Reception, receive } from '../../support/hardware/reception.ts';
 
 const expectTrueChannel = async (reception: Reception) => {

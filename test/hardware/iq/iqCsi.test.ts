@@ -1,11 +1,10 @@
 import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { isOwnPilot } from '../../../hardware/iq/iqCsi.ts';
+import { type CsiFrame, isOwnPilot } from '../../../hardware/index.ts';
 import { Noise } from '../../../hardware/noise.ts';
 import { openCsi } from '../../../hardware/open.ts';
-import type { CsiFrame } from '../../../hardware/ports.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 import { capturePath } from '../../support/hardware/realCaptures.ts';
 import { everySamples, framesIn, pilots, rateHz } from '../../support/hardware/samples.ts';
 

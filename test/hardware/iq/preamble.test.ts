@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { type CsiFrame, iqCsi, isOwnPilot, openSamples, pilotFile } from '../../../hardware/index.ts';
 import { pilotDatatypes } from '../../../hardware/iq/pilotFile.ts';
 import { longGuardSamples, shortFieldSamples } from '../../../hardware/iq/preamble.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const trainingPattern = Uint8Array.from({ length: 32 }, (_, i) => 37 * i);

@@ -1,7 +1,7 @@
 /** Tests that a wrong sample rate is reported, and that buffering and pauses are not. */
 import { expect, test } from 'vitest';
+import type { SampleSource } from '../../../hardware/index.ts';
 import { IqCsiSource } from '../../../hardware/iq/iqCsi.ts';
-import type { SampleSource } from '../../../hardware/ports.ts';
 import { collect, never } from '../../support/hardware/samples.ts';
 
 /** Delivers 1 million samples per second for 20 seconds, and returns every problem that was reported. */

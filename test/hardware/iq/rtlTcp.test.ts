@@ -1,11 +1,10 @@
 import { createServer, type Socket } from 'node:net';
 import fc from 'fast-check';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { openSamples } from '../../../hardware/iq/open.ts';
+import { openSamples, type SampleBlock, SourceError } from '../../../hardware/index.ts';
 import { parseHeader, setFrequency, setGain, setRate } from '../../../hardware/iq/rtlTcpProtocol.ts';
 import { queueBlockBytes, SampleQueue } from '../../../hardware/iq/sampleQueue.ts';
-import { type SampleBlock, SourceError } from '../../../hardware/ports.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { never } from '../../support/hardware/samples.ts';
 import { until } from '../../support/until.ts';

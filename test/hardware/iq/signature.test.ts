@@ -1,7 +1,6 @@
 /** Tests that a receiver identifies the sender of a pilot. */
 import { expect, test } from 'vitest';
-import { isOwnPilot } from '../../../hardware/iq/iqCsi.ts';
-import { pilotSamples } from '../../../hardware/iq/preamble.ts';
+import { isOwnPilot, pilotSamples } from '../../../hardware/index.ts';
 import { findSigner, isSigned, pilotSignature } from '../../../hardware/iq/signature.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import { sha256 } from '../../../protocol/crypto.ts';

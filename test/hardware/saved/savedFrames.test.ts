@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { run } from '../../../cli/commands/capture.ts';
-import { SourceError } from '../../../hardware/ports.ts';
+import { SourceError } from '../../../hardware/index.ts';
 import { encodeMat, readMatlab } from '../../../hardware/saved/matlab.ts';
 import { encodeNpz, readNumpy } from '../../../hardware/saved/numpy.ts';
 import { argumentsOf, commandContext } from '../../support/commandContext.ts';

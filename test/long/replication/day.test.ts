@@ -6,8 +6,8 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { createClock } from '../../../index.ts';
 import { originalPathOf } from '../../../replication/messages/versions.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
 import { createSeededRandom, integerBelow, type SeededRandom } from '../../../runtime/world/random.ts';
 import { delay } from '../../../timing/waiting.ts';
 import { type Cli, createCli, type RunningCommand } from '../../support/cli.ts';

@@ -2,10 +2,10 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { createClock } from '../../../index.ts';
 import { hashOf, pieceBytes } from '../../../replication/messages/content.ts';
 import { type RunningReplica, startReplica } from '../../../replication/process/region.ts';
 import { natsCoordinator } from '../../../replication/server/natsCoordinator.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { connectJetStream, type JetStreamAccess } from '../../../storage/jetstream/connection.ts';
 import { relayTo } from '../../support/faults/relay.ts';

@@ -1,6 +1,7 @@
 /** Tests each rule that links a header to its parent alone. All hashes are correct, so they mask nothing. */
 
 import { expect, test } from 'vitest';
+import { TestChain } from '../../../actors/ledger/index.ts';
 import { concatBytes, utf8 } from '../../../protocol/bytes.ts';
 import {
   type BlockHeader,
@@ -13,7 +14,7 @@ import {
   HeaderBatch,
 } from '../../../protocol/ledger/block.ts';
 import { isChunkValid, KeyValueState, readLeaves, totalBuckets } from '../../../protocol/ledger/state.ts';
-import { blockAt, TestChain } from '../../../simulation/ledger/testChain.ts';
+import { blockAt } from '../../../simulation/ledger/testChain.ts';
 
 const chain = new TestChain({ hasState: false }).extend(2).changeValidators(1).changeValidators(1);
 const parent = chain.blocks.headerAt(1)!;

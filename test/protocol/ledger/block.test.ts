@@ -2,8 +2,7 @@
 import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { FrozenState } from '../../../actors/ledger/chain.ts';
-import { KeyValueMachine } from '../../../actors/ledger/keyValue.ts';
+import { type FrozenState, KeyValueMachine, TestChain } from '../../../actors/ledger/index.ts';
 import { KnownSets } from '../../../actors/ledger/validatorSets.ts';
 import { fromHex, toHex } from '../../../protocol/bytes.ts';
 import { createSigner } from '../../../protocol/crypto.ts';
@@ -37,7 +36,6 @@ import {
   KeyValueState,
   type StateDelta,
 } from '../../../protocol/ledger/state.ts';
-import { TestChain } from '../../../simulation/ledger/testChain.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 
 describe('docs/vectors.json', () => {

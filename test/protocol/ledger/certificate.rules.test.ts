@@ -1,6 +1,7 @@
 /** Tests the quorum boundary, and each condition of a certificate, commit proof and validator set change alone. */
 
 import { describe, expect, test } from 'vitest';
+import { TestChain } from '../../../actors/ledger/index.ts';
 import { KnownSets } from '../../../actors/ledger/validatorSets.ts';
 import { blockHash } from '../../../protocol/ledger/block.ts';
 import {
@@ -14,7 +15,6 @@ import {
   ValidatorSet,
 } from '../../../protocol/ledger/certificate.ts';
 import { WireError } from '../../../protocol/tlv.ts';
-import { TestChain } from '../../../simulation/ledger/testChain.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 
 const validatorsWith = (powers: readonly number[]) =>

@@ -1,7 +1,6 @@
 /** Estimates the entropy of real channel captures, if third-party recordings are available (docs/hardware.md). */
 import { expect, test } from 'vitest';
-import { amplitudesOf } from '../../../hardware/csi/amplitudes.ts';
-import type { CsiFrame } from '../../../hardware/ports.ts';
+import { amplitudesOf, type CsiFrame } from '../../../hardware/index.ts';
 import { LinkHistory } from '../../../protocol/radio/history.ts';
 import { readAll } from '../../support/hardware/reading.ts';
 import { capturePath } from '../../support/hardware/realCaptures.ts';

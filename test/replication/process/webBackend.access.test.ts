@@ -2,8 +2,8 @@
 
 import { createServer } from 'node:http';
 import { expect, test } from 'vitest';
+import { createClock } from '../../../index.ts';
 import { createFolderApiBackend } from '../../../replication/process/webBackend.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { httpVerdict, listenDuringTest } from '../../support/web/requests.ts';
 

@@ -2,9 +2,9 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { createSystem } from '../../../index.ts';
 import { NodeDisk } from '../../../replication/disk/nodeDisk.ts';
 import { defineReplicaSupervisor } from '../../../replication/replica/actors.ts';
-import { createSystem } from '../../../runtime/system/createSystem.ts';
 import type { ProgramWorld } from '../../../runtime/world/programWorld.ts';
 import { clock, createMember, createMemoryServer, exchange } from '../../support/replication/members.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';

@@ -1,11 +1,11 @@
 /** Tests the stored change format, the query plans and schema compatibility of the replica database. */
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { createClock } from '../../../index.ts';
 import { fromWire } from '../../../replication/messages/change.ts';
 import { VersionHistory } from '../../../replication/replica/history/history.ts';
 import { ReplicaRecords, replicaMigrations } from '../../../replication/replica/records.ts';
 import { openReplica } from '../../../replication/replica/replica.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { openTables } from '../../../storage/sqlite/tables.ts';
 import type { Row, Tables } from '../../../storage/store.ts';

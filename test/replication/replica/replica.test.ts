@@ -1,5 +1,6 @@
 /** Tests the validation of received changes, and the ordering of the outgoing queue. */
 import { describe, expect, it } from 'vitest';
+import { createClock } from '../../../index.ts';
 import { utf8 } from '../../../protocol/bytes.ts';
 import { createSigner, ed25519Public, ed25519Verify } from '../../../protocol/crypto.ts';
 import {
@@ -12,7 +13,6 @@ import {
 import { hashOf } from '../../../replication/messages/content.ts';
 import type { ScannedFile } from '../../../replication/replica/comparing.ts';
 import { openReplica, type Replica } from '../../../replication/replica/replica.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { tablesIn } from '../../support/replication/members.ts';
 

@@ -1,9 +1,10 @@
 /** Tests the real clock. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { describe, expect, it } from 'vitest';
-import { createClock, createSuspendMeter } from '../../../runtime/clock/clock.ts';
+import { createClock, delay } from '../../../index.ts';
+import { createSuspendMeter } from '../../../runtime/clock/clock.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
-import { atEndOfTurn, delay } from '../../../timing/waiting.ts';
+import { atEndOfTurn } from '../../../timing/waiting.ts';
 
 /** Intercepts uncaught exceptions while `work` runs, so that they do not reach the test runner. */
 const whileCatching = async (caught: (error: Error) => void, work: () => Promise<void>): Promise<void> => {

@@ -2,10 +2,9 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { delay, type Timer } from '../../../index.ts';
 import { TimerQueue } from '../../../runtime/clock/timerQueue.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
-import type { Timer } from '../../../timing/clock.ts';
-import { delay } from '../../../timing/waiting.ts';
 
 describe('the virtual clock', () => {
   it('does not move until it is advanced', async () => {

@@ -1,10 +1,7 @@
 /** An address keeps its meaning and its guarantees while its actor is down. */
 
 import { expect, test } from 'vitest';
-import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
-import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
-import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
-import { actor, supervisor } from '../../../runtime/supervisor/tree.ts';
+import { actor, defineSupervisor, keyed, singleton, supervisor } from '../../../index.ts';
 import { counter } from '../../support/durable/counter.ts';
 import { createDeployment, takeoverMs } from '../../support/durable/deployment.ts';
 

@@ -1,12 +1,8 @@
 /** Directed tests of the invariants in docs/guarantees.md. The simulation checks them under random faults. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { assign, setup } from 'xstate';
-import { type AnyDefinition, defineActor } from '../../../runtime/core/definition/define.ts';
-import { action } from '../../../runtime/core/definition/placeholder.ts';
+import { type ActorSystem, type AnyDefinition, action, defineActor, keyed, singleton } from '../../../index.ts';
 import '../../../runtime/durable/admin/pendingSenders.ts';
-import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
-import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
-import type { ActorSystem } from '../../../runtime/system/actorSystem.ts';
 import { BrokerError } from '../../../storage/broker.ts';
 import { SharedDeadLetterLog } from '../../../storage/distributed/deadLetterLog.ts';
 import { LocalDeadLetterLog } from '../../../storage/embedded/deadLetterLog.ts';

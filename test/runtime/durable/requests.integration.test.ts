@@ -5,14 +5,16 @@ import { connect as connectNats } from 'nats';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { assign, setup } from 'xstate';
 import { decodeCbor, encodeCbor } from '../../../bus/codec.ts';
-import { defineActor } from '../../../runtime/core/definition/define.ts';
-import { action } from '../../../runtime/core/definition/placeholder.ts';
-import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
-import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
-import { defineJob } from '../../../runtime/jobs/defineJob.ts';
-import { jobs } from '../../../runtime/jobs/jobs.ts';
-import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
-import { createSystem } from '../../../runtime/system/createSystem.ts';
+import {
+  action,
+  createSystem,
+  defineActor,
+  defineJob,
+  defineSupervisor,
+  jobs,
+  keyed,
+  singleton,
+} from '../../../index.ts';
 import { createCli } from '../../support/cli.ts';
 import { type PlainServer, startJetStream } from '../../support/servers/jetStreamServer.ts';
 import { sharedDirectory } from '../../support/temporary.ts';

@@ -2,13 +2,9 @@
 import { describe, expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
 import { z } from 'zod';
-import { IsochronError } from '../../../protocol/errors.ts';
-import { defineActor } from '../../../runtime/core/definition/define.ts';
-import { task } from '../../../runtime/core/definition/placeholder.ts';
+import { defineActor, delay, IsochronError, keyed, task } from '../../../index.ts';
 import { expiredReply, syntheticSenderId } from '../../../runtime/durable/activation/outcomes.ts';
 import { RequestTable } from '../../../runtime/durable/activation/requests/requestTable.ts';
-import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
-import { delay } from '../../../timing/waiting.ts';
 import { createDeployment, type StorageKind, storageKinds, takeoverMs } from '../../support/durable/deployment.ts';
 
 type StockEvent = { type: 'reserve'; count: number; note?: string } | { type: 'recall' | 'describe' | 'close' };

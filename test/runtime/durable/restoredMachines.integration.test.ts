@@ -11,12 +11,7 @@ import {
   sendTo,
   setup,
 } from 'xstate';
-import { defineActor } from '../../../runtime/core/definition/define.ts';
-import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
-import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
-import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
-import type { ChildDefinition } from '../../../runtime/supervisor/tree.ts';
-import { createSystem } from '../../../runtime/system/createSystem.ts';
+import { type ChildDefinition, createSystem, defineActor, defineSupervisor, keyed, singleton } from '../../../index.ts';
 import { testWorld } from '../../support/runtime/runtime.ts';
 import { type PlainServer, startJetStream } from '../../support/servers/jetStreamServer.ts';
 import { sharedDirectory } from '../../support/temporary.ts';

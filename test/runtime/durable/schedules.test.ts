@@ -1,15 +1,18 @@
 /** Scheduled events, in virtual time. */
 import { expect, test } from 'vitest';
 import { assign, type EventFromLogic, setup } from 'xstate';
-import { defineActor } from '../../../runtime/core/definition/define.ts';
-import { now } from '../../../runtime/core/instance/attribution.ts';
-import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
-import { timesOf } from '../../../runtime/durable/schedules.ts';
-import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
-import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
-import { actor, type ChildDefinition } from '../../../runtime/supervisor/tree.ts';
-import { createSystem } from '../../../runtime/system/createSystem.ts';
-import { createVirtualWorld } from '../../../runtime/world/libraryWorld.ts';
+import {
+  actor,
+  type ChildDefinition,
+  createSystem,
+  createVirtualWorld,
+  defineActor,
+  defineSupervisor,
+  keyed,
+  now,
+  singleton,
+  timesOf,
+} from '../../../index.ts';
 
 const hourMs = 3_600_000;
 const dayMs = 24 * hourMs;

@@ -1,7 +1,6 @@
 /** What a caller with only some permissions can do and see. */
 import { expect, test } from 'vitest';
-import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
-import { type HttpHandlerOptions, httpHandler } from '../../../runtime/gateway/http.ts';
+import { type HttpHandlerOptions, httpHandler, keyed } from '../../../index.ts';
 import { counter } from '../../support/durable/counter.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
 

@@ -2,11 +2,7 @@
 import { expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
 import { z } from 'zod';
-import { defineActor } from '../../../runtime/core/definition/define.ts';
-import { action } from '../../../runtime/core/definition/placeholder.ts';
-import { callerOf, withCaller } from '../../../runtime/core/messaging/caller.ts';
-import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
-import type { Access } from '../../../runtime/gateway/access.ts';
+import { type Access, action, callerOf, defineActor, keyed, withCaller } from '../../../index.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
 import { startGateway } from '../../support/web/gateway.ts';
 

@@ -1,6 +1,6 @@
 /** Shared event streams, and the limits of all streams. */
 import { expect, test, vi } from 'vitest';
-import type { Access } from '../../../runtime/gateway/access.ts';
+import type { Access } from '../../../index.ts';
 import { counter } from '../../support/durable/counter.ts';
 import { startGateway } from '../../support/web/gateway.ts';
 

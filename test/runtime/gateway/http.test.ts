@@ -1,11 +1,8 @@
 /** Tests the fetch handler in virtual time, with standard requests and no server. */
 import { describe, expect, it } from 'vitest';
 import { createMachine } from 'xstate';
-import { IsochronError } from '../../../protocol/errors.ts';
-import { defineActor } from '../../../runtime/core/definition/define.ts';
-import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
+import { defineActor, type HttpHandlerOptions, httpHandler, IsochronError, keyed } from '../../../index.ts';
 import { heartbeatMs } from '../../../runtime/gateway/eventStream.ts';
-import { type HttpHandlerOptions, httpHandler } from '../../../runtime/gateway/http.ts';
 import { defaultReauthorizeMs } from '../../../runtime/gateway/openStreams.ts';
 import { counter } from '../../support/durable/counter.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../support/durable/deployment.ts';

@@ -1,10 +1,7 @@
 /** Permission × route × outcome: each secret has a marker, and a response contains exactly the markers that its caller may see. */
 import { describe, expect, test } from 'vitest';
 import { assign, createMachine } from 'xstate';
-import { IsochronError } from '../../../protocol/errors.ts';
-import { defineActor } from '../../../runtime/core/definition/define.ts';
-import type { Projection } from '../../../runtime/core/machine/view.ts';
-import type { Access, AccessGrant } from '../../../runtime/gateway/access.ts';
+import { type Access, type AccessGrant, defineActor, IsochronError, type Projection } from '../../../index.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { startGateway } from '../../support/web/gateway.ts';
 

@@ -1,11 +1,9 @@
 /** Tests with real processes that an exit is reported once, together with the last output. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { expect, onTestFinished, test } from 'vitest';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { type Clock, createClock, type ExitReason } from '../../../index.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { onProcessExit, processExitReason, sendSignal } from '../../../runtime/isolation/childProcess.ts';
-import type { ExitReason } from '../../../runtime/supervisor/model.ts';
-import type { Clock } from '../../../timing/clock.ts';
 
 const run = (program: string, ...args: readonly string[]): ChildProcess => {
   const child = spawn(program, args, { stdio: ['ignore', 'ignore', 'pipe'], detached: true });

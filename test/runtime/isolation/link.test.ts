@@ -1,8 +1,7 @@
 /** Tests exit reasons and serialisation without starting a thread or process. */
 import { describe, expect, test } from 'vitest';
-import { IsochronError } from '../../../protocol/errors.ts';
-import { DefinitionError } from '../../../runtime/core/errors.ts';
-import { FactBoard, fact } from '../../../runtime/core/messaging/facts.ts';
+import { DefinitionError, fact, IsochronError } from '../../../index.ts';
+import { FactBoard } from '../../../runtime/core/messaging/facts.ts';
 import { resolveCompiledModule } from '../../../runtime/isolation/builtModule.ts';
 import { guestProcessExitReason, guestThreadExitReason } from '../../../runtime/isolation/childProcess.ts';
 import { findDefinition } from '../../../runtime/isolation/guest.ts';

@@ -2,11 +2,7 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { setup } from 'xstate';
-import { defineActor } from '../../../runtime/core/definition/define.ts';
-import { task } from '../../../runtime/core/definition/placeholder.ts';
-import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
-import { defineJob } from '../../../runtime/jobs/defineJob.ts';
-import { jobs } from '../../../runtime/jobs/jobs.ts';
+import { defineActor, defineJob, jobs, keyed, task } from '../../../index.ts';
 import { createDeployment, storageKinds } from '../../support/durable/deployment.ts';
 
 test.each(storageKinds)('on %s, resending the task runs its failed job again', async (kind) => {

@@ -2,13 +2,15 @@
 // @module-tag slow
 import { describe, expect, test } from 'vitest';
 import type { AnyStateMachine } from 'xstate';
-import type { ActorDefinition } from '../../../runtime/core/definition/define.ts';
-import { transfer } from '../../../runtime/isolation/transfer.ts';
-import type { JobDefinition } from '../../../runtime/jobs/job.ts';
-import { jobs } from '../../../runtime/jobs/jobs.ts';
-import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
-import { actor } from '../../../runtime/supervisor/tree.ts';
-import { createSystem } from '../../../runtime/system/createSystem.ts';
+import {
+  type ActorDefinition,
+  actor,
+  createSystem,
+  defineSupervisor,
+  type JobDefinition,
+  jobs,
+  transfer,
+} from '../../../index.ts';
 import { isolations } from '../../support/runtime/isolated.ts';
 
 interface Order {

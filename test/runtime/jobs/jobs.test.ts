@@ -2,19 +2,23 @@
 import { getEventListeners } from 'node:events';
 import { describe, expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import {
+  actor,
+  createClock,
+  createSystem,
+  createVirtualWorld,
+  defineActor,
+  defineJob,
+  defineSupervisor,
+  delay,
+  type JobsOptions,
+  jobs,
+  type Overflow,
+  task,
+  type VirtualWorld,
+} from '../../../index.ts';
 import type { NodeClock } from '../../../runtime/clock/virtualClock.ts';
-import { defineActor } from '../../../runtime/core/definition/define.ts';
-import { task } from '../../../runtime/core/definition/placeholder.ts';
-import type { Overflow } from '../../../runtime/core/messaging/mailbox.ts';
-import { defineJob } from '../../../runtime/jobs/defineJob.ts';
-import { type JobsOptions, jobs } from '../../../runtime/jobs/jobs.ts';
-import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
-import { actor } from '../../../runtime/supervisor/tree.ts';
-import { createSystem } from '../../../runtime/system/createSystem.ts';
-import { createVirtualWorld, type VirtualWorld } from '../../../runtime/world/libraryWorld.ts';
 import { createMemoryStore, type StoreImage } from '../../../storage/memory/store.ts';
-import { delay } from '../../../timing/waiting.ts';
 import { failDisk } from '../../support/faults/disks.ts';
 import { killedAtEachWrite } from '../../support/faults/writes.ts';
 

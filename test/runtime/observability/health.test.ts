@@ -4,19 +4,19 @@ import { request } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { nodeMetrics } from '../../../actors/metricsTable.ts';
-import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
-import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import {
   type Check,
-  checkEpoch,
   checkTree,
+  createClock,
+  createMetrics,
   type HealthOptions,
   type HealthServer,
+  type Metrics,
   serveHealth,
-} from '../../../runtime/observability/health.ts';
-import { createMetrics } from '../../../runtime/observability/metrics/metrics.ts';
-import type { Metrics } from '../../../runtime/world/world.ts';
+  type TreeNode,
+} from '../../../index.ts';
+import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
+import { checkEpoch } from '../../../runtime/observability/health.ts';
 import { type ExpositionFamily, parseExposition } from '../../support/exposition.ts';
 import { until } from '../../support/until.ts';
 

@@ -2,7 +2,7 @@
 import { createServer } from 'node:http';
 import { expect, test } from 'vitest';
 import { toHttpErrorResponse } from '../../../cluster/service/requests.ts';
-import { IsochronError } from '../../../protocol/errors.ts';
+import { IsochronError } from '../../../index.ts';
 import { jsonResponse } from '../../../runtime/observability/http.ts';
 import { type Route, serveRoutes } from '../../../runtime/observability/httpRoutes.ts';
 import { httpVerdict, listenDuringTest } from '../../support/web/requests.ts';

@@ -2,8 +2,8 @@
 
 import { expect, test } from 'vitest';
 import { assign, raise, setup } from 'xstate';
-import { anyDefinition, defineActor } from '../../../runtime/core/definition/define.ts';
-import { action, activity } from '../../../runtime/core/definition/placeholder.ts';
+import { action, activity, defineActor } from '../../../index.ts';
+import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import { startSystem } from '../../support/runtime/counter.ts';
 
 const id = 'node-1/door';

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { expect, test, vi } from 'vitest';
-import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
+import type { TreeNode } from '../../../index.ts';
 import { parsePsOutput, UsageMeter } from '../../../runtime/observability/processUsage.ts';
 import { treeNode } from '../../support/web/trees.ts';
 

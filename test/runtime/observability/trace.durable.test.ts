@@ -2,15 +2,8 @@
 import { context, propagation, SpanStatusCode, trace } from '@opentelemetry/api';
 import { expect, test } from 'vitest';
 import { setup } from 'xstate';
-import { defineActor } from '../../../runtime/core/definition/define.ts';
-import { action } from '../../../runtime/core/definition/placeholder.ts';
-import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
-import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
-import { httpHandler } from '../../../runtime/gateway/http.ts';
-import { defineJob } from '../../../runtime/jobs/defineJob.ts';
-import { jobs } from '../../../runtime/jobs/jobs.ts';
+import { action, actor, defineActor, defineJob, httpHandler, jobs, keyed, singleton } from '../../../index.ts';
 import { openTracing } from '../../../runtime/observability/trace.ts';
-import { actor } from '../../../runtime/supervisor/tree.ts';
 import { counter } from '../../support/durable/counter.ts';
 import { createDeployment, storageKinds } from '../../support/durable/deployment.ts';
 import { registerSdk } from '../../support/runtime/tracing.ts';

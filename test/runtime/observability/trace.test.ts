@@ -2,15 +2,15 @@
 import { context, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
 import type { ReadableSpan } from '@opentelemetry/sdk-trace-base';
 import { describe, expect, it } from 'vitest';
-import type { Bus, BusMessage, BusRequest } from '../../../bus/bus.ts';
+import type { Bus, BusMessage } from '../../../bus/bus.ts';
 import { MemoryHub } from '../../../bus/memory.ts';
 import { tracedBus } from '../../../bus/traced.ts';
+import { type BusRequest, every } from '../../../index.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { openTracing, withUntracedTimers } from '../../../runtime/observability/trace.ts';
 import { System } from '../../../runtime/system/system.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import type { Tracing } from '../../../runtime/world/world.ts';
-import { every } from '../../../timing/waiting.ts';
 import { child } from '../../support/runtime/counter.ts';
 import { testWorld } from '../../support/runtime/runtime.ts';
 import { registerSdk } from '../../support/runtime/tracing.ts';

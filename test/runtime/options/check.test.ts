@@ -3,26 +3,28 @@
 import { expect, test } from 'vitest';
 import { createMachine, raise } from 'xstate';
 import {
+  actor,
   ask,
+  type ChildDefinition,
   createLog,
+  createSystem,
   createVirtualWorld,
+  defineActor,
+  defineJob,
   defineMessage,
+  defineSupervisor,
   defineVerb,
   fact,
   httpHandler,
+  jobs,
+  keyed,
   say,
   serveHealth,
+  singleton,
+  supervisor,
 } from '../../../index.ts';
-import { defineActor } from '../../../runtime/core/definition/define.ts';
-import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
-import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
-import { defineJob } from '../../../runtime/jobs/defineJob.ts';
-import { jobs } from '../../../runtime/jobs/jobs.ts';
 import { findOptionFaults } from '../../../runtime/options/check.ts';
 import { optionTable } from '../../../runtime/options/table.ts';
-import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
-import { actor, type ChildDefinition, supervisor } from '../../../runtime/supervisor/tree.ts';
-import { createSystem } from '../../../runtime/system/createSystem.ts';
 import { counter } from '../../support/durable/counter.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
 import { connectOperator } from '../../support/runtime/operator.ts';

@@ -2,7 +2,7 @@
 
 import { inspect } from 'node:util';
 import { expect, test } from 'vitest';
-import { DefinitionError } from '../../../runtime/core/errors.ts';
+import { DefinitionError } from '../../../index.ts';
 import { defineSubject, generateCombinations, kinds, listFactors } from '../../support/matrix/matrix.ts';
 import { checkGuarantees, combinationTitle } from '../../support/matrix/scenario.ts';
 import { valuesOf } from '../../support/matrix/subjects.mjs';

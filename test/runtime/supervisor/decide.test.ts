@@ -6,14 +6,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import type { ExitReason, FailureRule, Strategy } from '../../../index.ts';
 import { commandRejection, type SupervisorCommand } from '../../../runtime/supervisor/commands.ts';
 import { decide } from '../../../runtime/supervisor/decide.ts';
 import type {
   ChildRules,
-  ExitReason,
-  FailureRule,
   Remedy,
-  Strategy,
   SupervisorAction,
   SupervisorInput,
   SupervisorRules,

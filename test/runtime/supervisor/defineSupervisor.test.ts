@@ -1,11 +1,15 @@
 /** Tests that an invalid tree causes one error that lists every problem with its path. */
 import { expect, test } from 'vitest';
 import { setup } from 'xstate';
-import { defineActor } from '../../../runtime/core/definition/define.ts';
-import { DefinitionError } from '../../../runtime/core/errors.ts';
-import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
-import { actor, program, supervisor } from '../../../runtime/supervisor/tree.ts';
-import { createSystem } from '../../../runtime/system/createSystem.ts';
+import {
+  actor,
+  createSystem,
+  DefinitionError,
+  defineActor,
+  defineSupervisor,
+  program,
+  supervisor,
+} from '../../../index.ts';
 
 const machine = setup({ types: { events: {} as { type: 'go' } } }).createMachine({
   initial: 'idle',

@@ -3,22 +3,18 @@
 import { queryObjects } from 'node:v8';
 import { expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import type { AnyDefinition } from '../../../runtime/core/definition/define.ts';
-import { anyDefinition, defineActor } from '../../../runtime/core/definition/define.ts';
-import { activity } from '../../../runtime/core/definition/placeholder.ts';
+import { type AnyDefinition, activity, actor, defineActor, defineSupervisor, every } from '../../../index.ts';
+import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import { Instance } from '../../../runtime/core/instance/instance.ts';
 import { Scope } from '../../../runtime/core/instance/scope.ts';
 import { Mailbox } from '../../../runtime/core/messaging/mailbox.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
 import { Child, Incarnation } from '../../../runtime/supervisor/child.ts';
-import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
 import { Directory } from '../../../runtime/supervisor/directory.ts';
 import { RunningSupervisor } from '../../../runtime/supervisor/supervisor.ts';
-import { actor } from '../../../runtime/supervisor/tree.ts';
 import { countChildren } from '../../../runtime/supervisor/views.ts';
 import { ActivityBoard, board, stringsMax } from '../../../runtime/watchdog/activityBoard.ts';
 import { MemoStore } from '../../../runtime/world/memory.ts';
-import { every } from '../../../timing/waiting.ts';
 import { testWorld } from '../../support/runtime/runtime.ts';
 
 const machine = setup({

@@ -4,15 +4,15 @@
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { CommandRefusedError } from '../../../runtime/core/errors.ts';
-import type { RunningSupervisor } from '../../../runtime/supervisor/supervisor.ts';
 import {
   type ChildDefinition,
   type ChildHooks,
   type ChildOptions,
+  CommandRefusedError,
   program,
   supervisor,
-} from '../../../runtime/supervisor/tree.ts';
+} from '../../../index.ts';
+import type { RunningSupervisor } from '../../../runtime/supervisor/supervisor.ts';
 import { crash, type GroupOptions, group, killed, shutdown, supervise } from '../../support/web/programs.ts';
 
 const manner = fc.record({

@@ -1,10 +1,7 @@
 /** What `createSystem` makes of a pod name, and of a file that a bundler left out. */
 import { expect, onTestFinished, test } from 'vitest';
 import { createMachine } from 'xstate';
-import { defineActor } from '../../../runtime/core/definition/define.ts';
-import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
-import { actor, type ChildDefinition } from '../../../runtime/supervisor/tree.ts';
-import { createSystem } from '../../../runtime/system/createSystem.ts';
+import { actor, type ChildDefinition, createSystem, defineActor, defineSupervisor } from '../../../index.ts';
 import { captureWarnings } from '../../support/runtime/warnings.ts';
 
 const start = async (name: string, children: ChildDefinition[] = []) => {

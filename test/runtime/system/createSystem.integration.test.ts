@@ -1,7 +1,7 @@
 /** Tests that the built library behaves the same with inline, thread and process isolation. */
 import { expect, test } from 'vitest';
 import { setup } from 'xstate';
-import type { ActorDefinition } from '../../../runtime/core/definition/define.ts';
+import type { ActorDefinition } from '../../../index.ts';
 
 // Import from dist/, as an application would, because threads and processes run that build.
 const { actor, createSystem, defineSupervisor } = (await import(

@@ -1,14 +1,19 @@
 /** Tests the library API: starting and stopping, failure rules, `explain` and actor references. */
 import { describe, expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import { defineActor } from '../../../runtime/core/definition/define.ts';
-import { action } from '../../../runtime/core/definition/placeholder.ts';
-import { createMetrics } from '../../../runtime/observability/metrics/metrics.ts';
-import { defineSupervisor, type SupervisorOptions } from '../../../runtime/supervisor/defineSupervisor.ts';
-import { actor, type ChildOptions, supervisor } from '../../../runtime/supervisor/tree.ts';
-import { createSystem } from '../../../runtime/system/createSystem.ts';
-import type { CreateSystemOptions } from '../../../runtime/system/createSystemOptions.ts';
-import { createVirtualWorld } from '../../../runtime/world/libraryWorld.ts';
+import {
+  action,
+  actor,
+  type ChildOptions,
+  type CreateSystemOptions,
+  createMetrics,
+  createSystem,
+  createVirtualWorld,
+  defineActor,
+  defineSupervisor,
+  type SupervisorOptions,
+  supervisor,
+} from '../../../index.ts';
 import { atOnce } from '../../support/web/programs.ts';
 
 const machine = setup({

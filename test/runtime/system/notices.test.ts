@@ -1,13 +1,21 @@
 /** Tests how waits, asks, applications and actors learn that an actor has exited. */
 import { expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import { defineActor, noticesOf } from '../../../runtime/core/definition/define.ts';
-import { action, task } from '../../../runtime/core/definition/placeholder.ts';
-import { defineSupervisor, type SupervisorOptions } from '../../../runtime/supervisor/defineSupervisor.ts';
-import { actor, type ChildDefinition, type ChildOptions, supervisor } from '../../../runtime/supervisor/tree.ts';
-import { createSystem } from '../../../runtime/system/createSystem.ts';
-import type { Notice } from '../../../runtime/system/notices.ts';
-import { createVirtualWorld } from '../../../runtime/world/libraryWorld.ts';
+import {
+  action,
+  actor,
+  type ChildDefinition,
+  type ChildOptions,
+  createSystem,
+  createVirtualWorld,
+  defineActor,
+  defineSupervisor,
+  type Notice,
+  noticesOf,
+  type SupervisorOptions,
+  supervisor,
+  task,
+} from '../../../index.ts';
 import { atOnce } from '../../support/web/programs.ts';
 
 /** Runs one job at a time. The job `bad` fails while it runs, and the event `worse` crashes the actor immediately. */

@@ -1,12 +1,7 @@
 /** Tests as users write them: they await a keyed actor in a virtual World, without advancing the clock. */
 import { expect, test } from 'vitest';
 import { fromPromise, setup } from 'xstate';
-import { defineActor } from '../../../runtime/core/definition/define.ts';
-import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
-import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
-import { actor } from '../../../runtime/supervisor/tree.ts';
-import { createSystem } from '../../../runtime/system/createSystem.ts';
-import { createVirtualWorld } from '../../../runtime/world/libraryWorld.ts';
+import { actor, createSystem, createVirtualWorld, defineActor, defineSupervisor, keyed } from '../../../index.ts';
 import { MemoryBroker } from '../../support/broker/broker.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
 

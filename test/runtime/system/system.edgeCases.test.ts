@@ -3,19 +3,26 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { setup } from 'xstate';
-import { type ActorWorld, defineActor } from '../../../runtime/core/definition/define.ts';
-import { action } from '../../../runtime/core/definition/placeholder.ts';
-import { UnitNotFoundError } from '../../../runtime/core/errors.ts';
-import { createMetrics } from '../../../runtime/observability/metrics/metrics.ts';
+import {
+  type ActorWorld,
+  action,
+  actor,
+  type ChildDefinition,
+  type ChildHooks,
+  createMetrics,
+  createSystem,
+  createVirtualWorld,
+  defineActor,
+  defineSupervisor,
+  program,
+  supervisor,
+  UnitNotFoundError,
+} from '../../../index.ts';
 import { actorMeters } from '../../../runtime/observability/metrics/metricsActor.ts';
-import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
-import { actor, type ChildDefinition, type ChildHooks, program, supervisor } from '../../../runtime/supervisor/tree.ts';
-import { createSystem } from '../../../runtime/system/createSystem.ts';
 import { ProcessLifetime } from '../../../runtime/system/processExit.ts';
 import { createActorRef } from '../../../runtime/system/ref.ts';
 import { attributeUncaughtErrors } from '../../../runtime/system/strayErrors.ts';
 import type { System } from '../../../runtime/system/system.ts';
-import { createVirtualWorld } from '../../../runtime/world/libraryWorld.ts';
 import { openStore } from '../../../storage/sqlite/store.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { Stage } from '../../support/web/programs.ts';

@@ -1,10 +1,8 @@
 /** Tests the RPC methods that inspect and control a tree, over an in-memory bus. */
 import { describe, expect, test } from 'vitest';
-import { IsochronError } from '../../../protocol/errors.ts';
+import { type ExitReason, IsochronError, supervisor } from '../../../index.ts';
 import { treeNodeSchema } from '../../../protocol/supervisor/verbs.ts';
 import { currentAttributionTarget, runAttributedTo } from '../../../runtime/core/instance/attribution.ts';
-import type { ExitReason } from '../../../runtime/supervisor/model.ts';
-import { supervisor } from '../../../runtime/supervisor/tree.ts';
 import { System } from '../../../runtime/system/system.ts';
 import { child, startSystem } from '../../support/runtime/counter.ts';
 import { testWorld } from '../../support/runtime/runtime.ts';

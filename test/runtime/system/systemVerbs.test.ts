@@ -2,10 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { type AnyEventObject, assign, createMachine, fromPromise } from 'xstate';
-import { defineActor } from '../../../runtime/core/definition/define.ts';
-import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
-import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
-import { actor } from '../../../runtime/supervisor/tree.ts';
+import { actor, defineActor, keyed, singleton } from '../../../index.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
 import { connectOperator } from '../../support/runtime/operator.ts';
 

@@ -3,11 +3,7 @@
 import { connect } from 'nats';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { AnyStateMachine } from 'xstate';
-import type { ActorDefinition } from '../../../runtime/core/definition/define.ts';
-import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
-import { actor } from '../../../runtime/supervisor/tree.ts';
-import { createSystem } from '../../../runtime/system/createSystem.ts';
-import { ask, defineVerb } from '../../../runtime/system/userVerbs.ts';
+import { type ActorDefinition, actor, ask, createSystem, defineSupervisor, defineVerb } from '../../../index.ts';
 import { type PlainServer, startJetStream } from '../../support/servers/jetStreamServer.ts';
 import { sharedDirectory } from '../../support/temporary.ts';
 

@@ -2,12 +2,20 @@
 import { describe, expect, test, vi } from 'vitest';
 import { assign, setup } from 'xstate';
 import { z } from 'zod';
-import { type ActorDefinition, defineActor, refuse } from '../../../runtime/core/definition/define.ts';
-import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
-import { actor } from '../../../runtime/supervisor/tree.ts';
-import { createSystem } from '../../../runtime/system/createSystem.ts';
-import { ask, defineMessage, defineVerb, type Schema, say } from '../../../runtime/system/userVerbs.ts';
-import { createVirtualWorld } from '../../../runtime/world/libraryWorld.ts';
+import {
+  type ActorDefinition,
+  actor,
+  ask,
+  createSystem,
+  createVirtualWorld,
+  defineActor,
+  defineMessage,
+  defineSupervisor,
+  defineVerb,
+  refuse,
+  type Schema,
+  say,
+} from '../../../index.ts';
 
 const item = z.object({ item: z.string(), count: z.number().default(1) });
 const price = defineVerb('shop.price', { subject: 'prices', request: item, reply: z.object({ price: z.number() }) });

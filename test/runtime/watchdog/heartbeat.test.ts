@@ -1,11 +1,10 @@
 /** Tests in virtual time that an idle thread and its monitor sleep, and that stalls and hangs are still noticed. */
 import { expect, test } from 'vitest';
+import type { Clock, Log } from '../../../index.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { ActivityBoard } from '../../../runtime/watchdog/activityBoard.ts';
 import { monitorBoard } from '../../../runtime/watchdog/boardMonitor.ts';
 import { Heartbeat } from '../../../runtime/watchdog/heartbeat.ts';
-import type { Log } from '../../../runtime/world/world.ts';
-import type { Clock } from '../../../timing/clock.ts';
 
 /** Starts a thread and its monitor, and lets them become idle. */
 const idleThread = (phaseMs = 0) => {

@@ -1,12 +1,11 @@
 /** Tests in virtual time how hung and busy event loops are told apart, and how the cause is identified. */
 import { PassThrough } from 'node:stream';
 import { describe, expect, test } from 'vitest';
+import type { Clock, Log } from '../../../index.ts';
 import { SlowDispatchMonitor } from '../../../runtime/clock/slowDispatchMonitor.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { ActivityBoard, HangDetector } from '../../../runtime/watchdog/activityBoard.ts';
 import { type Hang, LivenessMonitor, monitorWatchdogPipe } from '../../../runtime/watchdog/liveness.ts';
-import type { Log } from '../../../runtime/world/world.ts';
-import type { Clock } from '../../../timing/clock.ts';
 
 describe('an event loop', () => {
   /** Runs a check every 200 ms. `beats` gives the heartbeat counter at each check. */

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { createVirtualWorld } from '../../../index.ts';
 import { toHex } from '../../../protocol/bytes.ts';
-import { createVirtualWorld } from '../../../runtime/world/libraryWorld.ts';
 
 test('a seeded World has the same keys and deprecated identity fields as in version 0.4', () => {
   const { mac, peerId, role, rank } = createVirtualWorld({ seed: 7 }).world.identity;

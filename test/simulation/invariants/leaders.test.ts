@@ -1,10 +1,7 @@
 /** Tests that the recovery invariant distinguishes a series of lost messages from a node that does not recover. */
 // @module-tag slow
 import { expect, test } from 'vitest';
-import { SimulatedCluster } from '../../../simulation/cluster.ts';
-import { everyoneIsBack } from '../../../simulation/invariants/leaders.ts';
-import { parseScenario } from '../../../simulation/scenario.ts';
-import { settleMs, Watch } from '../../../simulation/watch.ts';
+import { everyoneIsBack, parseScenario, SimulatedCluster, settleMs, Watch } from '../../../simulation/index.ts';
 
 test.each([
   { loss: 0.01, holdoverMs: 30_000, expected: [] },

@@ -3,10 +3,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Keyring } from '../../../actors/identity/keyring.ts';
 import { Revocations } from '../../../protocol/tokens/mats.ts';
-import { SimulatedCluster } from '../../../simulation/cluster.ts';
-import { revocationEndsTheft } from '../../../simulation/invariants/all.ts';
-import { runScenario } from '../../../simulation/run.ts';
-import { parseScenario } from '../../../simulation/scenario.ts';
+import { parseScenario, revocationEndsTheft, runScenario, SimulatedCluster } from '../../../simulation/index.ts';
 
 const steal = async (node: string): Promise<string> => {
   const faults = [{ type: 'theft', node, atMs: 32_000, forMs: 2_000 }];

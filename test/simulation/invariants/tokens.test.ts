@@ -1,11 +1,14 @@
 /** Tests that the token invariants hold in normal runs and detect a validator that accepts invalid tokens. */
 // @module-tag slow
 import { describe, expect, test, vi } from 'vitest';
-import type { AnyDefinition } from '../../../runtime/core/definition/define.ts';
-import { SimulatedCluster } from '../../../simulation/cluster.ts';
-import { revokedStaysRevoked, tokensEnd } from '../../../simulation/invariants/all.ts';
-import { runScenario } from '../../../simulation/run.ts';
-import { parseScenario } from '../../../simulation/scenario.ts';
+import type { AnyDefinition } from '../../../index.ts';
+import {
+  parseScenario,
+  revokedStaysRevoked,
+  runScenario,
+  SimulatedCluster,
+  tokensEnd,
+} from '../../../simulation/index.ts';
 
 const scenario = parseScenario({ name: 'quiet', preset: 'lab', durationMs: 120_000 });
 const promises = async (replace?: (definition: AnyDefinition) => AnyDefinition): Promise<readonly string[]> => {

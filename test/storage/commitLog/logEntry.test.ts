@@ -1,7 +1,7 @@
 /** A log entry that cannot be decoded harms only the actors that it has changed. */
 // @module-tag slow
 import { expect, test } from 'vitest';
-import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
+import { keyed } from '../../../index.ts';
 import { shardNames } from '../../../storage/commitLog/names.ts';
 import { readSharedItems } from '../../../storage/distributed/storedItems.ts';
 import { counter } from '../../support/durable/counter.ts';

@@ -1,8 +1,7 @@
 /** A singleton's record that cannot be decoded harms only that singleton. */
 // @module-tag slow
 import { expect, test } from 'vitest';
-import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
-import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
+import { keyed, singleton } from '../../../index.ts';
 import { readSharedItems } from '../../../storage/distributed/storedItems.ts';
 import { counter } from '../../support/durable/counter.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';

@@ -2,12 +2,10 @@
 
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { assign, setup } from 'xstate';
-import { defineActor } from '../../../runtime/core/definition/define.ts';
+import { defineActor, keyed, singleton } from '../../../index.ts';
 import { restoreItems } from '../../../runtime/durable/admin/restoreRecords.ts';
-import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { StorageMonitor } from '../../../runtime/durable/openStorage.ts';
 import { tokenOf } from '../../../runtime/durable/record.ts';
-import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import type { StoredItem } from '../../../storage/actorStorage.ts';
 import { BrokerError } from '../../../storage/broker.ts';

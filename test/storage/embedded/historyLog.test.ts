@@ -1,6 +1,6 @@
 /** How many transactions and segments a history costs. */
 import { expect, test, vi } from 'vitest';
-import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
+import { keyed } from '../../../index.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { createLocalActorStorage } from '../../../storage/embedded/actorStorage.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';

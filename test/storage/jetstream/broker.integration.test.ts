@@ -2,7 +2,7 @@
 // @module-tag nats
 import type { NatsConnection } from 'nats';
 import { afterAll, beforeAll } from 'vitest';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { createSharedActorStorage } from '../../../storage/distributed/actorStorage.ts';
 import { JetStreamBroker } from '../../../storage/jetstream/broker.ts';

@@ -3,7 +3,7 @@
 import { jetstreamManager } from '@nats-io/jetstream';
 import { connect } from 'nats';
 import { expect, onTestFinished, test } from 'vitest';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 import { JetStreamBroker } from '../../../storage/jetstream/broker.ts';
 import { relayTo } from '../../support/faults/relay.ts';
 import { startConfigured } from '../../support/servers/jetStreamServer.ts';

@@ -10,14 +10,16 @@ import { expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { assign, createMachine } from 'xstate';
 import { findFreePorts } from '../../../cluster/host/servers/ports.ts';
+import {
+  type CreateSystemOptions,
+  createClock,
+  createSystem,
+  defineActor,
+  defineSupervisor,
+  keyed,
+  singleton,
+} from '../../../index.ts';
 import { generateNkey } from '../../../protocol/identity/identity.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
-import { defineActor } from '../../../runtime/core/definition/define.ts';
-import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
-import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
-import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
-import { createSystem } from '../../../runtime/system/createSystem.ts';
-import type { CreateSystemOptions } from '../../../runtime/system/createSystemOptions.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { JetStreamBroker } from '../../../storage/jetstream/broker.ts';
 import { type Cli, createCli } from '../../support/cli.ts';

@@ -1,10 +1,7 @@
 /** Proving that a read is current needs no permission to write. */
 // @module-tag slow
 import { expect, onTestFinished, test } from 'vitest';
-import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
-import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
-import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
-import { createSystem } from '../../../runtime/system/createSystem.ts';
+import { createSystem, defineSupervisor, keyed, singleton } from '../../../index.ts';
 import { createCli } from '../../support/cli.ts';
 import { counter } from '../../support/durable/counter.ts';
 import { auditor } from '../../support/durable/simulation/bank.ts';

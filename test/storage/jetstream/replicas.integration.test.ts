@@ -8,14 +8,16 @@ import { expect, onTestFinished, test } from 'vitest';
 import { createMachine } from 'xstate';
 import type { CheckResult } from '../../../cli/doctor/checkResult.ts';
 import { findFreePorts } from '../../../cluster/host/servers/ports.ts';
+import {
+  type ChildDefinition,
+  type CreateSystemOptions,
+  createSystem,
+  defineActor,
+  defineSupervisor,
+  keyed,
+  singleton,
+} from '../../../index.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
-import { defineActor } from '../../../runtime/core/definition/define.ts';
-import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
-import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
-import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
-import type { ChildDefinition } from '../../../runtime/supervisor/tree.ts';
-import { createSystem } from '../../../runtime/system/createSystem.ts';
-import type { CreateSystemOptions } from '../../../runtime/system/createSystemOptions.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { ignoreMissing } from '../../../storage/jetstream/jetStream.ts';
 import { Provisioner } from '../../../storage/jetstream/provisioning.ts';

@@ -1,6 +1,6 @@
 /** A scan misses no message, even if some are lost in transit or removed in the meantime. */
 import { expect, test } from 'vitest';
-import { createVirtualWorld } from '../../../runtime/world/libraryWorld.ts';
+import { createVirtualWorld } from '../../../index.ts';
 import { type ReadStreamOptions, readStream } from '../../../storage/jetstream/streamReader.ts';
 
 type Delivered = readonly [data: string, place: number] | 'idle';

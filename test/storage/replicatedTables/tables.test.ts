@@ -2,8 +2,8 @@
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { createClock } from '../../../index.ts';
 import { DeliveryError } from '../../../protocol/delivery/limits.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { findReplicaAhead } from '../../../storage/replicatedTables/logPosition.ts';
 import {

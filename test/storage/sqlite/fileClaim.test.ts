@@ -2,10 +2,7 @@
 import { copyFileSync, cpSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { createClock } from '../../../runtime/clock/clock.ts';
-import { checkTree } from '../../../runtime/observability/health.ts';
-import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
-import { createSystem } from '../../../runtime/system/createSystem.ts';
+import { checkTree, createClock, createSystem, defineSupervisor } from '../../../index.ts';
 import { pauseRequestPath } from '../../../storage/sqlite/checkpointPause.ts';
 import { findAnyFileOwnershipError, hasLiveOwner } from '../../../storage/sqlite/fileClaim.ts';
 import { openStore } from '../../../storage/sqlite/store.ts';

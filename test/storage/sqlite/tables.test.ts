@@ -14,7 +14,7 @@ import fs, {
 import { syncBuiltinESMExports } from 'node:module';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
 import { openStore } from '../../../storage/sqlite/store.ts';
 import { openTables } from '../../../storage/sqlite/tables.ts';

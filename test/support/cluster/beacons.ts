@@ -4,7 +4,7 @@ import { createSigner } from '../../../protocol/crypto.ts';
 import type { Beacon, FeatureConfig, UnsignedMessage } from '../../../protocol/messages.ts';
 import { decodeNkeySeed } from '../../../protocol/nkeys.ts';
 import { signMessage } from '../../../protocol/wire.ts';
-import type { SimulatedCluster } from '../../../simulation/cluster.ts';
+import type { SimulatedCluster } from '../../../simulation/index.ts';
 
 /** Signs an arbitrary message with a node's key. */
 export const signedBy = (cluster: SimulatedCluster, name: string, message: UnsignedMessage, id = 'sim'): Uint8Array => {

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { beforeAll } from 'vitest';
 import { type CreatedCluster, makeCluster, type NewCluster } from '../../../cluster/files/makeCluster.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { sharedDirectory } from '../temporary.ts';

@@ -1,7 +1,7 @@
 /** Sets up races on three clustered servers: for the next entry of a stream, and for leases whose holder has gone. */
 import { type JetStreamClient, jetstream } from '@nats-io/jetstream';
 import type { NatsConnection } from 'nats';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { Lease } from '../../../storage/distributed/ownership/lease.ts';
 import { JetStreamBroker } from '../../../storage/jetstream/broker.ts';

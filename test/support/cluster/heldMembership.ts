@@ -1,11 +1,11 @@
 /** Runs a node's membership logic without its actors, to test what it accepts, rejects and persists. */
 import { adoptSnapshot, loadSnapshot } from '../../../actors/membership/currentSnapshot.ts';
+import { createVirtualWorld } from '../../../index.ts';
 import type { Envelope } from '../../../protocol/membership/envelope.ts';
 import { signAdminProof } from '../../../protocol/membership/sign.ts';
 import { nextSnapshot } from '../../../protocol/membership/successor.ts';
 import type { Snapshot, SnapshotFields } from '../../../protocol/membership/types.ts';
 import { FactBoard } from '../../../runtime/core/messaging/facts.ts';
-import { createVirtualWorld } from '../../../runtime/world/libraryWorld.ts';
 import { MemoStore } from '../../../runtime/world/memory.ts';
 import { createMemoryStore, type MemoryStore } from '../../../storage/memory/store.ts';
 import { admin, envelopeOf, nowMs, proof, proofFields, system, systemKey } from './membership.ts';

@@ -5,11 +5,10 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BlockStore } from '../../../actors/ledger/blockStore.ts';
-import { KeyValueMachine } from '../../../actors/ledger/keyValue.ts';
+import { KeyValueMachine, TestChain } from '../../../actors/ledger/index.ts';
 import { findPayloadFault, HeaderBatch, originOf } from '../../../protocol/ledger/block.ts';
 import { encodeDelta } from '../../../protocol/ledger/state.ts';
 import type { SyncPeerRequest } from '../../../protocol/ledger/verbs.ts';
-import { TestChain } from '../../../simulation/ledger/testChain.ts';
 import { openStore } from '../../../storage/sqlite/store.ts';
 
 const chainLength = 12_000;

@@ -2,7 +2,7 @@
 import { expect } from 'vitest';
 import { currentSnapshot } from '../../../actors/membership/currentSnapshot.ts';
 import type { BlockSummary, LedgerStatus } from '../../../protocol/ledger/verbs.ts';
-import type { SimulationOptions } from '../../../simulation/cluster.ts';
+import type { SimulationOptions } from '../../../simulation/index.ts';
 import { SimulatedOperator } from '../../../simulation/operator.ts';
 import { ask, settled, startSimulatedCluster } from './tokens.ts';
 

@@ -4,7 +4,7 @@
  * checked.
  */
 
-import { KeyValueMachine } from '../../../actors/ledger/keyValue.ts';
+import { KeyValueMachine } from '../../../actors/ledger/index.ts';
 import { Proposer } from '../../../actors/ledger/rounds.ts';
 import { applyAnnouncedBlock } from '../../../actors/ledger/sync/apply.ts';
 import type { SyncContext } from '../../../actors/ledger/sync/context.ts';
@@ -12,6 +12,7 @@ import { createContext } from '../../../actors/ledger/sync/context.ts';
 import { fetchFromPeers } from '../../../actors/ledger/sync/fetch.ts';
 import { SyncRun } from '../../../actors/ledger/sync/syncRun.ts';
 import { Voter } from '../../../actors/ledger/voter.ts';
+import { createMetrics } from '../../../index.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import { createSigner, sha256 } from '../../../protocol/crypto.ts';
 import type { Signer } from '../../../protocol/cryptoTypes.ts';
@@ -21,7 +22,6 @@ import { encodeDelta } from '../../../protocol/ledger/state.ts';
 import { type RoundReply, type RoundRequest, termOfView, viewsPerTerm } from '../../../protocol/ledger/verbs.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
-import { createMetrics } from '../../../runtime/observability/metrics/metrics.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import type { Random } from '../../../runtime/world/world.ts';
 import { createMemoryStore, type MemoryStore } from '../../../storage/memory/store.ts';

@@ -6,9 +6,13 @@ import { assign, createMachine, setup } from 'xstate';
 import { natsConfig } from '../../../bus/nats/serverConfig.ts';
 import { actor, defineActor, keyed, task } from '../../../index.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
-import { type Invariant, invariants, livenessInvariants } from '../../../simulation/invariants/all.ts';
-import { runScenario } from '../../../simulation/run.ts';
-import type { Scenario } from '../../../simulation/scenario.ts';
+import {
+  type Invariant,
+  invariants,
+  livenessInvariants,
+  runScenario,
+  type Scenario,
+} from '../../../simulation/index.ts';
 import { MemoryBroker } from '../broker/broker.ts';
 import { MemoryBrokerServer } from '../broker/brokerServer.ts';
 

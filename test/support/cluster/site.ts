@@ -2,7 +2,7 @@
 import { clockFact, clusterNow, currentKeysFact, leaderFact } from '../../../actors/facts.ts';
 import { keyring } from '../../../actors/identity/keyring.ts';
 import { fromBase64, toHex } from '../../../protocol/bytes.ts';
-import { SimulatedCluster, type SimulationOptions } from '../../../simulation/cluster.ts';
+import { SimulatedCluster, type SimulationOptions } from '../../../simulation/index.ts';
 import { localApiOf } from '../../../simulation/invariants/keys.ts';
 
 export const hourMs = 3_600_000;

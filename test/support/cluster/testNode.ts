@@ -16,6 +16,14 @@ import { type ClockFact, clockFact, configFact, membersFact, revocationsStaleFac
 import { createNodeIdentity, type NodeActorWorld, type NodeIdentity, type NodeWorld } from '../../../actors/world.ts';
 import type { Bus, BusMessage, BusRequest } from '../../../bus/bus.ts';
 import { MemoryHub } from '../../../bus/memory.ts';
+import {
+  type ActorDefinition,
+  type ActorWorld,
+  createMetrics,
+  type EffectsOf,
+  type Fact,
+  type Refusal,
+} from '../../../index.ts';
 import { generateClusterMaterial } from '../../../protocol/material.ts';
 import type { Envelope } from '../../../protocol/membership/envelope.ts';
 import { signSnapshot } from '../../../protocol/membership/sign.ts';
@@ -30,18 +38,9 @@ import type { Topic } from '../../../protocol/topics.ts';
 import type { GivenRequest, Verb, VerbReply } from '../../../protocol/verbs.ts';
 import { decodeMessage, signMessage } from '../../../protocol/wire.ts';
 import { createVirtualClock, type VirtualClock } from '../../../runtime/clock/virtualClock.ts';
-import {
-  type ActorDefinition,
-  type ActorWorld,
-  anyDefinition,
-  type EffectsOf,
-  factsPublishedBy,
-  placeholdersOf,
-  type Refusal,
-} from '../../../runtime/core/definition/define.ts';
-import { type Fact, FactBoard } from '../../../runtime/core/messaging/facts.ts';
+import { anyDefinition, factsPublishedBy, placeholdersOf } from '../../../runtime/core/definition/define.ts';
+import { FactBoard } from '../../../runtime/core/messaging/facts.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
-import { createMetrics } from '../../../runtime/observability/metrics/metrics.ts';
 import { MemoStore } from '../../../runtime/world/memory.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { createMemoryStore, type MemoryStore } from '../../../storage/memory/store.ts';

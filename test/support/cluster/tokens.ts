@@ -8,7 +8,7 @@ import { computeTokenRequestProof, pseudonymOf } from '../../../protocol/identit
 import type { MatReason } from '../../../protocol/tokens/mats.ts';
 import type { TokenReply } from '../../../protocol/tokens/verbs.ts';
 import type { Verb } from '../../../protocol/verbs.ts';
-import { SimulatedCluster, type SimulationOptions } from '../../../simulation/cluster.ts';
+import { SimulatedCluster, type SimulationOptions } from '../../../simulation/index.ts';
 import { watchThreadPool } from '../threadPool.ts';
 
 /** Starts a cluster and runs it, by default until it has a leader and all nodes are synchronised. */

@@ -3,9 +3,8 @@
  * subscriptions) and can be made to fail at every point where its own code runs.
  */
 import { assign, setup } from 'xstate';
-import { type ActorWorld, anyDefinition, defineActor, hears, refuse } from '../../../runtime/core/definition/define.ts';
-import { action, activity, task } from '../../../runtime/core/definition/placeholder.ts';
-import { fact } from '../../../runtime/core/messaging/facts.ts';
+import { type ActorWorld, action, activity, defineActor, fact, hears, refuse, task } from '../../../index.ts';
+import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import { every } from '../../../timing/waiting.ts';
 
 export const places = [

@@ -3,14 +3,15 @@
  * restore policy, an idempotent task, a non-idempotent task and an activity.
  */
 import { assign, setup } from 'xstate';
-import type { AnyDefinition } from '../../../runtime/core/definition/define.ts';
 import {
   type ActorDefinition,
   type ActorWorld,
-  anyDefinition,
+  type AnyDefinition,
+  activity,
   defineActor,
-} from '../../../runtime/core/definition/define.ts';
-import { activity, task } from '../../../runtime/core/definition/placeholder.ts';
+  task,
+} from '../../../index.ts';
+import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import type { Store } from '../../../storage/store.ts';
 import { runInstance, type TestWorld } from '../runtime/runtime.ts';
 

@@ -2,10 +2,14 @@
 import '../../../actors/delivery/service.ts';
 import { deliverySchema, deliveryTablesName } from '../../../actors/delivery/storage/schema.ts';
 import { selectDeliveryServer } from '../../../cli/delivery/connection.ts';
-import { DeliveryClient, type DeliveryClientOptions } from '../../../client/delivery/client.ts';
-import { Dealer } from '../../../client/delivery/dealer.ts';
-import type { DeliveryKey } from '../../../client/delivery/key.ts';
-import { createBusTransport, type DeliveryTransport } from '../../../client/delivery/transport.ts';
+import {
+  Dealer,
+  DeliveryClient,
+  type DeliveryClientOptions,
+  type DeliveryKey,
+  type DeliveryTransport,
+} from '../../../client/delivery/index.ts';
+import { createBusTransport } from '../../../client/delivery/transport.ts';
 import { extractAdminProof } from '../../../cluster/files/nextMembership.ts';
 import { fromBase64, toBase64, utf8 } from '../../../protocol/bytes.ts';
 import { openCurve } from '../../../protocol/delivery/curve.ts';
@@ -16,7 +20,7 @@ import { verifyAdminProof, verifySnapshot } from '../../../protocol/membership/v
 import { nkeySigner } from '../../../protocol/nkeys.ts';
 import type { Verb, VerbReply, VerbRequest } from '../../../protocol/verbs.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
-import { SimulatedCluster } from '../../../simulation/cluster.ts';
+import { SimulatedCluster } from '../../../simulation/index.ts';
 import { NodeTables } from '../../../storage/sqlite/tables.ts';
 import type { OpenTables, Tables } from '../../../storage/store.ts';
 import type { Clock } from '../../../timing/clock.ts';

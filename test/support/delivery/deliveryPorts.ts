@@ -2,8 +2,7 @@
 import { onTestFinished } from 'vitest';
 import { isDeliveringSharesFact } from '../../../actors/facts.ts';
 import { type DeliveryPortOptions, serveDelivery } from '../../../cluster/delivery/serve.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
-import { createMetrics } from '../../../runtime/observability/metrics/metrics.ts';
+import { createClock, createMetrics } from '../../../index.ts';
 import type { Clock } from '../../../timing/clock.ts';
 
 type Ask = (verb: string, message: object) => Promise<object>;

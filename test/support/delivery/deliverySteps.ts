@@ -2,12 +2,12 @@
  * Shares a secret, delivers the shares, reshares it and delivers the new shares, while faults occur at chosen protocol
  * steps (messages, store writes and transactions). Users retry failed commands, but perform no repairs.
  */
-import type { DeliveryKey } from '../../../client/delivery/key.ts';
+import type { DeliveryKey } from '../../../client/delivery/index.ts';
+import { createClock } from '../../../index.ts';
 import { fromUtf8, utf8 } from '../../../protocol/bytes.ts';
 import type { Share } from '../../../protocol/delivery/limits.ts';
 import { combineShares } from '../../../protocol/delivery/share.ts';
 import { errorText, IsochronError } from '../../../protocol/errors.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { StoreError } from '../../../storage/errors.ts';
 import { delay } from '../../../timing/waiting.ts';

@@ -5,18 +5,21 @@ import { deliverySchema } from '../../../actors/delivery/storage/schema.ts';
 import { clockFact, membersFact } from '../../../actors/facts.ts';
 import { nodeMetrics } from '../../../actors/metricsTable.ts';
 import { createNodeIdentity, type NodeActorWorld } from '../../../actors/world.ts';
-import { DeliveryClient, type DeliveryClientOptions } from '../../../client/delivery/client.ts';
-import { Dealer, type DealerOptions } from '../../../client/delivery/dealer.ts';
+import {
+  Dealer,
+  type DealerOptions,
+  DeliveryClient,
+  type DeliveryClientOptions,
+} from '../../../client/delivery/index.ts';
 import { createBusTransport } from '../../../client/delivery/transport.ts';
+import { createClock, createMetrics } from '../../../index.ts';
 import { fromBase64, toBase64, toHex, utf8 } from '../../../protocol/bytes.ts';
 import { createKeyAgreement, sha256 } from '../../../protocol/crypto.ts';
 import { openCurve } from '../../../protocol/delivery/curve.ts';
 import { approvalSigningInput } from '../../../protocol/delivery/seal.ts';
 import { nkeyOf } from '../../../protocol/identity/identity.ts';
 import type { GivenRequest, VerbReply } from '../../../protocol/verbs.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
-import { createMetrics } from '../../../runtime/observability/metrics/metrics.ts';
 import { MemoStore } from '../../../runtime/world/memory.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';

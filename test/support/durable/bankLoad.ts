@@ -2,9 +2,8 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock, delay } from '../../../index.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
-import { delay } from '../../../timing/waiting.ts';
 
 /** The number of events and the sum of their ids, by event type. */
 export type Totals = Record<string, readonly [count: number, sum: number]>;

@@ -1,7 +1,7 @@
 /** A keyed actor for the tests of the HTTP interface, the NATS interface and the remote client. */
 import { assign, setup } from 'xstate';
 import { z } from 'zod';
-import { defineActor } from '../../../runtime/core/definition/define.ts';
+import { defineActor } from '../../../index.ts';
 
 const events = z.discriminatedUnion('type', [
   z.object({ type: z.literal('add'), by: z.int() }),

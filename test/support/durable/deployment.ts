@@ -1,9 +1,7 @@
 /** Runs processes with durable actors in virtual time, on one local store or on an in-memory broker. */
+
+import { type ChildDefinition, createSystem, createVirtualWorld, defineSupervisor } from '../../../index.ts';
 import { createVirtualClock, type NodeClock } from '../../../runtime/clock/virtualClock.ts';
-import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
-import type { ChildDefinition } from '../../../runtime/supervisor/tree.ts';
-import { createSystem } from '../../../runtime/system/createSystem.ts';
-import { createVirtualWorld } from '../../../runtime/world/libraryWorld.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import type { Tracing } from '../../../runtime/world/world.ts';
 import { createMemoryStore, type StoreImage } from '../../../storage/memory/store.ts';

@@ -4,13 +4,13 @@
  */
 import { expect } from 'vitest';
 import type { AnyMachineSnapshot } from 'xstate';
+import type { Store } from '../../../index.ts';
 import { collectMachines, stateNodesOf } from '../../../runtime/core/definition/machineNames.ts';
 import { activeStatesOf } from '../../../runtime/core/machine/xstatePrivate.ts';
 import { checkStoredActors } from '../../../runtime/durable/admin/checkStored.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { readLocalItems } from '../../../storage/embedded/storedItems.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
-import type { Store } from '../../../storage/store.ts';
 import {
   applyEdit,
   type Edit,

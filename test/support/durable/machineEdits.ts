@@ -3,7 +3,7 @@
  * once the edit is deployed, so that plain XState can serve as the reference.
  */
 import { assign, createMachine, fromPromise, raise, sendTo, spawnChild } from 'xstate';
-import type { DurableOptions } from '../../../runtime/durable/state/restore.ts';
+import type { DurableOptions } from '../../../index.ts';
 import { type Draft, tickMs, type Untyped } from './randomMachines.ts';
 
 /** A state of a draft. Its name is unique among all machines of one seed. */

@@ -1,12 +1,17 @@
 /** Runs one machine as a durable actor, a singleton or a keyed actor, and restarts its process. All in virtual time. */
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
-import { type AnyDefinition, anyDefinition, defineActor } from '../../../runtime/core/definition/define.ts';
-import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
-import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
-import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
-import { actor, type ChildOptions } from '../../../runtime/supervisor/tree.ts';
-import type { ActorSystem } from '../../../runtime/system/actorSystem.ts';
-import { createSystem } from '../../../runtime/system/createSystem.ts';
+import {
+  type ActorSystem,
+  type AnyDefinition,
+  actor,
+  type ChildOptions,
+  createSystem,
+  defineActor,
+  defineSupervisor,
+  keyed,
+  singleton,
+} from '../../../index.ts';
+import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import type { ProgramWorld } from '../../../runtime/world/programWorld.ts';
 import { testWorld } from '../runtime/runtime.ts';
 

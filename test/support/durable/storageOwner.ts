@@ -1,9 +1,9 @@
 /** Runs the shared storage of a definition on the in-memory broker, without any actors. */
 
+import { delay } from '../../../index.ts';
 import { fromUtf8, utf8 } from '../../../protocol/bytes.ts';
 import type { Partition, RecordChange } from '../../../storage/actorStorage.ts';
 import { createSharedActorStorage } from '../../../storage/distributed/actorStorage.ts';
-import { delay } from '../../../timing/waiting.ts';
 import { type memoryNetwork, unobserved } from './memoryBroker.ts';
 
 export const textOf = (data: Uint8Array | undefined): string | undefined => data && fromUtf8(data);

@@ -7,20 +7,23 @@
  */
 import { expect, vi } from 'vitest';
 import { type AnyEventObject, createActor } from 'xstate';
+import {
+  type ActorSystem,
+  actor,
+  createSystem,
+  createVirtualWorld,
+  type DurableOptions,
+  defineActor,
+  defineSupervisor,
+  keyed,
+  type Store,
+  singleton,
+  type Timer,
+} from '../../../index.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
-import { anyDefinition, defineActor } from '../../../runtime/core/definition/define.ts';
-import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
-import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
-import type { DurableOptions } from '../../../runtime/durable/state/restore.ts';
-import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
-import { actor } from '../../../runtime/supervisor/tree.ts';
-import type { ActorSystem } from '../../../runtime/system/actorSystem.ts';
-import { createSystem } from '../../../runtime/system/createSystem.ts';
-import { createVirtualWorld } from '../../../runtime/world/libraryWorld.ts';
+import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
-import type { Store } from '../../../storage/store.ts';
-import type { Timer } from '../../../timing/clock.ts';
 import { eventTypes, type Revise, randomMachine, type Surroundings, tickMs } from './randomMachines.ts';
 
 const kinds = ['durable', 'keyed', 'singleton'] as const;

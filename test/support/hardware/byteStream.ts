@@ -1,8 +1,8 @@
 /** Encodes samples as a radio's driver would, and reads them back as a node does. */
 import { Readable } from 'node:stream';
+import { pilotSamples } from '../../../hardware/index.ts';
 import { parseDatatypeName } from '../../../hardware/iq/datatypes.ts';
 import { PipedSource } from '../../../hardware/iq/pipedSource.ts';
-import { pilotSamples } from '../../../hardware/iq/preamble.ts';
 import { pilotSignature } from '../../../hardware/iq/signature.ts';
 import { sha256 } from '../../../protocol/crypto.ts';
 

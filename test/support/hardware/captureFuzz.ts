@@ -2,8 +2,8 @@
 
 import { detectFormat } from '../../../hardware/csi/capture.ts';
 import { ReadBuffer, RecordScanner } from '../../../hardware/csi/scanner.ts';
+import type { CsiFrame } from '../../../hardware/index.ts';
 import { Noise } from '../../../hardware/noise.ts';
-import type { CsiFrame } from '../../../hardware/ports.ts';
 import {
   atherosRecord,
   buildPcap,

@@ -1,7 +1,8 @@
 /** A fake radio in virtual time, with injectable faults. */
 
 import { createChannel } from '../../../hardware/channel.ts';
-import { type CaptureCounts, type CsiFrame, type CsiSource, SourceError } from '../../../hardware/ports.ts';
+import { type CsiFrame, type CsiSource, SourceError } from '../../../hardware/index.ts';
+import type { CaptureCounts } from '../../../hardware/ports.ts';
 import type { NodeClock } from '../../../runtime/clock/virtualClock.ts';
 import { delay } from '../../../timing/waiting.ts';
 

@@ -1,5 +1,5 @@
-import { openCapture } from '../../../hardware/csi/capture.ts';
-import type { CaptureCounts, CsiFrame } from '../../../hardware/ports.ts';
+import { type CsiFrame, openCapture } from '../../../hardware/index.ts';
+import type { CaptureCounts } from '../../../hardware/ports.ts';
 
 export interface Read {
   readonly format: string;

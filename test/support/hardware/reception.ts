@@ -1,8 +1,6 @@
 /** Renders what an imperfect receiver makes of pilots that have passed through a known channel. */
-import { iqCsi } from '../../../hardware/iq/iqCsi.ts';
-import { pilotSamples } from '../../../hardware/iq/preamble.ts';
+import { type CsiFrame, iqCsi, pilotSamples, type SampleSource } from '../../../hardware/index.ts';
 import { Noise } from '../../../hardware/noise.ts';
-import type { CsiFrame, SampleSource } from '../../../hardware/ports.ts';
 import { collect, never } from './samples.ts';
 
 interface Echo {

@@ -1,9 +1,8 @@
 /** Test helpers for IQ samples: simulated pilots, and a source that replays given blocks. */
 
 import { createChannel } from '../../../hardware/channel.ts';
-import { iqCsi } from '../../../hardware/iq/iqCsi.ts';
+import { type CsiFrame, iqCsi, type SampleBlock, type SampleSource } from '../../../hardware/index.ts';
 import { SimulatedSource } from '../../../hardware/iq/simulated.ts';
-import type { CsiFrame, SampleBlock, SampleSource } from '../../../hardware/ports.ts';
 
 export const rateHz = 20e6;
 

@@ -2,16 +2,20 @@
  * The option matrix: kind of actor × store × isolation × interruption × the boundary values of each option and field.
  */
 
-import { type AnyDefinition, defineActor } from '../../../runtime/core/definition/define.ts';
-import { action } from '../../../runtime/core/definition/placeholder.ts';
-import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
-import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
-import { defineJob } from '../../../runtime/jobs/defineJob.ts';
-import { jobs } from '../../../runtime/jobs/jobs.ts';
+import {
+  type AnyDefinition,
+  action,
+  actor,
+  type ChildDefinition,
+  defineActor,
+  defineJob,
+  defineSupervisor,
+  jobs,
+  keyed,
+  singleton,
+} from '../../../index.ts';
 import type { OptionRules } from '../../../runtime/options/check.ts';
 import { optionTable } from '../../../runtime/options/table.ts';
-import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
-import { actor, type ChildDefinition } from '../../../runtime/supervisor/tree.ts';
 import { type StorageKind, storageKinds } from '../durable/deployment.ts';
 import { pairwise } from './pairwise.ts';
 import {

@@ -11,8 +11,8 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { createClock } from '../../../index.ts';
 import { ReplicaRecords, replicaDatabaseName, replicaMigrations } from '../../../replication/replica/records.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
 import { createSeededRandom, integerBelow, type SeededRandom } from '../../../runtime/world/random.ts';
 import { NodeTables } from '../../../storage/sqlite/tables.ts';
 import { delay } from '../../../timing/waiting.ts';

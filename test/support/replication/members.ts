@@ -1,6 +1,7 @@
 /** In-process replicas that tests drive step by step. */
 import { onTestFinished } from 'vitest';
 import { MemoryHub } from '../../../bus/memory.ts';
+import { type ActorWorld, createClock } from '../../../index.ts';
 import { utf8 } from '../../../protocol/bytes.ts';
 import { NodeDisk } from '../../../replication/disk/nodeDisk.ts';
 import { hashOf } from '../../../replication/messages/content.ts';
@@ -20,9 +21,7 @@ import { fetchMessages, joinShare, mergeFetchedChanges } from '../../../replicat
 import { republish } from '../../../replication/replica/transfer/republishing.ts';
 import { pushQueued, uploadMissing } from '../../../replication/replica/transfer/sending.ts';
 import { applyPendingWrites } from '../../../replication/replica/writing.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
-import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import { createWorld } from '../../../runtime/world/libraryWorld.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';

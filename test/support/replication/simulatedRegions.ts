@@ -7,6 +7,7 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, wr
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { MemoryHub } from '../../../bus/memory.ts';
+import { type ActorSystem, createSystem } from '../../../index.ts';
 import { NodeDisk } from '../../../replication/disk/nodeDisk.ts';
 import { withEncryption } from '../../../replication/process/credentials.ts';
 import { defineReplicaSupervisor } from '../../../replication/replica/actors.ts';
@@ -15,8 +16,6 @@ import type { Disk } from '../../../replication/replica/disk.ts';
 import { replicaMigrations } from '../../../replication/replica/records.ts';
 import { openReplica, type Replica } from '../../../replication/replica/replica.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
-import type { ActorSystem } from '../../../runtime/system/actorSystem.ts';
-import { createSystem } from '../../../runtime/system/createSystem.ts';
 import { createWorld } from '../../../runtime/world/libraryWorld.ts';
 import type { ProgramWorld } from '../../../runtime/world/programWorld.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';

@@ -1,10 +1,7 @@
 /** A test fixture: a system of counter actors in an in-memory World. */
 import { assign, setup } from 'xstate';
-import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
-import { anyDefinition, defineActor } from '../../../runtime/core/definition/define.ts';
-import { action } from '../../../runtime/core/definition/placeholder.ts';
-import type { ExitReason } from '../../../runtime/supervisor/model.ts';
-import type { ChildDefinition } from '../../../runtime/supervisor/tree.ts';
+import { action, type ChildDefinition, defineActor, type ExitReason, type TreeNode } from '../../../index.ts';
+import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import { System } from '../../../runtime/system/system.ts';
 import { atOnce, group } from '../web/programs.ts';
 import { testWorld } from './runtime.ts';

@@ -6,18 +6,15 @@
 import { expect } from 'vitest';
 import type { Bus } from '../../../bus/bus.ts';
 import { MemoryHub } from '../../../bus/memory.ts';
-import type { IsochronError } from '../../../protocol/errors.ts';
+import { type AnyDefinition, createMetrics, type ExitReason, type IsochronError, type Log } from '../../../index.ts';
 import { createVirtualClock, type VirtualClock } from '../../../runtime/clock/virtualClock.ts';
-import type { AnyDefinition } from '../../../runtime/core/definition/define.ts';
 import { Instance } from '../../../runtime/core/instance/instance.ts';
 import type { StartOptions } from '../../../runtime/core/instance/instanceParts.ts';
 import { FactBoard } from '../../../runtime/core/messaging/facts.ts';
-import { createMetrics } from '../../../runtime/observability/metrics/metrics.ts';
-import type { ExitReason } from '../../../runtime/supervisor/model.ts';
 import { MemoStore } from '../../../runtime/world/memory.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import type { Observer } from '../../../runtime/world/runtimeWorld.ts';
-import type { Log, LogFields, World } from '../../../runtime/world/world.ts';
+import type { LogFields, World } from '../../../runtime/world/world.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 
 export interface Line {

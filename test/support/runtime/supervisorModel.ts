@@ -5,10 +5,11 @@
  * stops. It adds Isochron's extensions: backoff, failure rules, isolation promotion, and the `restart` command. It
  * favors clarity over speed.
  */
+
+import type { ExitReason } from '../../../index.ts';
 import type {
   ChildRules,
   CommandRejection,
-  ExitReason,
   SupervisorInput,
   SupervisorRules,
 } from '../../../runtime/supervisor/model.ts';

@@ -2,7 +2,9 @@
  * A child in the reference model (supervisorModel.ts). It has the fields of OTP's `#child` record plus Isochron's
  * extensions.
  */
-import type { ChildRules, ExitReason, Isolation } from '../../../runtime/supervisor/model.ts';
+
+import type { ExitReason, Isolation } from '../../../index.ts';
+import type { ChildRules } from '../../../runtime/supervisor/model.ts';
 
 /**
  * OTP's `#child.pid`. It is a number while the child runs, `queued` if it starts in the next round, and `restarting`

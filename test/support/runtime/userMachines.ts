@@ -3,11 +3,18 @@
  * every kind of resource that an actor can hold, and has a crash point at every transition, entry and exit.
  */
 import { type AnyEventObject, type AnyStateMachine, assign, createMachine, setup } from 'xstate';
-import type { AnyDefinition } from '../../../runtime/core/definition/define.ts';
-import { type ActorWorld, anyDefinition, defineActor, hears } from '../../../runtime/core/definition/define.ts';
-import { action, activity, task } from '../../../runtime/core/definition/placeholder.ts';
-import { fact } from '../../../runtime/core/messaging/facts.ts';
-import { every } from '../../../timing/waiting.ts';
+import {
+  type ActorWorld,
+  type AnyDefinition,
+  action,
+  activity,
+  defineActor,
+  every,
+  fact,
+  hears,
+  task,
+} from '../../../index.ts';
+import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import type { TestWorld } from './runtime.ts';
 
 const attempts = 2;

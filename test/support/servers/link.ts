@@ -1,7 +1,7 @@
 /** Runs key agreement between the two ends of a simulated radio link, and models attackers who guess or eavesdrop. */
 
 import { type ChannelEnd, createChannel, type SimulatedChannel } from '../../../hardware/channel.ts';
-import { amplitudesOf } from '../../../hardware/csi/amplitudes.ts';
+import { amplitudesOf } from '../../../hardware/index.ts';
 import { toHex, u32Bytes } from '../../../protocol/bytes.ts';
 import { sha256 } from '../../../protocol/crypto.ts';
 import { IsochronError } from '../../../protocol/errors.ts';

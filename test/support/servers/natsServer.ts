@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import type { ServerConfig, ServerUser } from '../../../bus/nats/serverConfig.ts';
 import { type ManagedServer, startNatsServer } from '../../../cluster/host/servers/natsServer.ts';
 import { findNatsServer } from '../../../cluster/install/findNatsServer.ts';
+import { createClock } from '../../../index.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { generateNkey } from '../../../protocol/identity/identity.ts';
 import type { Role } from '../../../protocol/roles.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
 
 export interface TestLogin extends ServerUser {
   readonly seed: string;

@@ -4,7 +4,7 @@ import { readNodeFiles } from '../../../cluster/files/nodeFiles.ts';
 import { readServerFile, type ServerJson } from '../../../cluster/files/servers/serverFile.ts';
 import { startNatsServer } from '../../../cluster/host/servers/natsServer.ts';
 import { validatorServerConfig } from '../../../cluster/host/servers/supervisedServer.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 import { relayedRoutes } from './partitionedCluster.ts';
 
 export const startRelayedServers = async (nodeDirs: readonly string[]) => {

@@ -1,9 +1,13 @@
 /** One keyed definition behind `httpHandler`, in virtual time and without a server. */
 import type { AnyStateMachine } from 'xstate';
-import type { ActorDefinition } from '../../../runtime/core/definition/define.ts';
-import { type KeyedOptions, keyed } from '../../../runtime/durable/keyed/keyed.ts';
-import type { AccessGrant } from '../../../runtime/gateway/access.ts';
-import { type HttpHandlerOptions, httpHandler } from '../../../runtime/gateway/http.ts';
+import {
+  type AccessGrant,
+  type ActorDefinition,
+  type HttpHandlerOptions,
+  httpHandler,
+  type KeyedOptions,
+  keyed,
+} from '../../../index.ts';
 import { createDeployment, type StorageKind } from '../durable/deployment.ts';
 
 export const startGateway = async <M extends AnyStateMachine>(

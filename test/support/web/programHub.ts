@@ -2,7 +2,7 @@
 import { createServer } from 'node:http';
 import { createProgramHub } from '../../../cluster/webUi/programs.ts';
 import type { RunStore } from '../../../cluster/webUi/runStore.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
+import { createClock } from '../../../index.ts';
 import { listenOnPort } from '../../../runtime/observability/http.ts';
 
 export const openHub = async (port = 0, runs?: RunStore): Promise<{ readonly url: string; close(): Promise<void> }> => {

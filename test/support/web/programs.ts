@@ -1,17 +1,18 @@
 /** Scripted child processes that the test controls step by step, and a supervisor to run them. */
 
-import type { Child } from '../../../runtime/supervisor/child.ts';
-import { defineSupervisor, type SupervisorOptions } from '../../../runtime/supervisor/defineSupervisor.ts';
-import { Directory } from '../../../runtime/supervisor/directory.ts';
-import type { ExitReason } from '../../../runtime/supervisor/model.ts';
-import { RunningSupervisor } from '../../../runtime/supervisor/supervisor.ts';
 import {
   type ChildDefinition,
   type ChildHandle,
   type ChildHooks,
   type ChildOptions,
+  defineSupervisor,
+  type ExitReason,
   program,
-} from '../../../runtime/supervisor/tree.ts';
+  type SupervisorOptions,
+} from '../../../index.ts';
+import type { Child } from '../../../runtime/supervisor/child.ts';
+import { Directory } from '../../../runtime/supervisor/directory.ts';
+import { RunningSupervisor } from '../../../runtime/supervisor/supervisor.ts';
 import { MemoStore } from '../../../runtime/world/memory.ts';
 import { type TestWorld, testWorld } from '../runtime/runtime.ts';
 

@@ -9,7 +9,7 @@ import { handlers, runMaintenance } from '../../../../actors/delivery/service.ts
 import { restoreDeliveries } from '../../../../actors/delivery/storage/backups.ts';
 import { DeliveryRecords } from '../../../../actors/delivery/storage/records.ts';
 import { deliverySchema } from '../../../../actors/delivery/storage/schema.ts';
-import type { DealerOptions } from '../../../../client/delivery/dealer.ts';
+import type { DealerOptions } from '../../../../client/delivery/index.ts';
 import { toHex, utf8 } from '../../../../protocol/bytes.ts';
 import { openCurve } from '../../../../protocol/delivery/curve.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';

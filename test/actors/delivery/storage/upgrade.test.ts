@@ -9,7 +9,7 @@ import { handlers, upgrade } from '../../../../actors/delivery/service.ts';
 import { backUpIfDue } from '../../../../actors/delivery/storage/backups.ts';
 import { deliveryCommands } from '../../../../actors/delivery/storage/commands.ts';
 import { listExposedSecrets } from '../../../../actors/delivery/storage/upgrade.ts';
-import { DeliveryClient } from '../../../../client/delivery/client.ts';
+import { DeliveryClient } from '../../../../client/delivery/index.ts';
 import { toBase64, toHex, utf8 } from '../../../../protocol/bytes.ts';
 import { createKeyAgreement } from '../../../../protocol/crypto.ts';
 import { openCurve } from '../../../../protocol/delivery/curve.ts';

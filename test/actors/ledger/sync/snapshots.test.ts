@@ -1,13 +1,13 @@
 /** An interrupted snapshot download resumes after a restart, even if peers have a newer snapshot by then. */
 import { expect, test } from 'vitest';
-import { KeyValueMachine } from '../../../../actors/ledger/keyValue.ts';
+import { KeyValueMachine, TestChain, type TestPeer } from '../../../../actors/ledger/index.ts';
 import { findSyncTarget } from '../../../../actors/ledger/sync/chainTips.ts';
 import { createContext } from '../../../../actors/ledger/sync/context.ts';
 import { installBestSnapshot } from '../../../../actors/ledger/sync/snapshots.ts';
 import { utf8 } from '../../../../protocol/bytes.ts';
 import { decodeProven, encodeProven } from '../../../../protocol/ledger/certificate.ts';
 import { encodeChunk, encodeDelta, groupByBucket } from '../../../../protocol/ledger/state.ts';
-import { createTestNetwork, TestChain, type TestPeer } from '../../../../simulation/ledger/testChain.ts';
+import { createTestNetwork } from '../../../../simulation/ledger/testChain.ts';
 import { TestNode } from '../../../support/cluster/testNode.ts';
 import { settled } from '../../../support/cluster/tokens.ts';
 

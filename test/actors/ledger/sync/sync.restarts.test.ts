@@ -1,13 +1,11 @@
 /** Sync continues after a torn write, and after an operator has stopped and started one of its actors. */
 import { expect, test } from 'vitest';
 import { BlockStore } from '../../../../actors/ledger/blockStore.ts';
-import { KeyValueMachine } from '../../../../actors/ledger/keyValue.ts';
+import { createTestSyncManager, honest, KeyValueMachine, TestChain } from '../../../../actors/ledger/index.ts';
 import { dropLedger, findLedgerCorruption } from '../../../../actors/ledger/sync/context.ts';
 import { originOf } from '../../../../protocol/ledger/block.ts';
 import type { LedgerStatus } from '../../../../protocol/ledger/verbs.ts';
-import { SimulatedCluster } from '../../../../simulation/cluster.ts';
-import { createTestSyncManager } from '../../../../simulation/ledger/scenarios.ts';
-import { honest, TestChain } from '../../../../simulation/ledger/testChain.ts';
+import { SimulatedCluster } from '../../../../simulation/index.ts';
 import { createMemoryStore } from '../../../../storage/memory/store.ts';
 import { ask } from '../../../support/cluster/tokens.ts';
 

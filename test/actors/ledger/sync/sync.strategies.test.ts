@@ -1,10 +1,9 @@
 /** The failure paths of each sync strategy, with its real effects. test/machines/models/ covers the statecharts alone. */
 import { describe, expect, test } from 'vitest';
+import { createTestSyncManager, honest, liar, TestChain, type TestPeer } from '../../../../actors/ledger/index.ts';
 import { strategies } from '../../../../protocol/ledger/config.ts';
 import { KeyValueState } from '../../../../protocol/ledger/state.ts';
 import type { SyncPeerReply } from '../../../../protocol/ledger/verbs.ts';
-import { createTestSyncManager } from '../../../../simulation/ledger/scenarios.ts';
-import { honest, liar, TestChain, type TestPeer } from '../../../../simulation/ledger/testChain.ts';
 import { createMemoryStore } from '../../../../storage/memory/store.ts';
 
 const height = 6;

@@ -1,7 +1,14 @@
 /** Tests each stage of a sync against a single bad reply, so that neither a later stage nor an honest peer masks it. */
 import { describe, expect, test } from 'vitest';
 import { ConflictError, NoPeerError } from '../../../../actors/ledger/errors.ts';
-import { KeyValueMachine } from '../../../../actors/ledger/keyValue.ts';
+import {
+  honest,
+  KeyValueMachine,
+  liar,
+  type PeerMisbehaviour,
+  TestChain,
+  type TestPeer,
+} from '../../../../actors/ledger/index.ts';
 import { applyAnnouncedBlock } from '../../../../actors/ledger/sync/apply.ts';
 import { conflictEvidenceKey, findSyncTarget, verifyProvenBlock } from '../../../../actors/ledger/sync/chainTips.ts';
 import { createContext } from '../../../../actors/ledger/sync/context.ts';
@@ -12,15 +19,7 @@ import { utf8 } from '../../../../protocol/bytes.ts';
 import { type Block, type BlockHeader, encodeBlock, noStateRoot } from '../../../../protocol/ledger/block.ts';
 import { decodeProven, encodeProven } from '../../../../protocol/ledger/certificate.ts';
 import { encodeChunk, encodeDelta } from '../../../../protocol/ledger/state.ts';
-import {
-  blockAt,
-  createTestNetwork,
-  honest,
-  liar,
-  type PeerMisbehaviour,
-  TestChain,
-  type TestPeer,
-} from '../../../../simulation/ledger/testChain.ts';
+import { blockAt, createTestNetwork } from '../../../../simulation/ledger/testChain.ts';
 import { filled, TestNode } from '../../../support/cluster/testNode.ts';
 import { settled } from '../../../support/cluster/tokens.ts';
 

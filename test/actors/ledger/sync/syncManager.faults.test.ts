@@ -1,18 +1,21 @@
 /** Failure modes that block sync has had in other systems, each reproduced in virtual time. */
 
 import { describe, expect, test } from 'vitest';
-import type { PeerId } from '../../../../actors/ledger/chain.ts';
+import {
+  createTestSyncManager,
+  honest,
+  liar,
+  type PeerId,
+  TestChain,
+  type TestPeer,
+  type TestSyncManager,
+  type TestSyncOptions,
+} from '../../../../actors/ledger/index.ts';
 import { PendingHeaders } from '../../../../actors/ledger/sync/pendingHeaders.ts';
 import { encodeProven } from '../../../../protocol/ledger/certificate.ts';
 import { encodeChunk, encodeDelta, KeyValueState } from '../../../../protocol/ledger/state.ts';
 import { replyBytesMax, type SyncPeerReply } from '../../../../protocol/ledger/verbs.ts';
 import { rawDeflate } from '../../../../runtime/rawDeflate.ts';
-import {
-  createTestSyncManager,
-  type TestSyncManager,
-  type TestSyncOptions,
-} from '../../../../simulation/ledger/scenarios.ts';
-import { honest, liar, TestChain, type TestPeer } from '../../../../simulation/ledger/testChain.ts';
 import { createMemoryStore } from '../../../../storage/memory/store.ts';
 import { type Line, recordingLog } from '../../../support/runtime/runtime.ts';
 

@@ -4,9 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { createMachine } from 'xstate';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
-import { actor } from '../../../../runtime/supervisor/tree.ts';
-import { createSystem } from '../../../../runtime/system/createSystem.ts';
+import { actor, createSystem, defineActor } from '../../../../index.ts';
 import { createCli } from '../../../support/cli.ts';
 
 test('check finds an actor under another child name, and reports the actors that it has not checked', async () => {

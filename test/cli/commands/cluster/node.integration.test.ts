@@ -12,7 +12,7 @@ import { hostAndPort } from '../../../../cluster/files/servers/addresses.ts';
 import { type ManagedServer, startNatsServer } from '../../../../cluster/host/servers/natsServer.ts';
 import { findFreePorts } from '../../../../cluster/host/servers/ports.ts';
 import { isPidInUse } from '../../../../cluster/processIdentity.ts';
-import { createClock } from '../../../../runtime/clock/clock.ts';
+import { createClock } from '../../../../index.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
 import { openStore } from '../../../../storage/sqlite/store.ts';
 import {

@@ -6,7 +6,7 @@ import { deriveSystemAccountKey } from '../../../../cluster/files/servers/server
 import { isJetStreamPeer } from '../../../../cluster/host/servers/jetStreamStore.ts';
 import { startNatsServer } from '../../../../cluster/host/servers/natsServer.ts';
 import { findFreePorts } from '../../../../cluster/host/servers/ports.ts';
-import { createClock } from '../../../../runtime/clock/clock.ts';
+import { createClock } from '../../../../index.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
 import { connectJetStream } from '../../../../storage/jetstream/connection.ts';
 import { findPeers, peerIdOf, removePeer } from '../../../../storage/jetstream/peers.ts';

@@ -13,6 +13,7 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { createSystem } from '../../../../index.ts';
 import { utf8 } from '../../../../protocol/bytes.ts';
 import { NodeDisk } from '../../../../replication/disk/nodeDisk.ts';
 import { hashOf, pieceBytes } from '../../../../replication/messages/content.ts';
@@ -26,7 +27,6 @@ import { retentionKey } from '../../../../replication/replica/history/retention.
 import { previewRestore, type RestoreRequest } from '../../../../replication/replica/history/rewinding.ts';
 import { scanAll } from '../../../../replication/replica/scanning.ts';
 import { listOldVersions, resolveManually } from '../../../../replication/replica/versionQueries.ts';
-import { createSystem } from '../../../../runtime/system/createSystem.ts';
 import type { ProgramWorld } from '../../../../runtime/world/programWorld.ts';
 import {
   clock,

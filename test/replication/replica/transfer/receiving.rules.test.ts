@@ -1,6 +1,7 @@
 /** Whose messages a replica accepts, and how the default strategy decides a conflict. */
 import { expect, test } from 'vitest';
 import { encodeCbor } from '../../../../bus/codec.ts';
+import type { ActorWorld } from '../../../../index.ts';
 import { signBody, toWire } from '../../../../replication/messages/change.ts';
 import { resolveAllConflicts } from '../../../../replication/replica/conflicts.ts';
 import { createReplicaContext } from '../../../../replication/replica/context.ts';
@@ -11,7 +12,6 @@ import {
   replicaEntryKey,
   verifyAndDecodeMessage,
 } from '../../../../replication/replica/transfer/receiving.ts';
-import type { ActorWorld } from '../../../../runtime/core/definition/define.ts';
 import { admin, adminId, stranger } from '../../../support/cluster/membership.ts';
 import { memoryTables } from '../../../support/memoryTables.ts';
 import { changeOf, fileOf } from '../../../support/replication/changes.ts';

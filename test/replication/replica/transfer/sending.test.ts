@@ -4,6 +4,7 @@ import { closeSync, existsSync, openSync, statSync, truncateSync, writeFileSync,
 import { join as pathOf } from 'node:path';
 import type { NatsConnection } from 'nats';
 import { expect, it, vi } from 'vitest';
+import { createClock } from '../../../../index.ts';
 import { NodeDisk } from '../../../../replication/disk/nodeDisk.ts';
 import { hashOf, pieceBytes } from '../../../../replication/messages/content.ts';
 import { scanAll } from '../../../../replication/replica/scanning.ts';
@@ -17,7 +18,6 @@ import { applyPendingWrites } from '../../../../replication/replica/writing.ts';
 import type { Coordinator } from '../../../../replication/server/coordinator.ts';
 import { mapConcurrently } from '../../../../replication/server/natsBlobStore.ts';
 import { peerRequestHandler, requestFromPeer } from '../../../../replication/server/peerProtocol.ts';
-import { createClock } from '../../../../runtime/clock/clock.ts';
 import { reportFreeBlocks } from '../../../support/replication/freeSpace.ts';
 import { clock, createMember, createMemoryServer, createPair, exchange } from '../../../support/replication/members.ts';
 import { treeOf } from '../../../support/trees.ts';

@@ -3,6 +3,7 @@
 import { closeSync, openSync, renameSync, writeFileSync, writeSync } from 'node:fs';
 import { join as pathOf } from 'node:path';
 import { expect, it } from 'vitest';
+import { createClock } from '../../../../index.ts';
 import { pieceBytes } from '../../../../replication/messages/content.ts';
 import type { FolderContext } from '../../../../replication/replica/context.ts';
 import { scanAll } from '../../../../replication/replica/scanning.ts';
@@ -11,7 +12,6 @@ import { fetchMessages, mergeFetchedChanges } from '../../../../replication/repl
 import { pushQueued } from '../../../../replication/replica/transfer/sending.ts';
 import { handleAnnouncement, prefetch } from '../../../../replication/replica/transfer/streamingDownload.ts';
 import { applyPendingWrites } from '../../../../replication/replica/writing.ts';
-import { createClock } from '../../../../runtime/clock/clock.ts';
 import { createPair, exchange, type Member, clock as virtual } from '../../../support/replication/members.ts';
 import { treeOf } from '../../../support/trees.ts';
 

@@ -2,7 +2,8 @@
 
 import { expect, test } from 'vitest';
 import { createActor, setup } from 'xstate';
-import { action, activity, placeholderKind, task } from '../../../../runtime/core/definition/placeholder.ts';
+import { action, activity, task } from '../../../../index.ts';
+import { placeholderKind } from '../../../../runtime/core/definition/placeholder.ts';
 
 test('placeholderKind recognises each kind and nothing else', () => {
   expect([action(), task(), activity()].map(placeholderKind)).toEqual(['action', 'task', 'activity']);

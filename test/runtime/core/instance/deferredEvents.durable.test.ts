@@ -3,9 +3,7 @@
 import { expect, test } from 'vitest';
 import { type AnyEventObject, assign, createMachine } from 'xstate';
 import { z } from 'zod';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
-import { singleton } from '../../../../runtime/durable/singleton/singleton.ts';
-import { actor, type ChildDefinition } from '../../../../runtime/supervisor/tree.ts';
+import { actor, type ChildDefinition, defineActor, singleton } from '../../../../index.ts';
 import { createDeployment, type StorageKind, storageKinds, takeoverMs } from '../../../support/durable/deployment.ts';
 
 const printer = defineActor({

@@ -2,12 +2,15 @@
 import { expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
 import { z } from 'zod';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
-import { action, task } from '../../../../runtime/core/definition/placeholder.ts';
-import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
-import { actor } from '../../../../runtime/supervisor/tree.ts';
-import { createSystem } from '../../../../runtime/system/createSystem.ts';
-import { createVirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
+import {
+  action,
+  actor,
+  createSystem,
+  createVirtualWorld,
+  defineActor,
+  defineSupervisor,
+  task,
+} from '../../../../index.ts';
 import { atOnce } from '../../../support/web/programs.ts';
 
 const machine = setup({

@@ -3,10 +3,9 @@
 import { describe, expect, test } from 'vitest';
 import { type AnyEventObject, type AnyStateMachine, assign, raise, setup } from 'xstate';
 import { getShortestPaths } from 'xstate/graph';
-import type { AnyDefinition } from '../../../../runtime/core/definition/define.ts';
-import { anyDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
+import { type AnyDefinition, actor, defineActor } from '../../../../index.ts';
+import { anyDefinition } from '../../../../runtime/core/definition/define.ts';
 import type { Instance } from '../../../../runtime/core/instance/instance.ts';
-import { actor } from '../../../../runtime/supervisor/tree.ts';
 import { breakFact, type Place, troubled } from '../../../support/cluster/troubled.ts';
 import {
   expectNothingLeft,

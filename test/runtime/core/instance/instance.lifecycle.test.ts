@@ -2,10 +2,8 @@
 
 import { describe, expect, test } from 'vitest';
 import { setup } from 'xstate';
-import { anyDefinition, defineActor, placeholdersOf } from '../../../../runtime/core/definition/define.ts';
-import { action, activity, task } from '../../../../runtime/core/definition/placeholder.ts';
-import { DefinitionError } from '../../../../runtime/core/errors.ts';
-import { fact } from '../../../../runtime/core/messaging/facts.ts';
+import { action, activity, DefinitionError, defineActor, fact, task } from '../../../../index.ts';
+import { anyDefinition, placeholdersOf } from '../../../../runtime/core/definition/define.ts';
 import { troubled } from '../../../support/cluster/troubled.ts';
 import { boom, expectNothingLeft, nothing, runInstance, testWorld } from '../../../support/runtime/runtime.ts';
 

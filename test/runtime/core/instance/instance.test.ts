@@ -2,9 +2,8 @@
 
 import { describe, expect, test } from 'vitest';
 import { setup } from 'xstate';
-import { anyDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
-import { action, activity } from '../../../../runtime/core/definition/placeholder.ts';
-import { DefinitionError } from '../../../../runtime/core/errors.ts';
+import { action, activity, DefinitionError, defineActor } from '../../../../index.ts';
+import { anyDefinition } from '../../../../runtime/core/definition/define.ts';
 import type { Instance } from '../../../../runtime/core/instance/instance.ts';
 import { breakFact, type Place, places, troubled } from '../../../support/cluster/troubled.ts';
 import { boom, expectNothingLeft, runInstance, type TestWorld, testWorld } from '../../../support/runtime/runtime.ts';

@@ -3,10 +3,7 @@
 import { expect, test } from 'vitest';
 import { createMachine } from 'xstate';
 import { requestsInFlightMax } from '../../../../bus/responder.ts';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
-import { actor } from '../../../../runtime/supervisor/tree.ts';
-import { ask, defineVerb } from '../../../../runtime/system/userVerbs.ts';
-import { delay } from '../../../../timing/waiting.ts';
+import { actor, ask, defineActor, defineVerb, delay } from '../../../../index.ts';
 import { createDeployment } from '../../../support/durable/deployment.ts';
 import { connectOperator } from '../../../support/runtime/operator.ts';
 

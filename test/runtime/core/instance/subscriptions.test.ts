@@ -1,13 +1,16 @@
 /** Tests request handlers that send an event to the machine and reply from a later state. */
 import { expect, test } from 'vitest';
 import { type AnyStateMachine, assign, setup } from 'xstate';
-import type { IsochronError } from '../../../../protocol/errors.ts';
-import { type ActorDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
-import { task } from '../../../../runtime/core/definition/placeholder.ts';
-import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
-import { actor } from '../../../../runtime/supervisor/tree.ts';
-import { createSystem } from '../../../../runtime/system/createSystem.ts';
-import { createVirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
+import {
+  type ActorDefinition,
+  actor,
+  createSystem,
+  createVirtualWorld,
+  defineActor,
+  defineSupervisor,
+  type IsochronError,
+  task,
+} from '../../../../index.ts';
 
 const machine = setup({
   types: {

@@ -1,15 +1,18 @@
 /** Tests that a keyed actor's execution timeout covers only its own code. */
 import { expect, test } from 'vitest';
 import { setup } from 'xstate';
-import { type ActorWorld, defineActor } from '../../../../runtime/core/definition/define.ts';
-import { action } from '../../../../runtime/core/definition/placeholder.ts';
+import {
+  type ActorWorld,
+  action,
+  actor,
+  createSystem,
+  defineActor,
+  defineJob,
+  defineSupervisor,
+  jobs,
+  keyed,
+} from '../../../../index.ts';
 import { isInWatchedDispatch } from '../../../../runtime/core/instance/watchedDispatch.ts';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
-import { defineJob } from '../../../../runtime/jobs/defineJob.ts';
-import { jobs } from '../../../../runtime/jobs/jobs.ts';
-import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
-import { actor } from '../../../../runtime/supervisor/tree.ts';
-import { createSystem } from '../../../../runtime/system/createSystem.ts';
 
 const machine = setup({ actions: { work: action() } }).createMachine({ on: { go: { actions: 'work' } } });
 const doing = (name: string, work: (world: ActorWorld) => void) =>

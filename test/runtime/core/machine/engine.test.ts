@@ -2,8 +2,8 @@
 
 import { describe, expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import { type ActorWorld, anyDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
-import { action, activity, task } from '../../../../runtime/core/definition/placeholder.ts';
+import { type ActorWorld, action, activity, defineActor, task } from '../../../../index.ts';
+import { anyDefinition } from '../../../../runtime/core/definition/define.ts';
 import { runInstance, testWorld } from '../../../support/runtime/runtime.ts';
 
 type Event = { type: 'work' } | { type: 'leave' } | { type: 'note'; text: string };

@@ -10,9 +10,7 @@ import {
   setup,
   spawnChild,
 } from 'xstate';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
-import { actor } from '../../../../runtime/supervisor/tree.ts';
+import { actor, defineActor, keyed } from '../../../../index.ts';
 import { createDeployment } from '../../../support/durable/deployment.ts';
 
 const cartWith = (context: object, ...entry: never[]): AnyStateMachine =>

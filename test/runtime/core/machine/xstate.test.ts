@@ -2,10 +2,8 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { Actor, createMachine } from 'xstate';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
+import { createSystem, defineActor, defineSupervisor } from '../../../../index.ts';
 import { supportedXState } from '../../../../runtime/core/machine/xstate.ts';
-import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
-import { createSystem } from '../../../../runtime/system/createSystem.ts';
 
 test('createSystem names a missing internal and the supported versions', async () => {
   const original = Object.getOwnPropertyDescriptor(Actor.prototype, '_stop')!;

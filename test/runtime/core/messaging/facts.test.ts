@@ -2,8 +2,9 @@
 
 import { expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import { anyDefinition, defineActor, hears } from '../../../../runtime/core/definition/define.ts';
-import { FactBoard, fact } from '../../../../runtime/core/messaging/facts.ts';
+import { defineActor, fact, hears } from '../../../../index.ts';
+import { anyDefinition } from '../../../../runtime/core/definition/define.ts';
+import { FactBoard } from '../../../../runtime/core/messaging/facts.ts';
 import { runInstance, testWorld } from '../../../support/runtime/runtime.ts';
 
 const level = fact<number>('test.level');

@@ -2,8 +2,7 @@
 // @module-tag slow
 import { describe, expect, test } from 'vitest';
 import { setup } from 'xstate';
-import type { ActorDefinition } from '../../../../runtime/core/definition/define.ts';
-import type { ChildOptions } from '../../../../runtime/supervisor/tree.ts';
+import type { ActorDefinition, ChildOptions } from '../../../../index.ts';
 
 // Import from dist/, as an application would, because threads and processes run that build.
 const { actor, createSystem, defineSupervisor } = (await import(

@@ -1,14 +1,18 @@
 /** Tests mailbox ordering, overflow policies and dead letters. */
 import { describe, expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import { type ActorDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
-import { action } from '../../../../runtime/core/definition/placeholder.ts';
+import {
+  type ActorDefinition,
+  type ActorSystem,
+  action,
+  actor,
+  type ChildOptions,
+  createSystem,
+  createVirtualWorld,
+  defineActor,
+  defineSupervisor,
+} from '../../../../index.ts';
 import { Mailbox, Scheduler } from '../../../../runtime/core/messaging/mailbox.ts';
-import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
-import { actor, type ChildOptions } from '../../../../runtime/supervisor/tree.ts';
-import type { ActorSystem } from '../../../../runtime/system/actorSystem.ts';
-import { createSystem } from '../../../../runtime/system/createSystem.ts';
-import { createVirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
 import { atOnce } from '../../../support/web/programs.ts';
 
 type Does = (what: string) => void;

@@ -1,9 +1,7 @@
 /** The delivery of emitted events to `ref.on`, for keyed actors and singletons, in virtual time. */
 import { describe, expect, test } from 'vitest';
 import { assign, emit, setup } from 'xstate';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
-import { singleton } from '../../../../runtime/durable/singleton/singleton.ts';
+import { defineActor, keyed, singleton } from '../../../../index.ts';
 import { createDeployment, type StorageKind, takeoverMs } from '../../../support/durable/deployment.ts';
 
 const till = defineActor({

@@ -1,6 +1,6 @@
 /** When an event may leave the outbox, and what must wait behind it. */
 import { expect, test, vi } from 'vitest';
-import { IsochronError } from '../../../../protocol/errors.ts';
+import { IsochronError } from '../../../../index.ts';
 import { type ActorRouter, nullRouter } from '../../../../runtime/core/messaging/recipient.ts';
 import { Outbox } from '../../../../runtime/durable/activation/outbox.ts';
 import { WaitMonitor } from '../../../../runtime/durable/activation/waitMonitor.ts';

@@ -2,20 +2,24 @@
 import { expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
 import { AskTimeoutError } from '../../../../bus/errors.ts';
-import { anyDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
-import { action, task } from '../../../../runtime/core/definition/placeholder.ts';
+import {
+  action,
+  createSystem,
+  createVirtualWorld,
+  defineActor,
+  defineJob,
+  defineSupervisor,
+  jobs,
+  keyed,
+  task,
+} from '../../../../index.ts';
+import { anyDefinition } from '../../../../runtime/core/definition/define.ts';
 import { PoisonMessageIsolator } from '../../../../runtime/durable/activation/quarantine.ts';
 import { WaitMonitor } from '../../../../runtime/durable/activation/waitMonitor.ts';
 import { HangWatchdog } from '../../../../runtime/durable/keyed/hangWatch.ts';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
 import type { KeyedHost } from '../../../../runtime/durable/keyed/keyedActor.ts';
 import { LocalActors } from '../../../../runtime/durable/keyed/localActors.ts';
 import { KeyedRouter } from '../../../../runtime/durable/keyed/router.ts';
-import { defineJob } from '../../../../runtime/jobs/defineJob.ts';
-import { jobs } from '../../../../runtime/jobs/jobs.ts';
-import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
-import { createSystem } from '../../../../runtime/system/createSystem.ts';
-import { createVirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
 import { createLocalActorStorage } from '../../../../storage/embedded/actorStorage.ts';
 import { createMemoryStore } from '../../../../storage/memory/store.ts';
 

@@ -1,8 +1,7 @@
 /** A poison message is the only event that its crashes condemn. */
 import { expect, test } from 'vitest';
 import { createMachine } from 'xstate';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
+import { defineActor, keyed } from '../../../../index.ts';
 import { counter } from '../../../support/durable/counter.ts';
 import { createDeployment } from '../../../support/durable/deployment.ts';
 

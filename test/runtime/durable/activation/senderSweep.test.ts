@@ -1,10 +1,10 @@
 /** A deduplication table drops the senders that will never retry, and no others. */
 // @module-tag slow
 import { expect, test } from 'vitest';
+import { createVirtualWorld } from '../../../../index.ts';
 import { DeduplicationTable } from '../../../../runtime/durable/activation/deduplication.ts';
 import { newSendersPerSweep, SenderSweep } from '../../../../runtime/durable/activation/senderSweep.ts';
 import { encodeRecord } from '../../../../runtime/durable/record.ts';
-import { createVirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
 import { createSeededRandom } from '../../../../runtime/world/random.ts';
 import { encodeEntry } from '../../../../storage/entries.ts';
 import { createDeployment, storageKinds } from '../../../support/durable/deployment.ts';

@@ -2,10 +2,7 @@
 // @module-tag slow
 import { expect, onTestFinished, test } from 'vitest';
 import { type AnyEventObject, createMachine } from 'xstate';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
-import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
-import { createSystem } from '../../../../runtime/system/createSystem.ts';
+import { createSystem, defineActor, defineSupervisor, keyed } from '../../../../index.ts';
 
 test('a backlog is spread over event-loop turns, and each actor handles its events in order', async () => {
   let turn = 0;

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { setup } from 'xstate';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
+import { defineActor } from '../../../../index.ts';
 import { isBackup, readBackup } from '../../../../runtime/durable/admin/backup.ts';
 import { checkStoredActors } from '../../../../runtime/durable/admin/checkStored.ts';
 import { encodeRecord } from '../../../../runtime/durable/record.ts';

@@ -3,10 +3,7 @@
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
-import { singleton } from '../../../../runtime/durable/singleton/singleton.ts';
-import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
-import { createSystem } from '../../../../runtime/system/createSystem.ts';
+import { createSystem, defineActor, defineSupervisor, singleton } from '../../../../index.ts';
 import { encodeEntry } from '../../../../storage/entries.ts';
 import { connectJetStream } from '../../../../storage/jetstream/connection.ts';
 import { createSharedCli } from '../../../support/cli.ts';

@@ -3,11 +3,8 @@
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { encodeCbor } from '../../../../bus/codec.ts';
-import { createClock } from '../../../../runtime/clock/clock.ts';
+import { createClock, createSystem, defineSupervisor, singleton } from '../../../../index.ts';
 import { restoreItems } from '../../../../runtime/durable/admin/restoreRecords.ts';
-import { singleton } from '../../../../runtime/durable/singleton/singleton.ts';
-import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
-import { createSystem } from '../../../../runtime/system/createSystem.ts';
 import { createSeededRandom } from '../../../../runtime/world/random.ts';
 import type { StoredItem } from '../../../../storage/actorStorage.ts';
 import { encodeEntry } from '../../../../storage/entries.ts';

@@ -1,10 +1,8 @@
 /** An outbox event that reaches an older version of its receiver becomes a dead letter, and is applied when resent. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { assign, createMachine, setup } from 'xstate';
-import { anyDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
-import { action } from '../../../../runtime/core/definition/placeholder.ts';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
-import { singleton } from '../../../../runtime/durable/singleton/singleton.ts';
+import { action, defineActor, keyed, singleton } from '../../../../index.ts';
+import { anyDefinition } from '../../../../runtime/core/definition/define.ts';
 import { SharedDeadLetterLog } from '../../../../storage/distributed/deadLetterLog.ts';
 import { LocalDeadLetterLog } from '../../../../storage/embedded/deadLetterLog.ts';
 import { createDeployment, storageKinds } from '../../../support/durable/deployment.ts';

@@ -1,11 +1,9 @@
 /** Changes to a machine either continue correctly or leave the stored state for a rollback. */
 import { describe, expect, test } from 'vitest';
 import { type AnyStateMachine, assign, createMachine, fromPromise, raise, sendTo, setup, spawnChild } from 'xstate';
-import { type ActorWorld, defineActor } from '../../../../runtime/core/definition/define.ts';
-import { task } from '../../../../runtime/core/definition/placeholder.ts';
-import type { PersistedState } from '../../../../runtime/core/machine/persistedState.ts';
+import { type ActorWorld, defineActor, matchStoredState, type PersistedState, task } from '../../../../index.ts';
 import { fieldsSignatureOf } from '../../../../runtime/durable/evolution/initialContext.ts';
-import { matchFinalState, matchStoredState } from '../../../../runtime/durable/evolution/matchStored.ts';
+import { matchFinalState } from '../../../../runtime/durable/evolution/matchStored.ts';
 import { signatureOf } from '../../../../runtime/durable/evolution/signature.ts';
 import { kinds, restartable } from '../../../support/durable/restarts.ts';
 import { testWorld } from '../../../support/runtime/runtime.ts';

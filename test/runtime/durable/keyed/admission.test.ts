@@ -2,12 +2,12 @@
 import { expect, test } from 'vitest';
 import { decodeCbor, encodeCbor } from '../../../../bus/codec.ts';
 import { AskTimeoutError } from '../../../../bus/errors.ts';
+import { createVirtualWorld } from '../../../../index.ts';
 import { AdmissionControl } from '../../../../runtime/durable/keyed/admission.ts';
 import { decodeBundle, serveBundle } from '../../../../runtime/durable/keyed/bundles.ts';
 import { Forwarder } from '../../../../runtime/durable/keyed/forwarder.ts';
 import { type DeliverBatch, KeyedRouter } from '../../../../runtime/durable/keyed/router.ts';
 import type { BatchRequest, BatchResult } from '../../../../runtime/durable/keyed/rpc.ts';
-import { createVirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
 
 const capacityPerSecond = 200;
 const timeoutMs = 2_000;

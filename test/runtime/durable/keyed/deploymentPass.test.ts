@@ -2,9 +2,8 @@
 // @module-tag slow
 import { describe, expect, test } from 'vitest';
 import { assign, createMachine } from 'xstate';
-import { type AnyDefinition, anyDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
-import type { PersistedState } from '../../../../runtime/core/machine/persistedState.ts';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
+import { type AnyDefinition, defineActor, keyed, type PersistedState } from '../../../../index.ts';
+import { anyDefinition } from '../../../../runtime/core/definition/define.ts';
 import { createDeployment, storageKinds } from '../../../support/durable/deployment.ts';
 
 const hourMs = 3_600_000;

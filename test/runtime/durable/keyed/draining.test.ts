@@ -1,11 +1,7 @@
 /** Running tasks during a scale-up or a shutdown, in virtual time. */
 import { expect, test } from 'vitest';
 import { fromCallback, fromPromise, setup } from 'xstate';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
-import { task } from '../../../../runtime/core/definition/placeholder.ts';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
-import { singleton } from '../../../../runtime/durable/singleton/singleton.ts';
-import { delay } from '../../../../timing/waiting.ts';
+import { defineActor, delay, keyed, singleton, task } from '../../../../index.ts';
 import { createDeployment, storageKinds, takeoverMs } from '../../../support/durable/deployment.ts';
 
 type Event = { type: 'pay'; ms: number } | { type: 'ping' | 'watch' | 'hang' };

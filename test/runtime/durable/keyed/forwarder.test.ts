@@ -2,13 +2,13 @@
 import { expect, test } from 'vitest';
 import { encodeCbor } from '../../../../bus/codec.ts';
 import { AskTimeoutError, LeaseLostError } from '../../../../bus/errors.ts';
+import { createVirtualWorld } from '../../../../index.ts';
 import {
   decodeBundle,
   type BundledRequestHandler as Serve,
   serveBundle,
 } from '../../../../runtime/durable/keyed/bundles.ts';
 import { Forwarder } from '../../../../runtime/durable/keyed/forwarder.ts';
-import { createVirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
 
 const echo: Serve = (request, respond) => respond(request);
 

@@ -1,8 +1,7 @@
 /** What events that share a commit cost, and that they do not affect each other. */
 import { expect, test, vi } from 'vitest';
 import { assign, setup } from 'xstate';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
+import { defineActor, keyed } from '../../../../index.ts';
 import { createDeployment } from '../../../support/durable/deployment.ts';
 
 type Event = { readonly type: 'add'; readonly item: unknown } | { readonly type: 'spoil' | 'grow' | 'leak' | 'wait' };

@@ -5,14 +5,16 @@ import { join } from 'node:path';
 import { connect as connectNats } from 'nats';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import { createClock } from '../../../../runtime/clock/clock.ts';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
-import { task } from '../../../../runtime/core/definition/placeholder.ts';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
-import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
-import type { ActorSystem } from '../../../../runtime/system/actorSystem.ts';
-import { createSystem } from '../../../../runtime/system/createSystem.ts';
-import { delay } from '../../../../timing/waiting.ts';
+import {
+  type ActorSystem,
+  createClock,
+  createSystem,
+  defineActor,
+  defineSupervisor,
+  delay,
+  keyed,
+  task,
+} from '../../../../index.ts';
 import { createCli } from '../../../support/cli.ts';
 import { type PlainServer, startJetStream, startRouted } from '../../../support/servers/jetStreamServer.ts';
 import { sharedDirectory, temporaryDirectory } from '../../../support/temporary.ts';

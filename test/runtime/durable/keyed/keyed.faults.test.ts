@@ -3,15 +3,20 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
+import {
+  type AnyDefinition,
+  action,
+  createSystem,
+  createVirtualWorld,
+  defineActor,
+  defineSupervisor,
+  delay,
+  keyed,
+  task,
+  type VirtualWorld,
+} from '../../../../index.ts';
 import type { NodeClock } from '../../../../runtime/clock/virtualClock.ts';
-import { type AnyDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
-import { action, task } from '../../../../runtime/core/definition/placeholder.ts';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
-import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
-import { createSystem } from '../../../../runtime/system/createSystem.ts';
-import { createVirtualWorld, type VirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
 import { createMemoryStore, type StoreImage } from '../../../../storage/memory/store.ts';
-import { delay } from '../../../../timing/waiting.ts';
 import { failDisk } from '../../../support/faults/disks.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 

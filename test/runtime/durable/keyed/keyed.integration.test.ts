@@ -3,7 +3,7 @@
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { afterAll, expect, test } from 'vitest';
-import { createClock } from '../../../../runtime/clock/clock.ts';
+import { createClock } from '../../../../index.ts';
 import { createCli } from '../../../support/cli.ts';
 import { page } from '../../../support/durable/officeActors.mjs';
 import { wrongClockArgs } from '../../../support/faults/clocks.ts';

@@ -1,6 +1,6 @@
 /** A process that is cut off while its definition's shard count changes, in virtual time. */
 import { expect, test } from 'vitest';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
+import { keyed } from '../../../../index.ts';
 import { createSeededRandom } from '../../../../runtime/world/random.ts';
 import { LayoutRegistry, readyState, reshardingState } from '../../../../storage/commitLog/registry.ts';
 import { reshard } from '../../../../storage/commitLog/resharding.ts';

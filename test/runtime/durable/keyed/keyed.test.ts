@@ -1,15 +1,19 @@
 /** Keyed actors in one process, in virtual time. keyed.integration.test.ts covers several processes. */
 import { beforeEach, expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
-import { action, task } from '../../../../runtime/core/definition/placeholder.ts';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
+import {
+  type ActorSystem,
+  action,
+  actor,
+  createSystem,
+  createVirtualWorld,
+  defineActor,
+  defineSupervisor,
+  keyed,
+  task,
+  type VirtualWorld,
+} from '../../../../index.ts';
 import { keyOf, tokenOf } from '../../../../runtime/durable/record.ts';
-import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
-import { actor } from '../../../../runtime/supervisor/tree.ts';
-import type { ActorSystem } from '../../../../runtime/system/actorSystem.ts';
-import { createSystem } from '../../../../runtime/system/createSystem.ts';
-import { createVirtualWorld, type VirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
 import { killedAtEachWrite } from '../../../support/faults/writes.ts';
 
 /** The side effects of all orders, and the number of activations. */

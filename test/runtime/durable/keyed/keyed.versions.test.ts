@@ -1,7 +1,6 @@
 /** Keyed actors whose processes run different versions of their definition, in virtual time. */
 import { expect, test } from 'vitest';
-import type { PersistedState } from '../../../../runtime/core/machine/persistedState.ts';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
+import { keyed, type PersistedState } from '../../../../index.ts';
 import { counter } from '../../../support/durable/counter.ts';
 import { createDeployment, takeoverMs } from '../../../support/durable/deployment.ts';
 

@@ -1,7 +1,6 @@
 /** During a rolling deploy, an older process must not overwrite the state that a newer one has stored. */
 import { expect, test } from 'vitest';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
+import { defineActor, keyed } from '../../../../index.ts';
 import { counter } from '../../../support/durable/counter.ts';
 import { createDeployment } from '../../../support/durable/deployment.ts';
 

@@ -1,9 +1,8 @@
 /** Identity, shutdown, subscriptions and retention of keyed actors, in virtual time. */
 import { describe, expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
+import { defineActor, type KeyedOptions, keyed } from '../../../../index.ts';
 import { fromUtf8, utf8 } from '../../../../protocol/bytes.ts';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
-import { type KeyedOptions, keyed } from '../../../../runtime/durable/keyed/keyed.ts';
 import { Bucket } from '../../../../storage/distributed/bucket.ts';
 import { createDeployment, type ProcessOptions, storageKinds } from '../../../support/durable/deployment.ts';
 

@@ -1,8 +1,7 @@
 /** Long keys that start with `==`, which release 0.5 stored unescaped, keep their actors and reach no other. */
 import { expect, test, vi } from 'vitest';
 import { assign, createMachine } from 'xstate';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
+import { defineActor, keyed } from '../../../../index.ts';
 import { KeyedUnit } from '../../../../runtime/durable/keyed/keyedUnit.ts';
 import { readLocalItems } from '../../../../storage/embedded/storedItems.ts';
 import { createDeployment, storageKinds } from '../../../support/durable/deployment.ts';

@@ -1,10 +1,7 @@
 /** Interrupted tasks of keyed actors after crashes that they did not cause, in virtual time. */
 import { describe, expect, test } from 'vitest';
 import { createMachine, setup } from 'xstate';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
-import { task } from '../../../../runtime/core/definition/placeholder.ts';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
-import { delay } from '../../../../timing/waiting.ts';
+import { defineActor, delay, keyed, task } from '../../../../index.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../../support/durable/deployment.ts';
 
 const keys = Array.from({ length: 40 }, (_, index) => `key-${index}`);

@@ -1,8 +1,7 @@
 /** A changed `keepMs` applies to the actors that have already finished. */
 import { describe, expect, test, vi } from 'vitest';
 import { createMachine } from 'xstate';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
+import { defineActor, keyed } from '../../../../index.ts';
 import { RetentionSweep, retentionOf } from '../../../../runtime/durable/keyed/retention.ts';
 import { createDeployment, storageKinds } from '../../../support/durable/deployment.ts';
 

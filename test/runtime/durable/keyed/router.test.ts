@@ -1,8 +1,8 @@
 /** The queueing and retrying of events for keyed actors, in virtual time. */
 import { expect, test } from 'vitest';
 import { AskTimeoutError } from '../../../../bus/errors.ts';
+import { createVirtualWorld } from '../../../../index.ts';
 import { type DeliverBatch, KeyedRouter } from '../../../../runtime/durable/keyed/router.ts';
-import { createVirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
 import { silenceMaxMs } from '../../../../storage/distributed/ownership/heartbeats.ts';
 
 const open = (bring: DeliverBatch) => {

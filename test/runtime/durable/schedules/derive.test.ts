@@ -1,6 +1,6 @@
 /** An edited schedule starts at the deployment, repeats no occurrence, and loses none that was due. */
 import { expect, test } from 'vitest';
-import type { ScheduleTime } from '../../../../runtime/durable/schedules/declared.ts';
+import type { ScheduleTime } from '../../../../index.ts';
 import { deriveSchedules } from '../../../../runtime/durable/schedules/derive.ts';
 import { nextDueMs } from '../../../../runtime/durable/schedules/pending.ts';
 

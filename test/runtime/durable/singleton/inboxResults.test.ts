@@ -1,8 +1,7 @@
 /** `ask` works on a singleton on a broker, from the process that runs it and from any other. */
 import { expect, test } from 'vitest';
 import { assign, createMachine } from 'xstate';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
-import { singleton } from '../../../../runtime/durable/singleton/singleton.ts';
+import { defineActor, singleton } from '../../../../index.ts';
 import { createDeployment } from '../../../support/durable/deployment.ts';
 
 const fail = () => {

@@ -1,14 +1,18 @@
 /** A singleton without NATS behaves like a plain durable actor wherever the outbox is not involved. */
 import { expect, onTestFinished, test } from 'vitest';
 import { assign, createMachine, setup } from 'xstate';
-import { type AnyDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
-import { action } from '../../../../runtime/core/definition/placeholder.ts';
-import { StartDeclinedError } from '../../../../runtime/core/errors.ts';
-import { singleton } from '../../../../runtime/durable/singleton/singleton.ts';
-import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
-import { actor, type ChildDefinition } from '../../../../runtime/supervisor/tree.ts';
-import { createSystem } from '../../../../runtime/system/createSystem.ts';
-import { createVirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
+import {
+  type AnyDefinition,
+  action,
+  actor,
+  type ChildDefinition,
+  createSystem,
+  createVirtualWorld,
+  defineActor,
+  defineSupervisor,
+  StartDeclinedError,
+  singleton,
+} from '../../../../index.ts';
 import { createMemoryStore } from '../../../../storage/memory/store.ts';
 
 const durable = { version: 1 };

@@ -1,8 +1,7 @@
 /** The parts of a singleton that need a real server or a real thread. */
 // @module-tag slow
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { createClock } from '../../../../runtime/clock/clock.ts';
-import type { AnyDefinition } from '../../../../runtime/core/definition/define.ts';
+import { type AnyDefinition, createClock, delay } from '../../../../index.ts';
 import { nullRouter } from '../../../../runtime/core/messaging/recipient.ts';
 import { DeadLetterStore } from '../../../../runtime/durable/activation/deadLetters.ts';
 import { SingletonActor } from '../../../../runtime/durable/singleton/singletonActor.ts';
@@ -13,7 +12,6 @@ import { SingletonStore } from '../../../../storage/distributed/singleton/single
 import { LocalDeadLetterLog } from '../../../../storage/embedded/deadLetterLog.ts';
 import { JetStreamBroker } from '../../../../storage/jetstream/broker.ts';
 import { connectJetStream } from '../../../../storage/jetstream/connection.ts';
-import { delay } from '../../../../timing/waiting.ts';
 import { testWorld } from '../../../support/runtime/runtime.ts';
 import { startJetStream } from '../../../support/servers/jetStreamServer.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';

@@ -1,10 +1,7 @@
 /** Events from and to singletons go through the outbox, so they arrive exactly once whenever a process dies. */
 import { describe, expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
-import { action } from '../../../../runtime/core/definition/placeholder.ts';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
-import { singleton } from '../../../../runtime/durable/singleton/singleton.ts';
+import { action, defineActor, keyed, singleton } from '../../../../index.ts';
 import { createDeployment, storageKinds, takeoverMs } from '../../../support/durable/deployment.ts';
 
 const machine = setup({

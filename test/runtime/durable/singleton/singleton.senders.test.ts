@@ -1,7 +1,6 @@
 /** A singleton on a broker deduplicates the events of many senders. */
 import { expect, test, vi } from 'vitest';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
-import { singleton } from '../../../../runtime/durable/singleton/singleton.ts';
+import { keyed, singleton } from '../../../../index.ts';
 import { createDeployment } from '../../../support/durable/deployment.ts';
 import { account, auditor } from '../../../support/durable/simulation/bank.ts';
 

@@ -1,11 +1,8 @@
 /** Singletons in virtual time, on a local store and on the in-memory broker. */
 import { describe, expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
-import { action } from '../../../../runtime/core/definition/placeholder.ts';
+import { action, defineActor, defineVerb, singleton } from '../../../../index.ts';
 import { ActorStore } from '../../../../runtime/durable/activation/actorStore.ts';
-import { singleton } from '../../../../runtime/durable/singleton/singleton.ts';
-import { defineVerb } from '../../../../runtime/system/userVerbs.ts';
 import { createSeededRandom } from '../../../../runtime/world/random.ts';
 import { Bucket } from '../../../../storage/distributed/bucket.ts';
 import { decodeSingleton } from '../../../../storage/distributed/singleton/singletonRecord.ts';

@@ -2,10 +2,9 @@
 
 import { describe, expect, test } from 'vitest';
 import { setup } from 'xstate';
-import { anyDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
-import { DefinitionError } from '../../../../runtime/core/errors.ts';
+import { DefinitionError, defineActor, type StoreValue } from '../../../../index.ts';
+import { anyDefinition } from '../../../../runtime/core/definition/define.ts';
 import { createMemoryStore } from '../../../../storage/memory/store.ts';
-import type { StoreValue } from '../../../../storage/store.ts';
 import {
   type CourierDurable,
   type CourierRestore,

@@ -1,14 +1,17 @@
 /** Durable actors across process restarts: spawned machines, upgrades and rollbacks. */
 import { expect, test, vi } from 'vitest';
 import { type AnyStateMachine, assign, sendParent, sendTo, setup, spawnChild } from 'xstate';
-import { anyDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
-import { task } from '../../../../runtime/core/definition/placeholder.ts';
-import type { PersistedState } from '../../../../runtime/core/machine/persistedState.ts';
-import type { DurableOptions } from '../../../../runtime/durable/state/restore.ts';
-import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
-import { actor } from '../../../../runtime/supervisor/tree.ts';
-import { createSystem } from '../../../../runtime/system/createSystem.ts';
-import { createVirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
+import {
+  actor,
+  createSystem,
+  createVirtualWorld,
+  type DurableOptions,
+  defineActor,
+  defineSupervisor,
+  type PersistedState,
+  task,
+} from '../../../../index.ts';
+import { anyDefinition } from '../../../../runtime/core/definition/define.ts';
 
 /** Runs one system after another on the same store. */
 const onOneStore = () => {

@@ -2,10 +2,9 @@
 
 import { describe, expect, test, vi } from 'vitest';
 import { createMachine, fromPromise, setup } from 'xstate';
-import type { AnyDefinition } from '../../../../runtime/core/definition/define.ts';
-import { anyDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
+import { type AnyDefinition, defineActor, fact } from '../../../../index.ts';
+import { anyDefinition } from '../../../../runtime/core/definition/define.ts';
 import { Instance } from '../../../../runtime/core/instance/instance.ts';
-import { fact } from '../../../../runtime/core/messaging/facts.ts';
 import { restoredDelayMs } from '../../../../runtime/durable/state/restore.ts';
 import { MemoStore } from '../../../../runtime/world/memory.ts';
 import { courier, type Run, startIncarnation } from '../../../support/delivery/courier.ts';

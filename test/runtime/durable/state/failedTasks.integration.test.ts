@@ -2,14 +2,16 @@
 // @module-tag slow
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { createMachine, setup } from 'xstate';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
-import { task } from '../../../../runtime/core/definition/placeholder.ts';
-import { checkStore } from '../../../../runtime/durable/admin/checkStore.ts';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
-import { singleton } from '../../../../runtime/durable/singleton/singleton.ts';
-import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
-import type { ChildDefinition } from '../../../../runtime/supervisor/tree.ts';
-import { createSystem } from '../../../../runtime/system/createSystem.ts';
+import {
+  type ChildDefinition,
+  checkStore,
+  createSystem,
+  defineActor,
+  defineSupervisor,
+  keyed,
+  singleton,
+  task,
+} from '../../../../index.ts';
 import { createCli } from '../../../support/cli.ts';
 import { recordingLog } from '../../../support/runtime/runtime.ts';
 import { type PlainServer, startJetStream } from '../../../support/servers/jetStreamServer.ts';

@@ -2,9 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { type AnyEventObject, type AnyStateMachine, createMachine, raise, setup } from 'xstate';
 import { z } from 'zod';
-import type { ActorWorld } from '../../../../runtime/core/definition/define.ts';
-import { task } from '../../../../runtime/core/definition/placeholder.ts';
-import type { RestoreOptions } from '../../../../runtime/durable/state/restore.ts';
+import { type ActorWorld, type RestoreOptions, task } from '../../../../index.ts';
 import { type Kind, kinds, restartable } from '../../../support/durable/restarts.ts';
 
 const accepts = z.looseObject({ type: z.enum(['start', 'cancel', 'xstate.error.actor.0.bill.paying']) });

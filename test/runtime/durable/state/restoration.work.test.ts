@@ -11,8 +11,7 @@ import {
   setup,
   spawnChild,
 } from 'xstate';
-import { activity } from '../../../../runtime/core/definition/placeholder.ts';
-import { InterruptedError } from '../../../../runtime/core/errors.ts';
+import { activity, InterruptedError } from '../../../../index.ts';
 import { kinds, restartable } from '../../../support/durable/restarts.ts';
 
 /** A promise actor whose calls the test settles. */

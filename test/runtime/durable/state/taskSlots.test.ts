@@ -1,8 +1,7 @@
 /** `restore.concurrency` limits the idempotent tasks of all keys together. */
 import { expect, test } from 'vitest';
 import { type AnyActorLogic, fromPromise, setup } from 'xstate';
-import type { ActorWorld, AnyDefinition } from '../../../../runtime/core/definition/define.ts';
-import { task } from '../../../../runtime/core/definition/placeholder.ts';
+import { type ActorWorld, type AnyDefinition, task } from '../../../../index.ts';
 import { restartable } from '../../../support/durable/restarts.ts';
 
 const limited = async (charge: AnyActorLogic, concurrency: number, more: Partial<AnyDefinition> = {}) => {

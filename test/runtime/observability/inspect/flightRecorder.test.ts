@@ -1,10 +1,8 @@
 /** The flight recorder, as operators see it through `actor.history`. */
 import { expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import type { HistoryStep } from '../../../../protocol/supervisor/verbs.ts';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
+import { actor, defineActor, type HistoryStep } from '../../../../index.ts';
 import { FlightRecorder, recordedStepsMax } from '../../../../runtime/observability/inspect/flightRecorder.ts';
-import { actor } from '../../../../runtime/supervisor/tree.ts';
 import { startSystem } from '../../../support/runtime/counter.ts';
 import { atOnce } from '../../../support/web/programs.ts';
 

@@ -1,7 +1,7 @@
 /** Live inspection: leases, the envelope format, and isolation of the actor from its watchers. */
 import { describe, expect, test } from 'vitest';
+import { type ChildDefinition, supervisor } from '../../../../index.ts';
 import type { Instance } from '../../../../runtime/core/instance/instance.ts';
-import { type ChildDefinition, supervisor } from '../../../../runtime/supervisor/tree.ts';
 import type { System } from '../../../../runtime/system/system.ts';
 import { child, startSystem } from '../../../support/runtime/counter.ts';
 import { group, Stage } from '../../../support/web/programs.ts';

@@ -5,16 +5,12 @@ import { join } from 'node:path';
 import { Writable } from 'node:stream';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { renderLog } from '../../../../cli/commands/cluster/logs.ts';
-import { createClock } from '../../../../runtime/clock/clock.ts';
+import { createLog as createCheckedLog, createClock, type Log, type NodeLog } from '../../../../index.ts';
 import { createVirtualClock } from '../../../../runtime/clock/virtualClock.ts';
-import {
-  createLog as createCheckedLog,
-  type LogLevel,
-  type NodeLog,
-} from '../../../../runtime/observability/log/log.ts';
+import type { LogLevel } from '../../../../runtime/observability/log/log.ts';
 import { createBurstLog } from '../../../../runtime/observability/log/logBurst.ts';
 import { withoutSecrets } from '../../../../runtime/observability/log/redact.ts';
-import type { Log, LogFields, UncheckedLog } from '../../../../runtime/world/world.ts';
+import type { LogFields, UncheckedLog } from '../../../../runtime/world/world.ts';
 import { unpainted } from '../../../support/terminal.ts';
 
 const startMs = 1_700_000_000_000;

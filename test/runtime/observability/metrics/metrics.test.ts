@@ -1,8 +1,9 @@
 /** Tests the metrics registry, including its cardinality limits. */
 import { describe, expect, it } from 'vitest';
 import { nodeMetrics } from '../../../../actors/metricsTable.ts';
+import { createMetrics } from '../../../../index.ts';
 import { createVirtualClock } from '../../../../runtime/clock/virtualClock.ts';
-import { createMetrics, labelValuesMax, seriesMax } from '../../../../runtime/observability/metrics/metrics.ts';
+import { labelValuesMax, seriesMax } from '../../../../runtime/observability/metrics/metrics.ts';
 import {
   actorMeters,
   type ChildMetrics,

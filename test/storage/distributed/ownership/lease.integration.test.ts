@@ -4,7 +4,7 @@ import { jetstream, jetstreamManager } from '@nats-io/jetstream';
 import { type KV, Kvm } from '@nats-io/kv';
 import type { NatsConnection } from 'nats';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { createClock } from '../../../../runtime/clock/clock.ts';
+import { createClock } from '../../../../index.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
 import { Lease, type LeaseOptions } from '../../../../storage/distributed/ownership/lease.ts';
 import { JetStreamBroker } from '../../../../storage/jetstream/broker.ts';

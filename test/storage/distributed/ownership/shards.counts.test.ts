@@ -2,8 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { createMachine } from 'xstate';
-import { defineActor } from '../../../../runtime/core/definition/define.ts';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
+import { defineActor, keyed } from '../../../../index.ts';
 import { hashSlots } from '../../../../storage/distributed/layout.ts';
 import { heartbeatMs } from '../../../../storage/distributed/ownership/combinedHeartbeats.ts';
 import { assignEvenly } from '../../../../storage/distributed/ownership/shardAssignment.ts';

@@ -2,13 +2,17 @@
 import { expect, test, vi } from 'vitest';
 import { assign, setup } from 'xstate';
 import { decodeCbor, encodeCbor } from '../../../../bus/codec.ts';
-import { type AnyDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
-import { action, task } from '../../../../runtime/core/definition/placeholder.ts';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
+import {
+  type AnyDefinition,
+  action,
+  createSystem,
+  createVirtualWorld,
+  defineActor,
+  defineSupervisor,
+  keyed,
+  task,
+} from '../../../../index.ts';
 import { RecordTooLargeError } from '../../../../runtime/durable/record.ts';
-import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
-import { createSystem } from '../../../../runtime/system/createSystem.ts';
-import { createVirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
 import type { Partition, RecordChange } from '../../../../storage/actorStorage.ts';
 import { LayoutRegistry } from '../../../../storage/commitLog/registry.ts';
 import { Shards, type ShardsOptions } from '../../../../storage/distributed/ownership/shards.ts';

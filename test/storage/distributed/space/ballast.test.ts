@@ -1,8 +1,7 @@
 /** An account that another application has filled can be emptied, with ballast or without. */
 // @module-tag slow
 import { expect, test } from 'vitest';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
-import { singleton } from '../../../../runtime/durable/singleton/singleton.ts';
+import { keyed, singleton } from '../../../../index.ts';
 import { checkpointedMs } from '../../../support/durable/brokerScenario.ts';
 import { counter } from '../../../support/durable/counter.ts';
 import { createDeployment, takeoverMs } from '../../../support/durable/deployment.ts';

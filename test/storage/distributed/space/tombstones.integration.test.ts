@@ -2,13 +2,10 @@
 // @module-tag slow
 // @module-tag nats
 import { expect, onTestFinished, test } from 'vitest';
+import { createClock, createSystem, defineSupervisor, keyed } from '../../../../index.ts';
 import { fromUtf8, utf8 } from '../../../../protocol/bytes.ts';
 import { hashOf } from '../../../../replication/messages/content.ts';
 import { natsCoordinator } from '../../../../replication/server/natsCoordinator.ts';
-import { createClock } from '../../../../runtime/clock/clock.ts';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
-import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
-import { createSystem } from '../../../../runtime/system/createSystem.ts';
 import { deadLetterLimits } from '../../../../storage/actorStorage.ts';
 import { SharedDeadLetterLog } from '../../../../storage/distributed/deadLetterLog.ts';
 import { lettersOf } from '../../../../storage/distributed/layout.ts';

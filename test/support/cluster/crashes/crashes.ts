@@ -9,7 +9,7 @@ import { ignoreIsochronError } from '../../../../protocol/errors.ts';
 import type { HardwareStatus } from '../../../../protocol/radio/verbs.ts';
 import type { TreeNode } from '../../../../protocol/supervisor/verbs.ts';
 import { flattenTree } from '../../../../runtime/observability/health.ts';
-import type { SimulatedCluster } from '../../../../simulation/cluster.ts';
+import type { SimulatedCluster } from '../../../../simulation/index.ts';
 import type { Situation } from './situations.ts';
 import { Stage } from './stage.ts';
 

@@ -6,8 +6,7 @@ import { revocations } from '../../../../actors/tokens/revocations.ts';
 import { toHex } from '../../../../protocol/bytes.ts';
 import { ignoreIsochronError } from '../../../../protocol/errors.ts';
 import { ledgerParametersSchema, strategies } from '../../../../protocol/ledger/config.ts';
-import type { SimulationOptions } from '../../../../simulation/cluster.ts';
-import type { EndFault } from '../../../../simulation/network.ts';
+import type { EndFault, SimulationOptions } from '../../../../simulation/index.ts';
 import { forgeConflictingTip, sendCorruptConfig } from './forgeries.ts';
 import { device, follower, leader, type Stage } from './stage.ts';
 

@@ -5,11 +5,17 @@ import { toHex } from '../../../../protocol/bytes.ts';
 import type { Verb } from '../../../../protocol/verbs.ts';
 import type { NodeClock } from '../../../../runtime/clock/virtualClock.ts';
 import { anyDefinition } from '../../../../runtime/core/definition/define.ts';
-import { SimulatedCluster, type SimulationOptions } from '../../../../simulation/cluster.ts';
-import { invariants, livenessInvariants } from '../../../../simulation/invariants/all.ts';
-import { Faults } from '../../../../simulation/run.ts';
-import { endOf, faultSchema, type ScenarioInput } from '../../../../simulation/scenario.ts';
-import { Watch } from '../../../../simulation/watch.ts';
+import {
+  endOf,
+  Faults,
+  faultSchema,
+  invariants,
+  livenessInvariants,
+  type ScenarioInput,
+  SimulatedCluster,
+  type SimulationOptions,
+  Watch,
+} from '../../../../simulation/index.ts';
 import { NodeTables } from '../../../../storage/sqlite/tables.ts';
 import { TestRadio } from '../../hardware/radio.ts';
 import { ask } from '../tokens.ts';

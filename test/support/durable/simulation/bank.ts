@@ -2,15 +2,18 @@
  * The simulated application: keyed accounts, a singleton auditor and durable jobs. Each actor journals what it applies.
  */
 import { assign, setup } from 'xstate';
-import { type AnyDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
-import { action } from '../../../../runtime/core/definition/placeholder.ts';
-import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
-import { singleton } from '../../../../runtime/durable/singleton/singleton.ts';
-import { defineJob } from '../../../../runtime/jobs/defineJob.ts';
-import { jobs } from '../../../../runtime/jobs/jobs.ts';
-import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
-import type { Clock } from '../../../../timing/clock.ts';
-import { delay } from '../../../../timing/waiting.ts';
+import {
+  type AnyDefinition,
+  action,
+  type Clock,
+  defineActor,
+  defineJob,
+  defineSupervisor,
+  delay,
+  jobs,
+  keyed,
+  singleton,
+} from '../../../../index.ts';
 
 /** Every process subscribes to this account. */
 export const watchedKey = 'ada';

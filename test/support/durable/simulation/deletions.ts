@@ -2,7 +2,7 @@
  * Accounts that are opened before the faults begin, and are then deleted or left to expire. None of these accounts may
  * reappear.
  */
-import type { ActorSystem } from '../../../../runtime/system/actorSystem.ts';
+import type { ActorSystem } from '../../../../index.ts';
 import { account } from './bank.ts';
 
 export const doomedKeys = ['gus', 'hal', 'ida'];

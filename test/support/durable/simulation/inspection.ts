@@ -1,7 +1,7 @@
 /** Reads the state of the simulated bank. */
 
+import type { ActorSystem } from '../../../../index.ts';
 import { isRemnant } from '../../../../runtime/durable/record.ts';
-import type { ActorSystem } from '../../../../runtime/system/actorSystem.ts';
 import { decodeEntry } from '../../../../storage/commitLog/logEntry.ts';
 import { toBucketEntry } from '../../../../storage/distributed/bucket.ts';
 import { dueHeader } from '../../../../storage/distributed/layout.ts';

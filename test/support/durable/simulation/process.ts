@@ -1,10 +1,8 @@
 /** One simulated process of the bank, under a service manager that restarts it whenever it ends. */
+
+import { type ActorSystem, createSystem, createVirtualWorld, type Log } from '../../../../index.ts';
 import type { NodeClock } from '../../../../runtime/clock/virtualClock.ts';
 import { silentLog } from '../../../../runtime/observability/log/log.ts';
-import type { ActorSystem } from '../../../../runtime/system/actorSystem.ts';
-import { createSystem } from '../../../../runtime/system/createSystem.ts';
-import { createVirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
-import type { Log } from '../../../../runtime/world/world.ts';
 import type { MemoryBroker } from '../../broker/broker.ts';
 import type { BrokerFaults, LinkState } from '../../broker/brokerServer.ts';
 import type { memoryNetwork } from '../memoryBroker.ts';

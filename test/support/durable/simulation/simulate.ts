@@ -11,15 +11,13 @@
  *   outbox has drained, and every read in every process is current.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { PersistedState } from '../../../../runtime/core/machine/persistedState.ts';
+import { type ActorSystem, delay, type PersistedState } from '../../../../index.ts';
 import { decodeState } from '../../../../runtime/durable/state/values.ts';
-import type { ActorSystem } from '../../../../runtime/system/actorSystem.ts';
 import { reshard } from '../../../../storage/commitLog/resharding.ts';
 import { hashSlotCount, shardConfig } from '../../../../storage/distributed/layout.ts';
 import { decodeEntry } from '../../../../storage/entries.ts';
 import { retry } from '../../../../storage/retry.ts';
 import { shardCounts } from '../../../../storage/shardCounts.ts';
-import { delay } from '../../../../timing/waiting.ts';
 // The runtime loads this lazily, which takes real time.
 import '../../../../runtime/durable/admin/pendingSenders.ts';
 import { registerAsRelease05 } from '../layouts.ts';

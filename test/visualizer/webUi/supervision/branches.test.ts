@@ -1,8 +1,8 @@
 /** Tests what the supervision tree shows for a real supervisor, and its layout. */
 import { expect, test } from 'vitest';
 import type { ClusterView } from '../../../../cluster/status/view.ts';
+import { supervisor } from '../../../../index.ts';
 import type { TreeNode } from '../../../../protocol/supervisor/verbs.ts';
-import { supervisor } from '../../../../runtime/supervisor/tree.ts';
 import { rectsOverlap } from '../../../../visualizer/chart/geometry.ts';
 import {
   type Branch,

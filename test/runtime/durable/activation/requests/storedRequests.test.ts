@@ -1,10 +1,10 @@
 /** Request ids in pages: what a request writes, and that deduplication, deletion and backups stay exact. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { keyed } from '../../../../../index.ts';
 import { syntheticSenderId } from '../../../../../runtime/durable/activation/outcomes.ts';
 import { withInlinePages } from '../../../../../runtime/durable/activation/requests/inlinePages.ts';
 import { RequestTable } from '../../../../../runtime/durable/activation/requests/requestTable.ts';
 import { restoreItems } from '../../../../../runtime/durable/admin/restoreRecords.ts';
-import { keyed } from '../../../../../runtime/durable/keyed/keyed.ts';
 import { decodeRecord } from '../../../../../runtime/durable/record.ts';
 import { createSeededRandom } from '../../../../../runtime/world/random.ts';
 import type { StoredItem } from '../../../../../storage/actorStorage.ts';

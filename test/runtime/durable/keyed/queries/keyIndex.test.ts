@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import { defineActor } from '../../../../../runtime/core/definition/define.ts';
+import { defineActor } from '../../../../../index.ts';
 import { findBlockingFinding } from '../../../../../runtime/durable/evolution/findings.ts';
 import { KeyIndex } from '../../../../../runtime/durable/keyed/queries/keyIndex.ts';
 import {
