@@ -61,6 +61,8 @@ export {
   UnitNotFoundError,
   UnitStateError,
 } from './runtime/core/errors.ts';
+export type { Finding } from './runtime/core/evolution/findings.ts';
+export { matchStoredState, type StateMatch } from './runtime/core/evolution/matchStored.ts';
 export { now } from './runtime/core/instance/attribution.ts';
 export type { PersistedState } from './runtime/core/machine/persistedState.ts';
 export type { MachineView, Projection, View } from './runtime/core/machine/view.ts';
@@ -75,21 +77,19 @@ export {
   type SendResult,
 } from './runtime/core/messaging/mailbox.ts';
 export type { Recipient } from './runtime/core/messaging/recipient.ts';
+export type { ScheduleTime, TimesIn } from './runtime/core/schedules/declared.ts';
+export { timesOf } from './runtime/core/schedules.ts';
+export type { DurableOptions, RestoreOptions } from './runtime/core/state/restore.ts';
 export * from './runtime/deprecated.ts';
 export { checkStore } from './runtime/durable/admin/checkStore.ts';
 export type { CheckResult, IncompatibleActors, StoreCheck } from './runtime/durable/admin/checkStored.ts';
-export type { Finding } from './runtime/durable/evolution/findings.ts';
-export { matchStoredState, type StateMatch } from './runtime/durable/evolution/matchStored.ts';
 export { type KeyedOptions, keyed } from './runtime/durable/keyed/keyed.ts';
 export type {
   DeadLetterQueue,
   ResendAllOptions,
   ResendOutcome,
 } from './runtime/durable/requests.ts';
-export type { ScheduleTime, TimesIn } from './runtime/durable/schedules/declared.ts';
-export { timesOf } from './runtime/durable/schedules.ts';
 export { type SingletonOptions, singleton } from './runtime/durable/singleton/singleton.ts';
-export type { DurableOptions, RestoreOptions } from './runtime/durable/state/restore.ts';
 export type { Access, AccessGrant } from './runtime/gateway/access.ts';
 export { type ExposedActors, type HttpHandlerOptions, httpHandler } from './runtime/gateway/http.ts';
 export { transfer } from './runtime/isolation/transfer.ts';

@@ -198,7 +198,7 @@ export const encodePlain = (value: unknown, headerBytes = 0, slabs: SlabAllocato
 
 /**
  * Validates and encodes a value in one pass. Returns undefined if any part of it needs the conversion of
- * runtime/durable/state/values.ts, or cannot be stored.
+ * runtime/core/state/values.ts, or cannot be stored.
  */
 export const encodeIfPlain = (value: unknown, headerBytes = 0): Uint8Array | undefined => {
   const encoding = ++encodingCount;

@@ -11,6 +11,7 @@ import type { DeadLetterSource } from '../core/messaging/deadLetterQueue.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import { defaultMailbox, type SendResult } from '../core/messaging/mailbox.ts';
 import type { StoredEvent } from '../core/messaging/recipient.ts';
+import { readFinalView } from '../core/state/finished.ts';
 import { ChildDestination, type Destination, type DurableExtension } from '../supervisor/destination.ts';
 import type { Observer } from '../world/runtimeWorld.ts';
 import type { World } from '../world/world.ts';
@@ -18,7 +19,6 @@ import { decodeView } from './keyed/remoteViews.ts';
 import { hasBroker } from './openStorage.ts';
 import { idPartOf, resolveIdPart } from './record.ts';
 import { decodeCallReply } from './requests.ts';
-import { readFinalView } from './state/finished.ts';
 
 export const createDurableExtension = (world: World): DurableExtension => ({
   idPartOf,

@@ -10,9 +10,9 @@ import { IsochronError } from '../../protocol/errors.ts';
 import { encodePlain } from '../../storage/cborWriter.ts';
 import { shortLivedSlabs } from '../../storage/slabs.ts';
 import { DefinitionError } from '../core/errors.ts';
+import { encodeWithSizeEstimate } from '../core/state/values.ts';
 import type { World } from '../world/world.ts';
 import type { EncodedOutcomes } from './activation/outcomes.ts';
-import { encodeWithSizeEstimate } from './state/values.ts';
 
 export const keyLengthMax = 128;
 /** A longer token would not fit into the keys of a store. */

@@ -20,7 +20,7 @@ import type { DeadLetterReason } from '../system/deadLetters.ts';
 import { deadLetterSenderId, syntheticSenderId } from './activation/outcomes.ts';
 import { decodeView } from './keyed/remoteViews.ts';
 import { tokenOf } from './record.ts';
-import { valueFromBytes } from './state/valueBytes.ts';
+import { valueFromBytes } from './valueBytes.ts';
 
 /** The outcome of a resent dead letter, which has no view and no reply. See `RequestOutcome`. */
 export type ResendOutcome =

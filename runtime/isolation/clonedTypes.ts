@@ -3,7 +3,7 @@
  * identity of the objects in one message, so the sender lists such objects next to the message, and the receiver repairs
  * them in place.
  */
-import { decodeValue, encodeValue } from '../durable/state/values.ts';
+import { decodeValue, encodeValue } from '../core/state/values.ts';
 
 /** An object whose type must be restored after structured cloning: a `Buffer`, or an error paired with its encoding. */
 export type TypeHint = readonly [value: object, encodedError?: unknown];

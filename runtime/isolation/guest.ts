@@ -12,7 +12,7 @@ import { DefinitionError, StartDeclinedError, toExitReason, UnitStateError } fro
 import { Instance } from '../core/instance/instance.ts';
 import type { PersistedState } from '../core/machine/persistedState.ts';
 import type { ActorRouter } from '../core/messaging/recipient.ts';
-import { isStorable } from '../durable/state/values.ts';
+import { isStorable } from '../core/state/values.ts';
 import { StepCopier } from '../observability/inspect/flightRecorder.ts';
 import { toPlainData } from '../observability/plain.ts';
 import type { ExitReason } from '../supervisor/model.ts';

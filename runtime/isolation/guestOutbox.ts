@@ -4,8 +4,8 @@
  * here, and attached to the blocking call that stores the new state, so that the host commits both or neither.
  */
 import type { AnyEventObject } from 'xstate';
-import { finishedKey } from '../durable/state/finished.ts';
-import { encodeValue, isStorable } from '../durable/state/values.ts';
+import { finishedKey } from '../core/state/finished.ts';
+import { encodeValue, isStorable } from '../core/state/values.ts';
 import { callHost } from './guestWorld.ts';
 import type { GuestPort, OutboxSend, SyncCall } from './messages.ts';
 

@@ -8,7 +8,7 @@ import type { Transferable } from 'node:worker_threads';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { StoreError, type StoreErrorCode, storeErrorCodes } from '../../storage/errors.ts';
 import type { MachineView } from '../core/machine/view.ts';
-import { withoutLiveRefs } from '../durable/state/actorRefs.ts';
+import { withoutLiveRefs } from '../core/state/actorRefs.ts';
 import { toPlainData } from '../observability/plain.ts';
 import { collectTypeHints, restoreTypes, type TypeHint } from './clonedTypes.ts';
 import type { CallResult, MessageToGuest, MessageToHost, SerializedError, SerializedView } from './messages.ts';

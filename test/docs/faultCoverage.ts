@@ -36,11 +36,11 @@ Singletons | A stale process or old data returns | long/answered | after a rollb
 Singletons | An input causes a hang or crash | runtime/durable/singleton/singleton | an event that kills three processes %s is quarantined, and the next one is handled
 
 Durable actors | A process is killed | storage/sqlite/store.integration | loses no acknowledged write and leaves no lock when its process is killed repeatedly
-Durable actors | A process is killed | runtime/durable/state/durable | with its state and context after a crash, a kill and a stop
-Durable actors | A disk is full or failing | runtime/durable/state/durable.refusals | a full disk is logged once and does not stop the actor, which retries with each change
-Durable actors | A clock is wrong or jumps | runtime/durable/state/durable | never waits longer than its full delay, even if the wall clock was set back
-Durable actors | A stale process or old data returns | runtime/durable/state/durable.restarts | a version that returns after a rollback resumes from its own state
-Durable actors | An input causes a hang or crash | runtime/durable/state/durable | with the state from before the event that crashed it
+Durable actors | A process is killed | runtime/core/state/durable | with its state and context after a crash, a kill and a stop
+Durable actors | A disk is full or failing | runtime/core/state/durable.refusals | a full disk is logged once and does not stop the actor, which retries with each change
+Durable actors | A clock is wrong or jumps | runtime/core/state/durable | never waits longer than its full delay, even if the wall clock was set back
+Durable actors | A stale process or old data returns | runtime/core/state/durable.restarts | a version that returns after a rollback resumes from its own state
+Durable actors | An input causes a hang or crash | runtime/core/state/durable | with the state from before the event that crashed it
 
 Keys and tokens | A server stalls | actors/service/methods | keeps serving tokens while %s is stalled
 Keys and tokens | Replies are lost | actors/identity/keyRotation | a device that lost the reply gets the same keys, even after a validator restarts with a wrong clock

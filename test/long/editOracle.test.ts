@@ -1,4 +1,4 @@
-/** The oracle of test/runtime/durable/evolution/editOracle.test.ts on 5,000 further edits. It prints their outcomes. */
+/** The oracle of test/runtime/core/evolution/editOracle.test.ts on 5,000 further edits. It prints their outcomes. */
 import { afterAll, beforeEach, expect, test } from 'vitest';
 import { compareEdits } from '../support/durable/editOracle.ts';
 import { muteWarnings } from '../support/durable/xstateOracle.ts';

@@ -12,8 +12,8 @@ const files = [
   'test/cluster/webUi/machineSimulation.test.ts',
   'test/runtime/core/machine/engine.test.ts',
   'test/runtime/core/machine/xstatePrivate.test.ts',
-  'test/runtime/durable/state/durable.test.ts',
-  'test/runtime/durable/state/durable.restarts.test.ts',
+  'test/runtime/core/state/durable.test.ts',
+  'test/runtime/core/state/durable.restarts.test.ts',
   'test/runtime/observability/preview.test.ts',
   'test/runtime/supervisor/supervisor.test.ts',
 ];

@@ -1,4 +1,4 @@
-/** The oracle of test/runtime/durable/state/xstateOracle.test.ts on 10,000 further machines. */
+/** The oracle of test/runtime/core/state/xstateOracle.test.ts on 10,000 further machines. */
 import { beforeEach, expect, test } from 'vitest';
 import { compareWithXState, muteWarnings } from '../support/durable/xstateOracle.ts';
 

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { encodeCbor } from '../../bus/codec.ts';
-import { encodeValue } from '../../runtime/durable/state/values.ts';
+import { encodeValue } from '../../runtime/core/state/values.ts';
 import { encodeIfPlain, encodePlain } from '../../storage/cborWriter.ts';
 
 const hexOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');

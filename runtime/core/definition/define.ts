@@ -22,21 +22,6 @@ import type {
 import type { Bus, BusMessage, BusRequest } from '../../../bus/bus.ts';
 import type { Topic } from '../../../protocol/topics.ts';
 import type { GivenReply, Verb, VerbRequest } from '../../../protocol/verbs.ts';
-import { checkRenamedStates } from '../../durable/evolution/stateNames.ts';
-import {
-  checkSchedules,
-  type EventSchedules,
-  type ScheduleTime,
-  type TimesIn,
-} from '../../durable/schedules/declared.ts';
-import {
-  checkMisplacedOptions,
-  checkRestoreOptions,
-  type DurableOptions,
-  type RestoreOptions,
-  type RestorePolicy,
-} from '../../durable/state/restore.ts';
-import { warnAboutUnknownFields } from '../../durable/state/unstoredFields.ts';
 import { registerDefinition } from '../../isolation/builtModule.ts';
 import { checkOptions } from '../../options/check.ts';
 import { optionTable } from '../../options/table.ts';
@@ -45,9 +30,19 @@ import type { ActorRuntimeInfo, HandlerBinding, HandlerBuilder, Schema } from '.
 import type { MemoStore } from '../../world/memory.ts';
 import type { ProgramWorld } from '../../world/programWorld.ts';
 import { DefinitionError } from '../errors.ts';
+import { checkRenamedStates } from '../evolution/stateNames.ts';
 import { supportedXState } from '../machine/xstate.ts';
 import type { Fact, FactReader } from '../messaging/facts.ts';
 import type { PoolFinder, Recipient } from '../messaging/recipient.ts';
+import { checkSchedules, type EventSchedules, type ScheduleTime, type TimesIn } from '../schedules/declared.ts';
+import {
+  checkMisplacedOptions,
+  checkRestoreOptions,
+  type DurableOptions,
+  type RestoreOptions,
+  type RestorePolicy,
+} from '../state/restore.ts';
+import { warnAboutUnknownFields } from '../state/unstoredFields.ts';
 import {
   type ActorNameOf,
   type CheckedKeys,

@@ -4,11 +4,11 @@
  */
 import type { AnyEventObject } from 'xstate';
 import type { StoreValue } from '../../../storage/store.ts';
-import type { DurableState } from '../../durable/state/durable.ts';
-import { decodeState, encodeState, isStorable } from '../../durable/state/values.ts';
 import { warnOnce } from '../../options/warnings.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import { exposeCaller, hideCaller } from '../messaging/caller.ts';
+import type { DurableState } from '../state/durable.ts';
+import { decodeState, encodeState, isStorable } from '../state/values.ts';
 
 /** Maximum number of deferred events per actor. */
 const deferredEventsMax = 1_024;

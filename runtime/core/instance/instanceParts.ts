@@ -3,9 +3,6 @@
  * injected environment), its effects, the engine that runs its machine, and the saver of its state.
  */
 import type { AnyEventObject } from 'xstate';
-import { type StateToRestore, withRenewedContext } from '../../durable/state/restoration.ts';
-import { StateSaver } from '../../durable/state/stateSaver.ts';
-import { findTaskSlots } from '../../durable/state/taskSlots.ts';
 import { withRetryOfFailedJob } from '../../jobs/job.ts';
 import type { ChildHooks } from '../../supervisor/tree.ts';
 import type { RuntimeWorld } from '../../world/runtimeWorld.ts';
@@ -16,6 +13,9 @@ import { type Effects, Engine, type EngineHost, withBoundEffects } from '../mach
 import type { PersistedState } from '../machine/persistedState.ts';
 import type { MachineView } from '../machine/view.ts';
 import { type ActorRouter, createRecipients, nullRouter, type PoolFinder } from '../messaging/recipient.ts';
+import { type StateToRestore, withRenewedContext } from '../state/restoration.ts';
+import { StateSaver } from '../state/stateSaver.ts';
+import { findTaskSlots } from '../state/taskSlots.ts';
 import { runAttributedTo } from './attribution.ts';
 import { Scope, type ScopeOwner } from './scope.ts';
 import type { Subscriber, SubscriberParts } from './subscriptions.ts';

@@ -25,23 +25,18 @@ import type {
 import { errorText } from '../../../protocol/errors.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { isPromiseLike } from '../../../timing/promises.ts';
-import type { DispatchCause } from '../../durable/state/crashRecovery.ts';
-import { applyRepair, planRepair, type Repair } from '../../durable/state/failedTasks.ts';
-import { MachineState } from '../../durable/state/machineState.ts';
-import {
-  Restoration,
-  type RestorationHost,
-  rootSnapshotOf,
-  type StateToRestore,
-} from '../../durable/state/restoration.ts';
-import { type IdempotentTasks, UnrestorableError } from '../../durable/state/restore.ts';
-import type { TaskSlots } from '../../durable/state/taskSlots.ts';
 import { type EventPreview, previewEvent } from '../../observability/preview.ts';
 import { board } from '../../watchdog/activityBoard.ts';
 import { type AnyDefinition, placeholdersOf } from '../definition/define.ts';
 import { hasEventType, isMachine } from '../definition/machineNames.ts';
 import { brandPlaceholder, placeholderKind } from '../definition/placeholder.ts';
 import type { Scope } from '../instance/scope.ts';
+import type { DispatchCause } from '../state/crashRecovery.ts';
+import { applyRepair, planRepair, type Repair } from '../state/failedTasks.ts';
+import { MachineState } from '../state/machineState.ts';
+import { Restoration, type RestorationHost, rootSnapshotOf, type StateToRestore } from '../state/restoration.ts';
+import { type IdempotentTasks, UnrestorableError } from '../state/restore.ts';
+import type { TaskSlots } from '../state/taskSlots.ts';
 import { copyWithSafetyChecks } from './guardedMachine.ts';
 import { isTaskLogic } from './taskLogic.ts';
 import type { MachineView } from './view.ts';

@@ -3,11 +3,11 @@
  * delays that are not numbers and, for a durable actor, gives each instance an initial context of its own.
  */
 import type { AnyStateMachine } from 'xstate';
-import { originalMachines } from '../../durable/state/actorSources.ts';
-import { warnAboutUnknownFields } from '../../durable/state/unstoredFields.ts';
-import { isStorable } from '../../durable/state/values.ts';
 import { warnOnce } from '../../options/warnings.ts';
 import { isMachine, stateNodesOf } from '../definition/machineNames.ts';
+import { originalMachines } from '../state/actorSources.ts';
+import { warnAboutUnknownFields } from '../state/unstoredFields.ts';
+import { isStorable } from '../state/values.ts';
 import { deepCopy } from './deepCopy.ts';
 import { mapLogicOfChildren, replaceInlineParts } from './xstatePrivate.ts';
 

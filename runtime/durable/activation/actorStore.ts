@@ -17,9 +17,9 @@ import {
 } from '../../../storage/entries.ts';
 import { StoreError } from '../../../storage/errors.ts';
 import type { StoreValue } from '../../../storage/store.ts';
-import type { StateEntry } from '../evolution/matchStored.ts';
+import type { StateEntry } from '../../core/evolution/matchStored.ts';
+import type { StagingStore } from '../../core/state/durable.ts';
 import { RecordTooLargeError } from '../record.ts';
-import type { StagingStore } from '../state/durable.ts';
 
 /** An encoded entry, or a value that has not been serialised yet with an upper bound of its size. */
 type Entry = Uint8Array | { readonly staged: StoreValue; readonly length: number };

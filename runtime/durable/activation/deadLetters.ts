@@ -24,11 +24,11 @@ import type {
   StoredDeadLetter,
   StoredDeadLetters,
 } from '../../core/messaging/deadLetterQueue.ts';
+import { decodeValue, encodeValue, isStorable } from '../../core/state/values.ts';
 import { toBoundedPlainData } from '../../observability/plain.ts';
 import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import type { World } from '../../world/world.ts';
 import { recordBytesMax } from '../record.ts';
-import { decodeValue, encodeValue, isStorable } from '../state/values.ts';
 
 /** Tags a final state from which a resent dead letter restarts the actor, as it does for a failed job. */
 export const restartableTag = 'mayBeginAnew';

@@ -6,7 +6,7 @@
 import type { AnyEventObject } from 'xstate';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { Clock } from '../../../timing/clock.ts';
-import { valueFromBytes, valueToBytes } from '../state/valueBytes.ts';
+import { valueFromBytes, valueToBytes } from '../valueBytes.ts';
 
 export const emittedEventsKeySuffix = '.emitted';
 

@@ -24,11 +24,11 @@ import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { MachineView } from '../../core/machine/view.ts';
 import type { TakenTransition } from '../../core/machine/xstatePrivate.ts';
 import { exposeCaller } from '../../core/messaging/caller.ts';
+import { encodeValue, isStorable } from '../../core/state/values.ts';
 import { redactedErrorText, withoutSecrets } from '../../observability/log/redact.ts';
 import { toBoundedPlainData } from '../../observability/plain.ts';
 import type { Random } from '../../world/world.ts';
-import { valueFromBytes } from '../state/valueBytes.ts';
-import { encodeValue, isStorable } from '../state/values.ts';
+import { valueFromBytes } from '../valueBytes.ts';
 
 /** Transforms an event or a context before it enters the history, for example to remove secrets. */
 export type SanitizeHistory = (value: unknown, kind: 'event' | 'context') => unknown;

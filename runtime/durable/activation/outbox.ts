@@ -32,7 +32,7 @@ import { submitEvent } from '../../jobs/task.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
 import type { World } from '../../world/world.ts';
 import { idPartOf } from '../record.ts';
-import { valueFromBytes, valueToBytes } from '../state/valueBytes.ts';
+import { valueFromBytes, valueToBytes } from '../valueBytes.ts';
 import type { Wait, WaitMonitor } from './waitMonitor.ts';
 
 export interface OutboxOptions extends Pick<World, 'clock' | 'random' | 'tracing'> {

@@ -10,14 +10,19 @@ import type { SingletonItem, StoredItem } from '../../../storage/actorStorage.ts
 import { withoutNamespace } from '../../../storage/distributed/layout.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 import type { Store } from '../../../storage/store.ts';
+import { type Finding, findBlockingFinding } from '../../core/evolution/findings.ts';
+import {
+  matchFinalState,
+  matchStoredState,
+  type StateEntry,
+  type StoredFinalState,
+} from '../../core/evolution/matchStored.ts';
 import { now } from '../../core/instance/attribution.ts';
-import { type Finding, findBlockingFinding } from '../evolution/findings.ts';
-import { matchFinalState, matchStoredState, type StateEntry, type StoredFinalState } from '../evolution/matchStored.ts';
+import { checkStoredSchedules } from '../../core/schedules/preview.ts';
+import { finishedKey } from '../../core/state/finished.ts';
+import { decodeState } from '../../core/state/values.ts';
 import { entriesOf, matchRecord, type NamedDefinition, readRecordEntry } from '../keyed/queries/storedActor.ts';
 import { attemptingProcessesKey, decodeRecord, keyOf, tryDecodeRecord } from '../record.ts';
-import { checkStoredSchedules } from '../schedules/preview.ts';
-import { finishedKey } from '../state/finished.ts';
-import { decodeState } from '../state/values.ts';
 import { isActorState } from './backup.ts';
 
 /** The stored actors that share one finding. */

@@ -1,10 +1,10 @@
 /** Decodes a batch on the actor's owner, and attributes its requests to their caller. */
 import type { AnyEventObject } from 'xstate';
 import { withCaller } from '../../core/messaging/caller.ts';
+import { decodeValue } from '../../core/state/values.ts';
 import type { Batch } from '../activation/batch.ts';
 import { isRequest, isResentDeadLetter } from '../activation/outcomes.ts';
 import { callerOfScope, localScope, scopedSender } from '../activation/requestScopes.ts';
-import { decodeValue } from '../state/values.ts';
 
 export const decodeBatch = (batch: Batch, name: string, token: string): Pick<Batch, 'sender' | 'events'> => {
   const { sender, wantsResults } = batch;

@@ -6,10 +6,10 @@
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
+import { decodeValue } from '../../core/state/values.ts';
 import { eventIdOf } from '../activation/batch.ts';
 import type { DeadLetterStore } from '../activation/deadLetters.ts';
-import { handlersSignatureOf, versionMismatchMessage } from '../evolution/eventHandlers.ts';
-import { decodeValue } from '../state/values.ts';
+import { handlersSignatureOf, versionMismatchMessage } from '../activation/eventHandlers.ts';
 import { isUnsendable } from './batchAttempts.ts';
 import type { DeliverBatch } from './router.ts';
 import type { BatchResult } from './rpc.ts';

@@ -20,12 +20,12 @@ import { Activation, type CommitDetails } from '../activation/activation.ts';
 import { ActorRecord, type PendingRecord } from '../activation/actorRecord.ts';
 import { andThen } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
+import { handlersSignatureOf } from '../activation/eventHandlers.ts';
 import type { ActorHistory } from '../activation/history.ts';
 import { isRequest } from '../activation/outcomes.ts';
 import type { SenderStatus } from '../activation/recentBatches.ts';
 import type { LostDataKind } from '../activation/requests/requestTable.ts';
 import { type PageStorage, pageLossReasons } from '../activation/requests/storedRequests.ts';
-import { handlersSignatureOf } from '../evolution/eventHandlers.ts';
 import {
   commitLimitOf,
   encodeRecord,

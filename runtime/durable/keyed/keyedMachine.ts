@@ -12,6 +12,15 @@ import type { Partition } from '../../../storage/actorStorage.ts';
 import { crashFields, errorCode, MachineStartError, toExitReason } from '../../core/errors.ts';
 import { Instance } from '../../core/instance/instance.ts';
 import type { MachineView, VisibleState } from '../../core/machine/view.ts';
+import {
+  finalStateOf,
+  finalViewOf,
+  lostOutputEvent,
+  storeWithFallbacks,
+  versionOf,
+  withoutOutput,
+} from '../../core/state/finished.ts';
+import { decodeValue, encodeValue, stateStartDepth } from '../../core/state/values.ts';
 import { countRestart } from '../../observability/metrics/metricsActor.ts';
 import { type Backoff, backoffDelayMs, describeExit, type ExitReason, isAbnormal } from '../../supervisor/model.ts';
 import type { ChildHooks } from '../../supervisor/tree.ts';
@@ -24,15 +33,6 @@ import type { Batch } from '../activation/batch.ts';
 import { restartableTag } from '../activation/deadLetters.ts';
 import { isResentDeadLetter, isResentInternalEvent } from '../activation/outcomes.ts';
 import { RecordTooLargeError, recordLimitOf, UnreadableRecordError } from '../record.ts';
-import {
-  finalStateOf,
-  finalViewOf,
-  lostOutputEvent,
-  storeWithFallbacks,
-  versionOf,
-  withoutOutput,
-} from '../state/finished.ts';
-import { decodeValue, encodeValue, stateStartDepth } from '../state/values.ts';
 import type { HangWatchdog } from './hangWatch.ts';
 import { PendingReply } from './pendingReply.ts';
 import { planRecovery, type Recovery } from './recovery.ts';

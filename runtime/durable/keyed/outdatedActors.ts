@@ -2,14 +2,14 @@
 import type { AnyStateMachine } from 'xstate';
 import { sha256Hex } from '../../../protocol/crypto.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
-import { createDummy } from '../evolution/dummies.ts';
-import { findBlockingFinding } from '../evolution/findings.ts';
-import type { StateEntry } from '../evolution/matchStored.ts';
+import { createDummy } from '../../core/evolution/dummies.ts';
+import { findBlockingFinding } from '../../core/evolution/findings.ts';
+import type { StateEntry } from '../../core/evolution/matchStored.ts';
+import { type EventSchedules, resolveSchedules } from '../../core/schedules/declared.ts';
+import { getProcessTimeZone } from '../../core/schedules/occurrences.ts';
+import { hasActiveSchedules } from '../../core/schedules/pending.ts';
+import { previewSchedules } from '../../core/schedules/preview.ts';
 import { tryDecodeRecord } from '../record.ts';
-import { type EventSchedules, resolveSchedules } from '../schedules/declared.ts';
-import { getProcessTimeZone } from '../schedules/occurrences.ts';
-import { hasActiveSchedules } from '../schedules/pending.ts';
-import { previewSchedules } from '../schedules/preview.ts';
 import { entriesOf, matchRecord, readRecordEntry } from './queries/storedActor.ts';
 import { earliestDueMs } from './storedMachine.ts';
 

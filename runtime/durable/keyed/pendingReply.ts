@@ -12,7 +12,7 @@ import type { MachineView } from '../../core/machine/view.ts';
 import { hasFailedAllGuards } from '../../core/machine/xstatePrivate.ts';
 import { warnOnce } from '../../options/warnings.ts';
 import { repliesBytesMax } from '../activation/outcomes.ts';
-import { valueToBytes } from '../state/valueBytes.ts';
+import { valueToBytes } from '../valueBytes.ts';
 
 const messageLengthMax = 1_000;
 

@@ -9,9 +9,9 @@ import type { AnyEventObject } from 'xstate';
 import type { Ownership } from '../../../storage/actorStorage.ts';
 import { deferred } from '../../../timing/promises.ts';
 import { pollUntil } from '../../../timing/waiting.ts';
+import { taskEventPrefix } from '../../core/state/storedTree.ts';
 import type { Activation, Runner } from '../activation/activation.ts';
 import { type PoisonMessageIsolator, recordedCrashesMax } from '../activation/quarantine.ts';
-import { taskEventPrefix } from '../state/storedTree.ts';
 import type { StoredMachine } from './storedMachine.ts';
 
 /** A task that is suspected of crashing the process counts as harmless once it has run for this long. */

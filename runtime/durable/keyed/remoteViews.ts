@@ -5,10 +5,10 @@ import { decodeCborKeepingBigints, encodeCbor } from '../../../bus/codec.ts';
 import { CborItem } from '../../../storage/cborItem.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { MachineView } from '../../core/machine/view.ts';
+import { withoutLiveRefs } from '../../core/state/actorRefs.ts';
+import { decodeValue, encodeValue, isStorable, stateStartDepth } from '../../core/state/values.ts';
 import { recordBytesMax } from '../record.ts';
-import { withoutLiveRefs } from '../state/actorRefs.ts';
-import { valueFromBytes } from '../state/valueBytes.ts';
-import { decodeValue, encodeValue, isStorable, stateStartDepth } from '../state/values.ts';
+import { valueFromBytes } from '../valueBytes.ts';
 
 const encodeViewFields = ({ status, value, context, tags, output }: MachineView, version: number): unknown => {
   const state = { status, value, context, tags: [...tags], version };

@@ -9,15 +9,13 @@ import { checksumBytes } from '../../../storage/entries.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
+import { findBlockingFinding } from '../../core/evolution/findings.ts';
+import { matchForRestore, type StateEntry } from '../../core/evolution/matchStored.ts';
+import { taskKeysSuffix } from '../../core/evolution/taskKeys.ts';
 import type { PersistedChild, PersistedState } from '../../core/machine/persistedState.ts';
-import type { ActorRecord } from '../activation/actorRecord.ts';
-import { findBlockingFinding } from '../evolution/findings.ts';
-import { matchForRestore, type StateEntry } from '../evolution/matchStored.ts';
-import { taskKeysSuffix } from '../evolution/taskKeys.ts';
-import { attemptingProcessesKey } from '../record.ts';
-import type { EventSchedules } from '../schedules/declared.ts';
-import { dueScheduledEvent, nextScheduledMs, skipScheduledEvent } from '../schedules/pending.ts';
-import type { StagingStore } from '../state/durable.ts';
+import type { EventSchedules } from '../../core/schedules/declared.ts';
+import { dueScheduledEvent, nextScheduledMs, skipScheduledEvent } from '../../core/schedules/pending.ts';
+import type { StagingStore } from '../../core/state/durable.ts';
 import {
   collectTimers,
   mapTimers,
@@ -25,8 +23,10 @@ import {
   taskEventPrefix,
   withoutTimers,
   withTasksMarkedFailed,
-} from '../state/storedTree.ts';
-import { decodeState, decodeValue, encodeState } from '../state/values.ts';
+} from '../../core/state/storedTree.ts';
+import { decodeState, decodeValue, encodeState } from '../../core/state/values.ts';
+import type { ActorRecord } from '../activation/actorRecord.ts';
+import { attemptingProcessesKey } from '../record.ts';
 import { retentionOf } from './retention.ts';
 
 const inputSuffix = '.input';

@@ -27,6 +27,8 @@ import type { PersistedState } from '../../core/machine/persistedState.ts';
 import { type MachineView, storedStateToView } from '../../core/machine/view.ts';
 import type { DeadLetterSource, EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
 import type { StoredEvent } from '../../core/messaging/recipient.ts';
+import { readFinalView } from '../../core/state/finished.ts';
+import { decodeState, decodeValue } from '../../core/state/values.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
 import type { ExitReason } from '../../supervisor/model.ts';
 import type { ChildHandle, ChildView, ProgramContext } from '../../supervisor/tree.ts';
@@ -35,14 +37,12 @@ import { hungAfterMsDefault } from '../../watchdog/activityBoard.ts';
 import type { Observer } from '../../world/runtimeWorld.ts';
 import { DeadLetterStore } from '../activation/deadLetters.ts';
 import { EmittedEventCursor, emittedEventsKeySuffix, missedEventsReason } from '../activation/emittedEvents.ts';
-import { handlersSignatureOf } from '../evolution/eventHandlers.ts';
+import { handlersSignatureOf } from '../activation/eventHandlers.ts';
 import { HangWatchdog } from '../keyed/hangWatch.ts';
 import { eventTimeoutMs } from '../keyed/retryBudget.ts';
 import { StorageMonitor, withBroker } from '../openStorage.ts';
 import { type KeyedRecord, recordLimitOf, waitingStatusText } from '../record.ts';
-import { readFinalView } from '../state/finished.ts';
-import { valueToBytes } from '../state/valueBytes.ts';
-import { decodeState, decodeValue } from '../state/values.ts';
+import { valueToBytes } from '../valueBytes.ts';
 import {
   eventKey,
   formatOrigin,

@@ -8,9 +8,9 @@
 import type { SingletonRecord } from '../../../storage/distributed/singleton/singletonRecord.ts';
 import { decodeEntry, encodeEntry } from '../../../storage/entries.ts';
 import type { StoreValue } from '../../../storage/store.ts';
-import type { StateEntry } from '../evolution/matchStored.ts';
-import { findInvalidStateField } from '../state/restore.ts';
-import { mapTimers } from '../state/storedTree.ts';
+import type { StateEntry } from '../../core/evolution/matchStored.ts';
+import { findInvalidStateField } from '../../core/state/restore.ts';
+import { mapTimers } from '../../core/state/storedTree.ts';
 
 /** Clocks that differ by less than this count as equal. */
 const skewMinMs = 1_000;

@@ -9,10 +9,7 @@ import { CborItem, toByteString } from '../../../../storage/cborItem.ts';
 import { checksumBytes, decodeEntry } from '../../../../storage/entries.ts';
 import type { Store, StoreValue } from '../../../../storage/store.ts';
 import type { AnyDefinition } from '../../../core/definition/define.ts';
-import type { PersistedState } from '../../../core/machine/persistedState.ts';
-import { type MachineView, storedStateToView, type VisibleState } from '../../../core/machine/view.ts';
-import type { KeyStatus } from '../../../core/messaging/keyedActors.ts';
-import { type Finding, findBlockingFinding } from '../../evolution/findings.ts';
+import { type Finding, findBlockingFinding } from '../../../core/evolution/findings.ts';
 import {
   type MatchedDefinition,
   matchFinalState,
@@ -20,12 +17,15 @@ import {
   type StateEntry,
   type StateMatch,
   type StoredFinalState,
-} from '../../evolution/matchStored.ts';
-import { outlinePrefixOf } from '../../evolution/outline.ts';
-import { type TaskKeys, taskKeysSuffix } from '../../evolution/taskKeys.ts';
+} from '../../../core/evolution/matchStored.ts';
+import { outlinePrefixOf } from '../../../core/evolution/outline.ts';
+import { type TaskKeys, taskKeysSuffix } from '../../../core/evolution/taskKeys.ts';
+import type { PersistedState } from '../../../core/machine/persistedState.ts';
+import { type MachineView, storedStateToView, type VisibleState } from '../../../core/machine/view.ts';
+import type { KeyStatus } from '../../../core/messaging/keyedActors.ts';
+import { versionOf } from '../../../core/state/finished.ts';
+import { decodeState, decodeValue, undefinedField } from '../../../core/state/values.ts';
 import { decodeRecord, type KeyedRecord } from '../../record.ts';
-import { versionOf } from '../../state/finished.ts';
-import { decodeState, decodeValue, undefinedField } from '../../state/values.ts';
 
 export interface StoredActor extends VisibleState {
   readonly key: string;

@@ -4,6 +4,7 @@ import type { HistoryStep } from '../../../../protocol/supervisor/verbs.ts';
 import type { HistoryLog, RecordSource } from '../../../../storage/actorStorage.ts';
 import { coalesced } from '../../../../timing/promises.ts';
 import type { AnyDefinition } from '../../../core/definition/define.ts';
+import { findBlockingFinding } from '../../../core/evolution/findings.ts';
 import type { MachineView } from '../../../core/machine/view.ts';
 import type {
   HistoryQuery,
@@ -12,10 +13,9 @@ import type {
   KeysQuery,
   StoredActors,
 } from '../../../core/messaging/keyedActors.ts';
+import { pendingWorkOf } from '../../../core/state/pendingWork.ts';
 import { decodeSteps, historySuffix } from '../../activation/history.ts';
-import { findBlockingFinding } from '../../evolution/findings.ts';
 import { decodeRecord } from '../../record.ts';
-import { pendingWorkOf } from '../../state/pendingWork.ts';
 import { KeyIndex } from './keyIndex.ts';
 import { matchRecord, readRecordEntry, storedView } from './storedActor.ts';
 

@@ -12,7 +12,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { type ActorSystem, delay, type PersistedState } from '../../../../index.ts';
-import { decodeState } from '../../../../runtime/durable/state/values.ts';
+import { decodeState } from '../../../../runtime/core/state/values.ts';
 import { reshard } from '../../../../storage/commitLog/resharding.ts';
 import { hashSlotCount, shardConfig } from '../../../../storage/distributed/layout.ts';
 import { decodeEntry } from '../../../../storage/entries.ts';

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
 import { defineActor } from '../../../../../index.ts';
-import { findBlockingFinding } from '../../../../../runtime/durable/evolution/findings.ts';
+import { findBlockingFinding } from '../../../../../runtime/core/evolution/findings.ts';
 import { KeyIndex } from '../../../../../runtime/durable/keyed/queries/keyIndex.ts';
 import {
   createListReader,

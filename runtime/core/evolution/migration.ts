@@ -1,0 +1,43 @@
+/** Runs a definition's `migrate` function on a stored state. */
+import { errorText } from '../../../protocol/errors.ts';
+import type { DelayedEvent, PersistedChild, PersistedState } from '../machine/persistedState.ts';
+import { type DurableOptions, findInvalidStateField } from '../state/restore.ts';
+import { collectChildren, collectTimers, mapDescendants, mapTimers } from '../state/storedTree.ts';
+
+/** @throws an Error that explains why the value is not a state */
+export const validateState = (state: unknown): PersistedState => {
+  const fault = findInvalidStateField(state);
+  if (fault !== undefined) throw new Error(`the stored state ${fault}`);
+  return state as PersistedState;
+};
+
+const comparisonKeyOf = (work: DelayedEvent | PersistedChild): string =>
+  JSON.stringify([work.id, work.origin, 'event' in work ? work.event.type : work.source]);
+
+/**
+ * Returns the state in the definition's version.
+ * @throws an Error that explains why that is not possible
+ */
+export const migrateState = (options: DurableOptions, version: number, state: PersistedState): PersistedState => {
+  const { version: targetVersion, migrate, renamed } = options;
+  const needsOnlyRenames = migrate === undefined && renamed !== undefined && version < targetVersion;
+  if (version === targetVersion || needsOnlyRenames) return state;
+  const versionText = `of version ${version}, not ${targetVersion}`;
+  if (migrate === undefined)
+    throw new Error(`the stored state is ${versionText}, and the definition has no \`migrate\``);
+  const keysBeforeMigration = new Set(
+    [...collectTimers(state), ...collectChildren(state).values()].map(comparisonKeyOf),
+  );
+  // Drop the origin of any timer or child that the migration has changed, so that it is matched by its new id instead.
+  const dropOriginIfChanged = <T extends DelayedEvent | PersistedChild>(work: T): T => {
+    const { origin: _, ...rest } = work;
+    return keysBeforeMigration.has(comparisonKeyOf(work)) ? work : (rest as T);
+  };
+  let migrated: unknown;
+  try {
+    migrated = migrate(state, version);
+  } catch (error) {
+    throw new Error(`the stored state is ${versionText}, and its migration failed: ${errorText(error)}`);
+  }
+  return mapTimers(mapDescendants(validateState(migrated), dropOriginIfChanged), dropOriginIfChanged);
+};

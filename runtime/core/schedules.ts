@@ -1,0 +1,166 @@
+/**
+ * Sends scheduled events to a durable actor. The definition gives a cron pattern or a date, or computes one from the
+ * state. A computed time needs no list of reminders, because an event that changes the state also sets, moves or
+ * cancels it. An actor that missed a time receives the event once when it runs again.
+ */
+import type { Store } from '../../storage/store.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { Timeout } from '../../timing/timeout.ts';
+import type { World } from '../world/world.ts';
+import { now } from './instance/attribution.ts';
+import { type EventSchedules, resolveSchedules, type ScheduleState, type TimesFor } from './schedules/declared.ts';
+import { deriveSchedules } from './schedules/derive.ts';
+import { nextOccurrenceAfter } from './schedules/occurrences.ts';
+import {
+  afterSending,
+  earliestDueMs,
+  findChangedEntries,
+  lastDueMs,
+  nextDueMs,
+  type PendingSchedule,
+  readPendingSchedules,
+  scheduleKeysOf,
+  withoutFutureTimes,
+} from './schedules/pending.ts';
+
+/**
+ * Sends a due event. If several occurrences were missed, `atMs` is the earliest, and `lateMs` is the time since the
+ * latest.
+ */
+type ScheduledEventSender = (event: { readonly type: string; readonly atMs: number; readonly lateMs: number }) => void;
+
+/** The wall clock is checked at least this often, because timers stop while the computer is suspended. */
+const checkIntervalMs = 60_000;
+
+/**
+ * Returns the next occurrence of each scheduled event of an actor in this state, earliest first. For example,
+ * `timesOf(booking, await system.actor(booking, 'b-17').snapshot())` returns
+ * `[{ type: 'remind', atMs: 1774800000000 }]`.
+ */
+export const timesOf = <State extends ScheduleState>(
+  definition: { readonly every?: TimesFor<State> },
+  state: NoInfer<State>,
+  afterMs: number = now(),
+): readonly { readonly type: string; readonly atMs: number }[] =>
+  Object.entries((definition.every ?? {}) as EventSchedules)
+    .flatMap(([type, time = '']) =>
+      resolveSchedules(time, state).map((zonedTime) => ({ type, atMs: nextOccurrenceAfter(zonedTime, afterMs) ?? 0 })),
+    )
+    .filter(({ atMs }) => atMs > 0)
+    .sort((a, b) => a.atMs - b.atMs);
+
+interface ScheduleOwner {
+  readonly definition: { readonly name: string };
+  readonly id: string;
+  /** When the current definition took over, if that was before this incarnation started. */
+  readonly deployedAtMs: number | undefined;
+  /** Returns the machine's current snapshot. */
+  look(): ScheduleState & { readonly status: string };
+}
+
+export class ScheduleRunner {
+  readonly #schedules: EventSchedules;
+  readonly #owner: ScheduleOwner;
+  readonly #clock: Clock;
+  readonly #store: Store;
+  readonly #send: ScheduledEventSender;
+  readonly #dependsOnState: boolean;
+  /** The schedules that the actor is waiting for. Undefined until they are first computed. */
+  #pendingSchedules: readonly PendingSchedule[] | undefined;
+  #savedSchedules: readonly PendingSchedule[] | undefined;
+  /** The state from which the times were computed. */
+  #lastState: ScheduleState | undefined;
+  readonly #nextCheck: Timeout;
+  /** When the earliest of the saved schedules is due. */
+  #dueMs = Number.POSITIVE_INFINITY;
+  #hasFinished = false;
+
+  constructor(
+    times: EventSchedules,
+    owner: ScheduleOwner,
+    { clock, store }: Pick<World, 'clock' | 'store'>,
+    send: ScheduledEventSender,
+  ) {
+    this.#schedules = times;
+    this.#owner = owner;
+    this.#clock = clock;
+    this.#nextCheck = new Timeout(clock);
+    this.#store = store;
+    this.#send = send;
+    this.#dependsOnState = Object.values(times).some((time) => typeof time === 'function');
+  }
+
+  /** Returns the schedules that are at least `lateMs` late, earliest first. */
+  findDue(lateMs: number): readonly PendingSchedule[] {
+    const nowMs = this.#clock.now();
+    if (this.#dueMs > nowMs - lateMs) return [];
+    return (this.#pendingSchedules ?? [])
+      .filter((schedule) => nextDueMs(schedule, nowMs) <= nowMs - lateMs)
+      .sort((a, b) => nextDueMs(a, nowMs) - nextDueMs(b, nowMs));
+  }
+
+  /** Sends the event of a due schedule, unless the state has cancelled that schedule since. */
+  send(dueSchedule: PendingSchedule): void {
+    if (this.#pendingSchedules?.includes(dueSchedule) !== true) return;
+    const nowMs = this.#clock.now();
+    const sent = afterSending(dueSchedule, nowMs);
+    this.#pendingSchedules = this.#pendingSchedules.map((schedule) => (schedule === dueSchedule ? sent : schedule));
+    const atMs = nextDueMs(dueSchedule, nowMs);
+    this.#send({ type: sent.type, atMs, lateMs: Math.floor(nowMs - (lastDueMs(dueSchedule, nowMs) ?? atMs)) });
+    // Store the new time only after sending, so that the event is sent again if the process dies in between.
+    this.save();
+  }
+
+  /**
+   * Computes and validates the times for the current state, and stores nothing.
+   * @throws DefinitionError if the state yields an invalid time
+   */
+  derive(): void {
+    if (!this.#dependsOnState && this.#lastState !== undefined) return;
+    const state = this.#owner.look();
+    if (state === this.#lastState || state.status !== 'active') return;
+    const nowMs = this.#clock.now();
+    const previousSchedules =
+      this.#pendingSchedules ??
+      withoutFutureTimes(readPendingSchedules(this.#schedules, this.#store, this.#owner.id), nowMs);
+    this.#pendingSchedules = deriveSchedules(this.#schedules, {
+      actorName: this.#owner.definition.name,
+      state,
+      previous: previousSchedules,
+      nowMs,
+      // The first state of an incarnation is the one that the stored schedules were derived from.
+      deployedAtMs: this.#lastState === undefined ? (this.#owner.deployedAtMs ?? nowMs) : undefined,
+    });
+    this.#lastState = state;
+  }
+
+  /** Stores the times if they have changed, and waits for the earliest. */
+  save(): void {
+    const schedules = this.#pendingSchedules;
+    if (schedules === undefined || schedules === this.#savedSchedules || this.#hasFinished) return;
+    const { id, deployedAtMs = this.#clock.now() } = this.#owner;
+    const entries = findChangedEntries(this.#schedules, this.#store, id, schedules, deployedAtMs);
+    if (entries !== undefined) this.#store.putAll(entries);
+    this.#savedSchedules = schedules;
+    this.#waitForNext(schedules);
+  }
+
+  #waitForNext(schedules: readonly PendingSchedule[]): void {
+    const nowMs = this.#clock.now();
+    this.#dueMs = earliestDueMs(schedules, nowMs);
+    this.#nextCheck.start(Math.min(checkIntervalMs, Math.max(0, this.#dueMs - nowMs)), () => {
+      // One check sends one event, so that each event's state is validated and saved separately.
+      const [dueSchedule] = this.findDue(0);
+      if (dueSchedule !== undefined) return this.send(dueSchedule);
+      this.#pendingSchedules = withoutFutureTimes(schedules, this.#clock.now());
+      if (this.#pendingSchedules === schedules) this.#waitForNext(schedules);
+      else this.save();
+    });
+  }
+
+  /** Deletes the stored times, because the actor has finished. */
+  deleteStored(): void {
+    this.#hasFinished = true;
+    for (const key of scheduleKeysOf(this.#owner.id)) this.#store.delete(key);
+  }
+}

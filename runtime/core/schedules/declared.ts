@@ -1,0 +1,53 @@
+/** The schedules that a definition declares in `every`, and their evaluation for a state. */
+import { errorText } from '../../../protocol/errors.ts';
+import { DefinitionError } from '../errors.ts';
+import { nextOccurrenceAfter, type ZonedSchedule } from './occurrences.ts';
+
+/** A cron pattern such as `0 7 * * 1`, or an ISO 8601 date. The default time zone is that of the process. */
+export type ScheduleTime = string | { readonly at: string; readonly timeZone: string };
+
+/** Computes times from the state. The event for a date in the past is sent at once. */
+export type TimesIn<State> = (state: State) => ScheduleTime | readonly ScheduleTime[] | undefined | false;
+
+/** The part of a snapshot from which times are computed. */
+export interface ScheduleState {
+  readonly value: unknown;
+  readonly context: unknown;
+}
+
+/** An actor's schedules by event type. Each is a fixed time, or a function that computes times from the state. */
+export type TimesFor<State> = Readonly<Record<string, ScheduleTime | TimesIn<State> | undefined>>;
+export type EventSchedules = TimesFor<ScheduleState>;
+
+/** The maximum number of schedules for one event type. It is limited because every activation evaluates all of them. */
+const schedulesPerEventMax = 100;
+
+export const toZonedSchedule = (time: ScheduleTime): ZonedSchedule => (typeof time === 'string' ? { at: time } : time);
+
+/** @throws DefinitionError for an unknown event type, or a time that is neither a pattern nor a date */
+export const checkSchedules = (actor: string, times: EventSchedules | undefined, events: readonly string[]): void => {
+  for (const [type, time] of Object.entries(times ?? {})) {
+    if (!events.includes(type)) throw new DefinitionError(actor, 'every', `'${type}' is not an event of its machine`);
+    if (typeof time !== 'function')
+      withDefinitionErrors(actor, type, () => nextOccurrenceAfter(toZonedSchedule(time ?? ''), 0));
+  }
+};
+
+export const withDefinitionErrors = <T>(actor: string, type: string, run: () => T): T => {
+  try {
+    return run();
+  } catch (error) {
+    throw new DefinitionError(actor, 'every', `${type}: ${errorText(error)}`);
+  }
+};
+
+export const resolveSchedules = (
+  time: ScheduleTime | TimesIn<ScheduleState>,
+  state: ScheduleState,
+): readonly ZonedSchedule[] => {
+  const times = typeof time === 'function' ? time(state) : time;
+  const schedules = [times || []].flat().filter(Boolean).map(toZonedSchedule);
+  if (schedules.length > schedulesPerEventMax)
+    throw new RangeError(`${schedules.length} times exceed the limit of ${schedulesPerEventMax}`);
+  return schedules;
+};

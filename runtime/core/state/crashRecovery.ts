@@ -1,0 +1,124 @@
+/**
+ * Decides what happens to the task or the timer that caused a crash. The next incarnation resumes from the last good
+ * state, in which the cause is still pending. Left as it is, it would repeat a side effect and crash the actor
+ * endlessly.
+ */
+import type { AnyActorRef, AnyEventObject } from 'xstate';
+import { isMachine } from '../definition/machineNames.ts';
+import { placeholderKind } from '../definition/placeholder.ts';
+import { createErrorEvent, isPromiseResult, logicOf } from '../machine/xstatePrivate.ts';
+import { type CapturedChild, type CapturedState, isActive, isIdempotent } from './capturedState.ts';
+import type { MachineState } from './machineState.ts';
+import { nextRetry, nextTaskRetry, type RestoreOptions } from './restore.ts';
+
+/** What triggered a dispatch: an event between two actors, or the restart of the child `target` during a restore. */
+export interface DispatchCause {
+  readonly source?: AnyActorRef | undefined;
+  readonly target: AnyActorRef;
+  readonly event?: AnyEventObject;
+  readonly step?: 'interrupt' | 'restart';
+}
+
+export interface Crash {
+  readonly error: unknown;
+  readonly cause: DispatchCause;
+  /** The last event that the root machine began to handle in this dispatch. */
+  readonly handling: AnyEventObject | undefined;
+  /** Whether the new state could not be stored. Repeating the dispatch would fail in the same way. */
+  readonly isUnstorable: boolean;
+  readonly nowMs: number;
+}
+
+export interface CrashRecoveryPlan {
+  /** The last good state, without a timer that has become a dead letter. */
+  readonly captured: CapturedState;
+  readonly deadLetter?: AnyEventObject;
+}
+
+/**
+ * How many times a failing idempotent task runs by default. The number is low, because each attempt repeats a side
+ * effect.
+ */
+const defaultTaskAttempts = 3;
+/**
+ * How many times a timer whose handler crashes is fired. With backoff, this spans about a minute, which outlasts a
+ * short outage.
+ */
+const timerAttemptsMax = 8;
+
+/**
+ * Finds the timer or task that caused a crash, and records in `state` whether it is retried or abandoned. Returns
+ * undefined if an external event is to blame, because such an event is not repeated.
+ */
+export const planCrashRecovery = (
+  state: MachineState,
+  captured: CapturedState,
+  crash: Crash,
+  { idempotent = [], attempts = defaultTaskAttempts, backoff }: RestoreOptions = {},
+): CrashRecoveryPlan | undefined => {
+  const { cause, isUnstorable, nowMs } = crash;
+  const timer = captured.delayed.find(({ send }) => send.event === cause.event && send.source === cause.source);
+  if (timer !== undefined) {
+    const { event } = timer.send;
+    const retry = nextRetry(state.retries.get(event), nowMs);
+    state.retries.set(event, retry);
+    if (!isUnstorable && retry.failures < timerAttemptsMax) return { captured };
+    return {
+      captured: { ...captured, delayed: captured.delayed.filter((delay) => delay !== timer) },
+      deadLetter: event,
+    };
+  }
+  const child = captured.children.find(
+    (candidate) => isRunningTask(candidate) && (candidate.actor === cause.source || candidate.actor === cause.target),
+  );
+  if (child === undefined) return undefined;
+  const { actor } = child;
+  const lastRetry = state.retries.get(actor);
+  const taskRetry = nextTaskRetry(lastRetry, nowMs, backoff);
+  const mayRetry = isIdempotent(child, captured, idempotent) && taskRetry.failures < attempts;
+  const recovery = chooseRecovery(child, crash, mayRetry);
+  const deadLetter = deadLetterEventOf(child, crash);
+  if (recovery === 'report' || recovery === 'drop') {
+    state.markFailed(captured, child, recovery, deadLetter.type);
+    return { captured, deadLetter };
+  }
+  const retry = recovery === 'retry' ? taskRetry : nextRetry(lastRetry, nowMs);
+  state.retries.set(actor, retry);
+  // A subscription is retried indefinitely, so only the first of its consecutive failures becomes a dead letter.
+  return recovery === 'retry' || retry.failures > 1 ? { captured } : { captured, deadLetter };
+};
+
+const deadLetterEventOf = (
+  { actor, path }: CapturedChild,
+  { error, handling, isUnstorable }: Crash,
+): AnyEventObject => {
+  const failure = createErrorEvent(path[0] ?? actor.id, error);
+  if (isUnstorable) return failure;
+  const { status, output } = actor.getSnapshot();
+  // If a nested task succeeded and its child machine then crashed, the root sees only the child's error. Store the
+  // task's result as the dead letter instead, so that resending it continues the workflow.
+  const isResultLost = status === 'done' && path.length > 1 && handling?.type === failure.type;
+  return isResultLost ? { type: `xstate.done.actor.${path.join('/')}`, output } : (handling ?? failure);
+};
+
+const isRunningTask = (child: CapturedChild): boolean => isActive(child) && !isMachine(logicOf(child.actor));
+
+/**
+ * Decides what happens to the child after the restart. `retry` and `resubscribe` run it again. `report` sends an
+ * `InterruptedError` to its `onError`. `drop` does neither, because the machine has already received the child's error.
+ */
+const chooseRecovery = (
+  { actor }: CapturedChild,
+  crash: Crash,
+  mayRetry: boolean,
+): 'retry' | 'resubscribe' | 'report' | 'drop' => {
+  const { cause, error, isUnstorable } = crash;
+  if (cause.step === 'interrupt') return 'drop';
+  if (isUnstorable) return 'report';
+  const snapshot = actor.getSnapshot();
+  const hasResult =
+    placeholderKind(logicOf(actor)) === 'task' || isPromiseResult(cause.event) || snapshot.status === 'done';
+  if (!hasResult) return 'resubscribe';
+  if (mayRetry) return 'retry';
+  return snapshot.status === 'error' && Object.is(snapshot.error, error) ? 'drop' : 'report';
+};

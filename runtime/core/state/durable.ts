@@ -1,0 +1,415 @@
+/**
+ * Stores the state of a durable actor after each dispatch that changes it, so that the next incarnation resumes from
+ * there (docs/durable.md). If a state cannot be restored, the actor either refuses to start, or starts from scratch and
+ * keeps the old state under another key.
+ *
+ * Format: the entry `actor.<id>` holds `{version, state}`. `version` is that of the definition, and `state` is a
+ * `PersistedState` (restore.ts), encoded as values.ts describes. Releases up to 0.4 wrote only its fields `value`,
+ * `context`, `history`, `delayed` and `invoked`. An actor that runs under another child name adds the name of its
+ * `definition` to the entry, which releases up to 0.6 drop. `actor.<id>.v<version>` holds the state of a later version after a
+ * rollback, and setAside.ts describes the states that were set aside. `actor.<id>.deferred` lists the deferred
+ * events, each as `{event, attempts}` and encoded like a state.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { errorText, IsochronError } from '../../../protocol/errors.ts';
+import { StoreError } from '../../../storage/errors.ts';
+import type { Store, StoreValue } from '../../../storage/store.ts';
+import type { World } from '../../world/world.ts';
+import type { AnyDefinition } from '../definition/define.ts';
+import { DefinitionError } from '../errors.ts';
+import { type Finding, findBlockingFinding } from '../evolution/findings.ts';
+import { matchForRestore, type StateEntry, type StateMatch } from '../evolution/matchStored.ts';
+import { currentIdempotencyKeys, type TaskKeys, taskKeysSuffix } from '../evolution/taskKeys.ts';
+import { deepCopy } from '../machine/deepCopy.ts';
+import type { PersistedState } from '../machine/persistedState.ts';
+import type { VisibleState } from '../machine/view.ts';
+import { finishedKey, versionOf } from './finished.ts';
+import { type DurableOptions, findInvalidStateField } from './restore.ts';
+import { isRecoverable, readSetAside, type SetAsideState, setAsideEntries } from './setAside.ts';
+import { copyState, type StateCopy, UnstorableError } from './values.ts';
+
+/** An actor's stored state is unusable, and its definition forbids starting from scratch. */
+class StateUnreadableError extends IsochronError {
+  constructor(id: string, reason: string) {
+    super('STATE_UNREADABLE', 500, `'${id}' does not start without its state: ${reason}`, { details: { id } });
+  }
+}
+
+const keyPrefix = 'actor.';
+/** The bytes that an entry needs besides its state. */
+const envelopeBytesMax = 192;
+
+/** A store that buffers its entries until a commit, and therefore needs to serialise only the last state. */
+export interface StagingStore extends Store {
+  /**
+   * Like `put`, for a validated value that the caller will never change.
+   * @param bytesMax an upper bound of the value's size in CBOR
+   */
+  stage(key: string, value: StoreValue, bytesMax: number): void;
+  /** Validates and serialises the machine's state in one pass. If it returns false, the caller must copy and `stage` it. */
+  putPlainState(entry: StateEntry): boolean;
+}
+
+const isStaging = (store: Store): store is StagingStore => 'stage' in store;
+
+/** A previously rejected state that this definition can resume from, together with its migrated form. */
+interface UsableState {
+  readonly entry: SetAsideState;
+  readonly state: PersistedState;
+}
+
+interface SetAsideOptions {
+  /** Whether another version of the definition may later resume from the state that is set aside. */
+  readonly mayRecover: boolean;
+  /** The state to resume from instead of the rejected state. By default, the actor starts from scratch. */
+  readonly replacement?: UsableState | undefined;
+}
+
+/**
+ * A state that was set aside is restored automatically only within this time. After that, the actor's newer state is
+ * probably more valuable.
+ */
+const rollbackWindowMs = 7 * 24 * 3_600_000;
+
+const storedVersionOf = (stored: StoreValue): number => (stored as Partial<StateEntry> | null)?.version ?? 0;
+
+const reportedFindings = new WeakMap<object, Set<string>>();
+
+/** One finding may apply to thousands of actors, so it is logged only once for each machine. */
+const isFirstReport = ({ machine }: AnyDefinition, reason: string): boolean => {
+  const reportedReasons = reportedFindings.get(machine) ?? new Set();
+  const isFirst = !reportedReasons.has(reason);
+  reportedFindings.set(machine, reportedReasons.add(reason));
+  return isFirst;
+};
+
+export type DurableWorld = Pick<World, 'store' | 'log' | 'metrics' | 'clock'>;
+
+/** The stored state of one actor. */
+export class DurableState {
+  readonly #definition: AnyDefinition;
+  readonly #key: string;
+  readonly #options: DurableOptions;
+  readonly #world: DurableWorld;
+  /** Lets `isochron check` find the definition of an actor that runs under another child name. */
+  readonly #nameField: { readonly definition: string } | undefined;
+  #isStoreFailing = false;
+  /** The idempotency keys under the current ids of their tasks, to write together with the next state. */
+  #stagedIdempotencyKeys: TaskKeys | undefined;
+  /** The deferred events to write together with the next state. */
+  #stagedDeferredEvents: readonly StoreValue[] | undefined;
+
+  constructor(definition: AnyDefinition, id: string, options: DurableOptions, world: DurableWorld) {
+    this.#definition = definition;
+    this.#key = `${keyPrefix}${id}`;
+    this.#options = options;
+    // An id is `<process>/<child name>`, and has a third part for a keyed actor, whose child name is its definition's.
+    const [, childName, token] = id.split('/');
+    this.#nameField =
+      childName === definition.name || token !== undefined ? undefined : { definition: definition.name };
+    this.#world = world;
+  }
+
+  /** Returns the state to resume from, or undefined if there is none or it is incompatible. */
+  load(): PersistedState | undefined {
+    const { log, store } = this.#world;
+    const keys = store.get(this.#key + taskKeysSuffix) as TaskKeys | undefined;
+    const { state, findings } = this.#read(keys);
+    const blocker = findBlockingFinding(findings);
+    if (blocker !== undefined) return this.#replaceIncompatibleState(blocker);
+    for (const { why: reason } of findings)
+      if (isFirstReport(this.#definition, reason)) log.warn('state_mismatch', { why: reason });
+    if (state !== undefined && keys !== undefined) this.#stagedIdempotencyKeys = currentIdempotencyKeys(state, keys);
+    return this.#recoverRejectedState(state) ?? state;
+  }
+
+  /**
+   * Sets an incompatible state aside. Returns an earlier set-aside state if this definition can use one, as after a
+   * rollback.
+   * @throws StateUnreadableError unless the actor may start from scratch
+   */
+  #replaceIncompatibleState({ severity, why: reason }: Finding): PersistedState | undefined {
+    const { unreadable = severity === 'ambiguous' ? 'refuse' : 'restart' } = this.#options;
+    if (unreadable === 'refuse') throw this.#unreadableError(reason);
+    const usableState = this.#findUsableState();
+    this.reject(reason, { mayRecover: true, replacement: usableState });
+    return usableState?.state;
+  }
+
+  /**
+   * Finds a set-aside state that matches this definition. A rollback prefers the state from before the faulty
+   * deployment. Otherwise, the newest state wins.
+   */
+  #findUsableState(): UsableState | undefined {
+    const usableStates = readSetAside(this.#world.store, this.#key)
+      .filter(isRecoverable)
+      .flatMap((entry) => {
+        // Match a copy, because a migration may mutate its argument, and the entry may be written back to the store.
+        const { state } = matchForRestore(this.#definition, deepCopy(entry.stored) as Partial<StateEntry>);
+        return state === undefined ? [] : { entry, state };
+      });
+    return usableStates.find(({ entry }) => this.#isRollbackTo(entry)) ?? usableStates.at(-1);
+  }
+
+  #isRollbackTo({ isOriginal = false, stored, atMs }: SetAsideState): boolean {
+    const isRecent = this.#world.clock.now() - atMs < rollbackWindowMs;
+    return isOriginal && isRecent && storedVersionOf(stored) === this.#options.version;
+  }
+
+  /**
+   * Returns a set-aside state to use instead of `current`, if any. The application's `recover` function chooses between
+   * them. Without that function, the set-aside state is used only in a rollback.
+   * @throws what `recover` throws, in which case nothing is changed
+   */
+  #recoverRejectedState(current: PersistedState | undefined): PersistedState | undefined {
+    const usableState = this.#findUsableState();
+    if (usableState === undefined) return undefined;
+    const { recover, unreadable } = this.#options;
+    if (recover !== undefined) {
+      const state = recover(usableState.state, current);
+      const fault = findInvalidStateField(state);
+      if (fault !== undefined)
+        throw new DefinitionError(this.#definition.name, 'durable.recover', `returned a value that ${fault}`);
+      this.#setAside('replaced by `recover`', { mayRecover: false, replacement: { ...usableState, state } });
+      return state;
+    }
+    if (unreadable !== 'restart' && this.#isRollbackTo(usableState.entry)) {
+      this.#setAside('replaced in a rollback', { mayRecover: true, replacement: usableState });
+      return usableState.state;
+    }
+    this.#world.log.warn('state_recoverable', { key: `${this.#key}.rejected` });
+    return undefined;
+  }
+
+  /**
+   * Archives the current state under another key. If a later version wrote the state, a copy is also kept for when that
+   * version is deployed again.
+   */
+  #setAside(reason: string, { mayRecover, replacement }: SetAsideOptions): void {
+    const { clock, log, store } = this.#world;
+    const { version } = this.#options;
+    const stored = store.get(this.#key) ?? null;
+    const isLaterVersion = storedVersionOf(stored) > version;
+    const wasStartedFromScratch = replacement?.entry.isOriginal === true;
+    const isRecoverable = mayRecover && !isLaterVersion;
+    const newestState = {
+      why: reason,
+      atMs: clock.now(),
+      stored,
+      isRecoverable,
+      isOriginal: isRecoverable && !wasStartedFromScratch,
+    };
+    // Clear `isOriginal` on the states that are newer than the recovered one, or the next start would roll back to
+    // them.
+    const earlierStates = readSetAside(store, this.#key)
+      .filter((entry) => !isDeepStrictEqual(entry, replacement?.entry))
+      .map((entry) => (replacement && entry.atMs >= replacement.entry.atMs ? { ...entry, isOriginal: false } : entry));
+    store.putAll({
+      ...setAsideEntries(this.#key, earlierStates, newestState),
+      ...(isLaterVersion && {
+        [this.#versionedKey(storedVersionOf(stored))]: {
+          ...(stored as object),
+          ...(wasStartedFromScratch && { isFromScratch: wasStartedFromScratch }),
+        },
+      }),
+      ...(replacement && { [this.#key]: { version, state: this.#copyState(replacement.state).value } }),
+    });
+    if (replacement === undefined) store.delete(this.#key);
+    else log.info('state_recovered');
+  }
+
+  /** @throws DefinitionError if part of the state cannot be stored, or the state is too large */
+  save(state: PersistedState): void {
+    const { version, except = [] } = this.#options;
+    const retainedState = except.length === 0 ? state : { ...state, context: omitFields(state.context, except) };
+    const { store } = this.#world;
+    const isStored =
+      this.#stagedDeferredEvents === undefined &&
+      isStaging(store) &&
+      store.putPlainState({ version, state: retainedState, ...this.#nameField });
+    if (!isStored) {
+      const { value, bytesMax } = this.#copyState(retainedState);
+      this.#put(this.#key, { version, state: value, ...this.#nameField }, bytesMax + envelopeBytesMax);
+    }
+    if (this.#stagedIdempotencyKeys === undefined) return;
+    this.#put(this.#key + taskKeysSuffix, this.#stagedIdempotencyKeys);
+    this.#stagedIdempotencyKeys = undefined;
+  }
+
+  /**
+   * Stores the final state.
+   * @throws DefinitionError like `save`
+   */
+  saveFinal(state: VisibleState): void {
+    this.#put(
+      finishedKey(this.#key.slice(keyPrefix.length)),
+      this.#copyState({ ...state, ...versionOf(this.#definition), ...this.#nameField }).value,
+    );
+  }
+
+  get #deferredKey(): string {
+    return `${this.#key}.deferred`;
+  }
+
+  loadDeferred(): readonly StoreValue[] {
+    return (this.#world.store.get(this.#deferredKey) ?? []) as readonly StoreValue[];
+  }
+
+  /** Returns false, and stores nothing, if the events are too large. */
+  saveDeferred(events: readonly StoreValue[]): boolean {
+    const previousEvents = this.#stagedDeferredEvents;
+    try {
+      this.stageDeferred(events);
+      this.flushDeferred();
+      return true;
+    } catch (error) {
+      if (!(error instanceof DefinitionError)) throw error;
+      this.#stagedDeferredEvents = previousEvents;
+      return false;
+    }
+  }
+
+  /** Makes the next write include these events, so that an event's removal and its effect are stored atomically. */
+  stageDeferred(events: readonly StoreValue[]): void {
+    this.#stagedDeferredEvents = events;
+  }
+
+  /** Writes the staged deferred events, unless they were already written together with a state. */
+  flushDeferred(): void {
+    if (this.#stagedDeferredEvents !== undefined) this.#put(this.#deferredKey, this.#stagedDeferredEvents);
+  }
+
+  forgetDeferred(): void {
+    this.#stagedDeferredEvents = undefined;
+    this.#tryWrite(() => this.#world.store.delete(this.#deferredKey));
+  }
+
+  /**
+   * Writes an entry. A disk failure is only logged: the actor keeps running, and its next change writes the whole state
+   * again.
+   */
+  #put(key: string, entry: StoreValue, bytesMax = Number.POSITIVE_INFINITY): void {
+    const { store } = this.#world;
+    try {
+      if (this.#stagedDeferredEvents !== undefined)
+        store.putAll({ [this.#deferredKey]: this.#stagedDeferredEvents, [key]: entry });
+      else if (isStaging(store)) store.stage(key, entry, bytesMax);
+      else store.put(key, entry);
+      this.#stagedDeferredEvents = undefined;
+    } catch (error) {
+      if (error instanceof StoreError && error.code === 'STORE_INVALID')
+        throw this.#unstorableError(error.message.split(`${key}: `).at(-1));
+      this.#reportStoreFailure(error);
+      return;
+    }
+    if (this.#isStoreFailing) this.#world.log.info('store_recovered');
+    this.#isStoreFailing = false;
+  }
+
+  /** Deletes the state, so that the next actor with this id starts from scratch. */
+  forget(): void {
+    this.#tryWrite(() => this.#world.store.delete(this.#key));
+  }
+
+  /**
+   * Logs why a state is not used, and sets it aside.
+   * @throws StateUnreadableError if the definition forbids starting from scratch
+   * @throws StoreError if the state cannot be set aside, because the actor would then overwrite the only copy
+   */
+  reject(reason: unknown, options: SetAsideOptions = { mayRecover: false }): void {
+    const { log, metrics } = this.#world;
+    const text = errorText(reason);
+    if (this.#options.unreadable === 'refuse') throw this.#unreadableError(text);
+    log.warn('restore_failed', { why: text, key: `${this.#key}.rejected` });
+    metrics.count('restore_failures_total', { actor: this.#definition.name });
+    const setAside = (): void => this.#setAside(text, options);
+    if (this.#options.unreadable === 'restart') this.#tryWrite(setAside);
+    else setAside();
+  }
+
+  #unreadableError(reason: string): StateUnreadableError {
+    return new StateUnreadableError(this.#key.slice(keyPrefix.length), reason);
+  }
+
+  #read(keys: TaskKeys | undefined): StateMatch {
+    const { store } = this.#world;
+    try {
+      const stored = this.#recoverRolledBackState() ?? (store.get(this.#key) as Partial<StateEntry> | undefined);
+      if (stored !== undefined) return matchForRestore(this.#definition, stored, keys);
+      // The store reads a damaged entry as undefined, so a key that exists without a value indicates damage.
+      if (store.keys(this.#key).includes(this.#key)) throw new Error('the stored state is damaged');
+      return { state: undefined, findings: [] };
+    } catch (error) {
+      return { state: undefined, findings: [{ severity: 'unreadable', why: errorText(error) }] };
+    }
+  }
+
+  #versionedKey(version: number): string {
+    return `${this.#key}.v${version}`;
+  }
+
+  /**
+   * Handles an upgrade that follows a rollback. Returns the state that this version had stored before the rollback, and
+   * sets aside what the older version has stored since. The older version's state wins only if this version had started
+   * from scratch and can now migrate that state.
+   */
+  #recoverRolledBackState(): Partial<StateEntry> | undefined {
+    const { clock, log, store } = this.#world;
+    const key = this.#versionedKey(this.#options.version);
+    const entry = store.get(key) as Readonly<Record<string, StoreValue>> | undefined;
+    if (entry === undefined) return undefined;
+    const { isFromScratch, ...retainedState } = entry;
+    const stateWrittenAfterRollback = store.get(this.#key) ?? null;
+    const isMigrated =
+      isFromScratch === true &&
+      matchForRestore(this.#definition, deepCopy(stateWrittenAfterRollback) as Partial<StateEntry>).state !== undefined;
+    const resumedState = isMigrated ? stateWrittenAfterRollback : retainedState;
+    const stored = isMigrated ? retainedState : stateWrittenAfterRollback;
+    const isOriginal = isFromScratch === true && !isMigrated;
+    const newestState = {
+      why: 'an earlier version ran',
+      atMs: clock.now(),
+      stored,
+      isRecoverable: isOriginal,
+      isOriginal,
+    };
+    if (!isMigrated) log.warn('state_resumed', { version: this.#options.version, key: `${this.#key}.rejected` });
+    store.putAll({
+      [this.#key]: resumedState,
+      ...(stored !== null && setAsideEntries(this.#key, readSetAside(store, this.#key), newestState)),
+    });
+    store.delete(key);
+    return resumedState as Partial<StateEntry>;
+  }
+
+  #copyState(state: object): StateCopy {
+    try {
+      return copyState(state);
+    } catch (error) {
+      throw error instanceof UnstorableError ? this.#unstorableError(error.message) : error;
+    }
+  }
+
+  #unstorableError(reason: string | undefined): DefinitionError {
+    return new DefinitionError(this.#definition.name, 'durable', `state cannot be stored: ${reason}`);
+  }
+
+  #reportStoreFailure(error: unknown): void {
+    if (!(error instanceof StoreError)) throw error;
+    const { log, metrics } = this.#world;
+    metrics.count('store_failures_total', { code: error.code });
+    if (!this.#isStoreFailing) log.error('store_failed', { code: error.code, error: error.message });
+    this.#isStoreFailing = true;
+  }
+
+  #tryWrite(write: () => void): void {
+    try {
+      write();
+    } catch (error) {
+      this.#reportStoreFailure(error);
+    }
+  }
+}
+
+const omitFields = (context: unknown, fields: readonly string[]): object =>
+  Object.fromEntries(Object.entries(context as object).filter(([field]) => !fields.includes(field)));

@@ -1,0 +1,165 @@
+/**
+ * Captures the state of a running machine, including its timers and descendants, and converts it to the stored form. It
+ * also holds what XState's snapshots lack, such as retry counts and failed tasks.
+ */
+import type { AnyActor, AnyActorRef, AnyEventObject, AnyMachineSnapshot } from 'xstate';
+import type { Clock } from '../../../timing/clock.ts';
+import { isMachine } from '../definition/machineNames.ts';
+import type { PersistedChild, PersistedState, RetryState, TaskFailure } from '../machine/persistedState.ts';
+import { type DelayedSend, delayedSendsOf, logicOf, parentActorOf, runningActorsOf } from '../machine/xstatePrivate.ts';
+import { sourceOfChild } from './actorSources.ts';
+import {
+  type CapturedChild,
+  type CapturedDelay,
+  type CapturedState,
+  hasSameTimersAndChildren,
+} from './capturedState.ts';
+import { type PersistOptions, rootStateOf, StateWriter } from './stateWriter.ts';
+
+const noChildren: readonly CapturedChild[] = [];
+
+export class MachineState {
+  /**
+   * These four tables are created lazily, because most actors need none, and weak maps slow down the garbage collector.
+   */
+  #fullDelays: WeakMap<AnyEventObject, number> | undefined;
+  #records: WeakMap<AnyActorRef, PersistedChild> | undefined;
+  #failures: WeakMap<AnyActorRef, TaskFailure> | undefined;
+  #retries: WeakMap<AnyActorRef | AnyEventObject, RetryState> | undefined;
+  readonly #root: AnyActor;
+  readonly #clock: Clock;
+  /**
+   * Whether the machine has ever had a child. Until then, the expensive search for actor refs in its context is
+   * skipped.
+   */
+  #mayHaveRefs = false;
+
+  constructor(root: AnyActor, clock: Clock) {
+    this.#root = root;
+    this.#clock = clock;
+  }
+
+  /**
+   * The original delay of each restored timer, because the timer itself may be scheduled with only its remaining time.
+   */
+  get fullDelays(): WeakMap<AnyEventObject, number> {
+    this.#fullDelays ??= new WeakMap();
+    return this.#fullDelays;
+  }
+
+  /** What to store for the children whose live snapshot is unusable, such as placeholders and failed tasks. */
+  get records(): WeakMap<AnyActorRef, PersistedChild> {
+    this.#records ??= new WeakMap();
+    return this.#records;
+  }
+
+  /** The abandoned tasks that have a dead letter. */
+  get failures(): WeakMap<AnyActorRef, TaskFailure> {
+    this.#failures ??= new WeakMap();
+    return this.#failures;
+  }
+
+  /** The retry state of each task (keyed by its actor) and of each timer (keyed by its event). */
+  get retries(): WeakMap<AnyActorRef | AnyEventObject, RetryState> {
+    this.#retries ??= new WeakMap();
+    return this.#retries;
+  }
+
+  /** Whether any task or timer may have failed. Unlike `retries`, this allocates nothing. */
+  get hasRetries(): boolean {
+    return this.#retries !== undefined;
+  }
+
+  /**
+   * Captures the current state. Returns `previous` if nothing has changed, and undefined if the machine has ended.
+   */
+  capture(previous: CapturedState | undefined): CapturedState | undefined {
+    const snapshot = this.#root.getSnapshot() as AnyMachineSnapshot;
+    if (snapshot.status !== 'active') return undefined;
+    const children = this.#captureChildren(snapshot);
+    this.#mayHaveRefs ||= children.length > 0;
+    const previousDelays = previous?.delayed ?? [];
+    const delayed = delayedSendsOf(this.#root).map(
+      (send) => previousDelays.find((delay) => delay.send === send) ?? this.#captureDelay(send),
+    );
+    const captured = { snapshot, delayed, children };
+    return previous?.snapshot === snapshot && hasSameTimersAndChildren(previous, captured) ? previous : captured;
+  }
+
+  #captureChildren(root: AnyMachineSnapshot): readonly CapturedChild[] {
+    const runningActors = runningActorsOf(this.#root);
+    if (runningActors.length === 0 && Object.keys(root.children).length === 0) return noChildren;
+    const captureDescendants = (
+      owner: AnyActorRef,
+      { children }: AnyMachineSnapshot,
+      parent?: CapturedChild,
+    ): CapturedChild[] => {
+      // XState lists all children of `spawnChild` without an `id` under one key, so only the last one is in `children`.
+      const unlistedChildren = runningActors.filter((actor) => parentActorOf(actor) === owner);
+      const listedChildren = (Object.values(children) as (AnyActorRef | undefined)[]).filter(
+        (actor) => actor !== undefined,
+      );
+      // Insert the children from the snapshot twice: first to fix the map's order, and last to override other children
+      // with the same id.
+      const byId = new Map(
+        [...listedChildren, ...unlistedChildren, ...listedChildren].map((actor) => [actor.id, actor]),
+      );
+      return [...byId.values()].flatMap((actor) => {
+        const child = { actor, snapshot: actor.getSnapshot(), parent, path: [...(parent?.path ?? []), actor.id] };
+        const hasChildren = child.snapshot.status === 'active' && isMachine(logicOf(actor));
+        return hasChildren ? [child, ...captureDescendants(actor, child.snapshot, child)] : [child];
+      });
+    };
+    return captureDescendants(this.#root, root);
+  }
+
+  #captureDelay(send: DelayedSend): CapturedDelay {
+    return {
+      send,
+      delayMs: this.#fullDelays?.get(send.event) ?? Math.max(send.delay, 0),
+      dueElapsedMs: this.#clock.elapsed() + send.delay,
+    };
+  }
+
+  /**
+   * Records that a child must not run again by itself. With `report`, its parent is notified after the restart.
+   * @param letter the event type of its dead letter
+   */
+  markFailed(
+    captured: CapturedState,
+    { actor, parent, snapshot }: CapturedChild,
+    recovery: 'report' | 'drop',
+    letter: string,
+  ): void {
+    const { input } = snapshot as { readonly input?: unknown };
+    const hasInput = !this.records.has(actor);
+    const isIncomplete = actor.getSnapshot().status === 'error';
+    if (!this.failures.has(actor)) this.failures.set(actor, { letter, isIncomplete, hasInput, input });
+    const { machine } = (parent ?? captured).snapshot as AnyMachineSnapshot;
+    const identity = { id: actor.id, source: sourceOfChild(machine, actor) };
+    this.records.set(actor, {
+      ...identity,
+      ...(recovery === 'report' ? { hasFailed: true } : { snapshot: { status: 'error' } }),
+    });
+  }
+
+  /**
+   * Converts a captured state to its stored form. It does not check whether the contexts, inputs and events are
+   * storable.
+   */
+  toPersistedState(captured: CapturedState, options: PersistOptions): PersistedState {
+    const hasRefs = this.#mayHaveRefs || options.canStore !== undefined;
+    // A fast path for the common state without timers or children, because this runs after every event.
+    if (!hasRefs && captured.delayed.length === 0)
+      return rootStateOf(captured.snapshot, { context: captured.snapshot.context, delayed: [], invoked: [] }, options);
+    return new StateWriter(this.#root, captured, {
+      idempotent: options.idempotent,
+      canStore: options.canStore,
+      except: options.except,
+      hasRefs,
+      failures: this.#failures,
+      records: this.#records,
+      retries: this.#retries,
+    }).write(this.#clock);
+  }
+}

@@ -1,0 +1,249 @@
+/**
+ * The options for storing and restoring a machine, and the pure functions that decide when its timers fire after a restore.
+ * XState itself loses `after` timers on a restore.
+ */
+import type { AnyStateMachine, MachineContext } from 'xstate';
+import { backoffMs } from '../../../timing/backoff.ts';
+import { collectMachines, eventTypesOf, stateNodesOf } from '../definition/machineNames.ts';
+import { DefinitionError } from '../errors.ts';
+import type { RenamedStates } from '../evolution/stateNames.ts';
+import type { DelayedEvent, PersistedState, RetryState } from '../machine/persistedState.ts';
+
+/**
+ * When a delayed event fires after a restore.
+ * - `deadline`: at its original wall-clock time, or at once if that has passed.
+ * - `remaining`: after the rest of its delay, as if no time had passed.
+ * - `restart`: after its full delay.
+ */
+export type RestorePolicy = 'deadline' | 'remaining' | 'restart';
+const restorePolicies: readonly string[] = ['deadline', 'remaining', 'restart'] satisfies RestorePolicy[];
+
+/** How an actor's state is stored. */
+export interface DurableOptions {
+  /**
+   * The version of the context and the states, a positive integer. Raise it whenever stored states become incompatible.
+   */
+  readonly version: number;
+  /** Converts a state of `fromVersion` to this version. If it throws, `unreadable` decides what happens. */
+  readonly migrate?: (old: PersistedState, fromVersion: number) => PersistedState;
+  /**
+   * The new paths of renamed states, as in `{ charging: 'paying' }`. Their timers, invokes, history and idempotency keys
+   * move with them. For a child machine, put its name or id first: `{ 'reminders/wait': 'waiting' }`.
+   */
+  readonly renamed?: RenamedStates;
+  /** Context fields that are not stored, such as progress. After a restore, they have their initial values. */
+  readonly except?: readonly string[];
+  /**
+   * Context fields by which keyed actors can be queried, as in `system.keys(order, { where: { customer: 'Ann' } })`.
+   */
+  readonly index?: readonly string[];
+  /**
+   * What happens if the stored state is unusable. With `restart`, the actor starts from scratch. With `refuse`, it does
+   * not start, and nothing is changed. The default is `refuse` for keyed actors, and for timers, children and
+   * context fields that no longer match the machine. Otherwise it is `restart`.
+   */
+  readonly unreadable?: 'restart' | 'refuse';
+  /**
+   * Called once for a state that was set aside and can be restored again, for example after a rollback. `current` is the
+   * state that the actor has reached since. Return the state to continue from: either one, or a merge of both.
+   */
+  readonly recover?: (setAside: PersistedState, current: PersistedState | undefined) => PersistedState;
+}
+
+/** Policies by delay name, or by event type for a delayed `raise`. The key `*` applies to all others. */
+export type RestorePolicies = Readonly<Record<string, RestorePolicy>>;
+
+/** The names of the work that is safe to run twice, or `true` for all work. */
+export type IdempotentTasks = true | readonly string[];
+
+/** The delay before a retry. It starts at `minMs` (default 1,000) and doubles up to `maxMs` (default 30,000). */
+export interface TaskBackoff {
+  readonly minMs?: number;
+  readonly maxMs?: number;
+}
+
+/**
+ * How an actor resumes from an earlier incarnation's state. It applies to durable actors and to the supervision
+ * directive `resume`.
+ */
+export interface RestoreOptions<Context = MachineContext, Input = unknown> {
+  /**
+   * Policies by delay name (its digits for a numeric delay) or by the event type of a `raise`, with `*` for all others.
+   * The default is `deadline` for keyed actors and with `idempotent: true`, and otherwise `restart`.
+   */
+  readonly delays?: RestorePolicies;
+  /**
+   * The work that is safe to run twice, by name, or `true` for all work. After a restart it runs again with the same input.
+   * Other interrupted work ends in its `onError` with an `InterruptedError`, and runs again if it has no `onError`.
+   */
+  readonly idempotent?: IdempotentTasks;
+  /** How many times an idempotent task without `onError` runs before it becomes a dead letter. The default is 3. */
+  readonly attempts?: number;
+  /** The delay between those attempts. Without this option, the first retry is immediate. */
+  readonly backoff?: TaskBackoff;
+  /**
+   * How many idempotent tasks of each name may run at once in one process, for all actors of this definition. Further
+   * tasks wait in order. By default there is no limit.
+   */
+  readonly concurrency?: number;
+  /**
+   * Returns the context to resume with, given the stored context and the current input, such as an address that has
+   * changed. By default, the stored context is used.
+   */
+  renew?(context: Context, input: Input): Context;
+}
+
+/** @throws DefinitionError on an unknown policy, or a name that neither the machine nor its child machines have */
+export const checkRestoreOptions = (
+  actor: string,
+  machine: AnyStateMachine,
+  restore: RestoreOptions | undefined,
+): void => {
+  if (restore === undefined) return;
+  const { delays = {}, idempotent = [] } = restore;
+  const optionError = (field: string, message: string) => new DefinitionError(actor, `restore.${field}`, message);
+  const machines = [...collectMachines(machine)];
+  const delayNames = machines.flatMap((candidateMachine) => [
+    ...Object.keys(candidateMachine.implementations.delays),
+    ...stateNodesOf(candidateMachine.root).flatMap(({ config }) => Object.keys(config.after ?? {})),
+    ...eventTypesOf(candidateMachine),
+  ]);
+  for (const [name, policy] of Object.entries(delays)) {
+    if (name !== '*' && !delayNames.includes(name))
+      throw optionError('delays', `'${name}' is neither a delay nor an event of its machine`);
+    if (!restorePolicies.includes(policy))
+      throw optionError('delays', `${name} must be one of ${restorePolicies.join(', ')}`);
+  }
+  if (idempotent === true) return;
+  const unusedOption = (['attempts', 'backoff', 'concurrency'] as const).find((field) => restore[field] !== undefined);
+  if (unusedOption !== undefined && restore.idempotent === undefined)
+    throw optionError(unusedOption, 'applies only to the tasks in `restore.idempotent`, which is missing');
+  const isKnown = (name: string): boolean =>
+    machines.some((candidateMachine) => Object.hasOwn(candidateMachine.implementations.actors, name));
+  const unknownTask = idempotent.find((name) => !isKnown(name));
+  if (unknownTask !== undefined) throw optionError('idempotent', `'${unknownTask}' is not invoked by its machine`);
+};
+
+/**
+ * Returns the timer policies. With `idempotent: true`, the default is `deadline`, as for keyed actors. Otherwise, it
+ * stays `restart`, on which existing applications rely.
+ */
+export const policiesOf = ({ delays = {}, idempotent }: RestoreOptions = {}): RestorePolicies =>
+  idempotent === true ? { '*': 'deadline', ...delays } : delays;
+
+/**
+ * Returns the policy for a timer's event type. The type `xstate.after.<delay>.<state id>` cannot be split, because both
+ * parts may contain dots, so each configured name is tried as a prefix.
+ */
+export const findPolicy = (type: string, policies: RestorePolicies): RestorePolicy | undefined => {
+  const matchingName = Object.keys(policies).find((name) => type === name || type.startsWith(`xstate.after.${name}.`));
+  return policies[matchingName ?? '*'];
+};
+
+/** Whether the saved state must contain the exact remainder of each delay. */
+export const usesRemainingPolicy = (policies: RestorePolicies): boolean =>
+  Object.values(policies).includes('remaining');
+
+/**
+ * Returns a restored timer's delay in milliseconds, which is negative if the timer is overdue. It never exceeds the full
+ * delay, even if the wall clock was set back.
+ */
+export const restoredDelayMs = (delayed: DelayedEvent, policies: RestorePolicies, nowMs: number): number => {
+  switch (findPolicy(delayed.event.type, policies) ?? 'restart') {
+    case 'deadline':
+      return Math.min(delayed.dueMs - nowMs, delayed.delayMs);
+    case 'remaining':
+      return delayed.leftMs;
+    case 'restart':
+      return delayed.delayMs;
+  }
+};
+
+/**
+ * The base delay of the retry backoff. It is long enough that repeated crashes stay within a supervisor's default
+ * restart limit.
+ */
+const retryBaseMs = 1_000;
+const retryMaxMs = 30_000;
+/** A failure this long after the last attempt began counts as a first failure again. */
+const retryResetMs = 60_000;
+
+/**
+ * Counts a failure and schedules the next attempt. The first retry has no delay, and later ones back off exponentially.
+ */
+export const nextRetry = (lastRetry: RetryState | undefined, nowMs: number): RetryState => {
+  const earlierFailures = lastRetry === undefined || nowMs - lastRetry.atMs > retryResetMs ? 0 : lastRetry.failures;
+  const delayMs = earlierFailures === 0 ? 0 : backoffMs(earlierFailures - 1, { minMs: retryBaseMs, maxMs: retryMaxMs });
+  return { failures: earlierFailures + 1, atMs: nowMs + delayMs };
+};
+
+const longestDelayMs = ({ minMs = 0, maxMs = Math.max(minMs, retryMaxMs) }: TaskBackoff = {}): number => maxMs;
+
+/**
+ * Like `nextRetry`, but never resets the failure count, because a task may run or wait for a long time before it fails.
+ */
+export const nextTaskRetry = (lastRetry: RetryState | undefined, nowMs: number, backoff?: TaskBackoff): RetryState => {
+  if (backoff === undefined) return nextRetry(lastRetry && { ...lastRetry, atMs: nowMs }, nowMs);
+  const earlierFailures = lastRetry?.failures ?? 0;
+  const delayMs = backoffMs(earlierFailures, { minMs: backoff.minMs ?? retryBaseMs, maxMs: longestDelayMs(backoff) });
+  return { failures: earlierFailures + 1, atMs: nowMs + delayMs };
+};
+
+/** Returns the time until a retry is due. It is capped at the longest backoff, in case the wall clock was set back. */
+export const retryDelayMs = (retry: RetryState | undefined, nowMs: number, backoff?: TaskBackoff): number =>
+  retry === undefined ? 0 : Math.min(Math.max(retry.atMs - nowMs, 0), Math.max(retryMaxMs, longestDelayMs(backoff)));
+
+/** The machine cannot resume from this state. */
+export class UnrestorableError extends Error {}
+
+const isRecord = (value: unknown): value is Readonly<Record<string, unknown>> =>
+  typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Uint8Array);
+
+const isDuration = (value: unknown): boolean => typeof value === 'number' && Number.isFinite(value) && value >= 0;
+
+const isDelayedEvent = (value: unknown): boolean =>
+  isRecord(value) &&
+  typeof value.id === 'string' &&
+  isRecord(value.event) &&
+  typeof value.event.type === 'string' &&
+  typeof value.dueMs === 'number' &&
+  isDuration(value.delayMs) &&
+  isDuration(value.leftMs);
+
+const isInvokedWork = (value: unknown): boolean =>
+  isRecord(value) &&
+  typeof value.id === 'string' &&
+  typeof value.source === 'string' &&
+  (value.delayed === undefined ||
+    (Array.isArray(value.delayed) && value.delayed.every(isDelayedEvent) && isRecord(value.snapshot)));
+
+const isHistory = (value: unknown): boolean =>
+  isRecord(value) &&
+  Object.values(value).every((ids) => Array.isArray(ids) && ids.every((id) => typeof id === 'string'));
+
+/**
+ * Describes the first malformed field of a `PersistedState`. It checks only the structure, and not compatibility with a
+ * machine.
+ */
+export const findInvalidStateField = (state: unknown): string | undefined => {
+  if (!isRecord(state)) return 'is not a state';
+  if (typeof state.value !== 'string' && !isRecord(state.value)) return 'has no state value';
+  if (!isHistory(state.history)) return 'has no history';
+  if (!Array.isArray(state.delayed) || !state.delayed.every(isDelayedEvent)) return 'has no list of delayed events';
+  if (!Array.isArray(state.invoked) || !state.invoked.every(isInvokedWork)) return 'has no list of invoked work';
+  const { finished = [], timers = [], spent = [] } = state;
+  if (!Array.isArray(spent) || !spent.every((work) => isRecord(work) && typeof work.id === 'string'))
+    return 'has no list of spent work, such as [{ id }]';
+  if (!Array.isArray(finished) || !finished.every(isInvokedWork)) return 'has no list of finished children';
+  const isTimer = (timer: Readonly<Record<string, unknown>>): boolean =>
+    isDelayedEvent(timer) && Array.isArray(timer.from) && Array.isArray(timer.to);
+  if (!Array.isArray(timers) || !timers.every(isTimer)) return 'has no list of timers';
+  return undefined;
+};
+
+/** @throws DefinitionError on options that belong in `restore`, and would be ignored in `durable` */
+export const checkMisplacedOptions = (actor: string, durable: DurableOptions | undefined): void => {
+  const misplacedOption = ['delays', 'idempotent'].find((field) => field in Object(durable));
+  if (misplacedOption !== undefined)
+    throw new DefinitionError(actor, `durable.${misplacedOption}`, 'belongs in `restore`, next to `durable`');
+};

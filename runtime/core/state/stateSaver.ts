@@ -1,0 +1,188 @@
+/**
+ * Saves an actor's state so that it survives a restart. A durable actor saves it to the store, and an actor with the
+ * supervision directive `resume` passes it to its supervisor. An actor may do both.
+ */
+import type { AnyEventObject } from 'xstate';
+import { errorText } from '../../../protocol/errors.ts';
+import type { AnyDefinition } from '../definition/define.ts';
+import { DefinitionError, errorCode } from '../errors.ts';
+import type { Engine } from '../machine/engine.ts';
+import type { PersistedState } from '../machine/persistedState.ts';
+import type { ActorPath } from './actorRefs.ts';
+import { type CapturedDelay, type CapturedState, differOnlyIn } from './capturedState.ts';
+import { type CrashRecoveryPlan, planCrashRecovery } from './crashRecovery.ts';
+import { DurableState, type DurableWorld } from './durable.ts';
+import type { StateToRestore } from './restoration.ts';
+import { type IdempotentTasks, policiesOf, usesRemainingPolicy } from './restore.ts';
+import type { PersistOptions } from './stateWriter.ts';
+import { isStorable } from './values.ts';
+
+/** How much object nesting each generation of child actors adds to a stored state. */
+const nestingDepthPerChild = 3;
+const noFields: readonly string[] = [];
+const noEvents: readonly AnyEventObject[] = [];
+
+export class StateSaver {
+  readonly durable: DurableState | undefined;
+  readonly #definition: AnyDefinition;
+  readonly #unstoredFields: PersistOptions['except'];
+  readonly #world: DurableWorld;
+  readonly #notifySupervisor: ((state: PersistedState) => void) | undefined;
+  #lastGoodState: CapturedState | undefined;
+  /** The error of the last state that could not be stored. */
+  #unstorableError: unknown;
+  /** The children whose omitted snapshots have already been logged. */
+  #loggedOmissions: Set<string> | undefined;
+
+  constructor(
+    definition: AnyDefinition,
+    id: string,
+    world: DurableWorld,
+    notifySupervisor: ((state: PersistedState) => void) | undefined,
+  ) {
+    const { durable } = definition;
+    this.#definition = definition;
+    this.#world = world;
+    this.durable = durable && new DurableState(definition, id, durable, world);
+    this.#unstoredFields = durable && (durable.except ?? noFields);
+    this.#notifySupervisor = notifySupervisor;
+  }
+
+  get #idempotent(): IdempotentTasks {
+    return this.#definition.restore?.idempotent ?? [];
+  }
+
+  /** Returns the state to start from: `restore`, or else the stored state. */
+  loadInitialState(restore: PersistedState | undefined): StateToRestore | undefined {
+    const state = restore ?? this.durable?.load();
+    return (
+      state && {
+        definitionName: this.#definition.name,
+        state,
+        delays: policiesOf(this.#definition.restore),
+        idempotent: this.#idempotent,
+        backoff: this.#definition.restore?.backoff,
+      }
+    );
+  }
+
+  /** Reports that the actor cannot start from the state that `loadInitialState` returned. */
+  reject(reason: unknown): void {
+    if (this.durable !== undefined) {
+      this.durable.reject(reason);
+      return;
+    }
+    this.#world.log.warn('restore_failed', { why: errorText(reason) });
+    this.#world.metrics.count('restore_failures_total', { actor: this.#definition.name });
+  }
+
+  /**
+   * Saves a changed state after a dispatch, and returns the result of `findCancelledRetries`.
+   * @throws DefinitionError when the state cannot be stored
+   */
+  dispatched(engine: Engine): readonly AnyEventObject[] {
+    const captured = engine.state.capture(this.#lastGoodState);
+    if (captured === undefined || captured === this.#lastGoodState) return noEvents;
+    const cancelledEvents = this.findCancelledRetries(engine, captured.delayed);
+    const { except = [] } = this.#definition.durable ?? {};
+    const isAlreadyStored =
+      except.length > 0 && this.#lastGoodState !== undefined && differOnlyIn(except, this.#lastGoodState, captured);
+    this.#save(engine, captured, isAlreadyStored);
+    this.#lastGoodState = captured;
+    return cancelledEvents;
+  }
+
+  /** Returns the events of the timers that had failed, and that the current dispatch cancelled before their retry. */
+  findCancelledRetries(engine: Engine, remainingTimers: readonly CapturedDelay[]): readonly AnyEventObject[] {
+    const timers = this.#lastGoodState?.delayed;
+    if (timers === undefined || timers.length === 0 || !engine.state.hasRetries) return noEvents;
+    const remainingEvents = new Set(remainingTimers.map(({ send }) => send.event));
+    return timers
+      .map(({ send }) => send.event)
+      .filter(
+        (event) => engine.state.retries.has(event) && !remainingEvents.has(event) && event !== engine.cause?.event,
+      );
+  }
+
+  /** Records the error with which the caller failed to store the final state. */
+  noteUnstorable(error: unknown): void {
+    this.#unstorableError = error;
+  }
+
+  /**
+   * Amends the last good state after a crash, so that the next incarnation does not simply repeat what caused it. It returns
+   * undefined if there is nothing to amend.
+   */
+  onCrashed(engine: Engine, error: unknown, handling: AnyEventObject | undefined): CrashRecoveryPlan | undefined {
+    const { cause } = engine;
+    if (cause === undefined || this.#lastGoodState === undefined) return undefined;
+    const isUnstorable = error !== undefined && error === this.#unstorableError;
+    const crash = { error, handling, cause, isUnstorable, nowMs: this.#world.clock.now() };
+    const verdict = planCrashRecovery(engine.state, this.#lastGoodState, crash, this.#definition.restore);
+    if (verdict === undefined) return undefined;
+    this.#lastGoodState = verdict.captured;
+    this.#save(engine, verdict.captured);
+    return verdict;
+  }
+
+  /** Saves the current remainder of each delay before the actor stops. */
+  onStopping(engine: Engine): void {
+    if (this.#lastGoodState === undefined || !usesRemainingPolicy(this.#definition.restore?.delays ?? {})) return;
+    this.#save(engine, this.#lastGoodState);
+  }
+
+  /** Returns the last good state. */
+  persist(engine: Engine): PersistedState | undefined {
+    return (
+      this.#lastGoodState &&
+      engine.state.toPersistedState(this.#lastGoodState, { except: this.#unstoredFields, idempotent: this.#idempotent })
+    );
+  }
+
+  /**
+   * Saves a state. If that fails, it retries without the snapshots of unstorable children, and then without any
+   * optional snapshot. The omitted children are invoked again after a restore.
+   */
+  #save(engine: Engine, captured: CapturedState, isAlreadyStored = false): void {
+    if ((isAlreadyStored || this.durable === undefined) && this.#notifySupervisor === undefined) return;
+    let firstError: unknown;
+    for (const snapshotFilter of snapshotFilterFallbacks) {
+      const omittedChildren: string[] = [];
+      const trackingSnapshotFilter: PersistOptions['canStore'] =
+        snapshotFilter &&
+        ((snapshot, path) => {
+          const isIncluded = snapshotFilter(snapshot, path);
+          if (!isIncluded) omittedChildren.push(path.join('/'));
+          return isIncluded;
+        });
+      try {
+        const state = engine.state.toPersistedState(captured, {
+          except: this.#unstoredFields,
+          idempotent: this.#idempotent,
+          canStore: trackingSnapshotFilter,
+        });
+        if (!isAlreadyStored) this.durable?.save(state);
+        this.#notifySupervisor?.(state);
+        for (const child of omittedChildren) this.#reportOmitted(child, firstError);
+        return;
+      } catch (error) {
+        if (!(error instanceof DefinitionError) && errorCode(error) !== 'RECORD_TOO_LARGE') throw error;
+        firstError ??= error;
+        this.#unstorableError = error;
+      }
+    }
+    throw this.#unstorableError;
+  }
+
+  #reportOmitted(child: string, error: unknown): void {
+    this.#loggedOmissions ??= new Set();
+    if (!this.#loggedOmissions.has(child)) this.#world.log.warn('child_not_stored', { child, why: errorText(error) });
+    this.#loggedOmissions.add(child);
+  }
+}
+
+const snapshotFilterFallbacks: readonly PersistOptions['canStore'][] = [
+  undefined,
+  (snapshot: object, path: ActorPath) => isStorable(snapshot, nestingDepthPerChild * path.length),
+  () => false,
+];

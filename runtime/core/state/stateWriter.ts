@@ -1,0 +1,285 @@
+/**
+ * Converts a captured state (capturedState.ts) to the stored form, `PersistedState`. It serialises the timers and the
+ * tree of children, and replaces live actor refs with their paths.
+ */
+import type { AnyActor, AnyActorRef, AnyEventObject, AnyMachineSnapshot } from 'xstate';
+import type { Clock } from '../../../timing/clock.ts';
+import { hasEventlessTransitions, isMachine } from '../definition/machineNames.ts';
+import type { StoredContext } from '../evolution/contextFields.ts';
+import { childFieldsSignatureOf, fieldsSignatureOf } from '../evolution/initialContext.ts';
+import { findChildOrigin, findCompletedWork, findTimerOrigin } from '../evolution/origins.ts';
+import { outlineOf } from '../evolution/outline.ts';
+import type {
+  DelayedEvent,
+  PersistedChild,
+  PersistedState,
+  RetryState,
+  TaskFailure,
+} from '../machine/persistedState.ts';
+import {
+  activeStatesOf,
+  entryOrderOf,
+  hasUnguardedOnError,
+  isInvokedChild,
+  logicOf,
+  parentActorOf,
+  syncsSnapshots,
+} from '../machine/xstatePrivate.ts';
+import { exposeCaller } from '../messaging/caller.ts';
+import { type ActorPath, type StoredRef, serializeRefs, toStoredRef } from './actorRefs.ts';
+import { sourceOfChild, unnamedSource } from './actorSources.ts';
+import { type CapturedChild, type CapturedState, isActive, isIdempotent } from './capturedState.ts';
+import type { IdempotentTasks } from './restore.ts';
+import { hasFinished, machineSnapshotOf, nestChildren } from './storedTree.ts';
+
+/** A machine that spawns without ever calling `stopChild` accumulates finished children. Only the newest are stored. */
+const finishedChildrenMax = 32;
+
+export interface PersistOptions {
+  /** The unstored context fields, or undefined if the actor is not durable. */
+  readonly except: readonly string[] | undefined;
+  readonly idempotent: IdempotentTasks;
+  /**
+   * Decides whether to store a child's snapshot. A child without a snapshot restarts from its `invoke`. Spawned
+   * machines have no `invoke`, and are always stored. By default, every snapshot is stored.
+   */
+  readonly canStore?: ((snapshot: object, path: ActorPath) => boolean) | undefined;
+}
+
+interface WriterOptions extends PersistOptions {
+  readonly records: WeakMap<AnyActorRef, PersistedChild> | undefined;
+  readonly failures: WeakMap<AnyActorRef, TaskFailure> | undefined;
+  readonly retries: WeakMap<AnyActorRef | AnyEventObject, RetryState> | undefined;
+  readonly hasRefs: boolean;
+}
+
+/** Converts one captured state to a `PersistedState`. */
+export class StateWriter {
+  readonly #root: AnyActor;
+  readonly #captured: CapturedState;
+  readonly #options: WriterOptions;
+  readonly #childrenByActor: ReadonlyMap<AnyActorRef, CapturedChild>;
+  /** The children that a stored value refers to. */
+  readonly #referencedChildren = new Set<CapturedChild>();
+
+  constructor(root: AnyActor, captured: CapturedState, options: WriterOptions) {
+    this.#root = root;
+    this.#captured = captured;
+    this.#options = options;
+    this.#childrenByActor = new Map(captured.children.map((child) => [child.actor, child]));
+  }
+
+  write(clock: Clock): PersistedState {
+    const { snapshot } = this.#captured;
+    const context = this.#withStoredRefs(snapshot.context);
+    // Timers that the root or a direct child sends to itself go into that machine's `delayed` list, where releases up
+    // to 0.4 expect them.
+    const selfTimers = new Map<string | undefined, DelayedEvent[]>();
+    const timers: NonNullable<PersistedState['timers']>[number][] = [];
+    for (const { from, to, ...timer } of this.#serializeTimers(clock))
+      if (from === to && from.length <= 1) selfTimers.set(from[0], [...(selfTimers.get(from[0]) ?? []), timer]);
+      else timers.push({ ...timer, from, to });
+    const { running, finished } = this.#serializeChildren(undefined);
+    const invoked = running.map((child) =>
+      machineSnapshotOf(child) ? { ...child, delayed: selfTimers.get(child.id) ?? [] } : child,
+    );
+    const state = rootStateOf(
+      snapshot,
+      { context, delayed: selfTimers.get(undefined) ?? [], invoked, finished },
+      this.#options,
+    );
+    if (finished.length + timers.length === 0) return state;
+    return { ...state, ...(finished.length > 0 && { finished }), ...(timers.length > 0 && { timers }) };
+  }
+
+  #serializeTimers(clock: Clock) {
+    const elapsedMs = clock.elapsed();
+    const nowMs = clock.now();
+    const rootPath: ActorPath = [];
+    const pathOf = (actor: AnyActorRef) => (actor === this.#root ? rootPath : this.#childrenByActor.get(actor)?.path);
+    const { delayed, children } = this.#captured;
+    return delayed.flatMap(({ send: { id, event, source, target }, delayMs, dueElapsedMs }, order) => {
+      const from = pathOf(source);
+      const to = pathOf(target);
+      // Omit a timer whose sender or target has stopped, because it would have no effect.
+      if (from === undefined || to === undefined) return [];
+      const times = { delayMs, dueMs: nowMs + dueElapsedMs - elapsedMs, leftMs: Math.max(dueElapsedMs - elapsedMs, 0) };
+      const origin = findTimerOrigin((this.#childrenByActor.get(target) ?? this.#captured).snapshot, event.type);
+      return [
+        {
+          id,
+          event: this.#withStoredRefs(exposeCaller(event)),
+          ...times,
+          ...(origin !== undefined && { origin }),
+          ...this.#retryField(event),
+          ...(children.length > 0 && { order }),
+          from,
+          to,
+        },
+      ];
+    });
+  }
+
+  #serializeChildren(parent: CapturedChild | undefined): Record<'running' | 'finished', readonly PersistedChild[]> {
+    const children = this.#captured.children.filter((child) => child.parent === parent);
+    const activeChildren = children.filter(isActive).map((child) => ({
+      ...this.#addChildMetadata(child, this.#serializeRunningChild(child)),
+      ...this.#retryField(child.actor),
+    }));
+    // Select the finished children only now, because serialising the running children has revealed which siblings they
+    // refer to.
+    const finished = children
+      .filter((child) => !isActive(child))
+      .filter(
+        (child, index, finishedChildren) =>
+          this.#isNeeded(child) || index >= finishedChildren.length - finishedChildrenMax,
+      );
+    return {
+      running: activeChildren.filter((child) => !hasFinished(child)),
+      finished: [
+        ...finished.map((child) => this.#addChildMetadata(child, this.#serializeFinishedChild(child))),
+        ...activeChildren.filter(hasFinished),
+      ],
+    };
+  }
+
+  #isNeeded(child: CapturedChild): boolean {
+    return this.#referencedChildren.has(child) || isInvokedChild(this.#parentSnapshotOf(child), child.actor.id);
+  }
+
+  /**
+   * Adds the fingerprint of the child's declaration (`origin`) and its recorded failure, replacing any restored values.
+   * The idempotency key is dropped, because it is stored separately.
+   */
+  #addChildMetadata(child: CapturedChild, stored: PersistedChild): PersistedChild {
+    const { origin: _origin, failure: _failure, idempotencyKey: _key, ...rest } = stored;
+    const work = { ...rest, ...findChildOrigin(this.#parentSnapshotOf(child), stored) };
+    const failure = this.#withStoredRefs(this.#options.failures?.get(child.actor));
+    if (failure === undefined) return work;
+    const isStorable = this.#options.canStore?.(failure, child.path) !== false;
+    return { ...work, failure: isStorable ? failure : { ...failure, hasInput: false, input: undefined } };
+  }
+
+  #serializeRunningChild(child: CapturedChild): PersistedChild {
+    const { actor, path } = child;
+    const record = this.#options.records?.get(actor);
+    if (record !== undefined) return record;
+    const { id, systemId } = actor as AnyActor;
+    const owner = this.#parentSnapshotOf(child);
+    const source = sourceOfChild(owner.machine, actor);
+    const identity = {
+      id,
+      source,
+      ...(systemId && { systemId }),
+      ...(syncsSnapshots(actor) && { syncSnapshot: true }),
+    };
+    if (source === unnamedSource) return identity;
+    const logic = logicOf(actor);
+    const resumesFromSnapshot = isMachine(logic) || logic.start === undefined;
+    // The input of a task that will not run again is not needed, and may be large or secret.
+    if (
+      !resumesFromSnapshot &&
+      hasUnguardedOnError(owner, id) &&
+      !isIdempotent(child, this.#captured, this.#options.idempotent)
+    )
+      return identity;
+    const snapshot = this.#snapshotOf(child);
+    const isRequired = isMachine(logic) && !isInvokedChild(owner, id);
+    if (!isRequired && this.#options.canStore?.(snapshot, path) === false) return identity;
+    if (!isMachine(logic)) return { ...identity, snapshot, ...(resumesFromSnapshot && { isPassive: true }) };
+    const { running, finished } = this.#serializeChildren(child);
+    const children = [...running, ...finished];
+    const timers = this.#captured.delayed.flatMap(({ send }) => (send.source === actor ? send : []));
+    const spent = findCompletedWork(child.snapshot as AnyMachineSnapshot, timers, children);
+    const fields = this.#options.except && childFieldsSignatureOf(logic, (snapshot as StoredContext).context);
+    const signatures = fields && {
+      fields,
+      outline: outlineOf(logic, activeStatesOf(child.snapshot as AnyMachineSnapshot)),
+    };
+    return {
+      ...identity,
+      snapshot: { ...snapshot, ...signatures, ...(spent && { spent }), children: nestChildren(children) },
+    };
+  }
+
+  /** The result of a finished child is stored only if the machine can still reach it through a ref. */
+  #serializeFinishedChild(child: CapturedChild): PersistedChild {
+    const { actor, path } = child;
+    const identity = { id: actor.id, source: sourceOfChild(this.#parentSnapshotOf(child).machine, actor) };
+    const snapshot = this.#referencedChildren.has(child) ? this.#snapshotOf(child) : undefined;
+    const isIncluded = snapshot !== undefined && this.#options.canStore?.(snapshot, path) !== false;
+    return { ...identity, snapshot: isIncluded ? snapshot : { status: child.snapshot.status } };
+  }
+
+  /** The persisted snapshot of a child, without that child's own children. */
+  #snapshotOf({ actor, snapshot }: CapturedChild): object {
+    const logic = logicOf(actor);
+    const strippedSnapshot = isMachine(logic) ? { ...snapshot, context: {}, children: {} } : snapshot;
+    const persistedSnapshot = logic.getPersistedSnapshot(strippedSnapshot) as object;
+    const fullSnapshot = isMachine(logic)
+      ? {
+          ...persistedSnapshot,
+          context: (snapshot as AnyMachineSnapshot).context,
+          ...entryOrderField(snapshot as AnyMachineSnapshot),
+        }
+      : persistedSnapshot;
+    return this.#withStoredRefs(
+      Object.fromEntries(Object.entries(fullSnapshot).filter(([, part]) => part !== undefined)),
+    );
+  }
+
+  #retryField(taskOrTimer: AnyActorRef | AnyEventObject): { readonly retry?: RetryState } {
+    const retry = this.#options.retries?.get(taskOrTimer);
+    return retry === undefined ? {} : { retry };
+  }
+
+  #parentSnapshotOf({ parent }: CapturedChild): AnyMachineSnapshot {
+    return (parent ?? this.#captured).snapshot as AnyMachineSnapshot;
+  }
+
+  #withStoredRefs<T>(value: T): T {
+    return this.#options.hasRefs ? serializeRefs(value, (ref) => this.#serializeRef(ref)) : value;
+  }
+
+  #serializeRef(ref: AnyActorRef): StoredRef | undefined {
+    if (ref === this.#root) return toStoredRef(ref, { path: [] });
+    if (ref.system !== this.#root.system) return undefined;
+    const child = this.#childrenByActor.get(ref);
+    if (child === undefined) {
+      const parentPath = this.#childrenByActor.get(parentActorOf(ref) ?? ref)?.path ?? [];
+      return toStoredRef(ref, { path: [...parentPath, ref.id], isStopped: true });
+    }
+    if (isActive(child) && sourceOfChild(this.#parentSnapshotOf(child).machine, ref) === unnamedSource)
+      return undefined;
+    this.#referencedChildren.add(child);
+    return toStoredRef(ref, { path: child.path });
+  }
+}
+
+export const rootStateOf = (
+  snapshot: AnyMachineSnapshot,
+  { context, delayed, invoked, finished }: Pick<PersistedState, 'context' | 'delayed' | 'invoked' | 'finished'>,
+  { except }: PersistOptions,
+): PersistedState => {
+  const history: Record<string, readonly string[]> = {};
+  for (const [id, nodes] of Object.entries(snapshot.historyValue)) history[id] = nodes.map((node) => node.id);
+  const state: { -readonly [Field in keyof PersistedState]: PersistedState[Field] } = {
+    value: snapshot.value,
+    context,
+    history,
+    delayed,
+    invoked,
+  };
+  if (except !== undefined) {
+    state.fields = fieldsSignatureOf(snapshot.machine, except);
+    state.outline = outlineOf(snapshot.machine, activeStatesOf(snapshot), except);
+  }
+  const spent = findCompletedWork(snapshot, delayed, invoked, finished);
+  if (spent !== undefined) state.spent = spent;
+  return hasEventlessTransitions(snapshot.machine) ? { ...state, ...entryOrderField(snapshot) } : state;
+};
+
+const entryOrderField = (snapshot: AnyMachineSnapshot): Pick<PersistedState, 'entryOrder'> => {
+  const entryOrder = hasEventlessTransitions(snapshot.machine) ? entryOrderOf(snapshot) : undefined;
+  return entryOrder === undefined ? {} : { entryOrder };
+};

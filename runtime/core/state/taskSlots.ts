@@ -1,0 +1,77 @@
+/** Limits how many idempotent tasks of one name run at once in a process (a bulkhead). The others wait in order. */
+import type { AnyActorRef } from 'xstate';
+import type { AnyDefinition } from '../definition/define.ts';
+import type { Scope } from '../instance/scope.ts';
+import { parentActorOf } from '../machine/xstatePrivate.ts';
+import { sourceOfChild } from './actorSources.ts';
+import { type CapturedChild, isIdempotent } from './capturedState.ts';
+
+export class TaskSlots {
+  #freeCount: number;
+  readonly #waiters = new Set<() => void>();
+
+  constructor(count: number) {
+    this.#freeCount = count;
+  }
+
+  /**
+   * Reserves a slot until the task or its incarnation ends. Returns false if none is free, in which case `onGranted` is
+   * called later.
+   */
+  acquire(task: AnyActorRef, scope: Scope, onGranted: () => void): boolean {
+    const isFree = this.#freeCount > 0;
+    if (isFree) this.#freeCount--;
+    else this.#waiters.add(onGranted);
+    let isReleased = false;
+    const release = (): void => {
+      if (isReleased) return;
+      isReleased = true;
+      scope.removeCleanup(release);
+      if (!this.#waiters.delete(onGranted)) this.#releaseSlot();
+    };
+    task.subscribe({ complete: release, error: release });
+    scope.addCleanup(release);
+    return isFree;
+  }
+
+  #releaseSlot(): void {
+    const [next] = this.#waiters;
+    if (next === undefined) this.#freeCount++;
+    else {
+      this.#waiters.delete(next);
+      next();
+    }
+  }
+}
+
+const slotsByProcess = new WeakMap<object, Map<string, TaskSlots>>();
+
+const toCapturedChild = (actor: AnyActorRef): CapturedChild | undefined => {
+  const owner = parentActorOf(actor);
+  return owner && { actor, snapshot: actor.getSnapshot(), parent: toCapturedChild(owner), path: [] };
+};
+
+const rootOf = (actor: AnyActorRef): AnyActorRef => {
+  const owner = parentActorOf(actor);
+  return owner === undefined ? actor : rootOf(owner);
+};
+
+/**
+ * Returns the slots that a task needs, or undefined if it is not limited.
+ * @param process an object that all actors of one system share
+ */
+export const findTaskSlots = (
+  { name, restore }: AnyDefinition,
+  process: object,
+  task: AnyActorRef,
+): TaskSlots | undefined => {
+  const { concurrency, idempotent = [] } = restore ?? {};
+  const child = toCapturedChild(task);
+  const root = { snapshot: rootOf(task).getSnapshot() };
+  if (concurrency === undefined || child === undefined || !isIdempotent(child, root, idempotent)) return undefined;
+  const key = `${name}/${sourceOfChild((child.parent ?? root).snapshot.machine, task)}/${concurrency}`;
+  const byName = slotsByProcess.get(process) ?? new Map<string, TaskSlots>();
+  const slots = byName.get(key) ?? new TaskSlots(concurrency);
+  slotsByProcess.set(process, byName.set(key, slots));
+  return slots;
+};

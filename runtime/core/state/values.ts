@@ -1,0 +1,402 @@
+/**
+ * Converts the values in contexts and events to plain data for the store and the bus, and back.
+ *
+ * Format: plain data is unchanged, so releases up to 0.4 can read it. A `Date`, `Map`, `Set`, `Error` or `undefined`
+ * list item becomes a *tagged object*, whose field `$isochron` names the type.
+ *
+ * An `undefined` field is not tagged, because releases up to 0.4 would mistake the tag for a value. Instead, a stored
+ * state lists the paths of such fields in `$undefined`, and an event uses CBOR's own `undefined`.
+ *
+ * CBOR cannot preserve a `Buffer`, a negative zero or a lone surrogate. Each is wrapped in an object with the tag
+ * `Object`. Its field `as` names the exact type, and `value` holds a plain approximation for release 0.5.
+ */
+import { types } from 'node:util';
+import { IsochronError } from '../../../protocol/errors.ts';
+import type { StoreValue } from '../../../storage/store.ts';
+import { InterruptedError } from '../errors.ts';
+import { isActorRef } from '../machine/xstatePrivate.ts';
+
+/** Thrown for a value that cannot be stored. The message gives the value's path and the reason. */
+export class UnstorableError extends Error {}
+
+type Fields = Record<string, unknown>;
+type Path = readonly (string | number)[];
+
+const typeField = '$isochron';
+export const undefinedField = '$undefined';
+/** The maximum nesting depth, which is slightly below the store's own limit. It also stops circular values. */
+const depthMax = 28;
+/** The starting depth for a whole state, so that the context inside it can use the full nesting limit. */
+export const stateStartDepth = -1;
+/**
+ * At most this many `undefined` fields are recorded. Any others are restored as missing fields, which also read as
+ * `undefined`.
+ */
+const undefinedPathsMax = 1_000;
+const encodedUndefined = { [typeField]: 'undefined' };
+
+/** An error of another class is restored as the first of these that it extends, with its own `name` and fields. */
+const errorClasses = {
+  InterruptedError,
+  IsochronError,
+  DOMException,
+  AggregateError,
+  EvalError,
+  RangeError,
+  ReferenceError,
+  SyntaxError,
+  TypeError,
+  URIError,
+  Error,
+};
+
+export const isPlainObject = (value: object): boolean => {
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return prototype === Object.prototype || prototype === null;
+};
+
+/** CBOR needs at most this many bytes for a number, or for the header of any other item. */
+const itemBytesMax = 9;
+/** UTF-8 needs at most this many bytes for one UTF-16 code unit. */
+const codeUnitBytesMax = 3;
+/** The fields that mark the type of a `Date`, `Map` or `Set` need at most this many bytes. */
+const tagBytesMax = 40;
+
+const loneSurrogatePattern = /[\ud800-\udfff]/gu;
+
+/**
+ * Calls the native method, which is much faster than a regular expression. Node.js 20 has it, but the ES2023 types lack
+ * it.
+ */
+const isWellFormed = (text: string): boolean => (text as string & { isWellFormed(): boolean }).isWellFormed();
+
+const withoutLoneSurrogates = (text: string): string => text.replace(loneSurrogatePattern, '\ufffd');
+
+const wrapWithExactType = (as: string, value: unknown): Fields => ({ [typeField]: 'Object', as, value });
+
+export const isExactTypeWrapper = (value: object): boolean =>
+  (value as Fields)[typeField] === 'Object' && 'as' in value;
+
+/**
+ * Copies a value to plain data. The fast path `encodeIfPlain` (storage/cborWriter.ts) must refuse every value that this
+ * class would change or reject.
+ */
+class Encoder {
+  /** An upper bound of the copy's size in CBOR. It is infinite if the size is unknown. */
+  bytesMax = 0;
+  readonly #path: (string | number)[];
+  /** Collects the paths of `undefined` fields. Without it, they stay in the copy. */
+  readonly #undefinedPaths: Path[] | undefined;
+  /**
+   * Whether the current value is inside a type-tagged object, such as an encoded `Map`. Releases up to 0.4 cannot read
+   * those objects anyway, so `undefined` may be tagged there too.
+   */
+  #isTagged = false;
+  /** The errors that enclose the current value. */
+  #enclosingErrors: readonly Error[] | undefined;
+
+  constructor(root: Path, undefinedPaths?: Path[]) {
+    this.#path = [...root];
+    this.#undefinedPaths = undefinedPaths;
+  }
+
+  encode(value: unknown, depth: number): unknown {
+    if (depth > depthMax) throw this.#unstorableError(`is circular or nested more than ${depthMax} levels deep`);
+    this.bytesMax += typeof value === 'string' ? itemBytesMax + codeUnitBytesMax * value.length : itemBytesMax;
+    if (typeof value === 'string') return isWellFormed(value) ? value : this.#encodeIllFormedText(value);
+    if ((typeof value === 'number' && !Object.is(value, -0)) || typeof value === 'boolean' || value === null)
+      return value;
+    if (Array.isArray(value)) return this.#encodeList(value, depth);
+    if (typeof value === 'object' && isPlainObject(value)) {
+      const names = Object.keys(value);
+      if (!needsEscaping(value as Fields, names)) return this.#encodeFields(value, names, depth);
+    }
+    return this.#encodeSpecial(value, depth);
+  }
+
+  #encodeIllFormedText(text: string): Fields {
+    this.bytesMax = Number.POSITIVE_INFINITY;
+    const units = [...text.matchAll(loneSurrogatePattern)].flatMap(({ index }) => [index, text.charCodeAt(index)]);
+    return { ...wrapWithExactType('String', withoutLoneSurrogates(text)), units };
+  }
+
+  /** The bytes are copied, so that a sender and its receivers never share them. */
+  #encodeBytes(bytes: Uint8Array): unknown {
+    this.bytesMax += bytes.length;
+    const copy = new Uint8Array(bytes);
+    return Buffer.isBuffer(bytes) ? wrapWithExactType('Buffer', copy) : copy;
+  }
+
+  #encodeSpecial(value: unknown, depth: number): unknown {
+    this.bytesMax += tagBytesMax;
+    if (value === undefined) return encodedUndefined;
+    if (typeof value === 'function' || typeof value === 'symbol') throw this.#unstorableError(`is a ${typeof value}`);
+    if (Object.is(value, -0)) return wrapWithExactType('-0', 0);
+    if (value instanceof Uint8Array) return this.#encodeBytes(value);
+    // A bigint can have any size.
+    if (typeof value === 'bigint') this.bytesMax = Number.POSITIVE_INFINITY;
+    if (typeof value !== 'object' || value === null) return value;
+    const wasTagged = this.#isTagged;
+    this.#isTagged = true;
+    const tagged = this.#encodeTagged(value, depth + 1);
+    this.#isTagged = wasTagged;
+    return tagged;
+  }
+
+  #encodeChild(name: string | number, value: unknown, depth: number): unknown {
+    this.#path.push(name);
+    const encoded = this.encode(value, depth + 1);
+    this.#path.pop();
+    return encoded;
+  }
+
+  #encodeList(list: Iterable<unknown>, depth: number): unknown[] {
+    const copy: unknown[] = [];
+    for (const item of list) copy.push(this.#encodeChild(copy.length, item, depth));
+    return copy;
+  }
+
+  #encodeFields(object: object, names: readonly string[], depth: number): Fields {
+    const copy: Fields = {};
+    for (const name of names) {
+      if (name === '__proto__') throw this.#unstorableError('has a field named __proto__');
+      const value = (object as Fields)[name];
+      this.bytesMax += itemBytesMax + codeUnitBytesMax * name.length;
+      if (value !== undefined || this.#isTagged) copy[name] = this.#encodeChild(name, value, depth);
+      else if (this.#undefinedPaths === undefined) copy[name] = undefined;
+      else if (this.#undefinedPaths.length < undefinedPathsMax) this.#undefinedPaths.push([...this.#path, name]);
+    }
+    return copy;
+  }
+
+  #encodeTagged(value: object, depth: number): Fields {
+    if (value instanceof Error || types.isNativeError(value)) return this.#encodeError(value, depth);
+    if (isPlainObject(value)) return this.#encodeTaggedObject(value as Fields, depth);
+    switch (Object.getPrototypeOf(value)) {
+      case Date.prototype:
+        return { [typeField]: 'Date', value: (value as Date).getTime() };
+      case Map.prototype:
+        return { [typeField]: 'Map', value: this.#encodeList(value as Map<unknown, unknown>, depth) };
+      case Set.prototype:
+        return { [typeField]: 'Set', value: this.#encodeList(value as Set<unknown>, depth) };
+      default:
+        throw this.#unstorableError(
+          isActorRef(value) ? unknownActorMessage : `is an instance of ${value.constructor?.name ?? 'a class'}`,
+        );
+    }
+  }
+
+  #encodeTaggedObject(object: Fields, depth: number): Fields {
+    this.bytesMax = Number.POSITIVE_INFINITY;
+    const names = Object.keys(object);
+    const tagged: Fields = {
+      [typeField]: 'Object',
+      value: this.#encodeFields(object, names.filter(isWellFormed), depth),
+    };
+    // Repeat `type` on the wrapper, because events are validated and routed by their type before they are decoded.
+    if (typeof object.type === 'string') tagged.type = withoutLoneSurrogates(object.type);
+    const entries = Object.entries(object).filter(([name]) => !isWellFormed(name));
+    if (entries.length > 0) tagged.entries = this.#encodeList(entries, depth);
+    return tagged;
+  }
+
+  #encodeError(error: Error, depth: number): Fields {
+    const enclosingErrors = this.#enclosingErrors ?? [];
+    // Detect the cycle explicitly, because reaching the depth limit would take exponential time if several fields are
+    // circular.
+    if (enclosingErrors.includes(error)) throw this.#unstorableError('is circular');
+    this.#enclosingErrors = [...enclosingErrors, error];
+    const [type = 'Error'] = Object.entries(errorClasses).find(([, errorClass]) => error instanceof errorClass) ?? [];
+    this.bytesMax = Number.POSITIVE_INFINITY;
+    const fields: Fields = {};
+    const hiddenFields: Fields = {};
+    for (const name of Object.getOwnPropertyNames(error)) {
+      const value = name === 'message' || name === '__proto__' ? undefined : this.#encodeErrorField(error, name, depth);
+      const group = Object.prototype.propertyIsEnumerable.call(error, name) ? fields : hiddenFields;
+      if (value !== undefined) group[name] = value;
+    }
+    this.#enclosingErrors = enclosingErrors;
+    const message = String(error.message);
+    if (!isWellFormed(message)) hiddenFields.message = this.#encodeChild('message', message, depth);
+    return { [typeField]: 'Error', type, name: String(error.name), message, fields, hidden: hiddenFields };
+  }
+
+  /**
+   * Encodes one field of an error. An unstorable field, such as a socket, is omitted, so that every error can be
+   * stored.
+   */
+  #encodeErrorField(error: Error, name: string, depth: number): unknown {
+    const { length } = this.#path;
+    try {
+      return this.#encodeChild(name, Reflect.get(error, name), depth);
+    } catch {
+      this.#path.length = length;
+      return undefined;
+    }
+  }
+
+  #unstorableError(problem: string): UnstorableError {
+    const path = this.#path.map((part) => (typeof part === 'number' ? `[${part}]` : `.${part}`)).join('');
+    return new UnstorableError(`${path.replace(/^\.+/, '')} ${problem}`);
+  }
+}
+
+/** Whether a plain object could be mistaken for a tag, or has a field name or an event type that CBOR would change. */
+const needsEscaping = ({ type }: Fields, names: readonly string[]): boolean =>
+  names.some((name) => name === typeField || !isWellFormed(name)) || (typeof type === 'string' && !isWellFormed(type));
+
+const unknownActorMessage =
+  'is an actor that cannot be restored; register its logic in `setup({ actors })` and spawn it by that name';
+
+/**
+ * Returns a copy that CBOR can encode. `name` begins the path in an error message.
+ * @throws UnstorableError
+ */
+export const encodeValue = (value: unknown, name: string, depth = 0): unknown =>
+  new Encoder([name]).encode(value, depth);
+
+/** A validated copy of a state. */
+export interface StateCopy {
+  readonly value: StoreValue;
+  /** An upper bound of its size in CBOR. It is infinite if the size is unknown. */
+  readonly bytesMax: number;
+}
+
+/** Like `encodeValue`, with an upper bound of the copy's size in CBOR. @throws UnstorableError */
+export const encodeWithSizeEstimate = (
+  value: unknown,
+  name: string,
+): { readonly value: unknown; readonly bytesMax: number } => {
+  const encoder = new Encoder([name]);
+  return { value: encoder.encode(value, 0), bytesMax: encoder.bytesMax };
+};
+
+/**
+ * Returns a copy of a state for the store, which cannot hold `undefined`.
+ * @throws UnstorableError
+ */
+export const copyState = (state: object): StateCopy => {
+  const paths: Path[] = [];
+  const encoder = new Encoder([], paths);
+  const value = encoder.encode(state, stateStartDepth) as Record<string, StoreValue>;
+  if (paths.length > 0) value[undefinedField] = encoder.encode(paths, 0) as StoreValue;
+  return { value, bytesMax: encoder.bytesMax + tagBytesMax };
+};
+
+/** @throws UnstorableError */
+export const encodeState = (state: object): StoreValue => copyState(state).value;
+
+export const isStorable = (value: unknown, depth = 0): boolean => {
+  try {
+    new Encoder([]).encode(value, depth);
+    return true;
+  } catch {
+    // Any other error comes from a getter, which makes the value unstorable too.
+    return false;
+  }
+};
+
+// ── Decoding ────────────────────────────────────────────────────────────────
+
+/** The inverse of `encodeValue`. It never changes its argument, and returns plain data without copying it. */
+export const decodeValue = (value: unknown): unknown => {
+  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value;
+  return Object.hasOwn(value, typeField) ? decodeTagged(value as Fields) : mapChildren(value, decodeValue);
+};
+
+/** Applies `map` to the items of an array or the fields of an object. It copies the container only if a part changes. */
+export const mapChildren = (container: object, map: (part: unknown) => unknown): object => {
+  let copy: Fields | undefined;
+  for (const name of Object.keys(container)) {
+    const part = (container as Fields)[name];
+    const mapped = typeof part === 'object' && part !== null ? map(part) : part;
+    if (Object.is(mapped, part)) continue;
+    copy ??= (Array.isArray(container) ? [...container] : { ...container }) as Fields;
+    copy[name] = mapped;
+  }
+  return copy ?? container;
+};
+
+const decodeTagged = (tagged: Fields): unknown => {
+  switch (tagged[typeField]) {
+    case 'undefined':
+      return undefined;
+    case 'Object':
+      return decodeTaggedObject(tagged);
+    case 'Date':
+      return new Date(tagged.value as number);
+    case 'Map':
+      return new Map(decodeValue(tagged.value) as [unknown, unknown][]);
+    case 'Set':
+      return new Set(decodeValue(tagged.value) as unknown[]);
+    case 'Error':
+      return decodeError(tagged as unknown as EncodedError);
+    default:
+      // This is not a type tag, but a user's object with a field of the same name, which releases up to 0.4 stored
+      // unescaped.
+      return mapChildren(tagged, decodeValue);
+  }
+};
+
+const decodeTaggedObject = ({ as, value, units, entries }: Fields): unknown => {
+  if (as === 'Buffer') return Buffer.from(value as Uint8Array);
+  if (as === '-0') return -0;
+  if (as === 'String') return restoreLoneSurrogates(value as string, units as readonly number[]);
+  const fields = mapChildren(value as object, decodeValue);
+  return entries === undefined
+    ? fields
+    : { ...fields, ...Object.fromEntries(decodeValue(entries) as [string, unknown][]) };
+};
+
+/**
+ * Puts lone surrogates back into a string. `units` is a flat list of pairs: an index, and the code unit at that index.
+ */
+const restoreLoneSurrogates = (text: string, units: readonly number[]): string => {
+  const characters = text.split('');
+  for (let i = 0; i < units.length; i += 2) characters[units[i] ?? 0] = String.fromCharCode(units[i + 1] ?? 0);
+  return characters.join('');
+};
+
+interface EncodedError {
+  readonly type: keyof typeof errorClasses;
+  readonly name: string;
+  readonly message: string;
+  readonly fields: Fields;
+  /** The non-enumerable fields, such as `stack` and `cause`. */
+  readonly hidden: Fields;
+}
+
+const decodeError = ({ type, name, message, fields, hidden: hiddenFields }: EncodedError): Error => {
+  const error: Error =
+    type === 'DOMException'
+      ? new DOMException(message, name)
+      : Object.setPrototypeOf(new Error(message), (errorClasses[type] ?? Error).prototype);
+  const defineFields = (group: Fields, enumerable: boolean): void => {
+    for (const [field, value] of Object.entries(group))
+      Object.defineProperty(error, field, {
+        value: decodeValue(value),
+        enumerable,
+        writable: true,
+        configurable: true,
+      });
+  };
+  defineFields(error.name === name ? hiddenFields : { name, ...hiddenFields }, false);
+  defineFields(fields, true);
+  return error;
+};
+
+/** The inverse of `encodeState`, for a value that was just read from the store. It changes that value. */
+export const decodeState = <T>(stored: T): T => {
+  if (typeof stored !== 'object' || stored === null || !(undefinedField in stored)) return decodeValue(stored) as T;
+  const { [undefinedField]: paths, ...state } = stored;
+  for (const path of paths as readonly Path[]) restoreUndefined(state, path);
+  return decodeValue(state) as T;
+};
+
+/** Release 0.4 or earlier may have changed the state without updating the paths, so a path may lead nowhere. */
+const restoreUndefined = (container: unknown, [name = '', ...rest]: Path): void => {
+  if (typeof container !== 'object' || container === null) return;
+  const fields = container as Fields;
+  if (Object.hasOwn(fields, name)) restoreUndefined(rest.length > 0 ? fields[name] : undefined, rest);
+  else if (rest.length === 0) fields[name] = undefined;
+};
