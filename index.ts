@@ -37,6 +37,7 @@ export {
   refuse,
   type Send,
 } from './runtime/core/definition/define.ts';
+export type { JobDefinition, Pool, PoolStatus, RunOptions } from './runtime/core/definition/job.ts';
 export { action, activity, type Placeholder, task } from './runtime/core/definition/placeholder.ts';
 export type {
   AnyErrors,
@@ -68,6 +69,7 @@ export type { PersistedState } from './runtime/core/machine/persistedState.ts';
 export type { MachineView, Projection, View } from './runtime/core/machine/view.ts';
 export { callerOf, withCaller } from './runtime/core/messaging/caller.ts';
 export type { DeadLettersPage, DeadLettersQuery, StoredDeadLetter } from './runtime/core/messaging/deadLetterQueue.ts';
+export type { DeadLetterReason, RecentDeadLetters } from './runtime/core/messaging/deadLetters.ts';
 export { type Fact, fact } from './runtime/core/messaging/facts.ts';
 export type { HistoryQuery, KeyedActorSummary, KeysPage, KeysQuery } from './runtime/core/messaging/keyedActors.ts';
 export {
@@ -76,7 +78,19 @@ export {
   type Overflow,
   type SendResult,
 } from './runtime/core/messaging/mailbox.ts';
+export type { DeadLetterNotice, EndedNotice, Notice, StartedNotice } from './runtime/core/messaging/notices.ts';
 export type { Recipient } from './runtime/core/messaging/recipient.ts';
+export type { ActorRuntimeInfo, HandlerBinding, HandlerBuilder, Schema } from './runtime/core/messaging/userVerbs.ts';
+export {
+  ask,
+  defineMessage,
+  defineVerb,
+  type MessageType,
+  type PublishOptions,
+  type RpcCallOptions,
+  type RpcMethod,
+  say,
+} from './runtime/core/messaging/userVerbs.ts';
 export type { ScheduleTime, TimesIn } from './runtime/core/schedules/declared.ts';
 export { timesOf } from './runtime/core/schedules.ts';
 export type { DurableOptions, RestoreOptions } from './runtime/core/state/restore.ts';
@@ -94,7 +108,6 @@ export type { Access, AccessGrant } from './runtime/gateway/access.ts';
 export { type ExposedActors, type HttpHandlerOptions, httpHandler } from './runtime/gateway/http.ts';
 export { transfer } from './runtime/isolation/transfer.ts';
 export { defineJob, type JobOptions, type JobRun } from './runtime/jobs/defineJob.ts';
-export type { JobDefinition, Pool, PoolStatus, RunOptions } from './runtime/jobs/job.ts';
 export { type JobsOptions, jobs } from './runtime/jobs/jobs.ts';
 export { PoolStoppedError, ProgramDiedError, QueueFullError, WorkerDiedError } from './runtime/jobs/task.ts';
 export {
@@ -138,22 +151,9 @@ export type { BlastRadius, ChildCounts, ChildSummary } from './runtime/superviso
 export { ActorSystem, type PoolChildOptions, type StopOptions } from './runtime/system/actorSystem.ts';
 export { createSystem } from './runtime/system/createSystem.ts';
 export type { CreateSystemOptions } from './runtime/system/createSystemOptions.ts';
-export type { DeadLetterReason, RecentDeadLetters } from './runtime/system/deadLetters.ts';
-export type { DeadLetterNotice, EndedNotice, Notice, StartedNotice } from './runtime/system/notices.ts';
+export { createVirtualWorld, type VirtualWorld, type VirtualWorldOptions } from './runtime/system/libraryWorld.ts';
 export type { ActorRef } from './runtime/system/ref.ts';
-export type { ActorRuntimeInfo, HandlerBinding, HandlerBuilder, Schema } from './runtime/system/userVerbs.ts';
-export {
-  ask,
-  defineMessage,
-  defineVerb,
-  type MessageType,
-  type PublishOptions,
-  type RpcCallOptions,
-  type RpcMethod,
-  say,
-} from './runtime/system/userVerbs.ts';
 export type { WaitOptions } from './runtime/system/waits.ts';
-export { createVirtualWorld, type VirtualWorld, type VirtualWorldOptions } from './runtime/world/libraryWorld.ts';
 export type { ProgramWorld as World } from './runtime/world/programWorld.ts';
 export type { Counter, Histogram, Log, MetricFamily, Metrics, Sample } from './runtime/world/world.ts';
 export type { Store, StoreEntry, StoreValue, Tables } from './storage/store.ts';

@@ -6,10 +6,10 @@
 import { inspectOptions } from '../protocol/libraryOptions.ts';
 import { emitWarningOnce, warnAboutUnknownOptions } from '../protocol/optionNames.ts';
 import type { Program } from '../protocol/programs/reports.ts';
-import type { Sanitize } from '../runtime/observability/inspect/reportWriter.ts';
+import type { Sanitize } from '../runtime/inspect/reportWriter.ts';
 import { type InspectionEvent, InspectorConnection } from './inspectorConnection.ts';
 
-export type { Sanitize } from '../runtime/observability/inspect/reportWriter.ts';
+export type { Sanitize } from '../runtime/inspect/reportWriter.ts';
 
 export interface InspectOptions {
   /** URL of the web UI. Default: `ISOCHRON_VIZ`, or `http://127.0.0.1:4290`. */

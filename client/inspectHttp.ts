@@ -1,5 +1,5 @@
 /** The inspector's HTTP transport, with one implementation for Node.js and one for browsers. */
-import { isOwnSocket, isOwnSocketInTables, socketTablePaths } from '../runtime/observability/inspect/socketUsers.ts';
+import { isOwnSocket, isOwnSocketInTables, socketTablePaths } from '../runtime/inspect/socketUsers.ts';
 
 interface HttpTransport {
   /**

@@ -4,8 +4,8 @@
  * exist.
  */
 import type { Program, ProgramExitReport, ProgramMessage } from '../protocol/programs/reports.ts';
-import { Recorder } from '../runtime/observability/inspect/recorder.ts';
-import type { Sanitize } from '../runtime/observability/inspect/reportWriter.ts';
+import { Recorder } from '../runtime/inspect/recorder.ts';
+import type { Sanitize } from '../runtime/inspect/reportWriter.ts';
 import { backoffMs } from '../timing/backoff.ts';
 import { http } from './inspectHttp.ts';
 

@@ -3,7 +3,7 @@ import { existsSync, realpathSync } from 'node:fs';
 import { basename, delimiter, dirname, join, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { controlCharacters } from '../protocol/text.ts';
-import { resolveCompiledModule } from '../runtime/isolation/builtModule.ts';
+import { resolveCompiledModule } from '../runtime/base/builtModule.ts';
 
 /** Matches words that need no quoting. A leading `=` is excluded because zsh expands it. */
 const safeWordPattern = /^(?!=)[A-Za-z0-9_@%+=:,./-]+$/;

@@ -30,6 +30,7 @@ export {
   refuse,
   type Send,
 } from './core/definition/define.ts';
+export type { JobDefinition, Pool, PoolStatus } from './core/definition/job.ts';
 export { action, activity, type Placeholder, task } from './core/definition/placeholder.ts';
 export type { AnyErrors, AnyReplies, Requestable } from './core/definition/replies.ts';
 export { StartDeclinedError } from './core/errors.ts';
@@ -38,13 +39,12 @@ export type { PersistedState } from './core/machine/persistedState.ts';
 export { callerOf } from './core/messaging/caller.ts';
 export { type Fact, fact } from './core/messaging/facts.ts';
 export type { SendResult } from './core/messaging/mailbox.ts';
+export type { Notice } from './core/messaging/notices.ts';
 export type { Recipient } from './core/messaging/recipient.ts';
+export type { ActorRuntimeInfo, HandlerBinding, HandlerBuilder } from './core/messaging/userVerbs.ts';
+export { ask, defineMessage, defineVerb, type MessageType, type RpcMethod, say } from './core/messaging/userVerbs.ts';
 export type { TimesIn } from './core/schedules/declared.ts';
 export type { DurableOptions, RestoreOptions } from './core/state/restore.ts';
 export type { OwnMessage, OwnVerb } from './deprecated.ts';
 export { transfer } from './isolation/transfer.ts';
 export { defineJob, type JobOptions, type JobRun } from './jobs/defineJob.ts';
-export type { JobDefinition, Pool, PoolStatus } from './jobs/job.ts';
-export type { Notice } from './system/notices.ts';
-export type { ActorRuntimeInfo, HandlerBinding, HandlerBuilder } from './system/userVerbs.ts';
-export { ask, defineMessage, defineVerb, type MessageType, type RpcMethod, say } from './system/userVerbs.ts';

@@ -9,6 +9,12 @@ export type {
   StoredDeadLetter as KeptLetter,
 } from './core/messaging/deadLetterQueue.ts';
 export type {
+  /** @deprecated Use `DeadLetterReason`. */
+  DeadLetterReason as DeadReason,
+  /** @deprecated Use `RecentDeadLetters`. */
+  RecentDeadLetters as LettersFound,
+} from './core/messaging/deadLetters.ts';
+export type {
   /** @deprecated Use `HistoryQuery`. */
   HistoryQuery as HistoryWanted,
   /** @deprecated Use `KeyedActorSummary`. */
@@ -22,6 +28,16 @@ export type {
   /** @deprecated Use `SendResult`. */
   SendResult as Sent,
 } from './core/messaging/mailbox.ts';
+export type {
+  /** @deprecated Use `MessageType`. */
+  MessageType as OwnMessage,
+  /** @deprecated Use `PublishOptions`. */
+  PublishOptions as OwnSayOptions,
+  /** @deprecated Use `RpcCallOptions`. */
+  RpcCallOptions as OwnAskOptions,
+  /** @deprecated Use `RpcMethod`. */
+  RpcMethod as OwnVerb,
+} from './core/messaging/userVerbs.ts';
 export type {
   /** @deprecated Use `DeadLetterQueue`. */
   DeadLetterQueue as KeptLetters,
@@ -38,19 +54,3 @@ export type {
   /** @deprecated Use `PoolChildOptions`. */
   PoolChildOptions as PoolChild,
 } from './system/actorSystem.ts';
-export type {
-  /** @deprecated Use `DeadLetterReason`. */
-  DeadLetterReason as DeadReason,
-  /** @deprecated Use `RecentDeadLetters`. */
-  RecentDeadLetters as LettersFound,
-} from './system/deadLetters.ts';
-export type {
-  /** @deprecated Use `MessageType`. */
-  MessageType as OwnMessage,
-  /** @deprecated Use `PublishOptions`. */
-  PublishOptions as OwnSayOptions,
-  /** @deprecated Use `RpcCallOptions`. */
-  RpcCallOptions as OwnAskOptions,
-  /** @deprecated Use `RpcMethod`. */
-  RpcMethod as OwnVerb,
-} from './system/userVerbs.ts';

@@ -3,7 +3,7 @@
  * The calling thread stays free to show progress and to cancel the runs.
  */
 import { Worker } from 'node:worker_threads';
-import { resolveCompiledModule } from '../runtime/isolation/builtModule.ts';
+import { resolveCompiledModule } from '../runtime/base/builtModule.ts';
 import type { RunResult } from './run.ts';
 import type { Scenario } from './scenario.ts';
 

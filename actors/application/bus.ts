@@ -12,7 +12,7 @@ import { utf8 } from '../../protocol/bytes.ts';
 import { serviceMethods, serviceTimeoutMs } from '../../protocol/service/methods.ts';
 import { verbs } from '../../protocol/verbs.ts';
 import { runUnattributed } from '../../runtime/core/instance/attribution.ts';
-import { validateBySchema } from '../../runtime/system/userVerbs.ts';
+import { validateBySchema } from '../../runtime/core/messaging/userVerbs.ts';
 import { deadline } from '../../timing/waiting.ts';
 import { createServiceMethods, type ServedNode } from '../service/methods.ts';
 import type { NodeWorld } from '../world.ts';

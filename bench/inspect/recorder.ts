@@ -4,7 +4,7 @@
  */
 import { assign, createMachine } from 'xstate';
 import { defineActor } from '../../runtime/actor.ts';
-import { StepCopier } from '../../runtime/observability/inspect/flightRecorder.ts';
+import { StepCopier } from '../../runtime/inspect/flightRecorder.ts';
 import { Child } from '../../runtime/supervisor/child.ts';
 import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { actor } from '../../runtime/supervisor/tree.ts';

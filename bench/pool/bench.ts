@@ -8,7 +8,7 @@ import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { resolveCompiledModule } from '../../runtime/isolation/builtModule.ts';
+import { resolveCompiledModule } from '../../runtime/base/builtModule.ts';
 import { jobs } from '../../runtime/jobs/jobs.ts';
 import { WorkerDiedError } from '../../runtime/jobs/task.ts';
 import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';

@@ -12,7 +12,7 @@ import { openReplica } from '../../replication/replica/replica.ts';
 import { natsCoordinator } from '../../replication/server/natsCoordinator.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createSystem } from '../../runtime/system/createSystem.ts';
-import { createWorld } from '../../runtime/world/libraryWorld.ts';
+import { createWorld } from '../../runtime/system/libraryWorld.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { connectJetStream } from '../../storage/jetstream/connection.ts';
 import { createMemoryStore } from '../../storage/memory/store.ts';

@@ -5,7 +5,7 @@
 import type { AnyStateMachine, EventFromLogic, Observer, Subscription } from 'xstate';
 import type { RefusalOf, Replying, ReplyOf } from '../../runtime/core/definition/replies.ts';
 import type { View } from '../../runtime/core/machine/view.ts';
-import type { DeadLetterReason } from '../../runtime/system/deadLetters.ts';
+import type { DeadLetterReason } from '../../runtime/core/messaging/deadLetters.ts';
 
 export interface Definition extends Replying {
   readonly machine: AnyStateMachine;

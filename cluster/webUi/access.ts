@@ -10,7 +10,7 @@ import { readFile } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
 import { toHex, utf8 } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
-import { isOwnSocket, socketTablePaths } from '../../runtime/observability/inspect/socketUsers.ts';
+import { isOwnSocket, socketTablePaths } from '../../runtime/inspect/socketUsers.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 
 const tokenBytes = 16;

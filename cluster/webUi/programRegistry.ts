@@ -15,7 +15,7 @@ import type {
   Report,
 } from '../../protocol/programs/reports.ts';
 import { PreviewError, UnitNotFoundError, UnitStateError } from '../../runtime/core/errors.ts';
-import { webUiSource } from '../../runtime/observability/inspect/recorder.ts';
+import { webUiSource } from '../../runtime/inspect/recorder.ts';
 import { runsMax, type StoredRun } from './runStore.ts';
 
 const actorsMax = 10_000;

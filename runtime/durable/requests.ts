@@ -12,11 +12,11 @@ import type {
   EventOutcome,
   StoredDeadLetter,
 } from '../core/messaging/deadLetterQueue.ts';
+import type { DeadLetterReason } from '../core/messaging/deadLetters.ts';
 import type { CallResult, KeyedActors, KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import { checkEvent } from '../core/messaging/mailbox.ts';
 import { checkOptions, findOptionFaults } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
-import type { DeadLetterReason } from '../system/deadLetters.ts';
 import { deadLetterSenderId, syntheticSenderId } from './activation/outcomes.ts';
 import { decodeView } from './keyed/remoteViews.ts';
 import { tokenOf } from './record.ts';

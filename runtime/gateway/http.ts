@@ -11,20 +11,25 @@ import type { AnyDefinition } from '../core/definition/define.ts';
 import { DefinitionError, NoStateError } from '../core/errors.ts';
 import { withCaller } from '../core/messaging/caller.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
+import { type Schema, validateBySchema } from '../core/messaging/userVerbs.ts';
 import { remoteScopeOf } from '../durable/activation/requestScopes.ts';
+import {
+  checkExternalEvent,
+  checkKey,
+  projectOutcomeView,
+  toWireOutcome,
+} from '../durable/external/externalRequest.ts';
+import { projectView } from '../durable/external/projection.ts';
 import { requestKeyedActor } from '../durable/requests.ts';
 import { carrierOfHeaders } from '../observability/traceCarrier.ts';
 import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
 import type { ActorSystem } from '../system/actorSystem.ts';
-import { type Schema, validateBySchema } from '../system/userVerbs.ts';
 import { type Access, type AccessGrant, parseAccessGrant } from './access.ts';
 import type { EventStream, Subscription } from './eventStream.ts';
-import { checkExternalEvent, checkKey, projectOutcomeView, toWireOutcome } from './externalRequest.ts';
 import { parseActorAddress, parseRequestId, readJson, wantsEventStream } from './httpRequest.ts';
 import { describeError, errorResponse, httpStatusOf, jsonResponse, streamResponse } from './httpResponse.ts';
 import { openStreamsOf, type StreamLimits } from './openStreams.ts';
-import { projectView } from './projection.ts';
 
 /** Keyed actor definitions, by the name that they have in URLs. */
 export type ExposedActors = Readonly<Record<string, { readonly name: string; readonly machine: AnyStateMachine }>>;

@@ -8,9 +8,9 @@ import { randomId, utf8 } from '../../protocol/bytes.ts';
 import { coalesced } from '../../timing/promises.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
+import { digestOf } from '../durable/external/json.ts';
+import { type ProjectionSource, projectView } from '../durable/external/projection.ts';
 import type { ActorSystem } from '../system/actorSystem.ts';
-import { digestOf } from './json.ts';
-import { type ProjectionSource, projectView } from './projection.ts';
 
 interface EncodedState {
   readonly id: string;

@@ -5,7 +5,7 @@
 import { readSync, writeSync } from 'node:fs';
 import { deserialize } from 'node:v8';
 import { isMainThread } from 'node:worker_threads';
-import { isGuest } from './builtModule.ts';
+import { isGuest } from '../base/builtModule.ts';
 import { runGuest } from './guest.ts';
 import {
   type CallResult,

@@ -3,7 +3,7 @@
  * running subprocesses.
  */
 import type { AnyEventObject } from 'xstate';
-import { Fifo } from '../core/messaging/fifo.ts';
+import { Fifo } from '../base/fifo.ts';
 import { sendSignal } from './childProcess.ts';
 import { getTransferList } from './transfer.ts';
 

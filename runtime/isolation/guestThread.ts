@@ -1,7 +1,7 @@
 /** The entry point of an isolated actor's worker thread. Blocking calls wait on shared memory. */
 import { isMainThread, type MessagePort, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
+import { isGuest } from '../base/builtModule.ts';
 import { setBoard } from '../watchdog/activityBoard.ts';
-import { isGuest } from './builtModule.ts';
 import { runGuest } from './guest.ts';
 import type { CallResult, GuestPort, MessageToGuest, ThreadData } from './messages.ts';
 import { prepareReceivedMessage, sendMessage, transferListOf } from './serialization.ts';

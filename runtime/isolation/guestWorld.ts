@@ -13,10 +13,10 @@ import type { Clock } from '../../timing/clock.ts';
 import { createClock } from '../clock/clock.ts';
 import { FactBoard } from '../core/messaging/facts.ts';
 import { eventSourceOf } from '../core/messaging/recipient.ts';
+import type { Observer, RuntimeWorld } from '../core/runtimeWorld.ts';
 import { board } from '../watchdog/activityBoard.ts';
 import { MemoStore } from '../world/memory.ts';
 import { createRandom } from '../world/random.ts';
-import type { Observer, RuntimeWorld } from '../world/runtimeWorld.ts';
 import type {
   Counter,
   Histogram,

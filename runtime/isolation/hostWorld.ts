@@ -7,7 +7,7 @@ import type { AskOptions, Unsubscribe } from '../../bus/bus.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { errorCode, UnitStateError } from '../core/errors.ts';
 import { runUnattributed } from '../core/instance/attribution.ts';
-import type { RuntimeWorld } from '../world/runtimeWorld.ts';
+import type { RuntimeWorld } from '../core/runtimeWorld.ts';
 import {
   type CallResult,
   type MessageToGuest,

@@ -7,12 +7,12 @@ import { deserialize } from 'node:v8';
 import { isMainThread, MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
 import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
+import { guestMarkerArgument, isGuest, resolveCompiledModule } from '../base/builtModule.ts';
 import type { ExitReason } from '../supervisor/model.ts';
 import { type Activity, ActivityBoard } from '../watchdog/activityBoard.ts';
 import { monitorBoard } from '../watchdog/boardMonitor.ts';
 import { isInspectorOpen } from '../watchdog/inspector.ts';
 import { monitorWatchdogPipe } from '../watchdog/liveness.ts';
-import { guestMarkerArgument, isGuest, resolveCompiledModule } from './builtModule.ts';
 import { guestProcessExitReason, guestThreadExitReason, onProcessExit, sendSignal } from './childProcess.ts';
 import {
   type CallResult,

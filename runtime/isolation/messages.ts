@@ -10,7 +10,7 @@ import type { AnyEventObject } from 'xstate';
 import type { BusStatus } from '../../bus/bus.ts';
 import type { PersistedState } from '../core/machine/persistedState.ts';
 import type { TakenTransition } from '../core/machine/xstatePrivate.ts';
-import type { RecordedStep } from '../observability/inspect/flightRecorder.ts';
+import type { RecordedStep } from '../inspect/flightRecorder.ts';
 import type { ExitReason } from '../supervisor/model.ts';
 
 /** A serialised error. The receiver identifies it by its code. */

@@ -1,6 +1,7 @@
 /** Defines a job: a function that the workers of a pool run. To the runtime, a worker is an ordinary actor. */
 import { isPromiseLike } from '../../timing/promises.ts';
 import { type ActorDefinition, type ActorWorld, anyDefinition, defineActor } from '../core/definition/define.ts';
+import type { JobDefinition } from '../core/definition/job.ts';
 import { action } from '../core/definition/placeholder.ts';
 import { setup } from '../core/machine/xstate.ts';
 import { post } from '../core/messaging/recipient.ts';
@@ -9,7 +10,6 @@ import { deserializeError, serializeError } from '../isolation/serialization.ts'
 import { getTransferList, transfer } from '../isolation/transfer.ts';
 import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
-import type { JobDefinition } from './job.ts';
 
 /** A message from a pool to a worker. `call` is the id of one run of the job. */
 export type JobCommand =

@@ -10,6 +10,7 @@ import { backoffMs } from '../../timing/backoff.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { DeadlineError, deadline } from '../../timing/waiting.ts';
 import { anyDefinition, defineActor } from '../core/definition/define.ts';
+import type { RunOptions } from '../core/definition/job.ts';
 import { action, task } from '../core/definition/placeholder.ts';
 import type { View } from '../core/machine/view.ts';
 import { assign, setup } from '../core/machine/xstate.ts';
@@ -23,7 +24,6 @@ import type { ChildDefinition } from '../supervisor/tree.ts';
 import type { ActorRef } from '../system/ref.ts';
 import { type AttemptCounts, type AttemptEvent, JobAttempts, type RunningJobs } from './attempts.ts';
 import { deserializeFailure, type SerializedFailure, serializeFailure } from './defineJob.ts';
-import type { RunOptions } from './job.ts';
 import { submitEvent, type TaskOptions } from './task.ts';
 
 interface JobContext {

@@ -1,8 +1,8 @@
 /** The counters of a pool, for its status and its metrics. */
 
+import type { RuntimeWorld } from '../core/runtimeWorld.ts';
 import type { ExitReason } from '../supervisor/model.ts';
 import { describeExit } from '../supervisor/model.ts';
-import type { RuntimeWorld } from '../world/runtimeWorld.ts';
 import type { Counter, Histogram } from '../world/world.ts';
 import type { TaskOutcome } from './task.ts';
 

@@ -1,5 +1,6 @@
 /** `jobs` adds a worker pool to a supervision tree, and `createPoolHandle` creates the handle for submitting jobs to it. */
 import { availableParallelism } from 'node:os';
+import { isRetryOfFailedJob, type JobDefinition, type Pool } from '../core/definition/job.ts';
 import { DefinitionError, UnitStateError } from '../core/errors.ts';
 import { type MailboxOptions, resolveMailboxOptions } from '../core/messaging/mailbox.ts';
 import { tokenOf } from '../durable/record.ts';
@@ -17,7 +18,6 @@ import {
 import type { ActorRef } from '../system/ref.ts';
 import { workerDefinition } from './defineJob.ts';
 import { cancelDurableJob, type DurableJobMachine, restartFailedJob, runDurableJob } from './durableJobs.ts';
-import { isRetryOfFailedJob, type JobDefinition, type Pool } from './job.ts';
 import { JobPool } from './pool.ts';
 import { PoolStoppedError } from './task.ts';
 

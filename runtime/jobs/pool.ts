@@ -10,6 +10,7 @@
 
 import type { Clock, Timer } from '../../timing/clock.ts';
 import { DeadlineError } from '../../timing/waiting.ts';
+import type { PoolStatus } from '../core/definition/job.ts';
 import { runUnattributed } from '../core/instance/attribution.ts';
 import { isInWatchedDispatch } from '../core/instance/watchedDispatch.ts';
 import type { KeyedActors } from '../core/messaging/keyedActors.ts';
@@ -26,7 +27,6 @@ import {
 import { RunningJobs } from './attempts.ts';
 import { deserializeFailure, type JobReport } from './defineJob.ts';
 import { defineDurableJobs } from './durableJobs.ts';
-import type { PoolStatus } from './job.ts';
 import { JobMeters } from './jobMeters.ts';
 import {
   AbortListeners,

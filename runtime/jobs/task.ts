@@ -3,11 +3,11 @@
  * task.
  */
 import { IsochronError } from '../../protocol/errors.ts';
-import { Fifo } from '../core/messaging/fifo.ts';
+import { Fifo } from '../base/fifo.ts';
+import type { RunOptions } from '../core/definition/job.ts';
 import type { MailboxOptions } from '../core/messaging/mailbox.ts';
 import { describeExit, type ExitReason } from '../supervisor/model.ts';
 import type { TraceContext } from '../world/world.ts';
-import type { RunOptions } from './job.ts';
 
 export interface TaskOptions extends RunOptions {
   /** Called when the task has a worker. The job starts when the promise resolves. */

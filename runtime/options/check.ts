@@ -4,8 +4,8 @@
  */
 
 import { warnAboutUnknownOptions } from '../../protocol/optionNames.ts';
+import { isModuleLoading } from '../base/builtModule.ts';
 import { DefinitionError, type DefinitionFault } from '../core/errors.ts';
-import { isModuleLoading } from '../isolation/builtModule.ts';
 import { warnOnce } from './warnings.ts';
 
 export interface OptionRule {

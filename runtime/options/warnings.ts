@@ -1,7 +1,7 @@
 /** Warnings about mistakes in an application's code. They are process warnings, because a definition has no log yet. */
 
 import { emitWarningOnce } from '../../protocol/optionNames.ts';
-import { isModuleLoading } from '../isolation/builtModule.ts';
+import { isModuleLoading } from '../base/builtModule.ts';
 
 type WarningCode =
   | 'ISOCHRON_INVALID_OPTION'

@@ -22,15 +22,10 @@ import {
   resolveMailboxOptions,
   type Scheduler,
 } from '../core/messaging/mailbox.ts';
+import type { RuntimeWorld } from '../core/runtimeWorld.ts';
+import { FlightRecorder, type RecordedStep, StepCopier, stepWithoutPayload } from '../inspect/flightRecorder.ts';
 import { createActorIncarnation } from '../isolation/isolatedUnit.ts';
-import {
-  FlightRecorder,
-  type RecordedStep,
-  StepCopier,
-  stepWithoutPayload,
-} from '../observability/inspect/flightRecorder.ts';
 import { type ActorMeters, actorMeters } from '../observability/metrics/metricsActor.ts';
-import type { RuntimeWorld } from '../world/runtimeWorld.ts';
 import type { Tracing } from '../world/world.ts';
 import { ChildDestination, type Destination } from './destination.ts';
 import type { Directory, DirectoryEntry } from './directory.ts';

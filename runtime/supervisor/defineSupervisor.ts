@@ -4,10 +4,10 @@
  * JavaScript.
  */
 import type { AnyStateMachine } from 'xstate';
+import { invalidModuleMessage, isModuleUrl } from '../base/builtModule.ts';
 import { findMachineProblem } from '../core/definition/define.ts';
 import { eventTypesOf } from '../core/definition/machineNames.ts';
 import { DefinitionError, type DefinitionFault } from '../core/errors.ts';
-import { invalidModuleMessage, isModuleUrl } from '../isolation/builtModule.ts';
 import { findOptionFaults } from '../options/check.ts';
 import { oneOf } from '../options/rules.ts';
 import { invalidNameMessage, isActorName, optionTable } from '../options/table.ts';

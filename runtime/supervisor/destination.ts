@@ -10,8 +10,8 @@ import { type DeadLetterSource, toLateLetter } from '../core/messaging/deadLette
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import type { Mailbox, SendResult } from '../core/messaging/mailbox.ts';
 import type { StoredEvent } from '../core/messaging/recipient.ts';
+import type { Observer } from '../core/runtimeWorld.ts';
 import { warnOnce } from '../options/warnings.ts';
-import type { Observer } from '../world/runtimeWorld.ts';
 import { describeExit, type ExitReason } from './model.ts';
 import { type ChildDefinition, type ChildHandle, noMachineMessage } from './tree.ts';
 

@@ -5,16 +5,16 @@
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import { UnitNotFoundError } from '../core/errors.ts';
+import { type Addressee, DeadLetters } from '../core/messaging/deadLetters.ts';
 import { Scheduler, type SendResult } from '../core/messaging/mailbox.ts';
+import { Notices } from '../core/messaging/notices.ts';
 import {
   type ActorRouter,
   type PoolFinder,
   type StoredEvent,
   throwRequestUnavailable,
 } from '../core/messaging/recipient.ts';
-import { type Addressee, DeadLetters } from '../system/deadLetters.ts';
-import { Notices } from '../system/notices.ts';
-import type { RuntimeWorld } from '../world/runtimeWorld.ts';
+import type { RuntimeWorld } from '../core/runtimeWorld.ts';
 import type { Destination, DestinationChild, DurableExtension } from './destination.ts';
 import { DetachedCrashes } from './detachedCrashes.ts';
 import { type ChildDefinition, childNameOf, leafChildrenOf } from './tree.ts';

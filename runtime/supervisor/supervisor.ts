@@ -4,12 +4,12 @@
  */
 
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
+import { Fifo } from '../base/fifo.ts';
 import { CommandRefusedError, crashFields, DefinitionError, toExitReason, UnitNotFoundError } from '../core/errors.ts';
 import { type AttributionTarget, runAttributedTo } from '../core/instance/attribution.ts';
 import type { MachineView } from '../core/machine/view.ts';
-import { Fifo } from '../core/messaging/fifo.ts';
+import type { Observer, RuntimeWorld } from '../core/runtimeWorld.ts';
 import { countRestart } from '../observability/metrics/metricsActor.ts';
-import type { Observer, RuntimeWorld } from '../world/runtimeWorld.ts';
 import type { Log } from '../world/world.ts';
 import {
   Child,

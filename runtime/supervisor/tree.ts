@@ -14,8 +14,8 @@ import type { DeadLetterSource } from '../core/messaging/deadLetterQueue.ts';
 import type { KeyedActors } from '../core/messaging/keyedActors.ts';
 import type { MailboxOptions } from '../core/messaging/mailbox.ts';
 import type { ActorRouter, StoredEvent } from '../core/messaging/recipient.ts';
-import type { RecordedStep } from '../observability/inspect/flightRecorder.ts';
-import type { Observer, RuntimeWorld } from '../world/runtimeWorld.ts';
+import type { Observer, RuntimeWorld } from '../core/runtimeWorld.ts';
+import type { RecordedStep } from '../inspect/flightRecorder.ts';
 import {
   type AutoShutdown,
   type Backoff,

@@ -7,14 +7,15 @@
 import type { AnyStateMachine, ContextFrom, InputFrom } from 'xstate';
 import type { HistoryStep, TreeNode } from '../../protocol/supervisor/verbs.ts';
 import type { ActorDefinition, ActorWorld, SendingBus } from '../core/definition/define.ts';
+import type { JobDefinition, Pool } from '../core/definition/job.ts';
 import type { AnyNameIfGeneric, CheckedKeys, CheckedName, StatePathOf } from '../core/definition/machineNames.ts';
 import type { AnyErrors, AnyReplies } from '../core/definition/replies.ts';
 import { ChildStartError, UnitNotFoundError } from '../core/errors.ts';
 import { publicView, type View } from '../core/machine/view.ts';
+import type { DeadLetterQuery, RecentDeadLetters } from '../core/messaging/deadLetters.ts';
 import type { HistoryQuery, KeysPage, KeysQuery } from '../core/messaging/keyedActors.ts';
+import type { Notice } from '../core/messaging/notices.ts';
 import { DeadLetterQueue } from '../durable/requests.ts';
-import type { JobDefinition, Pool } from '../jobs/job.ts';
-import { publishActorEvents } from '../observability/actorEvents.ts';
 import { checkOptions } from '../options/check.ts';
 import { nameLengthMax, optionTable } from '../options/table.ts';
 import type { ChildOutcome } from '../supervisor/child.ts';
@@ -36,11 +37,10 @@ import {
   whichChildren,
 } from '../supervisor/views.ts';
 import type { ProgramWorld } from '../world/programWorld.ts';
+import { publishActorEvents } from './actorEvents.ts';
 import type { CreateSystemOptions } from './createSystemOptions.ts';
-import type { DeadLetterQuery, RecentDeadLetters } from './deadLetters.ts';
 import type { SystemInternals } from './internals.ts';
 import { type SystemStorageOptions, warnIfStoreMissing } from './missingStore.ts';
-import type { Notice } from './notices.ts';
 import { forceExitSoon, ignoreRepeatedSignals, isHandlingSignal, ProcessLifetime } from './processExit.ts';
 import { type ActorRef, createActorRef } from './ref.ts';
 import { System } from './system.ts';

@@ -3,25 +3,25 @@
  * World (the injected environment: clock, bus, store and log), and starts the tree as an `ActorSystem`.
  */
 
+import { isModuleLoading } from '../base/builtModule.ts';
 import { createClock } from '../clock/clock.ts';
 import { autoRunDueCallbacks } from '../clock/virtualClock.ts';
 import { DefinitionError } from '../core/errors.ts';
+import { attributeUncaughtErrors } from '../core/instance/strayErrors.ts';
 import { createActor, createMachine, requireXStateParts } from '../core/machine/xstate.ts';
 import { findMissingInternals } from '../core/machine/xstatePrivate.ts';
-import { isModuleLoading } from '../isolation/builtModule.ts';
 import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
 import { warnOnce } from '../options/warnings.ts';
 import { checkNesting, checkSupervisor, defineSupervisor } from '../supervisor/defineSupervisor.ts';
 import { type ChildDefinition, type SupervisorDefinition, supervisor as supervisorChild } from '../supervisor/tree.ts';
 import { warnNotInspectable } from '../world/inspection.ts';
-import { openWorld, type WorldHandle } from '../world/libraryWorld.ts';
 import { ActorSystem } from './actorSystem.ts';
 import type { CreateSystemOptions } from './createSystemOptions.ts';
+import { openWorld, type WorldHandle } from './libraryWorld.ts';
 import { warnIfModuleMissing } from './missingModules.ts';
 import { warnIfStoreMissing } from './missingStore.ts';
 import { trackSignals } from './processExit.ts';
-import { attributeUncaughtErrors } from './strayErrors.ts';
 
 /** The short form of the options, with `children` instead of `tree`. */
 interface OptionsWithChildren extends Omit<CreateSystemOptions, 'tree'> {

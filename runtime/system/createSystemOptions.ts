@@ -1,6 +1,6 @@
 import type { SupervisorDefinition } from '../supervisor/tree.ts';
-import type { LibraryWorldOptions } from '../world/libraryWorld.ts';
 import type { ProgramWorld } from '../world/programWorld.ts';
+import type { LibraryWorldOptions } from './libraryWorld.ts';
 
 /** Options of `createSystem`. Only `tree` is required, or `children` in its place. */
 export interface CreateSystemOptions extends LibraryWorldOptions {

@@ -3,7 +3,7 @@
  * template or an actor with `promoteAfter` would fail only when it first needs a thread or a process.
  */
 import { existsSync } from 'node:fs';
-import { resolveCompiledModule } from '../isolation/builtModule.ts';
+import { resolveCompiledModule } from '../base/builtModule.ts';
 import { warnOnce } from '../options/warnings.ts';
 import { type ChildDefinition, leafChildrenOf } from '../supervisor/tree.ts';
 

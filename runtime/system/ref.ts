@@ -4,12 +4,12 @@ import type { AnyErrors, AnyReplies, Requestable } from '../core/definition/repl
 import { UnitStateError } from '../core/errors.ts';
 import { type MachineView, publicView, type View } from '../core/machine/view.ts';
 import type { SendResult } from '../core/messaging/mailbox.ts';
+import type { Notice, NoticeListener } from '../core/messaging/notices.ts';
 import type { Recipient } from '../core/messaging/recipient.ts';
 import { assertNoMissingParts } from '../isolation/serialization.ts';
 import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
 import { request } from './keyedRequest.ts';
-import type { Notice, NoticeListener } from './notices.ts';
 import type { RunningTree } from './runningTree.ts';
 import { ask, type WaitOptions, waitFor, withTimeout } from './waits.ts';
 

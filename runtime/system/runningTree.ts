@@ -3,19 +3,20 @@
 import type { AnyEventObject } from 'xstate';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import type { Clock } from '../../timing/clock.ts';
-import { SlowDispatchMonitor } from '../clock/slowDispatchMonitor.ts';
 import { UnitNotFoundError, UnitStateError, WrongNodeError } from '../core/errors.ts';
 import { Instance } from '../core/instance/instance.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import { exposeCaller } from '../core/messaging/caller.ts';
 import type { DeadLetterSource } from '../core/messaging/deadLetterQueue.ts';
+import type { DeadLetterQuery, RecentDeadLetters } from '../core/messaging/deadLetters.ts';
 import { FactBoard } from '../core/messaging/facts.ts';
 import type { KeyedActors, KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import { checkEvent, type SendResult } from '../core/messaging/mailbox.ts';
+import type { Notices } from '../core/messaging/notices.ts';
 import type { NamedDefinition } from '../core/messaging/recipient.ts';
+import type { Observer, RuntimeWorld } from '../core/runtimeWorld.ts';
 import { createDurableExtension } from '../durable/destinations.ts';
 import { IsolatedChild } from '../isolation/isolatedUnit.ts';
-import { Observers } from '../observability/observers.ts';
 import type { Child } from '../supervisor/child.ts';
 import type { Destination } from '../supervisor/destination.ts';
 import { Directory } from '../supervisor/directory.ts';
@@ -23,11 +24,10 @@ import type { ExitReason } from '../supervisor/model.ts';
 import { RunningSupervisor } from '../supervisor/supervisor.ts';
 import type { ChildHooks, SupervisorDefinition } from '../supervisor/tree.ts';
 import { type BlastRadius, blastRadius, supervisionOf } from '../supervisor/views.ts';
+import { SlowDispatchMonitor } from '../watchdog/slowDispatchMonitor.ts';
 import { MemoStore } from '../world/memory.ts';
-import type { Observer, RuntimeWorld } from '../world/runtimeWorld.ts';
 import type { World } from '../world/world.ts';
-import type { DeadLetterQuery, RecentDeadLetters } from './deadLetters.ts';
-import type { Notices } from './notices.ts';
+import { Observers } from './observers.ts';
 
 export interface TreeOptions {
   readonly world: World;

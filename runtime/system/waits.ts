@@ -9,8 +9,8 @@ import { whenStalled } from '../clock/virtualClock.ts';
 import { ActorEndedError, MachineStartError, UnitStateError } from '../core/errors.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import { checkEvent } from '../core/messaging/mailbox.ts';
+import type { Notice } from '../core/messaging/notices.ts';
 import type { ExitReason } from '../supervisor/model.ts';
-import type { Notice } from './notices.ts';
 import type { RunningTree } from './runningTree.ts';
 
 /** The default timeout. It is long enough for a restart with backoff. */

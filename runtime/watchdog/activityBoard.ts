@@ -7,7 +7,7 @@
  *
  * A dispatch is one synchronous run of an actor's code. The monitor is the thread that reads the board.
  */
-import { Fifo } from '../core/messaging/fifo.ts';
+import { Fifo } from '../base/fifo.ts';
 
 /** The indexes of the 32-bit header fields in the shared memory. */
 const heartbeatCountIndex = 0;

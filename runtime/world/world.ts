@@ -9,7 +9,7 @@ import type { Broker } from '../../storage/broker.ts';
 import type { JetStreamAccess } from '../../storage/jetstream/connection.ts';
 import type { Store } from '../../storage/store.ts';
 import type { Clock } from '../../timing/clock.ts';
-import type { EventLevel, LogEventTable, LogLineOf } from '../observability/log/events/define.ts';
+import type { EventLevel, LogEventTable, LogLineOf } from './logEvent.ts';
 
 /** The source of randomness. It is seeded in simulations. */
 export interface Random {

@@ -1,6 +1,7 @@
 /** Generates docs/log.md from the event table. */
-import { type LogEvent, placeholderPattern } from '../../runtime/observability/log/events/define.ts';
+
 import { logEventSections } from '../../runtime/observability/log/events/index.ts';
+import { type LogEvent, placeholderPattern } from '../../runtime/world/logEvent.ts';
 
 const refusals: Readonly<Record<string, string>> = {
   'Invalid format': '`not_a_radio_message`, `wrong_type`, `malformed`, or `wire_…` for a decoding error',

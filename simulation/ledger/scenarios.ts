@@ -9,7 +9,7 @@ import { MemoryHub } from '../../bus/memory.ts';
 import type { Block } from '../../protocol/ledger/block.ts';
 import type { StrategyName, SyncConfigInput } from '../../protocol/ledger/config.ts';
 import { createVirtualClock, type VirtualClock } from '../../runtime/clock/virtualClock.ts';
-import { createWorld } from '../../runtime/world/libraryWorld.ts';
+import { createWorld } from '../../runtime/system/libraryWorld.ts';
 import { createSeededRandom } from '../../runtime/world/random.ts';
 import type { Log, Metrics } from '../../runtime/world/world.ts';
 import { createMemoryStore } from '../../storage/memory/store.ts';

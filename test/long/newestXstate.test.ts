@@ -14,7 +14,7 @@ const files = [
   'test/runtime/core/machine/xstatePrivate.test.ts',
   'test/runtime/core/state/durable.test.ts',
   'test/runtime/core/state/durable.restarts.test.ts',
-  'test/runtime/observability/preview.test.ts',
+  'test/runtime/core/machine/preview.test.ts',
   'test/runtime/supervisor/supervisor.test.ts',
 ];
 

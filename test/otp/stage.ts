@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import type { Bus } from '../../bus/bus.ts';
 import { MemoryHub } from '../../bus/memory.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
-import { createVirtualWorld, createWorld } from '../../runtime/world/libraryWorld.ts';
+import { createVirtualWorld, createWorld } from '../../runtime/system/libraryWorld.ts';
 import type { ProgramWorld } from '../../runtime/world/programWorld.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import type { Log, LogFields } from '../../runtime/world/world.ts';

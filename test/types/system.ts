@@ -8,7 +8,7 @@ import { action } from '../../runtime/core/definition/placeholder.ts';
 import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { actor } from '../../runtime/supervisor/tree.ts';
 import { createSystem } from '../../runtime/system/createSystem.ts';
-import { createVirtualWorld } from '../../runtime/world/libraryWorld.ts';
+import { createVirtualWorld } from '../../runtime/system/libraryWorld.ts';
 
 const machine = setup({
   types: {

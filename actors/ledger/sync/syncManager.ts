@@ -14,7 +14,7 @@ import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.t
 import { actor } from '../../../runtime/supervisor/tree.ts';
 import type { ActorSystem } from '../../../runtime/system/actorSystem.ts';
 import { createSystem } from '../../../runtime/system/createSystem.ts';
-import { type LibraryWorldOptions, openWorld } from '../../../runtime/world/libraryWorld.ts';
+import { type LibraryWorldOptions, openWorld } from '../../../runtime/system/libraryWorld.ts';
 import type { ProgramWorld } from '../../../runtime/world/programWorld.ts';
 import type { World } from '../../../runtime/world/world.ts';
 import type { Store } from '../../../storage/store.ts';

@@ -2,10 +2,10 @@
 import { resolve } from 'node:path';
 import { FileError, UsageError } from '../../../cluster/errors.ts';
 import { importFile } from '../../../cluster/machineFile.ts';
+import { withLoadingFlag } from '../../../runtime/base/builtModule.ts';
 import type { AnyDefinition } from '../../../runtime/core/definition/define.ts';
 import { checkStore } from '../../../runtime/durable/admin/checkStore.ts';
 import type { CheckResult, IncompatibleActors } from '../../../runtime/durable/admin/checkStored.ts';
-import { withLoadingFlag } from '../../../runtime/isolation/builtModule.ts';
 import { isActorName } from '../../../runtime/options/table.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';

@@ -10,7 +10,7 @@ import { connectTarget } from '../../../cluster/connect.ts';
 import { FileError, UsageError } from '../../../cluster/errors.ts';
 import { checkModule, explainImportError, selectMachine } from '../../../cluster/machineFile.ts';
 import { resolveTarget } from '../../../cluster/target.ts';
-import { resolveCompiledModule } from '../../../runtime/isolation/builtModule.ts';
+import { resolveCompiledModule } from '../../../runtime/base/builtModule.ts';
 import { toPlainDefinition } from '../../../runtime/observability/plain.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { activePaths } from '../../../visualizer/chart/activity.ts';

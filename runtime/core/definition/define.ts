@@ -22,18 +22,18 @@ import type {
 import type { Bus, BusMessage, BusRequest } from '../../../bus/bus.ts';
 import type { Topic } from '../../../protocol/topics.ts';
 import type { GivenReply, Verb, VerbRequest } from '../../../protocol/verbs.ts';
-import { registerDefinition } from '../../isolation/builtModule.ts';
+import { registerDefinition } from '../../base/builtModule.ts';
 import { checkOptions } from '../../options/check.ts';
 import { optionTable } from '../../options/table.ts';
-import type { Notice } from '../../system/notices.ts';
-import type { ActorRuntimeInfo, HandlerBinding, HandlerBuilder, Schema } from '../../system/userVerbs.ts';
 import type { MemoStore } from '../../world/memory.ts';
 import type { ProgramWorld } from '../../world/programWorld.ts';
 import { DefinitionError } from '../errors.ts';
 import { checkRenamedStates } from '../evolution/stateNames.ts';
 import { supportedXState } from '../machine/xstate.ts';
 import type { Fact, FactReader } from '../messaging/facts.ts';
+import type { Notice } from '../messaging/notices.ts';
 import type { PoolFinder, Recipient } from '../messaging/recipient.ts';
+import type { ActorRuntimeInfo, HandlerBinding, HandlerBuilder, Schema } from '../messaging/userVerbs.ts';
 import { checkSchedules, type EventSchedules, type ScheduleTime, type TimesIn } from '../schedules/declared.ts';
 import {
   checkMisplacedOptions,

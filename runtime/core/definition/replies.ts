@@ -1,7 +1,7 @@
 /** The types of requests to keyed actors: reply declarations, request options and outcomes. */
 import type { AnyStateMachine, EventFromLogic, InputFrom } from 'xstate';
-import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import type { View } from '../machine/view.ts';
+import type { DeadLetterReason } from '../messaging/deadLetters.ts';
 import type { StatePathOf } from './machineNames.ts';
 
 /** Why a request was refused or has failed. It is plain data, so that it can be stored and sent as JSON. */

@@ -3,16 +3,16 @@
  * injected environment), its effects, the engine that runs its machine, and the saver of its state.
  */
 import type { AnyEventObject } from 'xstate';
-import { withRetryOfFailedJob } from '../../jobs/job.ts';
 import type { ChildHooks } from '../../supervisor/tree.ts';
-import type { RuntimeWorld } from '../../world/runtimeWorld.ts';
 import type { Log } from '../../world/world.ts';
 import { type AnyDefinition, checkEffects } from '../definition/define.ts';
+import { withRetryOfFailedJob } from '../definition/job.ts';
 import { UnitStateError } from '../errors.ts';
 import { type Effects, Engine, type EngineHost, withBoundEffects } from '../machine/engine.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import type { MachineView } from '../machine/view.ts';
 import { type ActorRouter, createRecipients, nullRouter, type PoolFinder } from '../messaging/recipient.ts';
+import type { RuntimeWorld } from '../runtimeWorld.ts';
 import { type StateToRestore, withRenewedContext } from '../state/restoration.ts';
 import { StateSaver } from '../state/stateSaver.ts';
 import { findTaskSlots } from '../state/taskSlots.ts';

@@ -13,6 +13,11 @@ import type { Clock, Timer } from '../../../timing/clock.ts';
 import { isPromiseLike } from '../../../timing/promises.ts';
 import { deadline } from '../../../timing/waiting.ts';
 import { type BurstLog, createBurstLog } from '../../observability/log/logBurst.ts';
+import { type ActorWorld, type AnyDefinition, type HearsEntry, type Refusal, refuse } from '../definition/define.ts';
+import { DefinitionError, UnitStateError } from '../errors.ts';
+import type { Engine } from '../machine/engine.ts';
+import type { MachineView } from '../machine/view.ts';
+import { recordEventSource } from '../messaging/recipient.ts';
 import {
   type ActorRuntimeInfo,
   type HandlerBinding,
@@ -20,13 +25,8 @@ import {
   type MessageType,
   type RpcMethod,
   validateBySchema,
-} from '../../system/userVerbs.ts';
-import type { RuntimeWorld } from '../../world/runtimeWorld.ts';
-import { type ActorWorld, type AnyDefinition, type HearsEntry, type Refusal, refuse } from '../definition/define.ts';
-import { DefinitionError, UnitStateError } from '../errors.ts';
-import type { Engine } from '../machine/engine.ts';
-import type { MachineView } from '../machine/view.ts';
-import { recordEventSource } from '../messaging/recipient.ts';
+} from '../messaging/userVerbs.ts';
+import type { RuntimeWorld } from '../runtimeWorld.ts';
 import { type AttributionTarget, runAttributedTo, runUnattributed } from './attribution.ts';
 import type { Scope } from './scope.ts';
 

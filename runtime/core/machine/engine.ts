@@ -25,7 +25,6 @@ import type {
 import { errorText } from '../../../protocol/errors.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { isPromiseLike } from '../../../timing/promises.ts';
-import { type EventPreview, previewEvent } from '../../observability/preview.ts';
 import { board } from '../../watchdog/activityBoard.ts';
 import { type AnyDefinition, placeholdersOf } from '../definition/define.ts';
 import { hasEventType, isMachine } from '../definition/machineNames.ts';
@@ -38,6 +37,7 @@ import { Restoration, type RestorationHost, rootSnapshotOf, type StateToRestore 
 import { type IdempotentTasks, UnrestorableError } from '../state/restore.ts';
 import type { TaskSlots } from '../state/taskSlots.ts';
 import { copyWithSafetyChecks } from './guardedMachine.ts';
+import { type EventPreview, previewEvent } from './preview.ts';
 import { isTaskLogic } from './taskLogic.ts';
 import type { MachineView } from './view.ts';
 import { createActor } from './xstate.ts';

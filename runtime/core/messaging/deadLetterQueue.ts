@@ -3,7 +3,7 @@
  * actor could not handle. A token is an actor's key, encoded for use in ids and subjects.
  */
 import type { AnyEventObject } from 'xstate';
-import type { DeadLetterReason } from '../../system/deadLetters.ts';
+import type { DeadLetterReason } from './deadLetters.ts';
 import type { StoredEvent } from './recipient.ts';
 
 /**

@@ -2,9 +2,9 @@
 import type { AnyEventObject } from 'xstate';
 import type { HistoryStep, PendingWork } from '../../../protocol/supervisor/verbs.ts';
 import type { Liveness } from '../../../storage/actorStorage.ts';
-import type { Observer } from '../../world/runtimeWorld.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import type { MachineView, Projection } from '../machine/view.ts';
+import type { Observer } from '../runtimeWorld.ts';
 import type { EventOutcome, FailedEvent, StoredDeadLetters } from './deadLetterQueue.ts';
 import type { StoredEvent } from './recipient.ts';
 

@@ -13,12 +13,12 @@
 import { inspect } from 'node:util';
 import type { AnyEventObject } from 'xstate';
 import type { Clock } from '../../../timing/clock.ts';
+import { Fifo } from '../../base/fifo.ts';
 import type { ActorMeters } from '../../observability/metrics/metricsActor.ts';
-import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import type { TraceContext, Tracing } from '../../world/world.ts';
 import { runUnattributed } from '../instance/attribution.ts';
 import { isInWatchedDispatch } from '../instance/watchedDispatch.ts';
-import { Fifo } from './fifo.ts';
+import type { DeadLetterReason } from './deadLetters.ts';
 
 /**
  * What happens when a mailbox is full. With `reject`, the new message becomes a dead letter. With `dropOldest`, the

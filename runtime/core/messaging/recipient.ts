@@ -8,7 +8,7 @@
 
 import type { AnyEventObject, AnyStateMachine, EventFromLogic } from 'xstate';
 import type { FencingToken } from '../../../storage/actorStorage.ts';
-import type { JobDefinition, Pool } from '../../jobs/job.ts';
+import type { JobDefinition, Pool } from '../definition/job.ts';
 import type { Requestable, RequestOptions, RequestOutcome } from '../definition/replies.ts';
 import { exposeCaller } from './caller.ts';
 import { checkEvent, type SendResult } from './mailbox.ts';

@@ -2,10 +2,10 @@
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
 import { isPromiseLike } from '../../../timing/promises.ts';
-import { validateBySchema } from '../../system/userVerbs.ts';
 import type { Log } from '../../world/world.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import { callerOf, hideCaller, withCaller } from './caller.ts';
+import { validateBySchema } from './userVerbs.ts';
 
 const scheduledEvents = new WeakSet<AnyEventObject>();
 

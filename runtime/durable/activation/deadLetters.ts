@@ -24,9 +24,9 @@ import type {
   StoredDeadLetter,
   StoredDeadLetters,
 } from '../../core/messaging/deadLetterQueue.ts';
+import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
 import { decodeValue, encodeValue, isStorable } from '../../core/state/values.ts';
 import { toBoundedPlainData } from '../../observability/plain.ts';
-import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import type { World } from '../../world/world.ts';
 import { recordBytesMax } from '../record.ts';
 

@@ -7,8 +7,8 @@
  */
 import { sha256Hex } from '../../../protocol/crypto.ts';
 import type { EventOutcome, StoredDeadLetter } from '../../core/messaging/deadLetterQueue.ts';
+import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
 import { decodeValue, isExactTypeWrapper } from '../../core/state/values.ts';
-import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import { parseScopeTag } from './requestScopes.ts';
 import { fingerprintBytes, hashBytes } from './requests/requestRow.ts';
 

@@ -4,7 +4,7 @@
  */
 
 import type { Clock } from '../../../timing/clock.ts';
-import { Fifo } from '../../core/messaging/fifo.ts';
+import { Fifo } from '../../base/fifo.ts';
 
 /** Once the activations have run for this long in one event-loop turn, further batches wait for the next turn. */
 const sliceMs = 50;

@@ -12,8 +12,8 @@ import { AskTimeoutError, LeaseLostError, PayloadTooLargeError } from '../../../
 import type { Placement } from '../../../storage/actorStorage.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { atEndOfTurn } from '../../../timing/waiting.ts';
+import { Fifo } from '../../base/fifo.ts';
 import { UnitStateError } from '../../core/errors.ts';
-import { Fifo } from '../../core/messaging/fifo.ts';
 import { type BundledReply, bundleWaitMs, decodeBundleReply, encodeBundle } from './bundles.ts';
 
 /**

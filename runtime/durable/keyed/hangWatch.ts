@@ -12,10 +12,10 @@ import type { AnyEventObject } from 'xstate';
 import type { WatchdogReportSettings } from '../../../storage/actorStorage.ts';
 import { source } from '../../../storage/jetstream/standIn.embedded.ts';
 import { enterWatchedDispatch, leaveWatchedDispatch } from '../../core/instance/watchedDispatch.ts';
+import type { RuntimeWorld } from '../../core/runtimeWorld.ts';
 import { DispatchBoard } from '../../watchdog/dispatchBoard.ts';
 import { isInspectorOpen } from '../../watchdog/inspector.ts';
 import { startWatch, type Watch } from '../../watchdog/watches.ts';
-import type { RuntimeWorld } from '../../world/runtimeWorld.ts';
 import type { Log } from '../../world/world.ts';
 
 const sharedDispatchState = new DispatchBoard();

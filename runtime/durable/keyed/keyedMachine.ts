@@ -12,6 +12,8 @@ import type { Partition } from '../../../storage/actorStorage.ts';
 import { crashFields, errorCode, MachineStartError, toExitReason } from '../../core/errors.ts';
 import { Instance } from '../../core/instance/instance.ts';
 import type { MachineView, VisibleState } from '../../core/machine/view.ts';
+import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
+import type { RuntimeWorld } from '../../core/runtimeWorld.ts';
 import {
   finalStateOf,
   finalViewOf,
@@ -24,8 +26,6 @@ import { decodeValue, encodeValue, stateStartDepth } from '../../core/state/valu
 import { countRestart } from '../../observability/metrics/metricsActor.ts';
 import { type Backoff, backoffDelayMs, describeExit, type ExitReason, isAbnormal } from '../../supervisor/model.ts';
 import type { ChildHooks } from '../../supervisor/tree.ts';
-import type { DeadLetterReason } from '../../system/deadLetters.ts';
-import type { RuntimeWorld } from '../../world/runtimeWorld.ts';
 import type { Activation, ActivationHost, DispatchResult, Runner } from '../activation/activation.ts';
 import type { ActorRecord } from '../activation/actorRecord.ts';
 import type { Awaitable } from '../activation/awaitable.ts';

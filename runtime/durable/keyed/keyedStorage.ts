@@ -7,7 +7,7 @@ import { type Broker, isBrokerFailure } from '../../../storage/broker.ts';
 import { createLocalActorStorage } from '../../../storage/embedded/actorStorage.ts';
 import { retry } from '../../../storage/retry.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
-import type { RuntimeWorld } from '../../world/runtimeWorld.ts';
+import type { RuntimeWorld } from '../../core/runtimeWorld.ts';
 import { hasBroker, type StorageMonitor, withBroker } from '../openStorage.ts';
 import { legacyServiceSignature } from './compat.ts';
 import { migrateLegacyTokens } from './legacyTokens.ts';

@@ -8,9 +8,9 @@ import type { Partition, PartitionOwner, Placement, PlacementListener } from '..
 import { dueScanIntervalMs } from '../../../storage/actorStorage.ts';
 import { type FailureReporter, retry } from '../../../storage/retry.ts';
 import { Timeout } from '../../../timing/timeout.ts';
+import { Fifo } from '../../base/fifo.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import type { FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
-import { Fifo } from '../../core/messaging/fifo.ts';
 import { evidenceClockOf } from '../activation/retryWindow.ts';
 import { keyOf } from '../record.ts';
 import { type BundledRequestHandler, decodeBundle, serveBundle } from './bundles.ts';

@@ -3,7 +3,7 @@
  * actors would otherwise make the reads time out, and their retries would add to the load.
  */
 import type { Partition, StoredRecord } from '../../../storage/actorStorage.ts';
-import { Fifo } from '../../core/messaging/fifo.ts';
+import { Fifo } from '../../base/fifo.ts';
 
 /** The limit scales with the partition's share of the keys, which is measured in hash slots. */
 const readsPerHashSlot = 32;

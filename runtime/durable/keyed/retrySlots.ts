@@ -7,7 +7,7 @@
  *
  * Each successful read adds a slot and each failed one removes a slot, so a backlog drains fast after an outage.
  */
-import { Fifo } from '../../core/messaging/fifo.ts';
+import { Fifo } from '../../base/fifo.ts';
 
 const slotsMin = 4;
 

@@ -3,7 +3,7 @@ import type { RecordSource } from '../../../storage/actorStorage.ts';
 import type { FailureReporter } from '../../../storage/retry.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
-import type { Observer } from '../../world/runtimeWorld.ts';
+import type { Observer } from '../../core/runtimeWorld.ts';
 import { EmittedEventCursor, emittedEventsKeySuffix } from '../activation/emittedEvents.ts';
 import { decodeRecord, type KeyedRecord } from '../record.ts';
 import { readRecordEntry, storedView } from './queries/storedActor.ts';

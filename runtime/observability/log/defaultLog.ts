@@ -5,8 +5,8 @@
 import { writeSync } from 'node:fs';
 import { plain, toSingleLine } from '../../../protocol/text.ts';
 import type { Clock } from '../../../timing/clock.ts';
+import { formatSentence, type LogEvent } from '../../world/logEvent.ts';
 import type { Log, LogFields } from '../../world/world.ts';
-import { formatSentence, type LogEvent } from './events/define.ts';
 import { logEventSections } from './events/index.ts';
 import { toLogField, withoutSecrets } from './redact.ts';
 

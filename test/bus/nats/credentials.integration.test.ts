@@ -11,7 +11,7 @@ import { startNatsServer } from '../../../cluster/host/servers/natsServer.ts';
 import { findFreePorts } from '../../../cluster/host/servers/ports.ts';
 import { type CreateSystemOptions, createClock } from '../../../index.ts';
 import { createJetStreamAccess } from '../../../replication/process/credentials.ts';
-import { openWorld } from '../../../runtime/world/libraryWorld.ts';
+import { openWorld } from '../../../runtime/system/libraryWorld.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import type { JetStreamAccess } from '../../../storage/jetstream/connection.ts';
 import { requireNatsServer } from '../../support/servers/natsServer.ts';

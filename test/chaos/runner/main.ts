@@ -9,7 +9,7 @@ import { type TableColumn, tableLines } from '../../../cli/render/table.ts';
 import { formatCount, progressBar } from '../../../cli/render/text.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
-import { installCrashHandlers } from '../../../runtime/system/strayErrors.ts';
+import { installCrashHandlers } from '../../../runtime/core/instance/strayErrors.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import type { Violation } from '../../../simulation/watch.ts';
 import { ChaosError } from './cluster.ts';

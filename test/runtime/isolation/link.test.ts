@@ -1,8 +1,8 @@
 /** Tests exit reasons and serialisation without starting a thread or process. */
 import { describe, expect, test } from 'vitest';
 import { DefinitionError, fact, IsochronError } from '../../../index.ts';
+import { resolveCompiledModule } from '../../../runtime/base/builtModule.ts';
 import { FactBoard } from '../../../runtime/core/messaging/facts.ts';
-import { resolveCompiledModule } from '../../../runtime/isolation/builtModule.ts';
 import { guestProcessExitReason, guestThreadExitReason } from '../../../runtime/isolation/childProcess.ts';
 import { findDefinition } from '../../../runtime/isolation/guest.ts';
 import { inheritedOptions } from '../../../runtime/isolation/link.ts';

@@ -18,10 +18,10 @@ import {
   supervisor,
   UnitNotFoundError,
 } from '../../../index.ts';
+import { attributeUncaughtErrors } from '../../../runtime/core/instance/strayErrors.ts';
 import { actorMeters } from '../../../runtime/observability/metrics/metricsActor.ts';
 import { ProcessLifetime } from '../../../runtime/system/processExit.ts';
 import { createActorRef } from '../../../runtime/system/ref.ts';
-import { attributeUncaughtErrors } from '../../../runtime/system/strayErrors.ts';
 import type { System } from '../../../runtime/system/system.ts';
 import { openStore } from '../../../storage/sqlite/store.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';

@@ -2,10 +2,10 @@
 import { PassThrough } from 'node:stream';
 import { describe, expect, test } from 'vitest';
 import type { Clock, Log } from '../../../index.ts';
-import { SlowDispatchMonitor } from '../../../runtime/clock/slowDispatchMonitor.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { ActivityBoard, HangDetector } from '../../../runtime/watchdog/activityBoard.ts';
 import { type Hang, LivenessMonitor, monitorWatchdogPipe } from '../../../runtime/watchdog/liveness.ts';
+import { SlowDispatchMonitor } from '../../../runtime/watchdog/slowDispatchMonitor.ts';
 
 describe('an event loop', () => {
   /** Runs a check every 200 ms. `beats` gives the heartbeat counter at each check. */

@@ -2,7 +2,7 @@
  * Crash testing that kills the code under test at each of its writes in turn, both before and after the write reaches
  * the disk.
  */
-import { createVirtualWorld, type VirtualWorld } from '../../../runtime/world/libraryWorld.ts';
+import { createVirtualWorld, type VirtualWorld } from '../../../runtime/system/libraryWorld.ts';
 import { createMemoryStore, type StoreImage } from '../../../storage/memory/store.ts';
 
 /**

@@ -22,7 +22,7 @@ import { republish } from '../../../replication/replica/transfer/republishing.ts
 import { pushQueued, uploadMissing } from '../../../replication/replica/transfer/sending.ts';
 import { applyPendingWrites } from '../../../replication/replica/writing.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
-import { createWorld } from '../../../runtime/world/libraryWorld.ts';
+import { createWorld } from '../../../runtime/system/libraryWorld.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 import { openTables } from '../../../storage/sqlite/tables.ts';

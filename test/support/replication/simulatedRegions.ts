@@ -16,7 +16,7 @@ import type { Disk } from '../../../replication/replica/disk.ts';
 import { replicaMigrations } from '../../../replication/replica/records.ts';
 import { openReplica, type Replica } from '../../../replication/replica/replica.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
-import { createWorld } from '../../../runtime/world/libraryWorld.ts';
+import { createWorld } from '../../../runtime/system/libraryWorld.ts';
 import type { ProgramWorld } from '../../../runtime/world/programWorld.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';

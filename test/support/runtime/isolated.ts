@@ -7,6 +7,7 @@ import { MemoryHub } from '../../../bus/memory.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import type { AnyDefinition } from '../../../runtime/core/definition/define.ts';
 import { FactBoard } from '../../../runtime/core/messaging/facts.ts';
+import type { Observer, RuntimeWorld } from '../../../runtime/core/runtimeWorld.ts';
 import {
   createIsolatedUnit,
   type IsolatedChild,
@@ -16,7 +17,6 @@ import { createMetrics } from '../../../runtime/observability/metrics/metrics.ts
 import type { ExitReason } from '../../../runtime/supervisor/model.ts';
 import { MemoStore } from '../../../runtime/world/memory.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
-import type { Observer, RuntimeWorld } from '../../../runtime/world/runtimeWorld.ts';
 import type { World } from '../../../runtime/world/world.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 import { until } from '../until.ts';

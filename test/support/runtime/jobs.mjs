@@ -2,9 +2,9 @@
 import { assign, setup } from 'xstate';
 import { defineActor } from '../../../dist/runtime/core/definition/define.js';
 import { action } from '../../../dist/runtime/core/definition/placeholder.js';
+import { defineVerb } from '../../../dist/runtime/core/messaging/userVerbs.js';
 import { transfer } from '../../../dist/runtime/isolation/transfer.js';
 import { defineJob } from '../../../dist/runtime/jobs/defineJob.js';
-import { defineVerb } from '../../../dist/runtime/system/userVerbs.js';
 
 const fill = () => {
   for (const kept = []; ; ) kept.push(new Array(1_000_000).fill(kept.length + 0.5));

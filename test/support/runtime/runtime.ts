@@ -11,9 +11,9 @@ import { createVirtualClock, type VirtualClock } from '../../../runtime/clock/vi
 import { Instance } from '../../../runtime/core/instance/instance.ts';
 import type { StartOptions } from '../../../runtime/core/instance/instanceParts.ts';
 import { FactBoard } from '../../../runtime/core/messaging/facts.ts';
+import type { Observer } from '../../../runtime/core/runtimeWorld.ts';
 import { MemoStore } from '../../../runtime/world/memory.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
-import type { Observer } from '../../../runtime/world/runtimeWorld.ts';
 import type { LogFields, World } from '../../../runtime/world/world.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 

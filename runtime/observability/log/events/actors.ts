@@ -1,5 +1,5 @@
 /** The log events of the actor runtime. */
-import { atLevels, debug, error, info, warn } from './define.ts';
+import { atLevels, debug, error, info, warn } from '../../../world/logEvent.ts';
 
 const reportedAsExit = '`unit_exited` reports the same failure';
 

@@ -1,5 +1,5 @@
 /** The log events of the ledger, secret sharing and folder sync. */
-import { atLevels, error, info, warn } from './define.ts';
+import { atLevels, error, info, warn } from '../../../world/logEvent.ts';
 
 export const ledgerEvents = {
   block_decided: info('the block at height <height> was committed'),

@@ -1,5 +1,5 @@
 /** The log events of a cluster node's time, membership, keys and tokens. */
-import { debug, error, info, warn } from './define.ts';
+import { debug, error, info, warn } from '../../../world/logEvent.ts';
 
 const clockDriftHelp = 'See [clock drift](time.md#clock-drift).';
 

@@ -1,5 +1,5 @@
 /** The log events of storage, processes and the network. */
-import { atLevels, error, info, warn } from './define.ts';
+import { atLevels, error, info, warn } from '../../../world/logEvent.ts';
 
 export const storageEvents = {
   store_failed: error('[the state of <actor> could not be stored: ]<error>', { fields: ['code'] }),

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { historyLines } from '../../../../cli/commands/actors/historyLines.ts';
 import type { HistoryStep } from '../../../../protocol/supervisor/verbs.ts';
-import { FlightRecorder } from '../../../../runtime/observability/inspect/flightRecorder.ts';
+import { FlightRecorder } from '../../../../runtime/inspect/flightRecorder.ts';
 
 const print = (steps: readonly HistoryStep[], isKeyed = false): readonly string[] =>
   historyLines(steps, isKeyed, (_, text) => text).map((line) => line.replace(/^[\d: -]+/, ''));

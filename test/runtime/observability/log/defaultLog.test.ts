@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest';
 import { createVirtualClock } from '../../../../runtime/clock/virtualClock.ts';
 import { createDefaultLog } from '../../../../runtime/observability/log/defaultLog.ts';
-import { type LogEvent, placeholderPattern } from '../../../../runtime/observability/log/events/define.ts';
 import { logEventSections } from '../../../../runtime/observability/log/events/index.ts';
+import { type LogEvent, placeholderPattern } from '../../../../runtime/world/logEvent.ts';
 import type { UncheckedLog } from '../../../../runtime/world/world.ts';
 
 const events = Object.values(logEventSections).flatMap((section) => Object.entries<LogEvent>(section));

@@ -2,9 +2,9 @@
 
 import { expect, test } from 'vitest';
 import { assign, raise, setup } from 'xstate';
-import { action, activity, defineActor } from '../../../index.ts';
-import { anyDefinition } from '../../../runtime/core/definition/define.ts';
-import { startSystem } from '../../support/runtime/counter.ts';
+import { action, activity, defineActor } from '../../../../index.ts';
+import { anyDefinition } from '../../../../runtime/core/definition/define.ts';
+import { startSystem } from '../../../support/runtime/counter.ts';
 
 const id = 'node-1/door';
 

@@ -1,10 +1,10 @@
 /** The flight recorder, as operators see it through `actor.history`. */
 import { expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import { actor, defineActor, type HistoryStep } from '../../../../index.ts';
-import { FlightRecorder, recordedStepsMax } from '../../../../runtime/observability/inspect/flightRecorder.ts';
-import { startSystem } from '../../../support/runtime/counter.ts';
-import { atOnce } from '../../../support/web/programs.ts';
+import { actor, defineActor, type HistoryStep } from '../../../index.ts';
+import { FlightRecorder, recordedStepsMax } from '../../../runtime/inspect/flightRecorder.ts';
+import { startSystem } from '../../support/runtime/counter.ts';
+import { atOnce } from '../../support/web/programs.ts';
 
 const id = 'node-1/lamp';
 const machine = setup({

@@ -25,13 +25,13 @@ import { openTracing, withUntracedTimers } from '../observability/trace.ts';
 import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
 import { version } from '../version.ts';
-import { withLegacyFields } from './compat.ts';
-import { createIdentity } from './identity.ts';
-import { acceptInspectors, isInspectionRequested, warnNotInspectable } from './inspection.ts';
-import { toNodeName } from './nodeName.ts';
-import type { ProgramWorld } from './programWorld.ts';
-import { createRandom, createSeededRandom } from './random.ts';
-import type { Identity, Log, Metrics, Random, Tracing } from './world.ts';
+import { withLegacyFields } from '../world/compat.ts';
+import { createIdentity } from '../world/identity.ts';
+import { acceptInspectors, isInspectionRequested, warnNotInspectable } from '../world/inspection.ts';
+import { toNodeName } from '../world/nodeName.ts';
+import type { ProgramWorld } from '../world/programWorld.ts';
+import { createRandom, createSeededRandom } from '../world/random.ts';
+import type { Identity, Log, Metrics, Random, Tracing } from '../world/world.ts';
 
 /** The parts of a World that the caller supplies. */
 interface WorldParts {

@@ -10,10 +10,10 @@ import {
   createActor,
   type InspectionEvent,
 } from 'xstate';
-import type { Clock } from '../../../timing/clock.ts';
-import { Timeout } from '../../../timing/timeout.ts';
-import { isMachine } from '../../core/definition/machineNames.ts';
-import { inertLogic, replaceLogic } from '../../core/machine/xstatePrivate.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { Timeout } from '../../timing/timeout.ts';
+import { isMachine } from '../core/definition/machineNames.ts';
+import { inertLogic, replaceLogic } from '../core/machine/xstatePrivate.ts';
 
 /** The duration of a named delay that has no implementation. */
 const delayDefaultMs = 1_000;

@@ -2,9 +2,9 @@
  * A dry run of an event. Guards and `assign` really run, on a copy of the context, but other actions are only listed.
  */
 import type { AnyActorRef, AnyEventObject, AnyStateMachine, SnapshotStatus } from 'xstate';
-import { deepCopy } from '../core/machine/deepCopy.ts';
-import { collectMicrosteps, createSandboxScope, type TakenTransition } from '../core/machine/xstatePrivate.ts';
-import { toBoundedPlainData } from './plain.ts';
+import { toBoundedPlainData } from '../../observability/plain.ts';
+import { deepCopy } from './deepCopy.ts';
+import { collectMicrosteps, createSandboxScope, type TakenTransition } from './xstatePrivate.ts';
 
 export interface EventPreview {
   readonly value: unknown;

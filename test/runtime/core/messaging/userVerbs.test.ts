@@ -15,7 +15,7 @@ import {
   refuse,
   type Schema,
   say,
-} from '../../../index.ts';
+} from '../../../../index.ts';
 
 const item = z.object({ item: z.string(), count: z.number().default(1) });
 const price = defineVerb('shop.price', { subject: 'prices', request: item, reply: z.object({ price: z.number() }) });

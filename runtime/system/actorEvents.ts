@@ -1,6 +1,6 @@
 /** Publishes the exits and restarts of a system's supervised children as JSON events. */
 import { type EventPublisher, publishEvent } from '../../bus/publishEvent.ts';
-import type { Notices } from '../system/notices.ts';
+import type { Notices } from '../core/messaging/notices.ts';
 
 /** An error's message may contain anything, and so may its `code`. Only a code that is a plain identifier is published. */
 const errorCodePattern = /^[A-Z][A-Z0-9_]{0,63}$/;

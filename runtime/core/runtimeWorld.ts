@@ -1,12 +1,12 @@
 /** The World inside a running system, from which each actor's World is derived. */
 import type { AnyEventObject } from 'xstate';
-import type { SlowDispatchMonitor } from '../clock/slowDispatchMonitor.ts';
-import type { MachineView } from '../core/machine/view.ts';
-import type { TakenTransition } from '../core/machine/xstatePrivate.ts';
-import type { FactBoard } from '../core/messaging/facts.ts';
-import type { Notices } from '../system/notices.ts';
-import type { MemoStore } from './memory.ts';
-import type { World } from './world.ts';
+import type { SlowDispatchMonitor } from '../watchdog/slowDispatchMonitor.ts';
+import type { MemoStore } from '../world/memory.ts';
+import type { World } from '../world/world.ts';
+import type { MachineView } from './machine/view.ts';
+import type { TakenTransition } from './machine/xstatePrivate.ts';
+import type { FactBoard } from './messaging/facts.ts';
+import type { Notices } from './messaging/notices.ts';
 
 /** Receives every dispatch of an instance and every event that its machine emits. It must not throw. */
 export type Observer = (

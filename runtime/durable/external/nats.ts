@@ -5,17 +5,17 @@
  *
  * The owner is the process that currently runs an actor, and the token is the actor's key, encoded for a subject.
  */
-import type { Unsubscribe } from '../../bus/bus.ts';
-import { errorText } from '../../protocol/errors.ts';
-import { getSchema, keyedMethodSummaries, sendSchema } from '../../protocol/keyed/messages.ts';
-import type { MachineView } from '../core/machine/view.ts';
-import type { KeyedActors } from '../core/messaging/keyedActors.ts';
-import { remoteScopeOf } from '../durable/activation/requestScopes.ts';
-import { storedView } from '../durable/keyed/queries/storedActor.ts';
-import { decodeRecord, tokenOf } from '../durable/record.ts';
-import { requestKeyedActor } from '../durable/requests.ts';
-import { type Schema, validateBySchema } from '../system/userVerbs.ts';
-import type { World } from '../world/world.ts';
+import type { Unsubscribe } from '../../../bus/bus.ts';
+import { errorText } from '../../../protocol/errors.ts';
+import { getSchema, keyedMethodSummaries, sendSchema } from '../../../protocol/keyed/messages.ts';
+import type { MachineView } from '../../core/machine/view.ts';
+import type { KeyedActors } from '../../core/messaging/keyedActors.ts';
+import { type Schema, validateBySchema } from '../../core/messaging/userVerbs.ts';
+import type { World } from '../../world/world.ts';
+import { remoteScopeOf } from '../activation/requestScopes.ts';
+import { storedView } from '../keyed/queries/storedActor.ts';
+import { decodeRecord, tokenOf } from '../record.ts';
+import { requestKeyedActor } from '../requests.ts';
 import { checkExternalEvent, checkKey, projectOutcomeView, toWireOutcome } from './externalRequest.ts';
 import { type ProjectionSource, projectView } from './projection.ts';
 

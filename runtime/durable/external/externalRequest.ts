@@ -2,17 +2,17 @@
  * Validates events from remote callers and converts their outcomes to replies, for both the HTTP and the NATS gateway.
  */
 import type { AnyEventObject } from 'xstate';
-import { BadRequestError } from '../../bus/errors.ts';
-import { errorText, IsochronError } from '../../protocol/errors.ts';
-import type { WireOutcome, WireView } from '../../protocol/keyed/messages.ts';
-import type { AnyDefinition } from '../core/definition/define.ts';
-import type { RequestOutcome } from '../core/definition/replies.ts';
-import { NotOperableError } from '../core/errors.ts';
-import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
-import { encodeValue } from '../core/state/values.ts';
-import { tokenOf } from '../durable/record.ts';
-import { validateBySchema } from '../system/userVerbs.ts';
-import type { Log } from '../world/world.ts';
+import { BadRequestError } from '../../../bus/errors.ts';
+import { errorText, IsochronError } from '../../../protocol/errors.ts';
+import type { WireOutcome, WireView } from '../../../protocol/keyed/messages.ts';
+import type { AnyDefinition } from '../../core/definition/define.ts';
+import type { RequestOutcome } from '../../core/definition/replies.ts';
+import { NotOperableError } from '../../core/errors.ts';
+import type { KeyedActorTarget } from '../../core/messaging/keyedActors.ts';
+import { validateBySchema } from '../../core/messaging/userVerbs.ts';
+import { encodeValue } from '../../core/state/values.ts';
+import type { Log } from '../../world/world.ts';
+import { tokenOf } from '../record.ts';
 import { toWire } from './json.ts';
 import { projectView } from './projection.ts';
 

@@ -2,11 +2,11 @@
  * Applies the `project` option, which selects the parts of a keyed actor's state that remote callers see. Every state
  * that is sent over HTTP or NATS passes through this file.
  */
-import type { WireView } from '../../protocol/keyed/messages.ts';
-import { isPromiseLike } from '../../timing/promises.ts';
-import { type MachineView, publicView } from '../core/machine/view.ts';
-import type { KeyedActors } from '../core/messaging/keyedActors.ts';
-import { withoutUnstoredFields } from '../durable/keyed/remoteViews.ts';
+import type { WireView } from '../../../protocol/keyed/messages.ts';
+import { isPromiseLike } from '../../../timing/promises.ts';
+import { type MachineView, publicView } from '../../core/machine/view.ts';
+import type { KeyedActors } from '../../core/messaging/keyedActors.ts';
+import { withoutUnstoredFields } from '../keyed/remoteViews.ts';
 import { toWire } from './json.ts';
 
 export type ProjectionSource = Pick<KeyedActors, 'definition' | 'project'>;

@@ -1,10 +1,10 @@
 /** Live inspection: leases, the envelope format, and isolation of the actor from its watchers. */
 import { describe, expect, test } from 'vitest';
-import { type ChildDefinition, supervisor } from '../../../../index.ts';
-import type { Instance } from '../../../../runtime/core/instance/instance.ts';
-import type { System } from '../../../../runtime/system/system.ts';
-import { child, startSystem } from '../../../support/runtime/counter.ts';
-import { group, Stage } from '../../../support/web/programs.ts';
+import { type ChildDefinition, supervisor } from '../../../index.ts';
+import type { Instance } from '../../../runtime/core/instance/instance.ts';
+import type { System } from '../../../runtime/system/system.ts';
+import { child, startSystem } from '../../support/runtime/counter.ts';
+import { group, Stage } from '../../support/web/programs.ts';
 
 const id = 'node-1/counter';
 const runningActor = (system: System): Instance => system.child(id).current?.unit as Instance;

@@ -6,11 +6,11 @@
  * UI.
  */
 import type { ActorRefLike, AnyActorLogic, AnyActorRef, AnyEventObject, InspectionEvent, Snapshot } from 'xstate';
-import type { PreviewReply, ProgramMessage } from '../../../protocol/programs/reports.ts';
-import { isMachine } from '../../core/definition/machineNames.ts';
-import { takenTransitionsOf } from '../../core/machine/xstatePrivate.ts';
-import { redactedErrorText } from '../log/redact.ts';
-import { previewEvent } from '../preview.ts';
+import type { PreviewReply, ProgramMessage } from '../../protocol/programs/reports.ts';
+import { isMachine } from '../core/definition/machineNames.ts';
+import { previewEvent } from '../core/machine/preview.ts';
+import { takenTransitionsOf } from '../core/machine/xstatePrivate.ts';
+import { redactedErrorText } from '../observability/log/redact.ts';
 import {
   type InspectedStep,
   type RecorderOptions,

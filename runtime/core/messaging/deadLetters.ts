@@ -3,10 +3,10 @@
  * truncated and redacted copies, so a flood can neither exhaust memory nor keep the events' objects alive.
  */
 import type { AnyEventObject } from 'xstate';
-import type { DeadLetter } from '../../protocol/supervisor/verbs.ts';
-import type { Clock } from '../../timing/clock.ts';
-import { toBoundedPlainData } from '../observability/plain.ts';
-import type { Metrics } from '../world/world.ts';
+import type { DeadLetter } from '../../../protocol/supervisor/verbs.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { toBoundedPlainData } from '../../observability/plain.ts';
+import type { Metrics } from '../../world/world.ts';
 
 /**
  * Why a message became a dead letter.

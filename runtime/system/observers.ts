@@ -6,13 +6,13 @@
 
 import { errorText } from '../../protocol/errors.ts';
 import { Timeout } from '../../timing/timeout.ts';
+import type { Observer } from '../core/runtimeWorld.ts';
 import { idPartOf } from '../durable/record.ts';
+import { LivePublisher } from '../inspect/livePublisher.ts';
 import type { Destination } from '../supervisor/destination.ts';
 import type { Directory } from '../supervisor/directory.ts';
 import type { ChildHandle } from '../supervisor/tree.ts';
-import type { Observer } from '../world/runtimeWorld.ts';
 import type { World } from '../world/world.ts';
-import { LivePublisher } from './livePublisher.ts';
 
 interface WatchLease {
   readonly publisher: LivePublisher;

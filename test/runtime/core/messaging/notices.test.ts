@@ -15,8 +15,8 @@ import {
   type SupervisorOptions,
   supervisor,
   task,
-} from '../../../index.ts';
-import { atOnce } from '../../support/web/programs.ts';
+} from '../../../../index.ts';
+import { atOnce } from '../../../support/web/programs.ts';
 
 /** Runs one job at a time. The job `bad` fails while it runs, and the event `worse` crashes the actor immediately. */
 const worker = defineActor({

@@ -3,9 +3,9 @@
 import { connect } from 'nats';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { AnyStateMachine } from 'xstate';
-import { type ActorDefinition, actor, ask, createSystem, defineSupervisor, defineVerb } from '../../../index.ts';
-import { type PlainServer, startJetStream } from '../../support/servers/jetStreamServer.ts';
-import { sharedDirectory } from '../../support/temporary.ts';
+import { type ActorDefinition, actor, ask, createSystem, defineSupervisor, defineVerb } from '../../../../index.ts';
+import { type PlainServer, startJetStream } from '../../../support/servers/jetStreamServer.ts';
+import { sharedDirectory } from '../../../support/temporary.ts';
 
 const directory = sharedDirectory();
 let server: PlainServer;
@@ -15,7 +15,7 @@ beforeAll(async () => {
 afterAll(() => server.down());
 
 test('two systems serve a verb from threads, share its requests, and appear in service discovery', async () => {
-  const file = new URL('../../support/runtime/jobs.mjs', import.meta.url).href;
+  const file = new URL('../../../support/runtime/jobs.mjs', import.meta.url).href;
   const { clerk } = (await import(file)) as { readonly clerk: ActorDefinition<AnyStateMachine> };
   const start = (name: string) => {
     const children = [actor(clerk, { isolation: 'thread' })];

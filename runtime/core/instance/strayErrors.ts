@@ -6,8 +6,8 @@
  * test/runtime/core/instance/attribution.integration.test.ts).
  */
 
-import { createClock } from '../clock/clock.ts';
-import { currentAttributionTarget } from '../core/instance/attribution.ts';
+import { createClock } from '../../clock/clock.ts';
+import { currentAttributionTarget } from './attribution.ts';
 
 const rejectionEvent = 'unhandledRejection';
 

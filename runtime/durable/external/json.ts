@@ -2,8 +2,8 @@
  * Converts states and replies to the values that JSON and tag-free CBOR share, for callers in other languages. Unlike
  * `toPlainData`, which prepares values for display, it neither truncates nor redacts text.
  */
-import { toHex, utf8 } from '../../protocol/bytes.ts';
-import { sha256 } from '../../protocol/crypto.ts';
+import { toHex, utf8 } from '../../../protocol/bytes.ts';
+import { sha256 } from '../../../protocol/crypto.ts';
 
 /**
  * Converts a value to JSON-compatible data. It must have no cycles or functions, which is true of every stored value.

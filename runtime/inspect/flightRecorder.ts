@@ -10,11 +10,11 @@
  * copying is rate limited, so the steps of a very busy actor have only their event type and state.
  */
 import type { AnyEventObject } from 'xstate';
-import type { HistoryStep } from '../../../protocol/supervisor/verbs.ts';
-import type { MachineView } from '../../core/machine/view.ts';
-import { describeExit, type ExitReason, isAbnormal } from '../../supervisor/model.ts';
-import { withoutSecrets } from '../log/redact.ts';
-import { toBoundedPlainData } from '../plain.ts';
+import type { HistoryStep } from '../../protocol/supervisor/verbs.ts';
+import type { MachineView } from '../core/machine/view.ts';
+import { withoutSecrets } from '../observability/log/redact.ts';
+import { toBoundedPlainData } from '../observability/plain.ts';
+import { describeExit, type ExitReason, isAbnormal } from '../supervisor/model.ts';
 
 /** The number of steps kept per actor, enough for a complete election or sync. */
 export const recordedStepsMax = 50;

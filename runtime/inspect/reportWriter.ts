@@ -3,10 +3,10 @@
  * report, `cut` marks truncated or omitted data. This module also runs in browsers.
  */
 import type { AnyActorLogic, AnyActorRef, AnyEventObject, AnyStateMachine, Snapshot } from 'xstate';
-import type { ProgramEnvelope, Report } from '../../../protocol/programs/reports.ts';
-import { isMachine } from '../../core/definition/machineNames.ts';
-import { parentActorOf, type TakenTransition } from '../../core/machine/xstatePrivate.ts';
-import { toBoundedPlainData, toPlainDefinition } from '../plain.ts';
+import type { ProgramEnvelope, Report } from '../../protocol/programs/reports.ts';
+import { isMachine } from '../core/definition/machineNames.ts';
+import { parentActorOf, type TakenTransition } from '../core/machine/xstatePrivate.ts';
+import { toBoundedPlainData, toPlainDefinition } from '../observability/plain.ts';
 
 export interface RecorderOptions {
   /** The application's id, which is the prefix of its actors' ids. */

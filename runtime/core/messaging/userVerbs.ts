@@ -3,11 +3,11 @@
  * and sent in a type-safe way with `ask` and `say`. The bus treats them like the built-in ones.
  */
 import type { AnyStateMachine, EventFromLogic, SnapshotFrom } from 'xstate';
-import type { AskOptions, Bus, BusMessage, BusRequest, CustomSubject, SendOptions } from '../../bus/bus.ts';
-import { BadRequestError, BusOptionError, ReplyInvalidError } from '../../bus/errors.ts';
-import { isPromiseLike } from '../../timing/promises.ts';
-import { checkOptions } from '../options/check.ts';
-import { optionTable } from '../options/table.ts';
+import type { AskOptions, Bus, BusMessage, BusRequest, CustomSubject, SendOptions } from '../../../bus/bus.ts';
+import { BadRequestError, BusOptionError, ReplyInvalidError } from '../../../bus/errors.ts';
+import { isPromiseLike } from '../../../timing/promises.ts';
+import { checkOptions } from '../../options/check.ts';
+import { optionTable } from '../../options/table.ts';
 
 /**
  * A verb is an RPC method: a named request with a reply, declared with `defineVerb`. `Request` and `Reply` are the

@@ -1,9 +1,9 @@
 /** Tests the NATS interface of keyed actors on the in-memory bus. test/client/languages.integration.test.ts uses a server. */
 import { expect, it } from 'vitest';
-import { keyed } from '../../../index.ts';
-import { createSeededRandom } from '../../../runtime/world/random.ts';
-import { counter } from '../../support/durable/counter.ts';
-import { createDeployment } from '../../support/durable/deployment.ts';
+import { keyed } from '../../../../index.ts';
+import { createSeededRandom } from '../../../../runtime/world/random.ts';
+import { counter } from '../../../support/durable/counter.ts';
+import { createDeployment } from '../../../support/durable/deployment.ts';
 
 const setUp = async (options: { subject?: string } = { subject: 'demo.counter' }) => {
   const { start, settle, clock } = createDeployment();

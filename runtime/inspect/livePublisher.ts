@@ -5,9 +5,9 @@ import { Timeout } from '../../timing/timeout.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { TakenTransition } from '../core/machine/xstatePrivate.ts';
 import { eventSourceOf } from '../core/messaging/recipient.ts';
+import { toBoundedPlainData } from '../observability/plain.ts';
 import { describeExit, type ExitReason } from '../supervisor/model.ts';
 import type { World } from '../world/world.ts';
-import { toBoundedPlainData } from './plain.ts';
 
 /**
  * Maximum size of a published context. It is 1/16 of the largest NATS message, and already more than a person can read.

@@ -1,9 +1,9 @@
 /** Permission × route × outcome: each secret has a marker, and a response contains exactly the markers that its caller may see. */
 import { describe, expect, test } from 'vitest';
 import { assign, createMachine } from 'xstate';
-import { type Access, type AccessGrant, defineActor, IsochronError, type Projection } from '../../../index.ts';
-import { createSeededRandom } from '../../../runtime/world/random.ts';
-import { startGateway } from '../../support/web/gateway.ts';
+import { type Access, type AccessGrant, defineActor, IsochronError, type Projection } from '../../../../index.ts';
+import { createSeededRandom } from '../../../../runtime/world/random.ts';
+import { startGateway } from '../../../support/web/gateway.ts';
 
 const throwing = (error: Error) => (): never => {
   throw error;
