@@ -16,6 +16,8 @@ export type { FeatureKeys } from './protocol/identity/featureKeys.ts';
 export type { EngineKeys, EngineLink, KeyEngine } from './protocol/identity/keyEngine.ts';
 export type { HistoryStep, TreeNode } from './protocol/supervisor/verbs.ts';
 export { createClock } from './runtime/clock/clock.ts';
+export type { ChildHandle, ChildHooks, ChildView, Isolation } from './runtime/core/child/child.ts';
+export type { ExitReason } from './runtime/core/child/exitReason.ts';
 export type {
   AnyDefinition,
   HearsEntry,
@@ -54,8 +56,6 @@ export type {
 export {
   ActorEndedError,
   ChildStartError,
-  CommandRefusedError,
-  DefinitionError,
   InterruptedError,
   StartDeclinedError,
   StartFailedError,
@@ -67,17 +67,13 @@ export { matchStoredState, type StateMatch } from './runtime/core/evolution/matc
 export { now } from './runtime/core/instance/attribution.ts';
 export type { PersistedState } from './runtime/core/machine/persistedState.ts';
 export type { MachineView, Projection, View } from './runtime/core/machine/view.ts';
+export type { ActorRef, WaitOptions } from './runtime/core/messaging/actorRef.ts';
 export { callerOf, withCaller } from './runtime/core/messaging/caller.ts';
 export type { DeadLettersPage, DeadLettersQuery, StoredDeadLetter } from './runtime/core/messaging/deadLetterQueue.ts';
 export type { DeadLetterReason, RecentDeadLetters } from './runtime/core/messaging/deadLetters.ts';
 export { type Fact, fact } from './runtime/core/messaging/facts.ts';
 export type { HistoryQuery, KeyedActorSummary, KeysPage, KeysQuery } from './runtime/core/messaging/keyedActors.ts';
-export {
-  defaultMailbox,
-  type MailboxOptions,
-  type Overflow,
-  type SendResult,
-} from './runtime/core/messaging/mailbox.ts';
+export { defaultMailbox, type MailboxOptions, type SendResult } from './runtime/core/messaging/mailbox.ts';
 export type { DeadLetterNotice, EndedNotice, Notice, StartedNotice } from './runtime/core/messaging/notices.ts';
 export type { Recipient } from './runtime/core/messaging/recipient.ts';
 export type { ActorRuntimeInfo, HandlerBinding, HandlerBuilder, Schema } from './runtime/core/messaging/userVerbs.ts';
@@ -122,26 +118,17 @@ export type { NodeLog } from './runtime/observability/log/log.ts';
 export { createLog } from './runtime/observability/log/log.ts';
 export { createMetrics } from './runtime/observability/metrics/metrics.ts';
 export { type MetricTable, runtimeMetrics } from './runtime/observability/metrics/metricsTable.ts';
+export { type Backoff, defaultBackoff } from './runtime/options/backoff.ts';
+export { DefinitionError } from './runtime/options/definitionError.ts';
+export type { Overflow } from './runtime/options/overflow.ts';
+export { CommandRefusedError } from './runtime/supervisor/commandRefusedError.ts';
 export { defineSupervisor, type SupervisorOptions } from './runtime/supervisor/defineSupervisor.ts';
-export {
-  type AutoShutdown,
-  type Backoff,
-  defaultBackoff,
-  type ExitReason,
-  type FailureRule,
-  type Isolation,
-  type Restart,
-  type Shutdown,
-  type Strategy,
-} from './runtime/supervisor/model.ts';
+export type { AutoShutdown, FailureRule, Restart, Shutdown, Strategy } from './runtime/supervisor/model.ts';
 export type {
   ActorChild,
   ActorOptions,
   ChildDefinition,
-  ChildHandle,
-  ChildHooks,
   ChildOptions,
-  ChildView,
   PoolDefinition,
   ProgramDefinition,
   SupervisorDefinition,
@@ -152,8 +139,6 @@ export { ActorSystem, type PoolChildOptions, type StopOptions } from './runtime/
 export { createSystem } from './runtime/system/createSystem.ts';
 export type { CreateSystemOptions } from './runtime/system/createSystemOptions.ts';
 export { createVirtualWorld, type VirtualWorld, type VirtualWorldOptions } from './runtime/system/libraryWorld.ts';
-export type { ActorRef } from './runtime/system/ref.ts';
-export type { WaitOptions } from './runtime/system/waits.ts';
 export type { ProgramWorld as World } from './runtime/world/programWorld.ts';
 export type { Counter, Histogram, Log, MetricFamily, Metrics, Sample } from './runtime/world/world.ts';
 export type { Store, StoreEntry, StoreValue, Tables } from './storage/store.ts';

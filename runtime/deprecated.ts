@@ -1,6 +1,14 @@
 /** The names under which `isochron` exported types up to version 0.5. */
 
 export type {
+  /** @deprecated Use `ChildHandle`. */
+  ChildHandle as Unit,
+  /** @deprecated Use `ChildHooks`. */
+  ChildHooks as UnitHooks,
+  /** @deprecated Use `ChildView`. */
+  ChildView as UnitView,
+} from './core/child/child.ts';
+export type {
   /** @deprecated Use `DeadLettersPage`. */
   DeadLettersPage as LettersPage,
   /** @deprecated Use `DeadLettersQuery`. */
@@ -42,14 +50,6 @@ export type {
   /** @deprecated Use `DeadLetterQueue`. */
   DeadLetterQueue as KeptLetters,
 } from './durable/requests.ts';
-export type {
-  /** @deprecated Use `ChildHandle`. */
-  ChildHandle as Unit,
-  /** @deprecated Use `ChildHooks`. */
-  ChildHooks as UnitHooks,
-  /** @deprecated Use `ChildView`. */
-  ChildView as UnitView,
-} from './supervisor/tree.ts';
 export type {
   /** @deprecated Use `PoolChildOptions`. */
   PoolChildOptions as PoolChild,

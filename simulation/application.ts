@@ -2,7 +2,7 @@
 import type { NodeChildren } from '../actors/application/api.ts';
 import { defineApplication } from '../actors/application/supervisor.ts';
 import type { NodeMaterial } from '../protocol/material.ts';
-import { describeExit } from '../runtime/supervisor/model.ts';
+import { describeExit } from '../runtime/core/child/exitReason.ts';
 import { type ChildDefinition, subtreeNamesOf } from '../runtime/supervisor/tree.ts';
 import type { System } from '../runtime/system/system.ts';
 

@@ -4,7 +4,7 @@
  */
 import { toHex } from '../../protocol/bytes.ts';
 import type { Member } from '../../protocol/membership/types.ts';
-import { DefinitionError } from '../../runtime/core/errors.ts';
+import { DefinitionError } from '../../runtime/options/definitionError.ts';
 import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import {
   type ChildDefinition,

@@ -1,11 +1,11 @@
 /** Benchmarks supervised Isochron actors through the public API. */
 
 import { Instance } from '../../runtime/core/instance/instance.ts';
+import type { ActorRef } from '../../runtime/core/messaging/actorRef.ts';
 import { silentLog as log } from '../../runtime/observability/log/log.ts';
 import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { actor, supervisor } from '../../runtime/supervisor/tree.ts';
 import { createSystem } from '../../runtime/system/createSystem.ts';
-import type { ActorRef } from '../../runtime/system/ref.ts';
 import {
   type BenchSubject,
   createPacedSender,

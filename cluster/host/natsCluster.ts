@@ -5,9 +5,9 @@
 import type { Bus } from '../../bus/bus.ts';
 import { connectNats } from '../../bus/nats/transport.ts';
 import { tracedBus } from '../../bus/traced.ts';
+import { describeExit, type ExitReason } from '../../runtime/core/child/exitReason.ts';
 import { createLog } from '../../runtime/observability/log/log.ts';
 import { openTracing } from '../../runtime/observability/trace.ts';
-import { describeExit, type ExitReason } from '../../runtime/supervisor/model.ts';
 import type { ProgramDefinition } from '../../runtime/supervisor/tree.ts';
 import { version } from '../../runtime/version.ts';
 import type { Log, Metrics, Random, Tracing } from '../../runtime/world/world.ts';

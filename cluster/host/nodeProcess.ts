@@ -5,9 +5,10 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import type { Readable } from 'node:stream';
+import type { ChildHandle, ChildHooks, ChildView } from '../../runtime/core/child/child.ts';
+import type { ExitReason } from '../../runtime/core/child/exitReason.ts';
 import { onProcessExit, processExitReason } from '../../runtime/isolation/childProcess.ts';
-import type { ExitReason } from '../../runtime/supervisor/model.ts';
-import type { ChildHandle, ChildHooks, ChildView, ProgramDefinition } from '../../runtime/supervisor/tree.ts';
+import type { ProgramDefinition } from '../../runtime/supervisor/tree.ts';
 import { type Hang, type LivenessOptions, monitorWatchdogPipe } from '../../runtime/watchdog/liveness.ts';
 import type { Timer } from '../../timing/clock.ts';
 import { cliMainFile } from '../commandText.ts';

@@ -7,7 +7,7 @@ import type { Bus } from '../../bus/bus.ts';
 import { askVerb } from '../../bus/requester.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import type { EpochReply } from '../../protocol/time/verbs.ts';
-import type { ExitReason } from '../../runtime/supervisor/model.ts';
+import type { ExitReason } from '../../runtime/core/child/exitReason.ts';
 import type { Log } from '../../runtime/world/world.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';

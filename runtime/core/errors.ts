@@ -4,66 +4,7 @@
  */
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { redactedErrorText } from '../observability/log/redact.ts';
-import { type CommandRejection, describeExit, type ExitReason } from '../supervisor/model.ts';
-
-/** One validation error in a definition. */
-export interface DefinitionFault {
-  /** The path of the invalid field, such as `children[2].backoff.jitter`. */
-  readonly path: string;
-  /** A description of the problem, worded so that it can be appended to the path. */
-  readonly message: string;
-}
-
-/**
- * An actor or supervisor definition is invalid. It is thrown before anything starts, and `faults` lists every problem.
- */
-export class DefinitionError extends IsochronError {
-  readonly faults: readonly DefinitionFault[];
-
-  constructor(
-    actor: string,
-    field: string,
-    message: string,
-    faults: readonly DefinitionFault[] = [{ path: field, message }],
-  ) {
-    const faultMessages = faults.map((fault) => `${fault.path} ${fault.message}`);
-    super('DEFINITION_INVALID', 500, `${actor}: ${faultMessages.join('; ')}`, {
-      details: { actor, field, faults: faultMessages },
-    });
-    this.faults = faults;
-  }
-
-  /** Combines the `faults` of a definition into one error. Pass at least one fault. */
-  static of(name: string, faults: readonly DefinitionFault[]): DefinitionError {
-    const [firstFault = { path: '', message: '' }] = faults;
-    return new DefinitionError(name, firstFault.path, firstFault.message, faults);
-  }
-}
-
-const rejectionErrors: Readonly<Record<CommandRejection, { code: string; status: number; text: string }>> = {
-  notFound: { code: 'NOT_FOUND', status: 404, text: 'is not a child of this supervisor' },
-  alreadyStarted: { code: 'ALREADY_STARTED', status: 409, text: 'is already running' },
-  alreadyPresent: { code: 'ALREADY_PRESENT', status: 409, text: 'already exists: start it, or choose another name' },
-  running: { code: 'RUNNING', status: 409, text: 'is running' },
-  restarting: { code: 'RESTARTING', status: 409, text: 'is about to be restarted' },
-  notAllowed: {
-    code: 'NOT_ALLOWED',
-    status: 409,
-    text: 'does not support this command: its supervisor is dynamic, or its options contradict each other',
-  },
-  stopping: { code: 'STOPPING', status: 503, text: 'cannot accept commands: its supervisor is stopping' },
-};
-
-/** A supervisor rejected a command. `refusal` and `code` give the reason, and correspond to OTP's error atoms. */
-export class CommandRefusedError extends IsochronError {
-  readonly refusal: CommandRejection;
-
-  constructor(id: string, refusal: CommandRejection) {
-    const { code, status, text } = rejectionErrors[refusal];
-    super(code, status, `'${id}' ${text}`, { details: { id, refusal } });
-    this.refusal = refusal;
-  }
-}
+import { describeExit, type ExitReason } from './child/exitReason.ts';
 
 /** The tree has no child with the given id. */
 export class UnitNotFoundError extends IsochronError {

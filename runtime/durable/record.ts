@@ -9,8 +9,8 @@ import { sha256 } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { encodePlain } from '../../storage/cborWriter.ts';
 import { shortLivedSlabs } from '../../storage/slabs.ts';
-import { DefinitionError } from '../core/errors.ts';
 import { encodeWithSizeEstimate } from '../core/state/values.ts';
+import { DefinitionError } from '../options/definitionError.ts';
 import type { World } from '../world/world.ts';
 import type { EncodedOutcomes } from './activation/outcomes.ts';
 

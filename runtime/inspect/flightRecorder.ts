@@ -11,10 +11,11 @@
  */
 import type { AnyEventObject } from 'xstate';
 import type { HistoryStep } from '../../protocol/supervisor/verbs.ts';
+import { describeExit, type ExitReason, isAbnormal } from '../core/child/exitReason.ts';
+import type { RecordedStep } from '../core/child/recordedStep.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import { withoutSecrets } from '../observability/log/redact.ts';
 import { toBoundedPlainData } from '../observability/plain.ts';
-import { describeExit, type ExitReason, isAbnormal } from '../supervisor/model.ts';
 
 /** The number of steps kept per actor, enough for a complete election or sync. */
 export const recordedStepsMax = 50;
@@ -32,19 +33,6 @@ const copyBurstMs = recordedStepsMax * copyIntervalMs;
  * After a context has exceeded the size limit, contexts are not copied for this long, because measuring them is slow.
  */
 const oversizedContextCooldownMs = 60_000;
-
-/** One entry of the buffer. It is plain data, so it can be sent from a thread or process. */
-export interface RecordedStep {
-  /** When the step occurred, in Unix milliseconds. */
-  readonly atMs: number;
-  /** The event type, or undefined for the state in which an incarnation started. */
-  readonly type: string | undefined;
-  /** The state as text, and as an XState value. */
-  readonly state: string;
-  readonly value: unknown;
-  readonly details?: { readonly event: object; readonly context?: unknown; readonly tags: readonly string[] };
-  readonly exit?: { readonly status: string; readonly error?: string };
-}
 
 /** Builds a step without the event payload and the context. */
 export const stepWithoutPayload = (

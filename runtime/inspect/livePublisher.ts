@@ -2,11 +2,11 @@
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import { Timeout } from '../../timing/timeout.ts';
+import { describeExit, type ExitReason } from '../core/child/exitReason.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { TakenTransition } from '../core/machine/xstatePrivate.ts';
 import { eventSourceOf } from '../core/messaging/recipient.ts';
 import { toBoundedPlainData } from '../observability/plain.ts';
-import { describeExit, type ExitReason } from '../supervisor/model.ts';
 import type { World } from '../world/world.ts';
 
 /**

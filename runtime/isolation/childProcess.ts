@@ -4,8 +4,8 @@
  */
 import type { ChildProcess } from 'node:child_process';
 import type { Clock } from '../../timing/clock.ts';
+import type { ExitReason } from '../core/child/exitReason.ts';
 import { toExitReason } from '../core/errors.ts';
-import type { ExitReason } from '../supervisor/model.ts';
 
 /** How long to keep reading a process's pipes after its exit. Another process may still hold them open. */
 const drainTimeoutMs = 500;

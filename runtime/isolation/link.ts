@@ -8,7 +8,7 @@ import { isMainThread, MessageChannel, type MessagePort, Worker } from 'node:wor
 import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import { guestMarkerArgument, isGuest, resolveCompiledModule } from '../base/builtModule.ts';
-import type { ExitReason } from '../supervisor/model.ts';
+import type { ExitReason } from '../core/child/exitReason.ts';
 import { type Activity, ActivityBoard } from '../watchdog/activityBoard.ts';
 import { monitorBoard } from '../watchdog/boardMonitor.ts';
 import { isInspectorOpen } from '../watchdog/inspector.ts';

@@ -8,10 +8,10 @@ import { serialize } from 'node:v8';
 import type { MessagePort } from 'node:worker_threads';
 import type { AnyEventObject } from 'xstate';
 import type { BusStatus } from '../../bus/bus.ts';
+import type { ExitReason } from '../core/child/exitReason.ts';
+import type { RecordedStep } from '../core/child/recordedStep.ts';
 import type { PersistedState } from '../core/machine/persistedState.ts';
 import type { TakenTransition } from '../core/machine/xstatePrivate.ts';
-import type { RecordedStep } from '../inspect/flightRecorder.ts';
-import type { ExitReason } from '../supervisor/model.ts';
 
 /** A serialised error. The receiver identifies it by its code. */
 export interface SerializedError {

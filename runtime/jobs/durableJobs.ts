@@ -10,10 +10,11 @@ import { backoffMs } from '../../timing/backoff.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { DeadlineError, deadline } from '../../timing/waiting.ts';
 import { anyDefinition, defineActor } from '../core/definition/define.ts';
-import type { RunOptions } from '../core/definition/job.ts';
+import { type RunOptions, submitEvent } from '../core/definition/job.ts';
 import { action, task } from '../core/definition/placeholder.ts';
 import type { View } from '../core/machine/view.ts';
 import { assign, setup } from '../core/machine/xstate.ts';
+import type { ActorRef } from '../core/messaging/actorRef.ts';
 import type { KeyedActors } from '../core/messaging/keyedActors.ts';
 import { restartableTag } from '../durable/activation/deadLetters.ts';
 import { lateEventsMeta } from '../durable/activation/eventHandlers.ts';
@@ -21,10 +22,9 @@ import { syntheticSenderId } from '../durable/activation/outcomes.ts';
 import { keyed } from '../durable/keyed/keyed.ts';
 import { encodeWithSizeLimit, recordBytesMax, tokenOf } from '../durable/record.ts';
 import type { ChildDefinition } from '../supervisor/tree.ts';
-import type { ActorRef } from '../system/ref.ts';
 import { type AttemptCounts, type AttemptEvent, JobAttempts, type RunningJobs } from './attempts.ts';
 import { deserializeFailure, type SerializedFailure, serializeFailure } from './defineJob.ts';
-import { submitEvent, type TaskOptions } from './task.ts';
+import type { TaskOptions } from './task.ts';
 
 interface JobContext {
   readonly input?: unknown;

@@ -1,8 +1,7 @@
 /** The counters of a pool, for its status and its metrics. */
 
+import { describeExit, type ExitReason } from '../core/child/exitReason.ts';
 import type { RuntimeWorld } from '../core/runtimeWorld.ts';
-import type { ExitReason } from '../supervisor/model.ts';
-import { describeExit } from '../supervisor/model.ts';
 import type { Counter, Histogram } from '../world/world.ts';
 import type { TaskOutcome } from './task.ts';
 

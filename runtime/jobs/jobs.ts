@@ -1,21 +1,16 @@
 /** `jobs` adds a worker pool to a supervision tree, and `createPoolHandle` creates the handle for submitting jobs to it. */
 import { availableParallelism } from 'node:os';
+import type { ChildHandle, ChildHooks, Isolation, ProgramContext } from '../core/child/child.ts';
 import { isRetryOfFailedJob, type JobDefinition, type Pool } from '../core/definition/job.ts';
-import { DefinitionError, UnitStateError } from '../core/errors.ts';
+import { UnitStateError } from '../core/errors.ts';
+import type { ActorRef } from '../core/messaging/actorRef.ts';
 import { type MailboxOptions, resolveMailboxOptions } from '../core/messaging/mailbox.ts';
 import { tokenOf } from '../durable/record.ts';
+import { withBackoffDefaults } from '../options/backoff.ts';
 import { checkOptions, findOptionFaults } from '../options/check.ts';
+import { DefinitionError } from '../options/definitionError.ts';
 import { optionTable } from '../options/table.ts';
-import { type Isolation, withBackoffDefaults } from '../supervisor/model.ts';
-import {
-  type ChildDefinition,
-  type ChildHandle,
-  type ChildHooks,
-  type ChildOptions,
-  type ProgramContext,
-  program,
-} from '../supervisor/tree.ts';
-import type { ActorRef } from '../system/ref.ts';
+import { type ChildDefinition, type ChildOptions, program } from '../supervisor/tree.ts';
 import { workerDefinition } from './defineJob.ts';
 import { cancelDurableJob, type DurableJobMachine, restartFailedJob, runDurableJob } from './durableJobs.ts';
 import { JobPool } from './pool.ts';

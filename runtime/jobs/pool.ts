@@ -10,20 +10,16 @@
 
 import type { Clock, Timer } from '../../timing/clock.ts';
 import { DeadlineError } from '../../timing/waiting.ts';
+import type { ChildHandle, ChildHooks, ChildView, ProgramContext } from '../core/child/child.ts';
+import type { ExitReason } from '../core/child/exitReason.ts';
 import type { PoolStatus } from '../core/definition/job.ts';
 import { runUnattributed } from '../core/instance/attribution.ts';
 import { isInWatchedDispatch } from '../core/instance/watchedDispatch.ts';
 import type { KeyedActors } from '../core/messaging/keyedActors.ts';
 import type { MailboxOptions } from '../core/messaging/mailbox.ts';
 import { getTransferList, transfer } from '../isolation/transfer.ts';
-import { type Backoff, backoffDelayMs, type ExitReason } from '../supervisor/model.ts';
-import {
-  type ChildHandle,
-  type ChildHooks,
-  type ChildView,
-  type ProgramContext,
-  startProgram,
-} from '../supervisor/tree.ts';
+import { type Backoff, backoffDelayMs } from '../options/backoff.ts';
+import { startProgram } from '../supervisor/tree.ts';
 import { RunningJobs } from './attempts.ts';
 import { deserializeFailure, type JobReport } from './defineJob.ts';
 import { defineDurableJobs } from './durableJobs.ts';

@@ -4,9 +4,9 @@
  */
 import { IsochronError } from '../../protocol/errors.ts';
 import { Fifo } from '../base/fifo.ts';
+import { describeExit, type ExitReason } from '../core/child/exitReason.ts';
 import type { RunOptions } from '../core/definition/job.ts';
 import type { MailboxOptions } from '../core/messaging/mailbox.ts';
-import { describeExit, type ExitReason } from '../supervisor/model.ts';
 import type { TraceContext } from '../world/world.ts';
 
 export interface TaskOptions extends RunOptions {
@@ -15,9 +15,6 @@ export interface TaskOptions extends RunOptions {
   /** The job is stored and was acknowledged, so the queue must neither reject nor drop it. */
   readonly isDurable?: boolean;
 }
-
-/** Returns the event that submits a durable job. The time makes each submission a distinct event. */
-export const submitEvent = (input: unknown, atMs: number) => ({ type: 'submit', input, atMs }) as const;
 
 /**
  * How a task ended, as a metric label. `died`: its worker exited. `refused`: the queue was full. `given up`: it was

@@ -1,14 +1,14 @@
 /** One worker slot of a pool. It runs one job at a time, and outlives the threads or processes that run those jobs. */
 import type { AnyEventObject } from 'xstate';
 import { deferred } from '../../timing/promises.ts';
+import type { ChildHandle, ChildHooks, Isolation, ProgramContext } from '../core/child/child.ts';
+import { describeExit, type ExitReason } from '../core/child/exitReason.ts';
 import type { JobDefinition } from '../core/definition/job.ts';
 import { toExitReason } from '../core/errors.ts';
 import { runUnattributed } from '../core/instance/attribution.ts';
 import type { ActorRouter } from '../core/messaging/recipient.ts';
 import { createActorIncarnation } from '../isolation/isolatedUnit.ts';
 import { currentCarrier } from '../observability/traceCarrier.ts';
-import { describeExit, type ExitReason, type Isolation } from '../supervisor/model.ts';
-import type { ChildHandle, ChildHooks, ProgramContext } from '../supervisor/tree.ts';
 import { type JobCommand, type JobReport, workerDefinition } from './defineJob.ts';
 import type { Task } from './task.ts';
 

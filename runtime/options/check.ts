@@ -5,7 +5,7 @@
 
 import { warnAboutUnknownOptions } from '../../protocol/optionNames.ts';
 import { isModuleLoading } from '../base/builtModule.ts';
-import { DefinitionError, type DefinitionFault } from '../core/errors.ts';
+import { DefinitionError, type DefinitionFault } from './definitionError.ts';
 import { warnOnce } from './warnings.ts';
 
 export interface OptionRule {

@@ -5,10 +5,10 @@
  */
 
 import { shardCounts } from '../../storage/shardCounts.ts';
-import { overflowPolicies } from '../core/messaging/mailbox.ts';
-import { type Backoff, withBackoffDefaults } from '../supervisor/model.ts';
-import { busyThresholdMs } from '../watchdog/activityBoard.ts';
+import { busyThresholdMs } from '../clock/busyThreshold.ts';
+import { type Backoff, withBackoffDefaults } from './backoff.ts';
 import type { OptionRule, OptionRules } from './check.ts';
+import { overflowPolicies } from './overflow.ts';
 import {
   allowNumericString,
   anything,

@@ -9,6 +9,9 @@
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import type { Clock, Timer } from '../../timing/clock.ts';
+import type { ChildHandle, ChildHooks } from '../core/child/child.ts';
+import { describeExit, type ExitReason, isAbnormal } from '../core/child/exitReason.ts';
+import type { RecordedStep } from '../core/child/recordedStep.ts';
 import { StartDeclinedError, toExitReason } from '../core/errors.ts';
 import { type AttributionTarget, runAttributedTo } from '../core/instance/attribution.ts';
 import { Instance } from '../core/instance/instance.ts';
@@ -23,30 +26,16 @@ import {
   type Scheduler,
 } from '../core/messaging/mailbox.ts';
 import type { RuntimeWorld } from '../core/runtimeWorld.ts';
-import { FlightRecorder, type RecordedStep, StepCopier, stepWithoutPayload } from '../inspect/flightRecorder.ts';
+import { FlightRecorder, StepCopier, stepWithoutPayload } from '../inspect/flightRecorder.ts';
 import { createActorIncarnation } from '../isolation/isolatedUnit.ts';
 import { type ActorMeters, actorMeters } from '../observability/metrics/metricsActor.ts';
 import type { Tracing } from '../world/world.ts';
 import { ChildDestination, type Destination } from './destination.ts';
 import type { Directory, DirectoryEntry } from './directory.ts';
 import type { ExitPrediction } from './explain.ts';
-import {
-  type ChildState,
-  describeExit,
-  type ExitReason,
-  isAbnormal,
-  type SupervisorAction,
-  type SupervisorInput,
-} from './model.ts';
+import type { ChildState, SupervisorAction, SupervisorInput } from './model.ts';
 import type { SupervisorState } from './state.ts';
-import {
-  type ChildDefinition,
-  type ChildHandle,
-  type ChildHooks,
-  childNameOf,
-  fromTemplate,
-  type SupervisorDefinition,
-} from './tree.ts';
+import { type ChildDefinition, childNameOf, fromTemplate, type SupervisorDefinition } from './tree.ts';
 
 type StartAction = Extract<SupervisorAction, { type: 'start' }>;
 

@@ -11,19 +11,19 @@
  * child's group is the set of siblings that the strategy restarts with it. A remedy is the reaction that a failure rule
  * selects.
  */
+
+import type { Isolation } from '../core/child/child.ts';
+import { type ExitReason, isAbnormal } from '../core/child/exitReason.ts';
+import { backoffDelayMs } from '../options/backoff.ts';
 import { applyCommand } from './commands.ts';
-import {
-  backoffDelayMs,
-  type ChildState,
-  type ExitReason,
-  type FailureRule,
-  type InputContext,
-  type Isolation,
-  isAbnormal,
-  type Remedy,
-  type SupervisorAction,
-  type SupervisorInput,
-  type SupervisorPhase,
+import type {
+  ChildState,
+  FailureRule,
+  InputContext,
+  Remedy,
+  SupervisorAction,
+  SupervisorInput,
+  SupervisorPhase,
 } from './model.ts';
 import {
   countExpiredRestarts,

@@ -3,6 +3,8 @@
  * watch through this interface, whatever the kind of actor. `durable/destinations.ts` implements the last two kinds.
  */
 import type { AnyEventObject } from 'xstate';
+import { type ChildHandle, noMachineMessage } from '../core/child/child.ts';
+import { describeExit, type ExitReason } from '../core/child/exitReason.ts';
 import type { AnyDefinition } from '../core/definition/define.ts';
 import { UnitNotFoundError, UnitStateError } from '../core/errors.ts';
 import type { MachineView } from '../core/machine/view.ts';
@@ -12,8 +14,7 @@ import type { Mailbox, SendResult } from '../core/messaging/mailbox.ts';
 import type { StoredEvent } from '../core/messaging/recipient.ts';
 import type { Observer } from '../core/runtimeWorld.ts';
 import { warnOnce } from '../options/warnings.ts';
-import { describeExit, type ExitReason } from './model.ts';
-import { type ChildDefinition, type ChildHandle, noMachineMessage } from './tree.ts';
+import type { ChildDefinition } from './tree.ts';
 
 export interface Destination {
   /** The definition of the actor, or of the keyed actors that a child hosts. */

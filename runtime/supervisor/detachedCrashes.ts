@@ -3,7 +3,7 @@
  * A temporary child is removed, and the children of a supervisor that escalates are replaced.
  */
 import type { DetachedCrash } from '../../protocol/supervisor/verbs.ts';
-import { describeExit, type ExitReason } from './model.ts';
+import { describeExit, type ExitReason } from '../core/child/exitReason.ts';
 import { childNameOf, type SupervisorDefinition } from './tree.ts';
 
 interface Crash {

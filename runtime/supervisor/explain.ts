@@ -1,6 +1,8 @@
 /** Predicts a supervisor's reaction to a child's exit by running the rules on a copy of its state. */
+
+import type { ExitReason } from '../core/child/exitReason.ts';
 import { applyInput } from './decide.ts';
-import type { ChildState, ExitReason } from './model.ts';
+import type { ChildState } from './model.ts';
 import { cloneState, isRunning, remainingRestartsOf, type SupervisorState } from './state.ts';
 
 /** How one supervisor would react to a child's exit. Children are identified by name. */

@@ -1,32 +1,11 @@
 /**
- * The types of supervision, adapted from OTP's `supervisor`: child rules, exit reasons, and a supervisor's inputs and
+ * The types of supervision, adapted from OTP's `supervisor`: child rules, and a supervisor's inputs and
  * actions. All are plain data, so that `decide` needs no I/O.
  */
-import { backoffMs } from '../../timing/backoff.ts';
 
-/** Why a child exited. Inline, thread and process children report the same reasons, so the same restart rules apply. */
-export type ExitReason =
-  | { readonly type: 'normal' }
-  | {
-      readonly type: 'shutdown';
-      /** Set if a supervisor exited because this child failed too often. It is absent after a requested shutdown. */
-      readonly gaveUp?: { readonly id: string; readonly reason: ExitReason } | undefined;
-    }
-  | { readonly type: 'killed'; readonly signal: string }
-  | {
-      readonly type: 'error';
-      readonly code: string;
-      readonly message: string;
-      /** For an actor: the state that it was in and the event that it was handling. */
-      readonly at?: { readonly state: string; readonly event: string } | undefined;
-    }
-  | { readonly type: 'timeout'; readonly waitedMs: number }
-  | {
-      readonly type: 'hung';
-      /** What blocked the event loop, if the watchdog saw it. Undefined if the whole thread or process was frozen. */
-      readonly at?: { readonly actor: string; readonly state: string; readonly event: string } | undefined;
-    }
-  | { readonly type: 'outOfMemory' };
+import type { Isolation } from '../core/child/child.ts';
+import type { ExitReason } from '../core/child/exitReason.ts';
+import type { Backoff } from '../options/backoff.ts';
 
 /**
  * Which children restart with a failed child: none (`one_for_one`), all (`one_for_all`), or those started after it
@@ -37,8 +16,6 @@ export type Strategy = 'one_for_one' | 'one_for_all' | 'rest_for_one' | 'dynamic
  * When a supervisor shuts itself down: never, when `any` significant child has exited by itself, or when `all` have.
  */
 export type AutoShutdown = 'never' | 'any' | 'all';
-/** Where a child runs: on its supervisor's event loop (`inline`), in a worker thread, or in a child process. */
-export type Isolation = 'inline' | 'thread' | 'process';
 /**
  * A `permanent` child is always restarted, a `transient` child only after an abnormal exit, and a `temporary` child
  * never.
@@ -49,38 +26,6 @@ export type Restart = 'permanent' | 'transient' | 'temporary';
  * `infinity` waits without a limit.
  */
 export type Shutdown = 'kill' | 'infinity' | number;
-
-export interface Backoff {
-  /**
-   * The delay before the first restart. It doubles with each consecutive failure, up to `maxMs`. 0 restarts
-   * immediately.
-   */
-  readonly minMs: number;
-  readonly maxMs: number;
-  /**
-   * The fraction of the delay (0 to 1) that is randomised, so that children that fail together do not restart together.
-   */
-  readonly jitter: number;
-  /** After the child has run for this long, the delay is reset to `minMs`. */
-  readonly resetAfterMs: number;
-}
-
-/** The default exponential backoff. The first restart is fast, because a single failure is usually transient. */
-export const defaultBackoff: Backoff = { minMs: 20, maxMs: 5_000, jitter: 0.2, resetAfterMs: 10_000 };
-
-/** Fills in the missing parts of a backoff. */
-export const withBackoffDefaults = ({
-  minMs = defaultBackoff.minMs,
-  maxMs = defaultBackoff.maxMs,
-  jitter = defaultBackoff.jitter,
-  resetAfterMs = defaultBackoff.resetAfterMs,
-}: Partial<Backoff> = {}): Backoff => ({ minMs, maxMs, jitter, resetAfterMs });
-
-/** Returns the delay after `failures` consecutive failures. `fraction` is a random number in [0, 1) for the jitter. */
-export const backoffDelayMs = ({ minMs, maxMs, jitter }: Backoff, failures: number, fraction: number): number => {
-  const delayMs = backoffMs(failures - 1, { minMs, maxMs });
-  return delayMs * (1 - jitter * fraction);
-};
 
 /**
  * The reaction to a failure. `restart` follows the child's restart type. `resume` does the same, but continues from the
@@ -246,30 +191,3 @@ export type SupervisorAction =
   /** The child was removed from the state. */
   | { readonly type: 'forget'; readonly id: string }
   | { readonly type: 'exit'; readonly reason: ExitReason };
-
-export const isAbnormal = (reason: ExitReason): boolean => reason.type !== 'normal' && reason.type !== 'shutdown';
-
-/** Describes what blocked the event loop. `event` is empty for code that ran outside a dispatch. */
-const describeBlocker = ({ actor, state, event }: NonNullable<Extract<ExitReason, { type: 'hung' }>['at']>): string =>
-  `${actor}${state === '' ? '' : ` in ${state}`}${event === '' ? '' : `, event ${event}`}`;
-
-const describeEscalation = ({ id, reason }: { readonly id: string; readonly reason: ExitReason }): string =>
-  `${id} failed too often, most recently with ${describeExit(reason)}`;
-
-/** Formats an exit reason as one line, for logs and trees. */
-export const describeExit = (reason: ExitReason): string => {
-  switch (reason.type) {
-    case 'shutdown':
-      return reason.gaveUp === undefined ? 'shutdown' : `shutdown: ${describeEscalation(reason.gaveUp)}`;
-    case 'killed':
-      return `killed(${reason.signal})`;
-    case 'error':
-      return `error(${reason.code}): ${reason.message}`;
-    case 'timeout':
-      return `timeout after ${reason.waitedMs} ms`;
-    case 'hung':
-      return reason.at === undefined ? 'hung' : `hung: ${describeBlocker(reason.at)}`;
-    default:
-      return reason.type;
-  }
-};

@@ -2,10 +2,11 @@
  * A supervisor's state: its rules, its children and its recent restarts. Only decide.ts and commands.ts change it. In a
  * child's state, `wanted` means that it should be running, and `recycle` that it must stop and start again.
  */
+
+import type { ExitReason } from '../core/child/exitReason.ts';
 import type {
   ChildRules,
   ChildState,
-  ExitReason,
   StartFailurePolicy,
   SupervisorAction,
   SupervisorPhase,

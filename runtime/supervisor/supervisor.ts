@@ -5,11 +5,14 @@
 
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import { Fifo } from '../base/fifo.ts';
-import { CommandRefusedError, crashFields, DefinitionError, toExitReason, UnitNotFoundError } from '../core/errors.ts';
+import type { ChildHandle, ChildHooks, ChildView } from '../core/child/child.ts';
+import { describeExit, type ExitReason, isAbnormal } from '../core/child/exitReason.ts';
+import { crashFields, toExitReason, UnitNotFoundError } from '../core/errors.ts';
 import { type AttributionTarget, runAttributedTo } from '../core/instance/attribution.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { Observer, RuntimeWorld } from '../core/runtimeWorld.ts';
 import { countRestart } from '../observability/metrics/metricsActor.ts';
+import { DefinitionError } from '../options/definitionError.ts';
 import type { Log } from '../world/world.ts';
 import {
   Child,
@@ -19,26 +22,16 @@ import {
   type DynamicChildOptions,
   type ParentSupervisor,
 } from './child.ts';
+import { CommandRefusedError } from './commandRefusedError.ts';
 import { commandRejection, type SupervisorCommand } from './commands.ts';
 import { decide } from './decide.ts';
 import { checkChild, checkChildName, checkSupervisor } from './defineSupervisor.ts';
 import type { Directory } from './directory.ts';
 import { type ExitPrediction, explainExit } from './explain.ts';
-import {
-  type ChildState,
-  describeExit,
-  type ExitReason,
-  isAbnormal,
-  type SupervisorAction,
-  type SupervisorInput,
-  type SupervisorPhase,
-} from './model.ts';
+import type { ChildState, SupervisorAction, SupervisorInput, SupervisorPhase } from './model.ts';
 import { initialState, type SupervisorState } from './state.ts';
 import {
   type ChildDefinition,
-  type ChildHandle,
-  type ChildHooks,
-  type ChildView,
   childNameOf,
   childRulesOf,
   fromTemplate,

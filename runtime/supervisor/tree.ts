@@ -1,35 +1,11 @@
-/**
- * The data types of a supervision tree, which defineSupervisor.ts creates and validates, and the interface between a
- * supervisor and its running children.
- *
- * An incarnation is one run of a child, from its start to its exit. An outbox event comes from a durable actor, which
- * stores the event with its state and retries it until it is acknowledged.
- */
+/** The data types of a supervision tree, which defineSupervisor.ts creates and validates. */
 
-import type { AnyEventObject, AnyStateMachine, InputFrom } from 'xstate';
+import type { AnyStateMachine, InputFrom } from 'xstate';
+import type { ChildHandle, ChildHooks, Isolation, ProgramContext } from '../core/child/child.ts';
 import { type ActorDefinition, type AnyDefinition, anyDefinition } from '../core/definition/define.ts';
-import type { CompletionPolicy, PersistedState } from '../core/machine/persistedState.ts';
-import type { MachineView } from '../core/machine/view.ts';
-import type { DeadLetterSource } from '../core/messaging/deadLetterQueue.ts';
-import type { KeyedActors } from '../core/messaging/keyedActors.ts';
 import type { MailboxOptions } from '../core/messaging/mailbox.ts';
-import type { ActorRouter, StoredEvent } from '../core/messaging/recipient.ts';
-import type { Observer, RuntimeWorld } from '../core/runtimeWorld.ts';
-import type { RecordedStep } from '../inspect/flightRecorder.ts';
-import {
-  type AutoShutdown,
-  type Backoff,
-  type ChildRules,
-  defaultBackoff,
-  type ExitReason,
-  type FailureRule,
-  type Isolation,
-  type Restart,
-  type Shutdown,
-  type Strategy,
-  type SupervisorRules,
-  withBackoffDefaults,
-} from './model.ts';
+import { type Backoff, defaultBackoff, withBackoffDefaults } from '../options/backoff.ts';
+import type { AutoShutdown, ChildRules, FailureRule, Restart, Shutdown, Strategy, SupervisorRules } from './model.ts';
 
 // ── Children ───────────────────────────────────────────────────────────────────
 
@@ -79,16 +55,6 @@ export interface ChildOptions {
 export interface ActorOptions<M extends AnyStateMachine> extends ChildOptions {
   /** The machine's input, which overrides the definition's `input`. It must be plain data for a thread or process. */
   readonly input?: InputFrom<M>;
-}
-
-/** The context in which a `program` child starts: its id, its World and its connection to the tree. */
-export interface ProgramContext {
-  readonly id: string;
-  readonly world: RuntimeWorld;
-  /** Routes events to the other actors in the tree. */
-  readonly reach: ActorRouter;
-  /** Whether a durable actor that has already reached its final state runs again. Default: `repeat`. */
-  readonly completion?: CompletionPolicy;
 }
 
 /**
@@ -241,120 +207,3 @@ export const supervisorRulesOf = (definition: SupervisorDefinition): SupervisorR
     ...(definition[retriesFirstStartKey] && { retriesFirstStart: true }),
   };
 };
-
-// ── A running child ────────────────────────────────────────────────────────────
-
-/** The status that a running child reports for `isochron tree` and the metrics. */
-export interface ChildView {
-  readonly state: string;
-  /** The number of events that are queued inside the child, in addition to its mailbox. */
-  readonly mailbox: number;
-  readonly isolation: 'inline' | 'thread' | 'process';
-  readonly pid: number | null;
-  /** An alternative display name for the child. */
-  readonly label?: string | undefined;
-}
-
-/** The error text for reading the state of a child that does not run a machine. */
-export const noMachineMessage = 'has no statechart: it is a process with its own actors, or a job pool';
-
-/** One incarnation of a supervised child, as its supervisor controls it. */
-export interface ChildHandle {
-  readonly id: string;
-  view(): ChildView;
-  /**
-   * Starts the incarnation, after it has been registered in the tree. A child without this method starts when it is
-   * created.
-   */
-  start?(): void;
-  /**
-   * Delivers one event. A child without this method accepts no events. Report events that cannot be handled to
-   * `ChildHooks.undelivered`. If the child crashes during this call, the mailbox records the dead letter itself.
-   */
-  deliver?(event: AnyEventObject): unknown;
-  /** @internal Like `deliver`, for the resent dead letter of a task or a timer. */
-  redeliver?(event: AnyEventObject): unknown;
-  /**
-   * The number of events that were passed to another thread or process and not handled yet. See `ChildHooks.handled`.
-   */
-  readonly inFlight?: number;
-  /** Queues an event in external storage instead of the mailbox, and resolves with true once it is stored. */
-  entrust?(event: AnyEventObject): Promise<boolean>;
-  /** Queues an outbox event exactly once. Resolves with undefined if the event must be resent. */
-  entrust?(event: AnyEventObject, stored: StoredEvent): Promise<boolean | undefined>;
-  /** @internal Accepts an outbox event exactly once. Resolves with undefined if the event must be resent. */
-  receive?(stored: StoredEvent): Promise<boolean | undefined>;
-  /** @internal Queues an event in external storage, and resolves with the state that the event produced. */
-  sendAndRead?(event: AnyEventObject, signal: AbortSignal): Promise<MachineView>;
-  /** @internal The inner child that runs the machine, if this child is only a wrapper. */
-  readonly machine?: ChildHandle | undefined;
-  /** @internal The stored dead letters of a singleton. */
-  readonly deadLetters?: DeadLetterSource | undefined;
-  /** Returns the current state of the child's machine, if it has one. */
-  look?(): MachineView | Promise<MachineView>;
-  /** @internal The machine's final state, if it is stored outside this process. */
-  readonly finalView?: MachineView | undefined;
-  /** @internal The machine's last committed state, if it is stored outside this process. */
-  readonly storedState?: PersistedState | undefined;
-  /** Sets the observer of the machine's transitions. */
-  watch?(observer: Observer | undefined): void;
-  /** The keyed actors that the child hosts. */
-  readonly byKey?: KeyedActors | undefined;
-  /** Requests a graceful stop. The child must then call `ChildHooks.exited`. This is called at most once. */
-  stop(): void;
-  /** Terminates the child immediately. The child must then call `ChildHooks.exited`. */
-  kill(): void;
-}
-
-/**
- * The callbacks with which a child reports to its supervisor. It calls `started` when it is up, and `exited` when all
- * its resources are released. Reports after that are ignored.
- */
-export interface ChildHooks {
-  started(): void;
-  exited(reason: ExitReason): void;
-  /** Reports that the child declined to start (OTP `ignore`) and holds no resources. */
-  ignored?(): void;
-  /**
-   * Reports a delivered event that was not handled. `reason` is a `DeadLetterReason` or a string of your own. `cause` is the
-   * error text if the event represents a failed task.
-   */
-  undelivered?(event: AnyEventObject, reason: string, cause?: string): void;
-  /** Reports that another thread or process has handled one more event. */
-  handled?(): void;
-  /** @internal Reports that the effect of an event from the mailbox is stored, or else that its dead letter is. */
-  settled?(event: AnyEventObject, isCommitted: boolean): void;
-  /** Reports that the child is exiting and accepts no more events. New events are queued for the next incarnation. */
-  ending?(): void;
-  /** Returns unprocessed events, oldest first, so that the next incarnation receives them. Default: `undelivered`. */
-  returned?(events: readonly AnyEventObject[]): void;
-  /** Reports a state change, with the new state as text. */
-  changed?(state: string): void;
-  /** @internal An inline machine has entered a new state. This feeds the flight recorder. */
-  transitioned?(state: string, event: AnyEventObject | undefined, view: MachineView): void;
-  /** @internal Reports a state change of an isolated actor, as a ready-made flight recorder entry. */
-  recorded?(step: RecordedStep): void;
-  /**
-   * Reports the state after a successful dispatch, if `StartOptions.keep` is set. The next incarnation may resume from
-   * it.
-   */
-  kept?(state: PersistedState): void;
-  /** Reports that the machine has successfully handled an event, a delay or a task result. */
-  dispatched?(): void;
-  /**
-   * @internal Reports that the current event was handled, so that it does not become a dead letter if a deferred event
-   * crashes the actor next.
-   */
-  applied?(): void;
-  /** @internal A singleton in another thread or process has ignored the event being delivered. */
-  unhandled?(): void;
-  /**
-   * @internal Reports that the last dispatch failed, so the events that it sent must be discarded. The child may or may
-   * not exit.
-   */
-  discarded?(): void;
-  /** @internal An inline machine has emitted an event, in a dispatch that may still fail. */
-  emitted?(event: AnyEventObject): void;
-  /** @internal Receives the error that ends an inline machine. Returns true if it should not be logged as a crash. */
-  isExpected?(error: unknown): boolean;
-}

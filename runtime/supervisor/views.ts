@@ -1,19 +1,15 @@
 /** Read-only views of a supervisor: its phase, its children, and the blast radius of a child's failure. */
 import type { Supervision, TreeNode } from '../../protocol/supervisor/verbs.ts';
+import type { ChildHandle } from '../core/child/child.ts';
+import { describeExit, type ExitReason } from '../core/child/exitReason.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import { createMachine } from '../core/machine/xstate.ts';
 import type { TakenTransition } from '../core/machine/xstatePrivate.ts';
 import type { Child, ParentSupervisor } from './child.ts';
 import type { ExitPrediction } from './explain.ts';
-import {
-  type ChildState,
-  describeExit,
-  type ExitReason,
-  type SupervisorAction,
-  type SupervisorPhase,
-} from './model.ts';
+import type { ChildState, SupervisorAction, SupervisorPhase } from './model.ts';
 import { remainingRestartsOf, type SupervisorState } from './state.ts';
-import { type ChildDefinition, type ChildHandle, childNameOf, subtreeNamesOf } from './tree.ts';
+import { type ChildDefinition, childNameOf, subtreeNamesOf } from './tree.ts';
 
 // ── Phase ───────────────────────────────────────────────────────────────────
 

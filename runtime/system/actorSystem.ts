@@ -6,12 +6,14 @@
 
 import type { AnyStateMachine, ContextFrom, InputFrom } from 'xstate';
 import type { HistoryStep, TreeNode } from '../../protocol/supervisor/verbs.ts';
+import { type ExitReason, isAbnormal } from '../core/child/exitReason.ts';
 import type { ActorDefinition, ActorWorld, SendingBus } from '../core/definition/define.ts';
 import type { JobDefinition, Pool } from '../core/definition/job.ts';
 import type { AnyNameIfGeneric, CheckedKeys, CheckedName, StatePathOf } from '../core/definition/machineNames.ts';
 import type { AnyErrors, AnyReplies } from '../core/definition/replies.ts';
 import { ChildStartError, UnitNotFoundError } from '../core/errors.ts';
 import { publicView, type View } from '../core/machine/view.ts';
+import type { ActorRef } from '../core/messaging/actorRef.ts';
 import type { DeadLetterQuery, RecentDeadLetters } from '../core/messaging/deadLetters.ts';
 import type { HistoryQuery, KeysPage, KeysQuery } from '../core/messaging/keyedActors.ts';
 import type { Notice } from '../core/messaging/notices.ts';
@@ -19,7 +21,6 @@ import { DeadLetterQueue } from '../durable/requests.ts';
 import { checkOptions } from '../options/check.ts';
 import { nameLengthMax, optionTable } from '../options/table.ts';
 import type { ChildOutcome } from '../supervisor/child.ts';
-import { type ExitReason, isAbnormal } from '../supervisor/model.ts';
 import type { RunningSupervisor } from '../supervisor/supervisor.ts';
 import {
   type ActorChild,
@@ -42,7 +43,7 @@ import type { CreateSystemOptions } from './createSystemOptions.ts';
 import type { SystemInternals } from './internals.ts';
 import { type SystemStorageOptions, warnIfStoreMissing } from './missingStore.ts';
 import { forceExitSoon, ignoreRepeatedSignals, isHandlingSignal, ProcessLifetime } from './processExit.ts';
-import { type ActorRef, createActorRef } from './ref.ts';
+import { createActorRef } from './ref.ts';
 import { System } from './system.ts';
 
 /** Options for starting a child from a dynamic supervisor's template. */

@@ -6,11 +6,11 @@
 import { isModuleLoading } from '../base/builtModule.ts';
 import { createClock } from '../clock/clock.ts';
 import { autoRunDueCallbacks } from '../clock/virtualClock.ts';
-import { DefinitionError } from '../core/errors.ts';
 import { attributeUncaughtErrors } from '../core/instance/strayErrors.ts';
 import { createActor, createMachine, requireXStateParts } from '../core/machine/xstate.ts';
 import { findMissingInternals } from '../core/machine/xstatePrivate.ts';
 import { checkOptions } from '../options/check.ts';
+import { DefinitionError } from '../options/definitionError.ts';
 import { optionTable } from '../options/table.ts';
 import { warnOnce } from '../options/warnings.ts';
 import { checkNesting, checkSupervisor, defineSupervisor } from '../supervisor/defineSupervisor.ts';

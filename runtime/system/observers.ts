@@ -6,12 +6,12 @@
 
 import { errorText } from '../../protocol/errors.ts';
 import { Timeout } from '../../timing/timeout.ts';
+import type { ChildHandle } from '../core/child/child.ts';
 import type { Observer } from '../core/runtimeWorld.ts';
 import { idPartOf } from '../durable/record.ts';
 import { LivePublisher } from '../inspect/livePublisher.ts';
 import type { Destination } from '../supervisor/destination.ts';
 import type { Directory } from '../supervisor/directory.ts';
-import type { ChildHandle } from '../supervisor/tree.ts';
 import type { World } from '../world/world.ts';
 
 interface WatchLease {

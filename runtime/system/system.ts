@@ -1,13 +1,13 @@
 /** A supervision tree that can be started and stopped, together with its job pools, RPC methods and metrics. */
 
 import { deferred } from '../../timing/promises.ts';
+import type { ExitReason } from '../core/child/exitReason.ts';
 import type { JobDefinition, Pool } from '../core/definition/job.ts';
 import { StartFailedError } from '../core/errors.ts';
 import { runUnattributed } from '../core/instance/attribution.ts';
 import { idPartOf } from '../durable/record.ts';
 import { createPoolHandle } from '../jobs/jobs.ts';
 import { type ChildMetrics, registerChildGauges } from '../observability/metrics/metricsActor.ts';
-import type { ExitReason } from '../supervisor/model.ts';
 import { childStatusOf } from '../supervisor/views.ts';
 import { createActorRef } from './ref.ts';
 import { RunningTree, type TreeOptions } from './runningTree.ts';

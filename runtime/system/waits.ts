@@ -6,22 +6,16 @@ import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import { DeadlineError, rejectOnAbort } from '../../timing/waiting.ts';
 import { whenStalled } from '../clock/virtualClock.ts';
+import type { ExitReason } from '../core/child/exitReason.ts';
 import { ActorEndedError, MachineStartError, UnitStateError } from '../core/errors.ts';
 import type { MachineView } from '../core/machine/view.ts';
+import type { WaitOptions } from '../core/messaging/actorRef.ts';
 import { checkEvent } from '../core/messaging/mailbox.ts';
 import type { Notice } from '../core/messaging/notices.ts';
-import type { ExitReason } from '../supervisor/model.ts';
 import type { RunningTree } from './runningTree.ts';
 
 /** The default timeout. It is long enough for a restart with backoff. */
 const defaultTimeoutMs = 5_000;
-
-export interface WaitOptions {
-  /** The timeout in milliseconds. Default: 5 000. */
-  readonly withinMs?: number;
-  /** Cancels the wait, which then rejects with the signal's reason. */
-  readonly signal?: AbortSignal;
-}
 
 /** A test that awaits something without advancing its virtual clock fails after this many real milliseconds. */
 const stalledClockTimeoutMs = 1_500;

@@ -8,6 +8,7 @@
  * A dispatch is one synchronous run of an actor's code. The monitor is the thread that reads the board.
  */
 import { Fifo } from '../base/fifo.ts';
+import { busyThresholdMs } from '../clock/busyThreshold.ts';
 
 /** The indexes of the 32-bit header fields in the shared memory. */
 const heartbeatCountIndex = 0;
@@ -222,8 +223,6 @@ export const setBoard = (sharedMemory: SharedArrayBuffer): void => {
 
 /** A loop that is blocked or silent for this long is hung. */
 export const hungAfterMsDefault = 10_000;
-/** A loop counts as busy if it lags by more than this, which is when users begin to notice. */
-export const busyThresholdMs = 200;
 /** The heartbeat interval of a thread that has work. It is short enough to detect a busy loop. */
 export const heartbeatMs = 100;
 /** The maximum heartbeat interval of an idle thread. */

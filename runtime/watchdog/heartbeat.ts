@@ -8,12 +8,12 @@
 import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import { untilAlignedTick } from '../../timing/waiting.ts';
+import { busyThresholdMs } from '../clock/busyThreshold.ts';
 import { type BurstLog, createBurstLog } from '../observability/log/logBurst.ts';
 import type { Log } from '../world/world.ts';
 import {
   type Activity,
   type ActivityBoard,
-  busyThresholdMs,
   type DispatchObserver,
   heartbeatMs,
   hungAfterMsDefault,

@@ -1,8 +1,8 @@
 /** Identifies the actors that block the main event loop, by timing each dispatch (the handling of one event). */
 
 import type { Clock } from '../../timing/clock.ts';
+import { busyThresholdMs } from '../clock/busyThreshold.ts';
 import type { Log } from '../world/world.ts';
-import { busyThresholdMs } from './activityBoard.ts';
 
 /** Each combination of actor and event is logged at most once in this period. */
 const logIntervalMs = 10_000;

@@ -6,7 +6,8 @@
  * If the whole process is frozen, its parent notices that the watchdog's own heartbeats have stopped (liveness.ts).
  */
 
-import { board, busyThresholdMs, hungAfterMsDefault } from './activityBoard.ts';
+import { busyThresholdMs } from '../clock/busyThreshold.ts';
+import { board, hungAfterMsDefault } from './activityBoard.ts';
 import { Heartbeat, type HeartbeatOptions } from './heartbeat.ts';
 import { startWatch, type Watch } from './watches.ts';
 

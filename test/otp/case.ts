@@ -1,6 +1,6 @@
 /** Runs the cases of the OTP suite, which are the same for every isolation. */
 import { describe, test } from 'vitest';
-import type { Isolation } from '../../runtime/supervisor/model.ts';
+import type { Isolation } from '../../runtime/core/child/child.ts';
 import { Harness } from './harness.ts';
 
 /** Cases by title. A title is the case's name in OTP's suite, or our own, followed by a description. */

@@ -4,14 +4,11 @@
  */
 import assert from 'node:assert/strict';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
+import type { Isolation } from '../../runtime/core/child/child.ts';
+import { describeExit, type ExitReason } from '../../runtime/core/child/exitReason.ts';
+import type { ActorRef } from '../../runtime/core/messaging/actorRef.ts';
 import { defineSupervisor, type SupervisorOptions } from '../../runtime/supervisor/defineSupervisor.ts';
-import type { ChildRules, SupervisorRules } from '../../runtime/supervisor/model.ts';
-import {
-  describeExit,
-  type ExitReason,
-  type Isolation,
-  type SupervisorAction,
-} from '../../runtime/supervisor/model.ts';
+import type { ChildRules, SupervisorAction, SupervisorRules } from '../../runtime/supervisor/model.ts';
 import {
   type ActorOptions,
   actor,
@@ -22,7 +19,6 @@ import {
 import type { SupervisorContext } from '../../runtime/supervisor/views.ts';
 import type { ActorSystem } from '../../runtime/system/actorSystem.ts';
 import { createSystem } from '../../runtime/system/createSystem.ts';
-import type { ActorRef } from '../../runtime/system/ref.ts';
 import {
   type Behaviour,
   type ChildEvent,

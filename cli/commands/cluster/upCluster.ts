@@ -23,7 +23,7 @@ import { ensureNatsServer } from '../../../cluster/install/ensureNatsServer.ts';
 import { readProcessStart } from '../../../cluster/processIdentity.ts';
 import { socketPathProblem } from '../../../cluster/service/listen.ts';
 import type { IsochronError } from '../../../protocol/errors.ts';
-import { describeExit, type ExitReason } from '../../../runtime/supervisor/model.ts';
+import { describeExit, type ExitReason } from '../../../runtime/core/child/exitReason.ts';
 import type { Context } from '../../context.ts';
 import { exitCodes } from '../../exitCodes.ts';
 

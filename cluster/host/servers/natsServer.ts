@@ -12,9 +12,9 @@ import { BusOptionError, NatsServerFailedError, PortInUseError } from '../../../
 import type { ServerConfig } from '../../../bus/nats/serverConfig.ts';
 import { storeAccount } from '../../../bus/nats/servers.ts';
 import { errorText } from '../../../protocol/errors.ts';
+import { describeExit, type ExitReason } from '../../../runtime/core/child/exitReason.ts';
 import { processExitReason, sendSignal } from '../../../runtime/isolation/childProcess.ts';
 import { withoutSecrets } from '../../../runtime/observability/log/redact.ts';
-import { describeExit, type ExitReason } from '../../../runtime/supervisor/model.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { systemCodeOf } from '../../errors.ts';
 import { secretFile, writeFileAtomic } from '../../files/write.ts';

@@ -80,3 +80,6 @@ export interface Pool<Input, Output> {
    */
   status(): PoolStatus;
 }
+
+/** Returns the event that submits a durable job. The time makes each submission a distinct event. */
+export const submitEvent = (input: unknown, atMs: number) => ({ type: 'submit', input, atMs }) as const;

@@ -1,7 +1,7 @@
 /** Finds the current states for the state values, paths and ids that an earlier version of a machine has stored. */
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
+import { DefinitionError } from '../../options/definitionError.ts';
 import { collectMachines, stateNodesOf } from '../definition/machineNames.ts';
-import { DefinitionError } from '../errors.ts';
 
 /** New state paths by old path. For a child machine, the old path begins with the machine's name and a slash. */
 export type RenamedStates = Readonly<Record<string, string>>;

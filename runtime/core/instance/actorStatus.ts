@@ -5,9 +5,9 @@
 
 import type { AnyEventObject } from 'xstate';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
-import type { ChildHooks } from '../../supervisor/tree.ts';
 import { board } from '../../watchdog/activityBoard.ts';
 import type { Log, World } from '../../world/world.ts';
+import type { ChildHooks } from '../child/child.ts';
 import { type AnyDefinition, factsPublishedBy, type PublishedFact } from '../definition/define.ts';
 import type { MachineView } from '../machine/view.ts';
 import type { FactBoard } from '../messaging/facts.ts';

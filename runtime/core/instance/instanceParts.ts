@@ -3,8 +3,8 @@
  * injected environment), its effects, the engine that runs its machine, and the saver of its state.
  */
 import type { AnyEventObject } from 'xstate';
-import type { ChildHooks } from '../../supervisor/tree.ts';
 import type { Log } from '../../world/world.ts';
+import type { ChildHooks } from '../child/child.ts';
 import { type AnyDefinition, checkEffects } from '../definition/define.ts';
 import { withRetryOfFailedJob } from '../definition/job.ts';
 import { UnitStateError } from '../errors.ts';

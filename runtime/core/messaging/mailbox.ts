@@ -15,17 +15,11 @@ import type { AnyEventObject } from 'xstate';
 import type { Clock } from '../../../timing/clock.ts';
 import { Fifo } from '../../base/fifo.ts';
 import type { ActorMeters } from '../../observability/metrics/metricsActor.ts';
+import type { Overflow } from '../../options/overflow.ts';
 import type { TraceContext, Tracing } from '../../world/world.ts';
 import { runUnattributed } from '../instance/attribution.ts';
 import { isInWatchedDispatch } from '../instance/watchedDispatch.ts';
 import type { DeadLetterReason } from './deadLetters.ts';
-
-/**
- * What happens when a mailbox is full. With `reject`, the new message becomes a dead letter. With `dropOldest`, the
- * oldest message does. With `backpressure`, `send` returns a promise that resolves when the message has been queued.
- */
-export type Overflow = 'reject' | 'dropOldest' | 'backpressure';
-export const overflowPolicies: readonly string[] = ['reject', 'dropOldest', 'backpressure'] satisfies Overflow[];
 
 export interface MailboxOptions {
   /** Maximum number of queued messages. With `backpressure`, it also limits the number of blocked senders. */

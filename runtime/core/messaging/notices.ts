@@ -3,7 +3,7 @@
  * monitors.
  */
 import type { AnyEventObject, AnyStateMachine, EventFromLogic } from 'xstate';
-import type { ExitReason } from '../../supervisor/model.ts';
+import type { ExitReason } from '../child/exitReason.ts';
 
 /** An actor has started. An `incarnation` above 1 means that it was restarted. */
 export interface StartedNotice {

@@ -1,6 +1,6 @@
 /** The schedules that a definition declares in `every`, and their evaluation for a state. */
 import { errorText } from '../../../protocol/errors.ts';
-import { DefinitionError } from '../errors.ts';
+import { DefinitionError } from '../../options/definitionError.ts';
 import { nextOccurrenceAfter, type ZonedSchedule } from './occurrences.ts';
 
 /** A cron pattern such as `0 7 * * 1`, or an ISO 8601 date. The default time zone is that of the process. */

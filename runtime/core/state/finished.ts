@@ -6,7 +6,7 @@
  */
 
 import type { Store } from '../../../storage/store.ts';
-import type { ChildHandle, ChildHooks } from '../../supervisor/tree.ts';
+import type { ChildHandle, ChildHooks } from '../child/child.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import { fieldsSignatureOf } from '../evolution/initialContext.ts';
 import { matchFinalState, type StoredFinalState } from '../evolution/matchStored.ts';

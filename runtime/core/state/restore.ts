@@ -4,8 +4,8 @@
  */
 import type { AnyStateMachine, MachineContext } from 'xstate';
 import { backoffMs } from '../../../timing/backoff.ts';
+import { DefinitionError } from '../../options/definitionError.ts';
 import { collectMachines, eventTypesOf, stateNodesOf } from '../definition/machineNames.ts';
-import { DefinitionError } from '../errors.ts';
 import type { RenamedStates } from '../evolution/stateNames.ts';
 import type { DelayedEvent, PersistedState, RetryState } from '../machine/persistedState.ts';
 

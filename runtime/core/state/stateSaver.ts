@@ -4,8 +4,9 @@
  */
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
+import { DefinitionError } from '../../options/definitionError.ts';
 import type { AnyDefinition } from '../definition/define.ts';
-import { DefinitionError, errorCode } from '../errors.ts';
+import { errorCode } from '../errors.ts';
 import type { Engine } from '../machine/engine.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import type { ActorPath } from './actorRefs.ts';

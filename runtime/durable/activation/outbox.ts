@@ -20,6 +20,7 @@ import type { FencingToken } from '../../../storage/actorStorage.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import { backoffMs } from '../../../timing/backoff.ts';
 import { delay } from '../../../timing/waiting.ts';
+import { submitEvent } from '../../core/definition/job.ts';
 import { errorCode } from '../../core/errors.ts';
 import {
   type ActorRouter,
@@ -28,7 +29,6 @@ import {
   type StoredEvent,
   throwRequestUnavailable,
 } from '../../core/messaging/recipient.ts';
-import { submitEvent } from '../../jobs/task.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
 import type { World } from '../../world/world.ts';
 import { idPartOf } from '../record.ts';

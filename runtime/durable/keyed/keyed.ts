@@ -8,21 +8,15 @@
  */
 import type { AnyStateMachine } from 'xstate';
 import { checkCustomSubject } from '../../../bus/subjects.ts';
+import type { ChildHandle, ChildHooks, ProgramContext } from '../../core/child/child.ts';
 import { type ActorDefinition, anyDefinition } from '../../core/definition/define.ts';
-import { DefinitionError } from '../../core/errors.ts';
 import type { Projection } from '../../core/machine/view.ts';
+import { withBackoffDefaults } from '../../options/backoff.ts';
 import { checkOptions } from '../../options/check.ts';
+import { DefinitionError } from '../../options/definitionError.ts';
 import { optionTable } from '../../options/table.ts';
-import { type Shutdown, withBackoffDefaults } from '../../supervisor/model.ts';
-import {
-  type ChildDefinition,
-  type ChildHandle,
-  type ChildHooks,
-  type ChildOptions,
-  childRulesOf,
-  type ProgramContext,
-  program,
-} from '../../supervisor/tree.ts';
+import type { Shutdown } from '../../supervisor/model.ts';
+import { type ChildDefinition, type ChildOptions, childRulesOf, program } from '../../supervisor/tree.ts';
 import type { SanitizeHistory } from '../activation/history.ts';
 import { taskTimeoutMsOf } from './draining.ts';
 import { KeyedUnit } from './keyedUnit.ts';

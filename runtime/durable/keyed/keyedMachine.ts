@@ -9,6 +9,8 @@ import { compareBytes, randomId } from '../../../protocol/bytes.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import { ownValue } from '../../../protocol/ownValue.ts';
 import type { Partition } from '../../../storage/actorStorage.ts';
+import type { ChildHooks } from '../../core/child/child.ts';
+import { describeExit, type ExitReason, isAbnormal } from '../../core/child/exitReason.ts';
 import { crashFields, errorCode, MachineStartError, toExitReason } from '../../core/errors.ts';
 import { Instance } from '../../core/instance/instance.ts';
 import type { MachineView, VisibleState } from '../../core/machine/view.ts';
@@ -24,8 +26,7 @@ import {
 } from '../../core/state/finished.ts';
 import { decodeValue, encodeValue, stateStartDepth } from '../../core/state/values.ts';
 import { countRestart } from '../../observability/metrics/metricsActor.ts';
-import { type Backoff, backoffDelayMs, describeExit, type ExitReason, isAbnormal } from '../../supervisor/model.ts';
-import type { ChildHooks } from '../../supervisor/tree.ts';
+import { type Backoff, backoffDelayMs } from '../../options/backoff.ts';
 import type { Activation, ActivationHost, DispatchResult, Runner } from '../activation/activation.ts';
 import type { ActorRecord } from '../activation/actorRecord.ts';
 import type { Awaitable } from '../activation/awaitable.ts';

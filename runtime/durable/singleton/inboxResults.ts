@@ -5,8 +5,8 @@
 
 import type { SingletonRecord } from '../../../storage/distributed/singleton/singletonRecord.ts';
 import { decodeEntry, encodeEntry } from '../../../storage/entries.ts';
+import type { ProgramContext } from '../../core/child/child.ts';
 import type { MachineView } from '../../core/machine/view.ts';
-import type { ProgramContext } from '../../supervisor/tree.ts';
 
 const failuresKey = 'singleton.failed';
 const failuresMax = 64;

@@ -12,12 +12,12 @@ import { isOwnKey, LocalSingletonStore, singletonNameOf } from '../../../storage
 import { checksumBytes, valueBytesMax } from '../../../storage/entries.ts';
 import { retry } from '../../../storage/retry.ts';
 import type { Store } from '../../../storage/store.ts';
+import type { ChildHandle, ChildView } from '../../core/child/child.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import type { MachineView } from '../../core/machine/view.ts';
 import { type DeadLetterSource, type EventOutcome, toLateLetter } from '../../core/messaging/deadLetterQueue.ts';
 import type { StoredEvent } from '../../core/messaging/recipient.ts';
 import type { Observer } from '../../core/runtimeWorld.ts';
-import type { ChildHandle, ChildView } from '../../supervisor/tree.ts';
 import type { PendingRecord } from '../activation/actorRecord.ts';
 import { type Awaitable, andThen } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';

@@ -4,20 +4,13 @@
  * run in a thread or a process.
  */
 import type { AnyStateMachine } from 'xstate';
+import type { ChildHandle, ChildHooks, ProgramContext } from '../../core/child/child.ts';
 import { type ActorDefinition, anyDefinition } from '../../core/definition/define.ts';
-import { DefinitionError } from '../../core/errors.ts';
 import { defaultMailbox } from '../../core/messaging/mailbox.ts';
 import { checkOptions } from '../../options/check.ts';
+import { DefinitionError } from '../../options/definitionError.ts';
 import { optionTable } from '../../options/table.ts';
-import {
-  type ActorOptions,
-  type ChildDefinition,
-  type ChildHandle,
-  type ChildHooks,
-  childRulesOf,
-  type ProgramContext,
-  program,
-} from '../../supervisor/tree.ts';
+import { type ActorOptions, type ChildDefinition, childRulesOf, program } from '../../supervisor/tree.ts';
 import { taskTimeoutMsOf } from '../keyed/draining.ts';
 import { hasBroker } from '../openStorage.ts';
 import { LocalSingleton } from './localSingleton.ts';

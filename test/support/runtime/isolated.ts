@@ -5,6 +5,7 @@
 
 import { MemoryHub } from '../../../bus/memory.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
+import type { ExitReason } from '../../../runtime/core/child/exitReason.ts';
 import type { AnyDefinition } from '../../../runtime/core/definition/define.ts';
 import { FactBoard } from '../../../runtime/core/messaging/facts.ts';
 import type { Observer, RuntimeWorld } from '../../../runtime/core/runtimeWorld.ts';
@@ -14,7 +15,6 @@ import {
   type IsolatedChildOptions,
 } from '../../../runtime/isolation/isolatedUnit.ts';
 import { createMetrics } from '../../../runtime/observability/metrics/metrics.ts';
-import type { ExitReason } from '../../../runtime/supervisor/model.ts';
 import { MemoStore } from '../../../runtime/world/memory.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import type { World } from '../../../runtime/world/world.ts';

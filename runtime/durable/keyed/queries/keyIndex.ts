@@ -9,9 +9,9 @@ import { isDeepStrictEqual } from 'node:util';
 import type { RecordVisitor } from '../../../../storage/actorStorage.ts';
 import { isPageToken } from '../../../../storage/tokens.ts';
 import type { AnyDefinition } from '../../../core/definition/define.ts';
-import { DefinitionError } from '../../../core/errors.ts';
 import { matchesState } from '../../../core/machine/xstate.ts';
 import type { KeyedActorSummary, KeyStatus, KeysPage, KeysQuery } from '../../../core/messaging/keyedActors.ts';
+import { DefinitionError } from '../../../options/definitionError.ts';
 import { createListReader } from './storedActor.ts';
 
 const defaultLimit = 1_000;
