@@ -22,10 +22,10 @@ import { collectLicences } from './licences.mjs';
  * missing from this list still works, but loads more code than it needs.
  */
 const entryPattern =
-  /^(cli\/main|actors\/(application\/index|radio\/sampler)|runtime\/isolation\/guest(Thread|Process)|simulation\/(poolThread|index)|client\/(index|inspect|wire|(delivery|remote)\/index)|hardware\/index|index|runtime\/actor|actors\/ledger\/index)\.ts$/;
+  /^(cli\/main|actors\/(application\/index|radio\/sampler)|runtime\/isolation\/guest(Thread|Process)|simulation\/(poolThread|index)|client\/(index|inspect|wire|(delivery|remote)\/index)|hardware\/index|index|runtime\/actor|ledger)\.ts$/;
 
 /** Entry points that are published under another path than their source, by their name in `dist/`. */
-const sourceByPublishedName = { actor: 'runtime/actor', ledger: 'actors/ledger/index' };
+const sourceByPublishedName = { actor: 'runtime/actor' };
 
 /** Matches the entry module of actor threads (guests), and the module that actor definitions import. */
 const guestPattern = /(runtime\/isolation\/guestThread|\/actor)\.ts$/;

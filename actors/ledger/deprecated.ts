@@ -7,10 +7,6 @@ export type {
   SyncPeerRequest as Question,
 } from '../../protocol/ledger/verbs.ts';
 export type {
-  /** @deprecated Use `PeerMisbehaviour`. */
-  PeerMisbehaviour as Lie,
-} from '../../simulation/ledger/testChain.ts';
-export type {
   /** @deprecated Use `BlockAnnouncement`. */
   BlockAnnouncement as Announced,
   /** @deprecated Use `BlockMetadata`. */

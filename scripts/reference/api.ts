@@ -18,7 +18,7 @@ export const entryPoints = {
   'isochron/wire': 'client/wire.ts',
   'isochron/delivery': 'client/delivery/index.ts',
   'isochron/hardware': 'hardware/index.ts',
-  'isochron/ledger': 'actors/ledger/index.ts',
+  'isochron/ledger': 'ledger.ts',
   'isochron/simulation': 'simulation/index.ts',
 } as const;
 type EntryPoint = keyof typeof entryPoints;

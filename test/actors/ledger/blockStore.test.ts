@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { BlockStore } from '../../../actors/ledger/blockStore.ts';
 import { MissingBlockError } from '../../../actors/ledger/errors.ts';
-import { TestChain } from '../../../actors/ledger/index.ts';
+import { TestChain } from '../../../ledger.ts';
 import { originOf } from '../../../protocol/ledger/block.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 

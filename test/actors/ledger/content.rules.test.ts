@@ -2,8 +2,8 @@
 
 import { expect, test } from 'vitest';
 import { draftBlock, validateBlock } from '../../../actors/ledger/content.ts';
-import { KeyValueMachine } from '../../../actors/ledger/index.ts';
 import { revocations } from '../../../actors/tokens/revocations.ts';
+import { KeyValueMachine } from '../../../ledger.ts';
 import { toHex, utf8 } from '../../../protocol/bytes.ts';
 import { sha256 } from '../../../protocol/crypto.ts';
 import { type BlockHeader, noStateRoot, originOf } from '../../../protocol/ledger/block.ts';

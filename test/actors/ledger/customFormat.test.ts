@@ -2,6 +2,7 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
+import { createVirtualWorld } from '../../../index.ts';
 import {
   type Block,
   type BlockFormat,
@@ -9,8 +10,7 @@ import {
   type Question,
   type SyncManager,
   type SyncManagerOptions,
-} from '../../../actors/ledger/index.ts';
-import { createVirtualWorld } from '../../../index.ts';
+} from '../../../ledger.ts';
 import { fromUtf8, utf8 } from '../../../protocol/bytes.ts';
 import { createSigner, ed25519Verify, sha256 } from '../../../protocol/crypto.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';

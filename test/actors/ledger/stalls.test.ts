@@ -2,12 +2,12 @@
 // @module-tag slow
 import { describe, expect, test } from 'vitest';
 import { clusterNow, leaderFact } from '../../../actors/facts.ts';
-import { KeyValueMachine } from '../../../actors/ledger/index.ts';
 import { currentSnapshot } from '../../../actors/membership/currentSnapshot.ts';
 import { revocations } from '../../../actors/tokens/revocations.ts';
 import type { BusCore } from '../../../bus/core.ts';
 import { LedgerMonitor } from '../../../cluster/checks/ledger.ts';
 import { runMonitors } from '../../../cluster/checks/monitor.ts';
+import { KeyValueMachine } from '../../../ledger.ts';
 import { fromHex } from '../../../protocol/bytes.ts';
 import type { BlockSummary, LedgerStatus } from '../../../protocol/ledger/verbs.ts';
 import { issueAdminProof } from '../../../protocol/material.ts';

@@ -1,7 +1,7 @@
 /** Tests each rule that links a header to its parent alone. All hashes are correct, so they mask nothing. */
 
 import { expect, test } from 'vitest';
-import { TestChain } from '../../../actors/ledger/index.ts';
+import { TestChain } from '../../../ledger.ts';
 import { concatBytes, utf8 } from '../../../protocol/bytes.ts';
 import {
   type BlockHeader,

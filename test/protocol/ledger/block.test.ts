@@ -2,8 +2,8 @@
 import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { type FrozenState, KeyValueMachine, TestChain } from '../../../actors/ledger/index.ts';
 import { KnownSets } from '../../../actors/ledger/validatorSets.ts';
+import { type FrozenState, KeyValueMachine, TestChain } from '../../../ledger.ts';
 import { fromHex, toHex } from '../../../protocol/bytes.ts';
 import { createSigner } from '../../../protocol/crypto.ts';
 import {

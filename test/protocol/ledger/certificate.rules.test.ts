@@ -1,8 +1,8 @@
 /** Tests the quorum boundary, and each condition of a certificate, commit proof and validator set change alone. */
 
 import { describe, expect, test } from 'vitest';
-import { TestChain } from '../../../actors/ledger/index.ts';
 import { KnownSets } from '../../../actors/ledger/validatorSets.ts';
+import { TestChain } from '../../../ledger.ts';
 import { blockHash } from '../../../protocol/ledger/block.ts';
 import {
   type Ballot,

@@ -5,7 +5,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BlockStore } from '../../../actors/ledger/blockStore.ts';
-import { KeyValueMachine, TestChain } from '../../../actors/ledger/index.ts';
+import { KeyValueMachine, TestChain } from '../../../ledger.ts';
 import { findPayloadFault, HeaderBatch, originOf } from '../../../protocol/ledger/block.ts';
 import { encodeDelta } from '../../../protocol/ledger/state.ts';
 import type { SyncPeerRequest } from '../../../protocol/ledger/verbs.ts';

@@ -4,7 +4,6 @@
  * checked.
  */
 
-import { KeyValueMachine } from '../../../actors/ledger/index.ts';
 import { Proposer } from '../../../actors/ledger/rounds.ts';
 import { applyAnnouncedBlock } from '../../../actors/ledger/sync/apply.ts';
 import type { SyncContext } from '../../../actors/ledger/sync/context.ts';
@@ -13,6 +12,7 @@ import { fetchFromPeers } from '../../../actors/ledger/sync/fetch.ts';
 import { SyncRun } from '../../../actors/ledger/sync/syncRun.ts';
 import { Voter } from '../../../actors/ledger/voter.ts';
 import { createMetrics } from '../../../index.ts';
+import { KeyValueMachine } from '../../../ledger.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import { createSigner, sha256 } from '../../../protocol/crypto.ts';
 import type { Signer } from '../../../protocol/cryptoTypes.ts';

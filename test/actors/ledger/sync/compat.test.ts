@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { createTestSyncManager, honest, TestChain } from '../../../../actors/ledger/index.ts';
 import { CompatibleSyncRun } from '../../../../actors/ledger/sync/compat.ts';
+import { createTestSyncManager, honest, TestChain } from '../../../../ledger.ts';
 
 test.each(['parallel', 'fast'] as const)('the stages of version 0.5 still perform a %s sync', async (strategy) => {
   const chain = new TestChain().extend(50);

@@ -1,9 +1,9 @@
 /** An interrupted snapshot download resumes after a restart, even if peers have a newer snapshot by then. */
 import { expect, test } from 'vitest';
-import { KeyValueMachine, TestChain, type TestPeer } from '../../../../actors/ledger/index.ts';
 import { findSyncTarget } from '../../../../actors/ledger/sync/chainTips.ts';
 import { createContext } from '../../../../actors/ledger/sync/context.ts';
 import { installBestSnapshot } from '../../../../actors/ledger/sync/snapshots.ts';
+import { KeyValueMachine, TestChain, type TestPeer } from '../../../../ledger.ts';
 import { utf8 } from '../../../../protocol/bytes.ts';
 import { decodeProven, encodeProven } from '../../../../protocol/ledger/certificate.ts';
 import { encodeChunk, encodeDelta, groupByBucket } from '../../../../protocol/ledger/state.ts';

@@ -1,8 +1,8 @@
 /** Sync continues after a torn write, and after an operator has stopped and started one of its actors. */
 import { expect, test } from 'vitest';
 import { BlockStore } from '../../../../actors/ledger/blockStore.ts';
-import { createTestSyncManager, honest, KeyValueMachine, TestChain } from '../../../../actors/ledger/index.ts';
 import { dropLedger, findLedgerCorruption } from '../../../../actors/ledger/sync/context.ts';
+import { createTestSyncManager, honest, KeyValueMachine, TestChain } from '../../../../ledger.ts';
 import { originOf } from '../../../../protocol/ledger/block.ts';
 import type { LedgerStatus } from '../../../../protocol/ledger/verbs.ts';
 import { SimulatedCluster } from '../../../../simulation/index.ts';

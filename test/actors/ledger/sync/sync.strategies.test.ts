@@ -1,6 +1,6 @@
 /** The failure paths of each sync strategy, with its real effects. test/machines/models/ covers the statecharts alone. */
 import { describe, expect, test } from 'vitest';
-import { createTestSyncManager, honest, liar, TestChain, type TestPeer } from '../../../../actors/ledger/index.ts';
+import { createTestSyncManager, honest, liar, TestChain, type TestPeer } from '../../../../ledger.ts';
 import { strategies } from '../../../../protocol/ledger/config.ts';
 import { KeyValueState } from '../../../../protocol/ledger/state.ts';
 import type { SyncPeerReply } from '../../../../protocol/ledger/verbs.ts';

@@ -1,20 +1,13 @@
 /** Tests each stage of a sync against a single bad reply, so that neither a later stage nor an honest peer masks it. */
 import { describe, expect, test } from 'vitest';
 import { ConflictError, NoPeerError } from '../../../../actors/ledger/errors.ts';
-import {
-  honest,
-  KeyValueMachine,
-  liar,
-  type PeerMisbehaviour,
-  TestChain,
-  type TestPeer,
-} from '../../../../actors/ledger/index.ts';
 import { applyAnnouncedBlock } from '../../../../actors/ledger/sync/apply.ts';
 import { conflictEvidenceKey, findSyncTarget, verifyProvenBlock } from '../../../../actors/ledger/sync/chainTips.ts';
 import { createContext } from '../../../../actors/ledger/sync/context.ts';
 import { HeadersFirstTransfer } from '../../../../actors/ledger/sync/download.ts';
 import { fetchFromPeers } from '../../../../actors/ledger/sync/fetch.ts';
 import { installBestSnapshot } from '../../../../actors/ledger/sync/snapshots.ts';
+import { honest, KeyValueMachine, liar, type PeerMisbehaviour, TestChain, type TestPeer } from '../../../../ledger.ts';
 import { utf8 } from '../../../../protocol/bytes.ts';
 import { type Block, type BlockHeader, encodeBlock, noStateRoot } from '../../../../protocol/ledger/block.ts';
 import { decodeProven, encodeProven } from '../../../../protocol/ledger/certificate.ts';

@@ -1,6 +1,7 @@
 /** Failure modes that block sync has had in other systems, each reproduced in virtual time. */
 
 import { describe, expect, test } from 'vitest';
+import { PendingHeaders } from '../../../../actors/ledger/sync/pendingHeaders.ts';
 import {
   createTestSyncManager,
   honest,
@@ -10,8 +11,7 @@ import {
   type TestPeer,
   type TestSyncManager,
   type TestSyncOptions,
-} from '../../../../actors/ledger/index.ts';
-import { PendingHeaders } from '../../../../actors/ledger/sync/pendingHeaders.ts';
+} from '../../../../ledger.ts';
 import { encodeProven } from '../../../../protocol/ledger/certificate.ts';
 import { encodeChunk, encodeDelta, KeyValueState } from '../../../../protocol/ledger/state.ts';
 import { replyBytesMax, type SyncPeerReply } from '../../../../protocol/ledger/verbs.ts';

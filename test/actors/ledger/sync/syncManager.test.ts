@@ -18,7 +18,7 @@ import {
   simulateNetworkPartitionScenario,
   TestChain,
   type TestSyncManager,
-} from '../../../../actors/ledger/index.ts';
+} from '../../../../ledger.ts';
 import { blockAt } from '../../../../simulation/ledger/testChain.ts';
 
 const height = 300;

@@ -1,0 +1,117 @@
+/**
+ * `isochron/ledger` keeps an application in sync with a blockchain, using untrusted peers. It works with any chain
+ * whose validators sign blocks as described in docs/wire.md. See docs/ledger.md for a guide.
+ */
+
+export type {
+  BlockAnnouncement,
+  BlockFormat,
+  BlockMetadata,
+  ConsensusLink,
+  Database,
+  FrozenState,
+  PeerId,
+  PeerLink,
+  StateMachine,
+} from './actors/ledger/chain.ts';
+export * from './actors/ledger/deprecated.ts';
+export type { BlacklistReason } from './actors/ledger/errors.ts';
+export { SyncArgumentError } from './actors/ledger/errors.ts';
+export { KeyValueMachine } from './actors/ledger/keyValue.ts';
+export type { DownloadTask, TaskId } from './actors/ledger/library.ts';
+export {
+  DownloadCoordinator,
+  SyncBlockValidator,
+  SyncStateValidator,
+  type ValidationResult,
+} from './actors/ledger/library.ts';
+export type { DownloadProgress, DownloadStatistics } from './actors/ledger/sync/bandwidth.ts';
+export { SyncPerformanceMonitor } from './actors/ledger/sync/monitor.ts';
+export {
+  type PeerHealth,
+  type PeerPerformance,
+  type PeerQuality,
+  SyncPeerManager,
+} from './actors/ledger/sync/peers.ts';
+export {
+  type ProgressTrend,
+  type SyncProgress,
+  SyncProgressTracker,
+} from './actors/ledger/sync/progress.ts';
+export {
+  createSyncManager,
+  SyncEndedError,
+  SyncIncompleteError,
+  type SyncManager,
+  type SyncManagerOptions,
+  type SyncState,
+  type SyncStatus,
+} from './actors/ledger/sync/syncManager.ts';
+export {
+  type Block,
+  type BlockHeader,
+  blockHash,
+  decodeBlock,
+  encodeBlock,
+  encodeBlocks,
+  encodeHeader,
+  noStateRoot,
+  originOf,
+} from './protocol/ledger/block.ts';
+export type { ProofFault } from './protocol/ledger/certificate.ts';
+export {
+  type Ballot,
+  type Certificate,
+  type CommitProof,
+  certify,
+  decodeProven,
+  encodeProven,
+  findProofFault,
+  type LedgerValidator,
+  type ProvenHeader,
+  ValidatorSet,
+  type Vote,
+  votedBytes,
+} from './protocol/ledger/certificate.ts';
+export type { StrategyName, SyncConfig, SyncConfigInput } from './protocol/ledger/config.ts';
+export type { Piece } from './protocol/ledger/state.ts';
+export {
+  decodeDelta,
+  encodeDelta,
+  KeyValueState,
+  type StateChunk,
+  type StateDelta,
+} from './protocol/ledger/state.ts';
+export {
+  headersMax,
+  questionSchema,
+  replyBytesMax,
+  type SyncPeerReply,
+  type SyncPeerRequest,
+} from './protocol/ledger/verbs.ts';
+export { rawDeflate } from './runtime/rawDeflate.ts';
+export {
+  assertSyncConsistency,
+  type BenchmarkResult,
+  createBlockchainWithGaps,
+  createTestSyncManager,
+  type NetworkScenario,
+  type ScenarioResult,
+  SyncTestFramework,
+  simulateNetworkPartitionScenario,
+  type TestSyncManager,
+  type TestSyncOptions,
+} from './simulation/ledger/scenarios.ts';
+export type {
+  /** @deprecated Use `PeerMisbehaviour`. */
+  PeerMisbehaviour as Lie,
+} from './simulation/ledger/testChain.ts';
+export {
+  honest,
+  liar,
+  type PeerMisbehaviour,
+  TestChain,
+  type TestChainOptions,
+  type TestPeer,
+} from './simulation/ledger/testChain.ts';
+export type { StoreValue } from './storage/store.ts';
