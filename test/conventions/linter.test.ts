@@ -13,7 +13,8 @@ const fixtures: Readonly<Record<string, string>> = {
   'protocol/a.ts': `
 export { a } from 'zod';
 export { b } from '../bus/b.ts'; // noRestrictedImports
-export { c } from 'node:fs'; // noRestrictedImports`,
+export { c } from 'node:fs'; // noRestrictedImports
+export { d } from '../timing/d.ts'; // noRestrictedImports`,
   'protocol/crypto.ts': `export { hash } from 'node:crypto';`,
   'bus/a.ts': `
 export { a } from '../protocol/a.ts';
@@ -33,6 +34,16 @@ export { a } from '../bus/a.ts';
 export { b } from '../actors/b.ts'; // noRestrictedImports
 export { c } from 'libsql'; // noRestrictedImports
 export { d } from 'node:timers'; // noRestrictedImports`,
+  'runtime/core/instance/a.ts': `
+export { a } from '../../options/a.ts';
+export { b } from '../../../protocol/supervisor/b.ts';
+export { c } from '../../supervisor/c.ts'; // noRestrictedImports
+export type { D } from '../../durable/keyed/d.ts'; // noRestrictedImports
+export const f = () => import('../../jobs/f.ts'); // noRestrictedImports
+export type { G } from '../../../index.ts'; // noRestrictedImports
+export type { H } from '../../../runtime/gateway/h.ts'; // noRestrictedImports
+export { i } from 'libsql'; // noRestrictedImports`,
+  'runtime/version.ts': `export { a } from './base/a.ts'; // noRestrictedImports`,
   'storage/sqlite/a.ts': `
 export { a } from '../../runtime/a.ts'; // noRestrictedImports
 export { b } from 'libsql';
@@ -41,6 +52,7 @@ export { c } from '../../actors/c.ts'; // noRestrictedImports`,
 export { a } from '../hardware/a.ts';
 export { b } from '../cluster/b.ts'; // noRestrictedImports
 export { c } from 'xstate'; // noRestrictedImports`,
+  'actors/ledger/index.ts': `export { a } from '../../simulation/ledger/a.ts'; // noRestrictedImports`,
   'replication/replica/a.ts': `
 export { a } from '../messages/a.ts';
 export { b } from '../../cluster/files/b.ts';

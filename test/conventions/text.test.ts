@@ -19,6 +19,8 @@ it.each([
   ['bus/a.ts', '/** Subjects (3-interface §1). */'],
   ['bus/a.ts', '// @ts-expect-error it works'],
   ['bus/a.ts', 'const date = new Date();'],
+  ['runtime/core/a.ts', "type A = import('../system/a.ts').A;"],
+  ['runtime/core/a.ts', "type A = typeof import('../system/a.ts');"],
   ['bus/a.ts', '// TODO later'],
 ])('reports a violation in %s: %s', (path, line) => {
   expect(violationsOf({ path, text: `\n${line}\n` })).toEqual([expect.stringMatching(`^${path}:2: `)]);

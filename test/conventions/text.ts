@@ -47,6 +47,11 @@ const rules: readonly Rule[] = [
     files: /^(?!(?:bench|examples|scripts|test|replication\/test|runtime\/clock)\/).*\.ts$/,
   },
   {
+    pattern: /typeof import\('\.\.\/[^']*'\)|import\('\.\.\/[^']*'\)\.(?!then|catch|finally)/g,
+    message: 'the import rules cannot see this import; use `import type` instead',
+    files: /^(?!(?:bench|examples|scripts|test)\/).*\.ts$/,
+  },
+  {
     pattern: /\b(?:TODO|FIXME|XXX|HACK)\b|^(?:<{7}|>{7}) /gm,
     message: 'resolve this to-do or merge conflict marker before committing',
   },
