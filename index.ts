@@ -93,7 +93,8 @@ export type { DurableOptions, RestoreOptions } from './runtime/core/state/restor
 export * from './runtime/deprecated.ts';
 export { checkStore } from './runtime/durable/admin/checkStore.ts';
 export type { CheckResult, IncompatibleActors, StoreCheck } from './runtime/durable/admin/checkStored.ts';
-export { type KeyedOptions, keyed } from './runtime/durable/keyed/keyed.ts';
+export { keyed } from './runtime/durable/keyed/keyed.ts';
+export type { KeyedOptions } from './runtime/durable/keyed/options.ts';
 export type {
   DeadLetterQueue,
   ResendAllOptions,

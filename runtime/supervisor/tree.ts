@@ -156,7 +156,7 @@ export interface PoolDefinition<M extends AnyStateMachine = AnyStateMachine> ext
 // ── Names and rules ────────────────────────────────────────────────────────────
 
 /** OTP: a worker has five seconds to stop gracefully. */
-const workerShutdownMs = 5_000;
+export const workerShutdownMs = 5_000;
 
 /** Returns a child's name within its tree. */
 export const childNameOf = ({ definition, options }: ChildDefinition): string => options.name ?? definition.name;

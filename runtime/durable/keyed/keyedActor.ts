@@ -49,9 +49,6 @@ import type { BatchResult } from './rpc.ts';
 export interface KeyedHost extends MachineHost {
   /** The id of the supervised child, `<process>/<name>`. */
   readonly id: string;
-  readonly idleMs: number;
-  /** How long a partition that has to move waits for running tasks. */
-  readonly tasksMs: number;
   readonly senderStatusOf: (sender: string, token: string) => SenderStatus;
   readonly reportInterrupted: (id: string) => void;
   /** Opens an actor's history from its stored entry. Undefined if the definition keeps no history. */
@@ -118,7 +115,7 @@ export class KeyedActor implements DrainableActor {
       },
       onDelayed: (error) => host.reportFailure(this.#id, error),
     });
-    this.#checkIdleAfter(host.idleMs);
+    this.#checkIdleAfter(host.settings.idleMs);
   }
 
   /** Why this process cannot use the stored state. */
@@ -324,7 +321,7 @@ export class KeyedActor implements DrainableActor {
     if (partition.followsCrash && !mayDiscard && machine.dueMs !== undefined)
       record.unreadableReason ??= machine.stored.mismatchReason;
     if (record.unreadableReason !== undefined) host.reportUnreadable(this.#id, record.unreadableReason);
-    machine.stored.applyRetention(host.keepMs);
+    machine.stored.applyRetention(host.settings.keepMs);
     this.#committedDueMs = activation.dueMsOf(machine);
     // The previous owner may still be running a task. Starting now would report that task as interrupted, and the
     // machine might run it twice.
@@ -405,14 +402,16 @@ export class KeyedActor implements DrainableActor {
   }
 
   #checkIdleAfter(delayMs: number): void {
-    const intervalMaxMs = this.#host.keepMs === undefined ? delayMs : finishedActorIdleMaxMs;
+    const intervalMaxMs = this.#host.settings.keepMs === undefined ? delayMs : finishedActorIdleMaxMs;
     this.#idleTimer.start(Math.min(delayMs, intervalMaxMs), () => this.#checkIdle());
   }
 
   #checkIdle(): void {
     const { runner: machine, isSettled } = this.activation;
     const hasExpiryTime = machine?.record.finalState?.untilMs !== undefined;
-    const idleMs = hasExpiryTime ? Math.min(this.#host.idleMs, finishedActorIdleMaxMs) : this.#host.idleMs;
+    const idleMs = hasExpiryTime
+      ? Math.min(this.#host.settings.idleMs, finishedActorIdleMaxMs)
+      : this.#host.settings.idleMs;
     const { clock } = this.partition;
     const remainingMs = this.#lastUsedMs + idleMs - clock.elapsed();
     const nextTimerAtMs = machine?.record.finalState === undefined ? machine?.dueMs : undefined;

@@ -26,7 +26,7 @@ import {
 } from '../../core/state/finished.ts';
 import { decodeValue, encodeValue, stateStartDepth } from '../../core/state/values.ts';
 import { countRestart } from '../../observability/metrics/metricsActor.ts';
-import { type Backoff, backoffDelayMs } from '../../options/backoff.ts';
+import { backoffDelayMs } from '../../options/backoff.ts';
 import type { Activation, ActivationHost, DispatchResult, Runner } from '../activation/activation.ts';
 import type { ActorRecord } from '../activation/actorRecord.ts';
 import type { Awaitable } from '../activation/awaitable.ts';
@@ -35,6 +35,7 @@ import { restartableTag } from '../activation/deadLetters.ts';
 import { isResentDeadLetter, isResentInternalEvent } from '../activation/outcomes.ts';
 import { RecordTooLargeError, recordLimitOf, UnreadableRecordError } from '../record.ts';
 import type { HangWatchdog } from './hangWatch.ts';
+import type { KeyedSettings } from './options.ts';
 import { PendingReply } from './pendingReply.ts';
 import { planRecovery, type Recovery } from './recovery.ts';
 import { encodeSavedView, encodeView } from './remoteViews.ts';
@@ -44,9 +45,7 @@ import { StoredMachine } from './storedMachine.ts';
 /** The services and settings that all running machines of one actor definition share. */
 export interface MachineHost extends ActivationHost {
   readonly world: RuntimeWorld;
-  /** How long a final state is retained. */
-  readonly keepMs: number | undefined;
-  readonly backoff: Backoff;
+  readonly settings: KeyedSettings;
   readonly hangWatch: HangWatchdog;
   /** Returns when this process took over a partition, on the partition's clock. */
   readonly deployedAtMsOf: (partition: Partition) => number;
@@ -391,7 +390,7 @@ export class KeyedMachine implements Runner, ChildHooks {
     const type = reason.type === 'error' ? reason.at?.event : undefined;
     this.record.history?.recordFailure(this.#currentDispatch?.event ?? { type: type ?? '' }, describeExit(reason));
     if (this.record.history !== undefined) partition.clock.soon(() => activation.flush());
-    scheduleStart(backoffDelayMs(host.backoff, ++this.#consecutiveFailures, random.fraction()));
+    scheduleStart(backoffDelayMs(host.settings.backoff, ++this.#consecutiveFailures, random.fraction()));
   }
 
   #addDeadLetter(event: AnyEventObject, error: string | undefined): void {
@@ -407,7 +406,7 @@ export class KeyedMachine implements Runner, ChildHooks {
     const { host, id, partition } = this.#options;
     this.#reply?.after(view, true);
     const atMs = partition.clock.now();
-    const retention = retentionOf({ atMs }, host.keepMs, atMs);
+    const retention = retentionOf({ atMs }, host.settings.keepMs, atMs);
     const state = finalStateOf(host.definition, view);
     const error = storeWithFallbacks([state, withoutOutput(state)], (candidate) => {
       const encoded = encodeValue(candidate, '', stateStartDepth) as VisibleState;

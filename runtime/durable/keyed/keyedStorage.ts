@@ -6,19 +6,12 @@ import type { ActorStorage } from '../../../storage/actorStorage.ts';
 import { type Broker, isBrokerFailure } from '../../../storage/broker.ts';
 import { createLocalActorStorage } from '../../../storage/embedded/actorStorage.ts';
 import { retry } from '../../../storage/retry.ts';
-import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { RuntimeWorld } from '../../core/runtimeWorld.ts';
 import { hasBroker, type StorageMonitor, withBroker } from '../openStorage.ts';
 import { legacyServiceSignature } from './compat.ts';
 import { migrateLegacyTokens } from './legacyTokens.ts';
+import type { KeyedSettings } from './options.ts';
 import { eventTimeoutMs } from './retryBudget.ts';
-
-interface StorageSettings {
-  readonly definition: AnyDefinition;
-  readonly historyMs: number | undefined;
-  readonly runsHere: boolean;
-  readonly shards?: number | undefined;
-}
 
 /** The supervised child that opens the storage. */
 interface StorageClient<T> {
@@ -33,7 +26,7 @@ interface StorageClient<T> {
   readonly join: (storage: ActorStorage, storageId: string) => Promise<T>;
 }
 
-export const openKeyedStorage = <T>(settings: StorageSettings, user: StorageClient<T>): Promise<T> => {
+export const openKeyedStorage = <T>(settings: KeyedSettings, user: StorageClient<T>): Promise<T> => {
   const { id, world, monitor, join } = user;
   if (hasBroker(world)) return withBroker(world, (broker) => openSharedStorage(broker, settings, user));
   const { store, clock, random, log } = world;
@@ -44,7 +37,7 @@ export const openKeyedStorage = <T>(settings: StorageSettings, user: StorageClie
   return join(createLocalActorStorage(options), `local:${id}`);
 };
 
-const openSharedStorage = async <T>(broker: Broker, settings: StorageSettings, user: StorageClient<T>): Promise<T> => {
+const openSharedStorage = async <T>(broker: Broker, settings: KeyedSettings, user: StorageClient<T>): Promise<T> => {
   const { world, monitor, isWanted, join } = user;
   const { clock, random, bus } = world;
   const { historyMs } = settings;
@@ -67,7 +60,7 @@ const openSharedStorage = async <T>(broker: Broker, settings: StorageSettings, u
 /** Returns the definition's name, qualified with the namespace of its service. */
 const resolveName = async (
   broker: Broker,
-  { definition, runsHere }: StorageSettings,
+  { definition, runsHere }: KeyedSettings,
   { id, world, onCleanup }: StorageClient<unknown>,
 ): Promise<string> => {
   const { service, bus, log, clock } = world;

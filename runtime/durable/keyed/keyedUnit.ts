@@ -20,10 +20,9 @@ import type { Observer } from '../../core/runtimeWorld.ts';
 import { decodeValue, encodeValue } from '../../core/state/values.ts';
 import { type BurstLog, createBurstLog } from '../../observability/log/logBurst.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
-import type { Backoff } from '../../options/backoff.ts';
 import { DeadLetterStore } from '../activation/deadLetters.ts';
 import { missedEventsReason } from '../activation/emittedEvents.ts';
-import { ActorHistory, type SanitizeHistory } from '../activation/history.ts';
+import { ActorHistory } from '../activation/history.ts';
 import { fingerprintOf } from '../activation/outcomes.ts';
 import { getPoisonMessageIsolator } from '../activation/quarantine.ts';
 import type { SenderStatus } from '../activation/recentBatches.ts';
@@ -41,6 +40,7 @@ import { HangWatchdog } from './hangWatch.ts';
 import { withDeadLettersForIgnoredEvents } from './ignoredEvents.ts';
 import { openKeyedStorage } from './keyedStorage.ts';
 import { LocalActors } from './localActors.ts';
+import type { KeyedSettings } from './options.ts';
 import { deploymentSignatureOf } from './outdatedActors.ts';
 import { StoredActorReader } from './queries/storedActorReader.ts';
 import { decodeView } from './remoteViews.ts';
@@ -49,25 +49,6 @@ import { RetrySlots } from './retrySlots.ts';
 import { type DeliverBatch, KeyedRouter } from './router.ts';
 import { type BatchResult, forwardRequest, type Request } from './rpc.ts';
 import { Watchers } from './watchers.ts';
-
-export interface KeyedSettings {
-  readonly definition: AnyDefinition;
-  readonly idleMs: number;
-  readonly keepMs: number | undefined;
-  readonly historyMs: number | undefined;
-  readonly sanitize: SanitizeHistory | undefined;
-  readonly subject: string | undefined;
-  readonly project?: Projection | undefined;
-  readonly runsHere: boolean;
-  readonly hungAfterMs: number;
-  readonly capacity: number | undefined;
-  readonly shards?: number | undefined;
-  readonly backoff: Backoff;
-  /** How long `stop` waits for accepted events. If it is undefined, each event has its usual timeout. */
-  readonly drainMs: number | undefined;
-  /** How long a handover waits for running tasks. */
-  readonly tasksMs: number;
-}
 
 /** The components that are created once the storage is open. */
 interface OpenResources {
@@ -169,7 +150,8 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     const history = { definition, sanitize, random: world.random, segments: storage.history };
     const actors = new LocalActors(
       {
-        ...this.#settings,
+        settings: this.#settings,
+        definition,
         id: this.id,
         name: definition.name,
         world,

@@ -136,7 +136,8 @@ export class LocalActors implements PlacementListener {
    * finished.
    */
   startRetentionSweep(placement: Placement): void {
-    const { keepMs = Number.POSITIVE_INFINITY, world } = this.#host;
+    const { settings, world } = this.#host;
+    const { keepMs = Number.POSITIVE_INFINITY } = settings;
     if (keepMs === Number.POSITIVE_INFINITY) return;
     this.#retentionSweep = new RetentionSweep({
       keepMs,
@@ -245,7 +246,8 @@ export class LocalActors implements PlacementListener {
   async finishTasks(partition: Partition): Promise<void> {
     const partitionActors = this.#partitions.get(partition);
     if (partitionActors === undefined) return;
-    const { world, tasksMs } = this.#host;
+    const { world } = this.#host;
+    const { tasksMs } = this.#host.settings;
     partitionActors.drainer = new TaskDrainer(
       world.clock,
       Math.min(tasksMs, this.#stopDeadlineMs - world.clock.elapsed()),
@@ -258,7 +260,8 @@ export class LocalActors implements PlacementListener {
   }
 
   async releasing(partition: Partition): Promise<void> {
-    const { id, tasksMs } = this.#host;
+    const { id } = this.#host;
+    const { tasksMs } = this.#host.settings;
     const drainer = this.#partitions.get(partition)?.drainer;
     const drain = async (actor: KeyedActor): Promise<void> => {
       // A timer may have started a task since `finishTasks`.

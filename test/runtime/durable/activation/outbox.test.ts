@@ -308,7 +308,7 @@ test('an event sent on reaching the final state survives a crash later in the sa
       world,
       router,
       definition: anyDefinition(guest),
-      idleMs: 1_000,
+      settings: { idleMs: 1_000 },
       probation: new PoisonMessageIsolator(world.clock),
       hangWatch: new HangWatchdog('node/guest'),
       deadLetters: { add: async () => {} },
