@@ -14,6 +14,7 @@ import type { AnyDefinition } from '../core/definition/define.ts';
 import { StartDeclinedError, toExitReason, UnitStateError } from '../core/errors.ts';
 import { Instance } from '../core/instance/instance.ts';
 import { installCrashHandlers } from '../core/instance/strayErrors.ts';
+import type { SingletonTransaction } from '../core/instance/transaction.ts';
 import type { PersistedState } from '../core/machine/persistedState.ts';
 import type { ActorRouter } from '../core/messaging/recipient.ts';
 import { isStorable } from '../core/state/values.ts';
@@ -26,7 +27,7 @@ import { startWatchdog } from '../watchdog/watchdog.ts';
 import { GuestOutbox } from './guestOutbox.ts';
 import { GuestSubprocesses } from './guestSubprocesses.ts';
 import { callHost, createGuestWorld, type GuestWorld } from './guestWorld.ts';
-import { type GuestPort, type GuestSpec, guestWatchFd, type MessageToGuest } from './messages.ts';
+import { type GuestPort, type GuestSpec, guestWatchFd, type MessageToGuest, type MessageToHost } from './messages.ts';
 import { captureResult, deserializeError, PendingCalls, serializeView } from './serialization.ts';
 
 /** How often gauges that are computed on demand are sent to the host. */
@@ -76,7 +77,7 @@ class Guest {
   // ── Startup ───────────────────────────────────────────────────────────────
 
   async run(): Promise<void> {
-    const { id, module, name, restore, keep, storesResult, isTransactional, input } = this.#spec;
+    const { id, module, name, restore, keep, storesResult, input } = this.#spec;
     try {
       // The watchdog must start before any of the actor's code, which may hang immediately.
       this.#startWatchdog();
@@ -84,7 +85,8 @@ class Guest {
       const definition = input === undefined ? loadedDefinition : { ...loadedDefinition, input: () => input.value };
       if (this.#isStopping) return this.#onInstanceExited({ type: 'shutdown' });
       if (this.#hasExited) return;
-      const options = { restore, keep, storesResult, isTransactional, reach: this.#createRouter() };
+      const transaction = this.#outbox && this.#createTransaction(this.#outbox);
+      const options = { restore, keep, storesResult, transaction, reach: this.#createRouter() };
       const instance = new Instance(definition, id, this.#guestWorld.world, this.#createHooks(), options);
       this.#instance = instance;
       // An observer may have been added or removed since the start message was sent.
@@ -138,6 +140,16 @@ class Guest {
     else this.#port.send({ type: 'send', call: callId, id, event });
   }
 
+  #createTransaction(outbox: GuestOutbox): SingletonTransaction {
+    return {
+      kind: 'singleton',
+      acceptDispatch: () => outbox.flush(),
+      discardDispatch: () => {
+        for (const { call: callId } of outbox.discard()) this.#calls.settle(callId, { value: false });
+      },
+    };
+  }
+
   #createHooks(): ChildHooks {
     const port = this.#port;
     const copier = new StepCopier();
@@ -146,10 +158,6 @@ class Guest {
       exited: (reason) => this.#onInstanceExited(reason),
       ignored: () => this.#exit(() => port.send({ type: 'ignored' })),
       undelivered: (event, reason, cause) => this.#sendUndelivered(event, reason, cause),
-      dispatched: () => this.#outbox?.flush(),
-      discarded: () => {
-        for (const { call: callId } of this.#outbox?.discard() ?? []) this.#calls.settle(callId, { value: false });
-      },
       applied: () => {
         if (this.#isHandlingEvent) port.send({ type: 'applied' });
       },
@@ -234,11 +242,17 @@ class Guest {
     else this.#instance?.catchUp(event);
     if (this.#hasExited) return;
     this.#isHandlingEvent = true;
-    const isHandled = isResent ? this.#instance?.redeliver(event) : this.#instance?.deliver(event);
-    if (isHandled === false && this.#spec.isTransactional && this.#isHandlingEvent)
-      this.#port.send({ type: 'unhandled' });
-    if (!this.#hasExited && this.#isHandlingEvent) this.#port.send({ type: 'handled' });
+    const acknowledgement = this.#handle(event, isResent);
+    if (!this.#hasExited && this.#isHandlingEvent) this.#port.send(acknowledgement);
     this.#isHandlingEvent = false;
+  }
+
+  /** Returns the event's acknowledgement. Only a singleton's host waits for an outcome. */
+  #handle(event: AnyEventObject, isResent: boolean): MessageToHost {
+    if (this.#instance !== undefined && this.#spec.isTransactional)
+      return { type: 'handled', outcome: this.#instance.dispatch(event, isResent).outcome };
+    this.#instance?.deliver(event);
+    return { type: 'handled' };
   }
 
   #updateObserver(): void {

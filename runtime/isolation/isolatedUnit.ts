@@ -25,11 +25,14 @@ import type { ChildHandle, ChildHooks, ChildView, Isolation, ProgramContext } fr
 import { type ExitReason, isAbnormal } from '../core/child/exitReason.ts';
 import { type AnyDefinition, factsPublishedBy } from '../core/definition/define.ts';
 import { UnitStateError } from '../core/errors.ts';
+import { type DispatchResult, toCrashResult, toDispatchResult } from '../core/instance/dispatch.ts';
 import { Instance } from '../core/instance/instance.ts';
 import type { StartOptions } from '../core/instance/instanceParts.ts';
+import type { SingletonTransaction } from '../core/instance/transaction.ts';
 import type { PersistedState } from '../core/machine/persistedState.ts';
 import type { EventPreview } from '../core/machine/preview.ts';
 import type { MachineView } from '../core/machine/view.ts';
+import type { EventOutcome } from '../core/messaging/deadLetterQueue.ts';
 import { type ActorRouter, nullRouter, recordEventSource } from '../core/messaging/recipient.ts';
 import type { Observer, RuntimeWorld } from '../core/runtimeWorld.ts';
 import { applyCompletionPolicy } from '../core/state/finished.ts';
@@ -60,7 +63,7 @@ const killGraceMs = 5_000;
 /** How long a responsive thread gets to reap its killed subprocesses. */
 const reapGraceMs = 500;
 
-export interface IsolatedChildOptions extends Pick<StartOptions, 'isTransactional'> {
+export interface IsolatedChildOptions {
   /** The child's id, `<node>/<name>`. */
   readonly id: string;
   /** The incarnation number. A guest ignores messages for other incarnations. */
@@ -80,6 +83,8 @@ export interface IsolatedChildOptions extends Pick<StartOptions, 'isTransactiona
   readonly keep?: boolean | undefined;
   /** Whether a durable actor stores its final state. */
   readonly storesResult?: boolean | undefined;
+  /** Set for a singleton. */
+  readonly transaction?: SingletonTransaction | undefined;
   /** Routes events to the other actors in the tree. Without it, all sends fail. */
   readonly reach?: ActorRouter | undefined;
 }
@@ -112,8 +117,8 @@ const exitIfRecursive = (): void => {
 };
 
 export interface ActorIncarnationOptions
-  extends Pick<IsolatedChildOptions, 'id' | 'incarnation' | 'hungAfterMs' | 'hooks' | 'input'>,
-    Pick<StartOptions, 'restore' | 'keep' | 'inbox' | 'isTransactional'> {
+  extends Pick<IsolatedChildOptions, 'id' | 'incarnation' | 'hungAfterMs' | 'hooks' | 'input' | 'transaction'>,
+    Pick<StartOptions, 'restore' | 'keep' | 'inbox'> {
   readonly isolation: Isolation;
   readonly heapMb?: number | undefined;
   /** The child's context: its injected environment, its event router and its completion policy. */
@@ -135,7 +140,7 @@ export const createActorIncarnation = (definition: AnyDefinition, options: Actor
     restore,
     keep = false,
     inbox,
-    isTransactional,
+    transaction,
   } = options;
   const { world, reach: router, completion = 'repeat' } = context;
   const finishedChild = applyCompletionPolicy(definition, { id, store: world.store, completion }, hooks);
@@ -150,7 +155,7 @@ export const createActorIncarnation = (definition: AnyDefinition, options: Actor
     restore,
     keep,
     inbox,
-    isTransactional,
+    transaction,
   });
 };
 
@@ -174,7 +179,7 @@ const buildGuestSpec = (definition: AnyDefinition, module: string, options: Isol
     input: input === undefined ? undefined : { value: input },
     keep,
     storesResult: options.storesResult === true,
-    isTransactional: options.isTransactional === true,
+    isTransactional: options.transaction !== undefined,
   };
 };
 
@@ -220,6 +225,8 @@ export class IsolatedChild implements ChildHandle {
   #deferredEvents: readonly AnyEventObject[] = [];
   /** Whether the oldest unacknowledged event was already handled, so that a crash must not make it a dead letter. */
   #isApplied = false;
+  /** Settles the call of `dispatch` that is in progress. */
+  #resolveDispatch: ((result: DispatchResult | undefined) => void) | undefined;
   /**
    * Mirrors `Instance.effect`, where `''` means that an action is running. It is `''` while a dispatch's outgoing
    * events are forwarded, so that a singleton's outbox commits them with that dispatch, and undefined otherwise.
@@ -283,22 +290,36 @@ export class IsolatedChild implements ChildHandle {
 
   /** Sends an event to the guest. If the guest is exiting, the event goes to `hooks.undelivered`. */
   deliver(event: AnyEventObject): void {
-    this.#deliver({ type: 'event', incarnation: this.#options.incarnation, event });
+    if (this.#phase === 'running') this.#sendEvent({ type: 'event', incarnation: this.#options.incarnation, event });
+    else this.#options.hooks.undelivered?.(event, 'stopped');
   }
 
-  redeliver(event: AnyEventObject): void {
-    this.#deliver({ type: 'event', incarnation: this.#options.incarnation, event, isResent: true });
-  }
-
-  #deliver(message: Extract<MessageToGuest, { readonly type: 'event' }>): void {
-    const { event } = message;
-    if (this.#phase !== 'running') {
-      this.#options.hooks.undelivered?.(event, 'stopped');
-      return;
+  /**
+   * Like `Instance.dispatch`, for a singleton, which dispatches one event at a time. Resolves with undefined if the guest
+   * exited before it began the event.
+   */
+  dispatch(event: AnyEventObject, isResent: boolean): DispatchResult | Promise<DispatchResult | undefined> {
+    if (this.#phase !== 'running') return { outcome: 'stopped' };
+    try {
+      this.#sendEvent({ type: 'event', incarnation: this.#options.incarnation, event, isResent });
+    } catch {
+      // The event cannot be copied to another thread or process, which the dead letter's reason reports.
+      return { outcome: 'unsendable' };
     }
-    // This throws if the event cannot be cloned, in which case it does not count as delivered.
+    return new Promise((resolve) => {
+      this.#resolveDispatch = resolve;
+    });
+  }
+
+  /** @throws if the event cannot be cloned, in which case it does not count as delivered */
+  #sendEvent(message: Extract<MessageToGuest, { readonly type: 'event' }>): void {
     this.#send(message);
-    this.#inFlightEvents.put(event);
+    this.#inFlightEvents.put(message.event);
+  }
+
+  #finishDispatch(result: DispatchResult | undefined): void {
+    this.#resolveDispatch?.(result);
+    this.#resolveDispatch = undefined;
   }
 
   get inFlight(): number {
@@ -369,7 +390,7 @@ export class IsolatedChild implements ChildHandle {
     if (message.type === 'spawned') this.#processes.recordSpawned(message.pid);
     else if (message.type === 'reaped') this.#processes.recordReaped(message.pid);
     // Process acknowledgements even while the guest is exiting, so that a handled event is not redelivered.
-    else if (message.type === 'handled') this.#onHandled();
+    else if (message.type === 'handled') this.#onHandled(message.outcome);
     else if (this.#isExiting) this.#countLateMessage();
     else {
       if (message.type === 'send' && message.handled) this.#onHandled();
@@ -377,10 +398,12 @@ export class IsolatedChild implements ChildHandle {
     }
   }
 
-  #onHandled(): void {
+  #onHandled(outcome: EventOutcome = true): void {
     this.#isApplied = false;
     this.#inFlightEvents.acknowledgeOldest();
-    if (!this.#isExiting) this.#options.hooks.handled?.();
+    if (this.#isExiting) return;
+    this.#options.hooks.handled?.();
+    this.#finishDispatch(toDispatchResult(outcome));
   }
 
   #handle(message: Exclude<MessageToHost, { readonly type: 'spawned' | 'reaped' | 'handled' }>): void {
@@ -403,9 +426,6 @@ export class IsolatedChild implements ChildHandle {
       case 'applied':
         this.#isApplied = true;
         hooks.applied?.();
-        break;
-      case 'unhandled':
-        hooks.unhandled?.();
         break;
       case 'returned':
         this.#deferredEvents = message.events;
@@ -437,7 +457,7 @@ export class IsolatedChild implements ChildHandle {
   }
 
   #serveBlockingCall(syncCall: SyncCall): CallResult {
-    const { reach: router = nullRouter, hooks } = this.#options;
+    const { reach: router = nullRouter, transaction } = this.#options;
     const send = (...sends: readonly OutboxSend[]): void => {
       for (const { call: callId, id, encodedEvent } of sends)
         this.#forward({ type: 'send', call: callId, id, event: decodeValue(encodedEvent) as AnyEventObject });
@@ -447,7 +467,7 @@ export class IsolatedChild implements ChildHandle {
     this.effect = '';
     send(...syncCall.dispatchSends);
     this.effect = undefined;
-    hooks.dispatched?.();
+    transaction?.acceptDispatch();
     return result;
   }
 
@@ -553,9 +573,21 @@ export class IsolatedChild implements ChildHandle {
     this.#processes.killAll();
     this.#queries.rejectAll(new UnitStateError(this.id, 'has ended'));
     const exitReason = this.#exitReason ?? reason;
-    this.#requeueUnhandledEvents(exitReason !== 'ignored' && isAbnormal(exitReason));
+    const crash = exitReason !== 'ignored' && isAbnormal(exitReason) ? exitReason : undefined;
+    if (this.#resolveDispatch !== undefined) this.#finishDispatch(this.#takeInterruptedDispatch(crash));
+    this.#requeueUnhandledEvents(crash !== undefined);
     if (exitReason === 'ignored') this.#options.hooks.ignored?.();
     else this.#options.hooks.exited(exitReason);
+  }
+
+  /** Returns the result of the dispatch that was in progress when the guest terminated, and removes its event. */
+  #takeInterruptedDispatch(crash: ExitReason | undefined): DispatchResult | undefined {
+    const { lostEvents, unstartedEvents } = this.#inFlightEvents.takeAll(this.#options.isolation);
+    if (unstartedEvents.length > 0) return undefined;
+    if (this.#isApplied) return toDispatchResult(true);
+    if (crash !== undefined) return toCrashResult(crash);
+    // An event that is no longer in flight was acknowledged while the guest was exiting.
+    return toDispatchResult(lostEvents.length === 0 || 'stopped');
   }
 
   #requeueUnhandledEvents(hasCrashed: boolean): void {

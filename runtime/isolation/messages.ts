@@ -12,6 +12,7 @@ import type { ExitReason } from '../core/child/exitReason.ts';
 import type { RecordedStep } from '../core/child/recordedStep.ts';
 import type { PersistedState } from '../core/machine/persistedState.ts';
 import type { TakenTransition } from '../core/machine/xstatePrivate.ts';
+import type { EventOutcome } from '../core/messaging/deadLetterQueue.ts';
 
 /** A serialised error. The receiver identifies it by its code. */
 export interface SerializedError {
@@ -67,7 +68,12 @@ export interface GuestSpec {
 export type MessageToGuest =
   /** Starts the actor. `order` is its start specification. */
   | { readonly type: 'start'; readonly order: GuestSpec }
-  | { readonly type: 'event'; readonly incarnation: number; readonly event: AnyEventObject; readonly isResent?: true }
+  | {
+      readonly type: 'event';
+      readonly incarnation: number;
+      readonly event: AnyEventObject;
+      readonly isResent?: boolean;
+    }
   | { readonly type: 'stop' }
   | { readonly type: 'watch'; readonly on: boolean }
   /** Requests the machine's state, or a preview of an event. */
@@ -112,12 +118,10 @@ export type MessageToHost =
     }
   /** The actor's code called `process.exit()`. */
   | { readonly type: 'leaves'; readonly began: boolean }
-  /** Acknowledges the oldest delivered event. */
-  | { readonly type: 'handled' }
+  /** Acknowledges the oldest delivered event. A singleton adds the event's outcome, which is true by default. */
+  | { readonly type: 'handled'; readonly outcome?: EventOutcome }
   /** The oldest delivered event was handled, and the actor is now replaying deferred events. */
   | { readonly type: 'applied' }
-  /** A singleton ignored the oldest delivered event. */
-  | { readonly type: 'unhandled' }
   /** The events that were still deferred when the actor exited. */
   | { readonly type: 'returned'; readonly events: readonly AnyEventObject[] }
   | {

@@ -52,8 +52,6 @@ export interface ChildHandle {
    * `ChildHooks.undelivered`. If the child crashes during this call, the mailbox records the dead letter itself.
    */
   deliver?(event: AnyEventObject): unknown;
-  /** @internal Like `deliver`, for the resent dead letter of a task or a timer. */
-  redeliver?(event: AnyEventObject): unknown;
   /**
    * The number of events that were passed to another thread or process and not handled yet. See `ChildHooks.handled`.
    */
@@ -119,24 +117,13 @@ export interface ChildHooks {
    * it.
    */
   kept?(state: PersistedState): void;
-  /** Reports that the machine has successfully handled an event, a delay or a task result. */
+  /** @deprecated Supervisors ignore this report. */
   dispatched?(): void;
   /**
    * @internal Reports that the current event was handled, so that it does not become a dead letter if a deferred event
    * crashes the actor next.
    */
   applied?(): void;
-  /** @internal A singleton in another thread or process has ignored the event being delivered. */
-  unhandled?(): void;
-  /**
-   * @internal Reports that the last dispatch failed, so the events that it sent must be discarded. The child may or may
-   * not exit.
-   */
-  discarded?(): void;
-  /** @internal An inline machine has emitted an event, in a dispatch that may still fail. */
-  emitted?(event: AnyEventObject): void;
-  /** @internal Receives the error that ends an inline machine. Returns true if it should not be logged as a crash. */
-  isExpected?(error: unknown): boolean;
 }
 
 /** Where a child runs: on its supervisor's event loop (`inline`), in a worker thread, or in a child process. */

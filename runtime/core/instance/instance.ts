@@ -3,8 +3,9 @@
  * lifecycle of these parts:
  * - the engine, which runs the XState machine and its effects;
  * - the scope, which owns the timers and subscriptions, and releases them at the exit;
- * - the saver, which saves the state so that a later incarnation can resume from it (runtime/durable/);
- * - the hooks, through which the instance reports to its supervisor.
+ * - the saver, which saves the state so that a later incarnation can resume from it (runtime/core/state/);
+ * - the hooks, through which the instance reports to its supervisor;
+ * - for a singleton or a keyed actor, the transaction, which commits each successful dispatch.
  *
  * A dispatch is one synchronous run of the actor's code, for an event, a timer or a task result. An error during a
  * dispatch crashes the instance, and the state is saved after each successful dispatch.
@@ -15,7 +16,7 @@ import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { redactedErrorText } from '../../observability/log/redact.ts';
 import type { ChildHandle, ChildHooks, ChildView } from '../child/child.ts';
-import type { ExitReason } from '../child/exitReason.ts';
+import { type ExitReason, isAbnormal } from '../child/exitReason.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import { crashFields, PreviewError, toExitReason } from '../errors.ts';
 import type { Effects, EngineHost } from '../machine/engine.ts';
@@ -23,6 +24,7 @@ import type { PersistedState } from '../machine/persistedState.ts';
 import type { EventPreview } from '../machine/preview.ts';
 import type { MachineView } from '../machine/view.ts';
 import { exposeCaller } from '../messaging/caller.ts';
+import type { EventOutcome } from '../messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../messaging/deadLetters.ts';
 import { isScheduled, markScheduled, validateEvent } from '../messaging/validateEvent.ts';
 import type { Observer, RuntimeWorld } from '../runtimeWorld.ts';
@@ -36,6 +38,7 @@ import type { StateSaver } from '../state/stateSaver.ts';
 import { ActorStatus } from './actorStatus.ts';
 import { dispatchAttributedTo, runAttributedTo } from './attribution.ts';
 import { DeferredEvents } from './deferredEvents.ts';
+import { type DeliveryListener, type DispatchResult, toCrashResult, toDispatchResult } from './dispatch.ts';
 import {
   createParts,
   createSaver,
@@ -66,17 +69,15 @@ type InstancePhase =
   | 'ended'
   | 'crashed';
 
-/**
- * Callbacks around the delivery of one event. An error from `before` or `after` crashes the instance before its state
- * is saved.
- */
-export interface DeliveryListener {
-  /** Called if the event does not match the schema in `accepts`. */
-  invalid(error: unknown): void;
-  /** Called before the transition, with the event as parsed by `accepts`. */
-  before(event: AnyEventObject, view: MachineView): void;
-  /** Called after the transition, unless the machine has crashed or finished. */
-  after(view: MachineView, isHandled: boolean): void;
+/** A call of `dispatch` that is in progress. */
+interface Delivery {
+  readonly listener: DeliveryListener | undefined;
+  /** The event as the machine receives it, which `accepts` may have transformed. */
+  event: AnyEventObject | undefined;
+  /** Whether the event should have been deferred, but the buffer was full. */
+  isOverflow: boolean;
+  /** Whether the event has taken effect, so that it is not to blame if a deferred event crashes the actor next. */
+  isApplied: boolean;
 }
 
 export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner {
@@ -106,6 +107,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   #dispatchStartMs = 0;
   /** The last event that no state handled. */
   #lastUnhandledEvent: AnyEventObject | undefined;
+  #delivery: Delivery | undefined;
+  #exitReason: ExitReason | undefined;
   /** Resumes the engine. It is set only while the instance is paused. */
   #unpause: (() => void) | undefined;
 
@@ -121,12 +124,13 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     this.definition = definition;
     this.deployedAtMs = options.deployedAtMs;
     const log = world.log.child({ actor: id.slice(id.indexOf('/') + 1) });
-    const { inbox, key, keyFor, forgetKey, reach: router, storesResult, isTransactional = false } = options;
-    this.#environment = { world, log, inbox, key, keyFor, forgetKey, reach: router, storesResult, isTransactional };
+    const { inbox, reach, storesResult, transaction } = options;
+    const keyed = transaction?.kind === 'keyed' ? transaction : undefined;
+    this.#environment = { world, log, inbox, reach, storesResult, transaction, keyed };
     this.#hooks = hooks;
     this.#stateSaver = createSaver(this, this.#environment, hooks, options);
-    if (key === undefined)
-      this.#deferredEvents = DeferredEvents.open(definition, this.#stateSaver?.durable, isTransactional);
+    if (keyed === undefined)
+      this.#deferredEvents = DeferredEvents.open(definition, this.#stateSaver?.durable, this.#isSingleton);
     this.#status = new ActorStatus(definition, id, world, log, hooks);
     this.#observer = world.observerOf(id);
     try {
@@ -188,7 +192,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   /** Replaces the machine with one that starts from the state that `getState` returns, or from scratch. */
   #restartMachine(getState: () => StateToRestore | undefined): void {
     this.#phase = 'stopping';
-    this.#hooks.discarded?.();
+    this.#environment.transaction?.discardDispatch();
     this.#parts.scope.close();
     this.#parts.engine.stop();
     this.#phase = 'running';
@@ -211,6 +215,10 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   /** Whether the instance is open and its machine is not about to be replaced. */
   get #isHealthy(): boolean {
     return this.#phase === 'running' || this.#phase === 'resuming';
+  }
+
+  get #isSingleton(): boolean {
+    return this.#environment.transaction?.kind === 'singleton';
   }
 
   // ── Deadlines ────────────────────────────────────────────────────────────
@@ -262,19 +270,40 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
    * Delivers an event synchronously. Returns false if the event was not handled and never will be. Events sent after
    * the exit become dead letters.
    */
-  deliver(rawEvent: AnyEventObject, activity?: AnyActorRef, listener?: DeliveryListener): boolean {
-    this.catchUp(rawEvent);
-    if (!this.#isOpen) return this.#reportDeadLetter(rawEvent, 'stopped');
-    const event = validateEvent(this.definition, rawEvent, this.#environment.log, listener);
-    if (event !== undefined)
-      return this.#isTaskRetryRequest(event) ? this.redeliver(event) : this.#dispatch(event, activity, listener);
-    this.#environment.world.tracing?.fail?.('the event does not match the schema in `accepts`');
-    return this.#reportDeadLetter(rawEvent, 'invalid');
+  deliver(event: AnyEventObject, activity?: AnyActorRef): boolean {
+    const outcome = this.#deliver(event, activity);
+    return typeof outcome === 'boolean' ? outcome : this.#reportDeadLetter(event, outcome);
   }
 
-  /** Whether this is a keyed actor or a singleton, whose dead letters are stored and are resent through `redeliver`. */
+  /**
+   * Like `deliver`, but returns what became of the event instead of reporting its dead letter.
+   * @param isResent whether the event is the resent dead letter of a task or a timer
+   */
+  dispatch(event: AnyEventObject, isResent: boolean, listener?: DeliveryListener): DispatchResult {
+    const delivery: Delivery = { listener, event: undefined, isOverflow: false, isApplied: false };
+    const wasOpen = this.#isOpen;
+    this.#delivery = delivery;
+    const outcome = isResent ? this.#redeliver(event, delivery) : this.#deliver(event, undefined, delivery);
+    this.#delivery = undefined;
+    const exitReason = this.#exitReason;
+    if (wasOpen && exitReason !== undefined && isAbnormal(exitReason) && !delivery.isApplied)
+      return toCrashResult(exitReason);
+    return toDispatchResult(delivery.isOverflow ? 'overflow' : outcome);
+  }
+
+  #deliver(rawEvent: AnyEventObject, activity?: AnyActorRef, delivery?: Delivery): EventOutcome {
+    this.catchUp(rawEvent);
+    if (!this.#isOpen) return 'stopped';
+    const event = validateEvent(this.definition, rawEvent, this.#environment.log, delivery?.listener);
+    if (event !== undefined)
+      return this.#isTaskRetryRequest(event) ? this.#redeliver(event) : this.#runDispatch(event, activity, delivery);
+    this.#environment.world.tracing?.fail?.('the event does not match the schema in `accepts`');
+    return 'invalid';
+  }
+
+  /** Whether this is a keyed actor or a singleton, whose dead letters are stored and are marked when resent. */
   get #storesDeadLetters(): boolean {
-    return this.#environment.key !== undefined || this.#environment.isTransactional === true;
+    return this.#environment.transaction !== undefined;
   }
 
   /**
@@ -290,12 +319,14 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
    * Delivers a resent dead letter that came from a task or a timer, skipping schema validation (`accepts`). Returns
    * false if the machine is no longer waiting for that task or timer.
    */
-  redeliver(event: AnyEventObject): boolean {
+  #redeliver(event: AnyEventObject, delivery?: Delivery): EventOutcome {
     if (this.#mustCatchUp) this.fireOverdue();
-    if (!this.#isOpen) return this.#reportDeadLetter(event, 'stopped');
+    if (!this.#isOpen) return 'stopped';
     const repair = this.#planRedelivery(event);
     if (repair !== undefined) return this.#parts.engine.repair(repair);
-    return this.#isOpen && this.#deferredEvents?.defers(event) === true && this.#dispatch(event);
+    return (
+      this.#isOpen && this.#deferredEvents?.defers(event) === true && this.#runDispatch(event, undefined, delivery)
+    );
   }
 
   /**
@@ -311,7 +342,10 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     return repair;
   }
 
-  #dispatch(event: AnyEventObject, activity?: AnyActorRef, listener?: DeliveryListener): boolean {
+  /** Sends an event to the machine in a dispatch of its own. Returns whether a state handled or deferred it. */
+  #runDispatch(event: AnyEventObject, activity?: AnyActorRef, delivery?: Delivery): boolean {
+    const listener = delivery?.listener;
+    if (delivery !== undefined) delivery.event = event;
     this.#lastUnhandledEvent = undefined;
     this.#beginDispatch();
     try {
@@ -463,13 +497,13 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
       return;
     }
     const crashLocation = { state: this.#status.state, event: this.currentEvent?.type ?? '' };
-    if (this.#hooks.isExpected?.(error) !== true) {
+    if (this.#delivery?.listener?.recordError(error) !== true) {
       log.error('actor_crashed', { ...fields, ...crashLocation, ...(isRejection && { unhandled: 'rejection' }) });
       world.tracing?.fail?.(redactedErrorText(error));
     }
     // Discard the failed dispatch's outgoing events first. Otherwise the next step, which saves a state, would commit
     // them.
-    if (this.#environment.isTransactional) this.#hooks.discarded?.();
+    if (this.#isSingleton) this.#environment.transaction?.discardDispatch();
     if (this.#isOpen && this.#removeCrashCause(error) && this.#phase === 'resuming') this.#phase = 'resumeFailed';
     else this.#finish('crashed', { ...toExitReason(error), at: crashLocation });
   }
@@ -537,12 +571,12 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   }
 
   get wantsEmitted(): boolean {
-    return this.isObserved || this.#hooks.emitted !== undefined;
+    return this.isObserved || this.#environment.keyed !== undefined;
   }
 
   observe(...observation: Parameters<Observer>): void {
     const [event, , , isEmitted] = observation;
-    if (isEmitted === true) this.#hooks.emitted?.(event);
+    if (isEmitted === true) this.#environment.keyed?.emit(event);
     try {
       this.#observer?.(...observation);
     } catch (error) {
@@ -564,7 +598,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   unhandled(event: AnyEventObject): void {
     if (this.#deferredEvents?.defers(event)) {
       if (this.#deferredEvents.add(event)) return;
-      this.#reportDeadLetter(event, 'overflow');
+      if (this.#delivery?.event === event) this.#delivery.isOverflow = true;
+      else this.#reportDeadLetter(event, 'overflow');
     }
     this.#lastUnhandledEvent = event;
     this.#environment.world.metrics.count('events_unhandled_total', { actor: this.definition.name });
@@ -606,9 +641,10 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   /** Called by XState when the machine reaches a final state, and also when it is stopped. */
   complete(): void {
     if (!this.#isOpen) return;
-    const { storesResult } = this.#environment;
+    const { storesResult, keyed } = this.#environment;
     try {
-      if (typeof storesResult === 'function') storesResult(this.look());
+      this.#delivery?.listener?.after(this.look(), true);
+      if (keyed !== undefined) keyed.storeResult(this.look());
       else if (storesResult === true) this.#storeResult();
       this.#reportCancelledRetries(this.#stateSaver?.findCancelledRetries(this.#parts.engine, []) ?? []);
     } catch (error) {
@@ -661,7 +697,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     if (--this.#dispatchDepth > 0) return;
     this.#environment.world.holders?.ends(this.#dispatchStartMs, this.id, this.#status.state, this.currentEvent);
     if (this.#stateSaver !== undefined && this.#isHealthy) this.#save(this.#stateSaver);
-    if (this.#isHealthy) this.#hooks.dispatched?.();
+    if (this.#isHealthy) this.#environment.transaction?.acceptDispatch();
     this.#parts.engine.cause = undefined;
     this.currentEvent = undefined;
     if (this.#deferredEvents !== undefined) this.#replayDeferred();
@@ -675,19 +711,19 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     this.#deferredEvents?.replay(
       (type) => this.#phase === 'running' && !this.#mustCatchUp && this.#parts.engine.handles(type),
       (event) => {
+        if (this.#delivery !== undefined) this.#delivery.isApplied = true;
         this.#hooks.applied?.();
-        this.#dispatch(event);
+        this.#runDispatch(event);
       },
     );
   }
 
   #closeDeferred(deferred: DeferredEvents, reason: ExitReason): void {
-    const { isTransactional, storesResult } = this.#environment;
     if (reason.type === 'error' && deferred.replaying !== undefined)
       this.#reportDeadLetter(deferred.replaying, 'crashed', reason.message);
     // Stored events are kept if the actor will run again: after a stop or a crash, or if it is a singleton that
     // restarts after its final state. All other events go back to the mailbox.
-    const restartsWhenDone = isTransactional === true && !storesResult;
+    const restartsWhenDone = this.#isSingleton && !this.#environment.storesResult;
     const keepsStored = reason.type !== 'normal' || restartsWhenDone;
     const unprocessedEvents = deferred.close(keepsStored);
     if (unprocessedEvents.length > 0) this.#hooks.returned?.(unprocessedEvents);
@@ -736,6 +772,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     if (this.#hasExited) return;
     const isOpen = this.#isOpen;
     this.#phase = phase;
+    this.#exitReason = reason;
     if (isOpen) void this.#release();
     this.#status.end();
     if (reason.type === 'normal') {

@@ -10,7 +10,6 @@ import { withRetryOfFailedJob } from '../definition/job.ts';
 import { UnitStateError } from '../errors.ts';
 import { type Effects, Engine, type EngineHost, withBoundEffects } from '../machine/engine.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
-import type { MachineView } from '../machine/view.ts';
 import { type ActorRouter, createRecipients, nullRouter, type PoolFinder } from '../messaging/recipient.ts';
 import type { RuntimeWorld } from '../runtimeWorld.ts';
 import { type StateToRestore, withRenewedContext } from '../state/restoration.ts';
@@ -19,6 +18,7 @@ import { findTaskSlots } from '../state/taskSlots.ts';
 import { runAttributedTo } from './attribution.ts';
 import { Scope, type ScopeOwner } from './scope.ts';
 import type { Subscriber, SubscriberParts } from './subscriptions.ts';
+import type { KeyedTransaction, Transaction } from './transaction.ts';
 
 export interface InstanceParts extends Omit<SubscriberParts, 'world'> {
   /** The actor's injected environment. Undefined if the definition has no code that uses it. */
@@ -32,43 +32,26 @@ export interface StartOptions {
   readonly restore?: PersistedState | undefined;
   /** Saves the state after every successful dispatch, for `persist` and `ChildHooks.kept`. */
   readonly keep?: boolean;
-  /**
-   * Controls how the final state is stored. With `true`, a durable actor stores it for `applyCompletionPolicy`. A function
-   * stores it itself; if that function throws, the actor crashes and keeps its last good state.
-   */
-  readonly storesResult?: boolean | ((view: MachineView) => void) | undefined;
+  /** Whether a durable actor stores its final state, for `applyCompletionPolicy`. A keyed actor always does. */
+  readonly storesResult?: boolean | undefined;
   /**
    * The child's mailbox. Events from the incarnation's subscriptions are posted there and come back through `deliver`.
    */
   readonly inbox?: { post(event: AnyEventObject): unknown } | undefined;
   /** Routes events to the other actors in the tree. Without it, all sends fail. */
   readonly reach?: ActorRouter | undefined;
-  /**
-   * Whether each dispatch is committed atomically and poison messages are quarantined, as for a singleton. If so, a
-   * deferred event stays in the store until it has been handled.
-   */
-  readonly isTransactional?: boolean | undefined;
-  /** The key of a keyed actor. */
-  readonly key?: string | undefined;
+  /** Set for a singleton or a keyed actor, whose dispatches are committed atomically. */
+  readonly transaction?: Transaction | undefined;
   /** When this definition took over a stored actor. New and edited schedules start then. The default is now. */
   readonly deployedAtMs?: number | undefined;
-  /**
-   * Returns the idempotency key for an action, or for the task with the path `taskPath`. `isRetry` is true if the task
-   * had already started before a restart.
-   */
-  readonly keyFor?: ((taskPath: string | undefined, isRetry: boolean) => Promise<string>) | undefined;
-  /**
-   * Discards the idempotency key of a task's previous run when a new run is queued. Otherwise, after a restart, the
-   * queued run would look like a retry and reuse that key.
-   */
-  readonly forgetKey?: ((taskPath: string) => void) | undefined;
 }
 
 /** The environment in which an incarnation runs. */
-export interface InstanceEnvironment
-  extends Pick<StartOptions, 'inbox' | 'key' | 'keyFor' | 'forgetKey' | 'reach' | 'storesResult' | 'isTransactional'> {
+export interface InstanceEnvironment extends Pick<StartOptions, 'inbox' | 'reach' | 'storesResult' | 'transaction'> {
   readonly world: RuntimeWorld;
   readonly log: Log;
+  /** The transaction again, if this is a keyed actor. */
+  readonly keyed: KeyedTransaction | undefined;
 }
 
 type Incarnation = Subscriber &
@@ -104,21 +87,21 @@ export const createParts = (
   savedState?: StateToRestore,
 ): InstanceParts => {
   const { definition } = owner;
+  const key = environment.keyed?.key ?? '';
   const scope = new Scope(environment.world.clock, owner);
   try {
     return runAttributedTo(owner, () => {
       const world = needsWorld(definition) ? createActorWorld(owner, environment, scope) : undefined;
-      const effects =
-        (world && (definition.effects?.(world, environment.key ?? '') as unknown as Effects)) ?? noEffects;
+      const effects = (world && (definition.effects?.(world, key) as unknown as Effects)) ?? noEffects;
       checkEffects(definition, effects);
-      const input = world && definition.input?.(world, environment.key ?? '');
+      const input = world && definition.input?.(world, key);
       const machine = withBoundEffects(definition);
       const stateToRestore = savedState && withRenewedContext({ ...definition, machine }, savedState, input);
       const engine = new Engine(machine, input, scope, owner, stateToRestore);
       if (definition.restore?.concurrency !== undefined)
         engine.limitTasks(
           (task) => findTaskSlots(definition, environment.world.random, task),
-          (path) => environment.forgetKey?.(path),
+          (path) => environment.keyed?.forgetIdempotencyKey(path),
         );
       if (owner.wantsEmitted) engine.setEmitForwarding(true);
       return { scope, world, effects, engine };
@@ -135,7 +118,7 @@ export const createParts = (
  */
 const createActorWorld = (
   owner: Incarnation,
-  { world, log, reach: router = nullRouter, keyFor: getIdempotencyKey }: InstanceEnvironment,
+  { world, log, reach: router = nullRouter, keyed }: InstanceEnvironment,
   scope: Scope,
 ) => {
   const recipients = createRecipients({ id: owner.id, reach: router, scope, unit: owner });
@@ -145,7 +128,7 @@ const createActorWorld = (
     log,
     ...recipients,
     pool: withJobRetries(recipients.pool, owner),
-    idempotencyKey: () => idempotencyKey(owner, getIdempotencyKey),
+    idempotencyKey: () => idempotencyKey(owner, keyed),
   };
   return actorWorld as unknown as SubscriberParts['world'];
 };
@@ -162,16 +145,16 @@ const withJobRetries =
     return { ...pool, run };
   };
 
-const idempotencyKey = async (owner: Incarnation, getIdempotencyKey: StartOptions['keyFor']): Promise<string> => {
+const idempotencyKey = async (owner: Incarnation, keyed: KeyedTransaction | undefined): Promise<string> => {
   const { id, effect } = owner;
-  if (getIdempotencyKey === undefined) throw new UnitStateError(id, 'has no idempotency keys: only keyed actors do');
+  if (keyed === undefined) throw new UnitStateError(id, 'has no idempotency keys: only keyed actors do');
   if (effect === undefined)
     throw new UnitStateError(
       id,
       'requested an idempotency key too late: an effect must request it before its first `await`',
     );
   // `effect` is the running task's path, or '' for an action, which has no path.
-  return getIdempotencyKey(effect || undefined, owner.isResuming);
+  return keyed.getIdempotencyKey(effect || undefined, owner.isResuming);
 };
 
 /** Creates the state saver, or returns undefined if this incarnation's state is never needed. */

@@ -16,6 +16,7 @@ import type { CommitWaiter, Ownership } from '../../../storage/actorStorage.ts';
 import { type Deferred, deferred } from '../../../timing/promises.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import { crashFields, UnitStateError } from '../../core/errors.ts';
+import type { DispatchResult } from '../../core/instance/dispatch.ts';
 import type { EventOutcome, FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
@@ -35,12 +36,10 @@ import { commitWaiterOf, runTask, settleTask, type Task } from './task.ts';
 import type { TimeSlices } from './timeSlices.ts';
 import type { WaitMonitor } from './waitMonitor.ts';
 
-/** The result of dispatching one event. If the actor threw, `error` holds the error message. */
-export type DispatchResult = {
-  readonly outcome: EventOutcome;
-  readonly error?: string | undefined;
+/** The result of a dispatch, with the reply and the resulting state if the sender has asked for them. */
+export interface RunnerResult extends DispatchResult {
   readonly result?: EventResult | undefined;
-};
+}
 
 /** Runs the user's machine for an activation. */
 export interface Runner {
@@ -54,7 +53,7 @@ export interface Runner {
    * Dispatches one event to the machine.
    * @throws if the machine did not start handling the event, in which case the sender must retry it
    */
-  dispatch(event: AnyEventObject, eventId: string, wantsResult?: boolean): Awaitable<DispatchResult>;
+  dispatch(event: AnyEventObject, eventId: string, wantsResult?: boolean): Awaitable<RunnerResult>;
   pause?(): void;
   resume?(): void;
   stop(): void;
@@ -367,7 +366,7 @@ export class Activation<R extends Runner> {
     return andThen(preparation, () => this.#dispatchAll(runner, batch));
   }
 
-  #dispatch(runner: R, event: AnyEventObject, id: string, batch: Batch, index: number): Awaitable<DispatchResult> {
+  #dispatch(runner: R, event: AnyEventObject, id: string, batch: Batch, index: number): Awaitable<RunnerResult> {
     const { name, world } = this.#options.host;
     const { tracing } = world;
     const { traces, wantsResults } = batch;
@@ -403,7 +402,7 @@ export class Activation<R extends Runner> {
         const deadLetterResult = wasIgnored
           ? deadLetterResultIfIgnored(host.definition.machine, batch, index)
           : undefined;
-        const { outcome, error, result }: DispatchResult = deadLetterResult ?? dispatch;
+        const { outcome, error, result }: RunnerResult = deadLetterResult ?? dispatch;
         // If the activation was aborted during the dispatch, the event is not to blame for the killed machine. Fail the
         // batch, so that the sender retries it with the next activation.
         if (this.hasEnded) throw this.#actorMovedError;
@@ -444,8 +443,8 @@ export class Activation<R extends Runner> {
     event: AnyEventObject,
     id: string,
     checkpoint: Checkpoint,
-    run: () => Awaitable<DispatchResult>,
-  ): Promise<DispatchResult> {
+    run: () => Awaitable<RunnerResult>,
+  ): Promise<RunnerResult> {
     const { host, ownership, token } = this.#options;
     const { crashMarks, finalState } = runner.record;
     const { crashes } = crashMarks.crashHistoryOf(event);
@@ -471,7 +470,7 @@ export class Activation<R extends Runner> {
   /**
    * Reports a quarantined poison message, which has either blocked a process (`hung`) or crashed several (`deadly`).
    */
-  reportQuarantined(record: ActorRecord, event: AnyEventObject, reason: 'hung' | 'deadly'): DispatchResult {
+  reportQuarantined(record: ActorRecord, event: AnyEventObject, reason: 'hung' | 'deadly'): RunnerResult {
     const { host, id } = this.#options;
     const fields = { unit: id, event: event.type, reason };
     if (reason === 'hung') host.world.log.error('event_hung', fields);

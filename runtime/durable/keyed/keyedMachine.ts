@@ -12,7 +12,9 @@ import type { Partition } from '../../../storage/actorStorage.ts';
 import type { ChildHooks } from '../../core/child/child.ts';
 import { describeExit, type ExitReason, isAbnormal } from '../../core/child/exitReason.ts';
 import { crashFields, errorCode, MachineStartError, toExitReason } from '../../core/errors.ts';
+import { type DispatchResult, toCrashResult } from '../../core/instance/dispatch.ts';
 import { Instance } from '../../core/instance/instance.ts';
+import type { KeyedTransaction } from '../../core/instance/transaction.ts';
 import type { MachineView, VisibleState } from '../../core/machine/view.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
 import type { RuntimeWorld } from '../../core/runtimeWorld.ts';
@@ -27,7 +29,7 @@ import {
 import { decodeValue, encodeValue, stateStartDepth } from '../../core/state/values.ts';
 import { countRestart } from '../../observability/metrics/metricsActor.ts';
 import { backoffDelayMs } from '../../options/backoff.ts';
-import type { Activation, ActivationHost, DispatchResult, Runner } from '../activation/activation.ts';
+import type { Activation, ActivationHost, Runner, RunnerResult } from '../activation/activation.ts';
 import type { ActorRecord } from '../activation/actorRecord.ts';
 import type { Awaitable } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
@@ -63,13 +65,23 @@ export interface KeyedMachineOptions {
   readonly scheduleStart: (delayMs: number) => void;
 }
 
+interface CurrentDispatch {
+  readonly id: string;
+  readonly event: AnyEventObject;
+  /** Collects the reply, if the event is a request. */
+  readonly reply: PendingReply | undefined;
+  /** How many idempotency keys the event's actions have requested. */
+  keyCount: number;
+}
+
 /** The code of the error with which a machine refuses its stored state (state/durable.ts). */
 const unreadableCode = 'STATE_UNREADABLE';
 
 /** A timer that keeps crashing the machine backs off after two attempts, so this limit is only a backstop. */
 const timerRestartsMax = 16;
 
-export class KeyedMachine implements Runner, ChildHooks {
+export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
+  readonly kind = 'keyed';
   record: ActorRecord;
   stored: StoredMachine;
   readonly #options: KeyedMachineOptions;
@@ -79,13 +91,9 @@ export class KeyedMachine implements Runner, ChildHooks {
   /** Whether the previous owner hung while it started this new actor. */
   #hungAtStart = false;
   #consecutiveFailures = 0;
+  /** Why the last incarnation exited, which explains a failed start. */
   #lastExit: ExitReason | undefined;
-  /** Why the instance did not accept the current event. */
-  #refusalReason: DeadLetterReason | undefined;
-  /** The event being dispatched, and how many idempotency keys its actions have requested. */
-  #currentDispatch: { readonly id: string; readonly event: AnyEventObject; keyCount: number } | undefined;
-  /** Collects the reply while a request's event is being dispatched. */
-  #reply: PendingReply | undefined;
+  #currentDispatch: CurrentDispatch | undefined;
   /** The encoded input of the request that is creating, or has created, the actor. */
   #input: unknown;
   /** The task whose idempotency key is being committed. */
@@ -95,6 +103,10 @@ export class KeyedMachine implements Runner, ChildHooks {
     this.#options = options;
     this.record = record;
     this.stored = new StoredMachine(record, options.host.definition, options.id, options.partition.clock);
+  }
+
+  get key(): string {
+    return this.record.key;
   }
 
   get dueMs(): number | undefined {
@@ -164,7 +176,7 @@ export class KeyedMachine implements Runner, ChildHooks {
     this.stored.input = input;
   }
 
-  dispatch(event: AnyEventObject, id: string, wantsResult = false): DispatchResult {
+  dispatch(event: AnyEventObject, id: string, wantsResult = false): RunnerResult {
     if (!wantsResult) return this.#dispatch(event, id, undefined);
     const reply = new PendingReply(this.#options.host.definition, event);
     const previousVersion = this.record.version;
@@ -190,32 +202,22 @@ export class KeyedMachine implements Runner, ChildHooks {
   }
 
   #dispatch(event: AnyEventObject, id: string, reply: PendingReply | undefined): DispatchResult {
-    const { record } = this;
-    if (this.#hungAtStart) return this.#options.activation.reportQuarantined(record, event, 'hung');
+    if (this.#hungAtStart) return this.#options.activation.reportQuarantined(this.record, event, 'hung');
     this.#lastExit = undefined;
     const instance = this.#startAndCatchUp();
-    this.#refusalReason = undefined;
-    this.#currentDispatch = { id, event, keyCount: 0 };
-    this.#reply = reply;
-    const isHandled =
-      (isResentInternalEvent(id) ? instance?.redeliver(event) : instance?.deliver(event, undefined, reply)) === true;
+    this.#currentDispatch = { id, event, reply, keyCount: 0 };
+    const result = instance?.dispatch(event, isResentInternalEvent(id), reply) ?? this.#resultWithoutMachine();
     this.#currentDispatch = undefined;
-    this.#reply = undefined;
-    const ranWithoutCrash = instance !== undefined && (this.#instance === instance || record.finalState !== undefined);
-    if (ranWithoutCrash) {
-      this.#consecutiveFailures = 0;
-      return this.#refusalReason === undefined
-        ? { outcome: isHandled }
-        : this.#handleFailure(event, this.#refusalReason);
-    }
-    const wasAlreadyFinished = record.finalState !== undefined && instance === undefined;
-    return this.#handleFailure(event, wasAlreadyFinished ? 'stopped' : 'crashed');
+    // After a crash, `exited` has already counted the failure and added a history step with the error.
+    if (result.outcome === 'crashed') return result;
+    if (instance !== undefined) this.#consecutiveFailures = 0;
+    if (typeof result.outcome === 'string') this.record.history?.recordFailure(event, result.outcome);
+    return result;
   }
 
-  #handleFailure(event: AnyEventObject, reason: DeadLetterReason): DispatchResult {
-    // After a crash, `exited` has already added a history step with the error.
-    if (reason !== 'crashed') this.record.history?.recordFailure(event, reason);
-    return { outcome: reason, error: this.#lastExit?.type === 'error' ? this.#lastExit.message : undefined };
+  /** Returns the result of an event for an actor that has finished or cannot start. */
+  #resultWithoutMachine(): DispatchResult {
+    return this.record.finalState === undefined ? toCrashResult(this.#lastExit) : { outcome: 'stopped' };
   }
 
   view(): MachineView {
@@ -291,11 +293,8 @@ export class KeyedMachine implements Runner, ChildHooks {
         input === undefined ? host.definition : { ...host.definition, input: () => decodeValue(input) };
       const instance = new Instance(definition, id, world, this, {
         reach: record.outbox.createRouter(() => this.#instance?.effect),
-        key: record.key,
+        transaction: this,
         deployedAtMs: record.store.has(record.stateKey) ? host.deployedAtMsOf(partition) : undefined,
-        keyFor: (task, isResumed) => this.#getIdempotencyKey(task, isResumed),
-        forgetKey: (task) => this.stored.forgetIdempotencyKey(task),
-        storesResult: (view) => this.#storeResult(view),
       });
       this.#instance = instance;
       const version = record.version;
@@ -335,36 +334,16 @@ export class KeyedMachine implements Runner, ChildHooks {
     this.#instance?.kill();
   }
 
+  // ── ChildHooks ────────────────────────────────────────────────────────────
+
   started(): void {}
 
   /**
-   * Handles an event that the machine did not process. The reason `crashed` means that a task or timer failed, and
-   * creates a dead letter. Any other reason is recorded as a refusal of the current event.
+   * Stores the dead letter of a task or a timer that has failed. An event that an activity sent to its own machine is
+   * dropped if the machine rejects it.
    */
   undelivered(event: AnyEventObject, reason: DeadLetterReason, cause?: string): void {
     if (reason === 'crashed') this.#addDeadLetter(event, cause);
-    else this.#refusalReason = reason;
-  }
-
-  /** Called after a successful dispatch. Adds its history steps and outgoing events to the next commit. */
-  dispatched(): void {
-    this.record.history?.recordSuccess();
-    this.record.acceptDispatch();
-  }
-
-  /** Called after a failed dispatch. Drops its outgoing events. */
-  discarded(): void {
-    this.record.discardDispatch();
-    this.record.history?.recordFailure();
-  }
-
-  emitted(event: AnyEventObject): void {
-    this.#options.activation.emit(this.record, event);
-  }
-
-  /** Records an error for the current request, and returns true if it is a business error rather than a crash. */
-  isExpected(error: unknown): boolean {
-    return this.#reply?.recordError(error) === true;
   }
 
   exited(reason: ExitReason): void {
@@ -372,16 +351,16 @@ export class KeyedMachine implements Runner, ChildHooks {
     const { log, metrics, random } = host.world;
     this.#instance = undefined;
     this.#lastExit = reason;
-    if (reason.type === 'normal') this.dispatched();
-    else this.discarded();
+    if (reason.type === 'normal') this.acceptDispatch();
+    else this.discardDispatch();
     if (reason.type === 'error' && reason.code === unreadableCode) {
       this.record.unreadableReason = reason.message.replace(/^.*?does not start without its state: /, '');
       return;
     }
     if (reason.type === 'killed' || !isAbnormal(reason)) return;
-    if (this.#reply?.isRefused === true) {
+    if (this.#currentDispatch?.reply?.isRefused === true) {
       // A business error only rolls the event back, so the timers and tasks resume without a backoff.
-      this.record.history?.recordFailure(this.#currentDispatch?.event, describeExit(reason));
+      this.record.history?.recordFailure(this.#currentDispatch.event, describeExit(reason));
       scheduleStart(0);
       return;
     }
@@ -398,13 +377,28 @@ export class KeyedMachine implements Runner, ChildHooks {
     activation.addDeadLetter(this.record, { event, id: randomId(host.world.random), reason: 'crashed', error });
   }
 
+  // ── KeyedTransaction ──────────────────────────────────────────────────────
+
+  acceptDispatch(): void {
+    this.record.history?.recordSuccess();
+    this.record.acceptDispatch();
+  }
+
+  discardDispatch(): void {
+    this.record.discardDispatch();
+    this.record.history?.recordFailure();
+  }
+
+  emit(event: AnyEventObject): void {
+    this.#options.activation.emit(this.record, event);
+  }
+
   /**
    * Stores the final state. An unstorable output is dropped and reported, so that the workflow does not run again.
    * @throws if the context cannot be stored
    */
-  #storeResult(view: MachineView): void {
+  storeResult(view: MachineView): void {
     const { host, id, partition } = this.#options;
-    this.#reply?.after(view, true);
     const atMs = partition.clock.now();
     const retention = retentionOf({ atMs }, host.settings.keepMs, atMs);
     const state = finalStateOf(host.definition, view);
@@ -424,7 +418,7 @@ export class KeyedMachine implements Runner, ChildHooks {
    * An action runs again only if its event is retried, so its key is derived from the event's id. A task restarts from
    * the stored state, so its key is random and is committed before the task receives it.
    */
-  async #getIdempotencyKey(task: string | undefined, isResumed: boolean): Promise<string> {
+  async getIdempotencyKey(task: string | undefined, isResumed: boolean): Promise<string> {
     const dispatch = this.#currentDispatch;
     if (task === undefined && dispatch !== undefined) return `${dispatch.id}.${++dispatch.keyCount}`;
     const { host, activation } = this.#options;
@@ -442,5 +436,9 @@ export class KeyedMachine implements Runner, ChildHooks {
     await activation.whenCommitted();
     this.#taskAwaitingKeyCommit = undefined;
     return key;
+  }
+
+  forgetIdempotencyKey(task: string): void {
+    this.stored.forgetIdempotencyKey(task);
   }
 }

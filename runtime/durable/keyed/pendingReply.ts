@@ -7,7 +7,7 @@ import { errorText, IsochronError } from '../../../protocol/errors.ts';
 import { isPromiseLike } from '../../../timing/promises.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { Replying, RequestError } from '../../core/definition/replies.ts';
-import type { DeliveryListener } from '../../core/instance/instance.ts';
+import type { DeliveryListener } from '../../core/instance/dispatch.ts';
 import type { MachineView } from '../../core/machine/view.ts';
 import { hasFailedAllGuards } from '../../core/machine/xstatePrivate.ts';
 import { warnOnce } from '../../options/warnings.ts';

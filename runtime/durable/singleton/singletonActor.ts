@@ -3,7 +3,8 @@
  * change is committed.
  *
  * The class is an adapter with two sides. The activation loop calls its `Runner` methods, such as `dispatch`. The
- * machine reports back through its `ChildHooks` methods, such as `started` and `exited`, as it would to a supervisor.
+ * machine marks the end of each dispatch through its `SingletonTransaction` methods, and reports its lifecycle through
+ * its `ChildHooks` methods, as it would to a supervisor.
  */
 import type { AnyEventObject } from 'xstate';
 import type { Bus } from '../../../bus/bus.ts';
@@ -20,14 +21,16 @@ import type { ChildHandle, ChildHooks, ProgramContext } from '../../core/child/c
 import { type ExitReason, isAbnormal } from '../../core/child/exitReason.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import { StartDeclinedError, toExitReason, UnitStateError } from '../../core/errors.ts';
+import type { DispatchResult } from '../../core/instance/dispatch.ts';
 import { Instance } from '../../core/instance/instance.ts';
+import type { SingletonTransaction } from '../../core/instance/transaction.ts';
 import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
 import type { RuntimeWorld } from '../../core/runtimeWorld.ts';
 import { type ActorIncarnationOptions, createActorIncarnation, IsolatedChild } from '../../isolation/isolatedUnit.ts';
-import { Activation, type DispatchResult, type Runner } from '../activation/activation.ts';
+import { Activation, type Runner } from '../activation/activation.ts';
 import { ActorRecord, type PendingRecord, type RecordOptions } from '../activation/actorRecord.ts';
-import type { Awaitable } from '../activation/awaitable.ts';
+import { type Awaitable, andThen } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
 import type { DeadLetterStore } from '../activation/deadLetters.ts';
 import { isResentInternalEvent } from '../activation/outcomes.ts';
@@ -65,22 +68,10 @@ export interface SingletonActorOptions
   readonly onEnding: () => void;
 }
 
-interface CurrentDispatch {
-  readonly id: string;
-  readonly event: AnyEventObject;
-  refusal?: DeadLetterReason;
-  /** Completes the dispatch. Set only if the event was handed to another thread or process. */
-  finish?: () => void;
-  /** Whether the machine's thread or process exited before it began the event, which must then be delivered again. */
-  isReturned?: true;
-  /** Whether the event has taken effect, even if a deferred event has failed since. */
-  isApplied?: true;
-  isUnhandled?: true;
-}
-
 const outboxPollMs = 50;
 
-export class SingletonActor implements Runner, ChildHooks {
+export class SingletonActor implements Runner, SingletonTransaction, ChildHooks {
+  readonly kind = 'singleton';
   readonly record: ActorRecord;
   readonly waits: WaitMonitor;
   /** The machine is always running, so nothing has to wake it. */
@@ -98,7 +89,7 @@ export class SingletonActor implements Runner, ChildHooks {
   readonly #ended = deferred<ExitReason | undefined>();
   /** Resolves when the machine has started, and is undefined from then on. */
   #startup: Deferred<void> | undefined = deferred();
-  #currentDispatch: CurrentDispatch | undefined;
+  #currentDispatch: { readonly id: string; readonly event: AnyEventObject } | undefined;
   #exitReason: ExitReason | undefined;
   #isEnding = false;
   #isStopping = false;
@@ -165,7 +156,7 @@ export class SingletonActor implements Runner, ChildHooks {
           incarnation,
           site: { ...context, world, reach: router },
           hooks: this,
-          isTransactional: true,
+          transaction: this,
         });
         this.machine.start?.();
       } catch (error) {
@@ -195,7 +186,13 @@ export class SingletonActor implements Runner, ChildHooks {
    * by an action.
    */
   get #runningEffect(): string | undefined {
-    return this.machine instanceof Instance || this.machine instanceof IsolatedChild ? this.machine.effect : undefined;
+    return this.#incarnation?.effect;
+  }
+
+  /** The machine, unless it is only the stub of a singleton that has already finished. */
+  get #incarnation(): Instance | IsolatedChild | undefined {
+    const { machine } = this;
+    return machine instanceof Instance || machine instanceof IsolatedChild ? machine : undefined;
   }
 
   /** Handles one event, and resolves once its effect is committed. @throws if the event must be delivered again */
@@ -246,32 +243,17 @@ export class SingletonActor implements Runner, ChildHooks {
   }
 
   dispatch(event: AnyEventObject, id: string): Awaitable<DispatchResult> {
-    const { machine } = this;
+    const machine = this.#incarnation;
     if (machine instanceof Instance && this.#options.ownership.isHeld) machine.fireOverdue();
     // Check the lease explicitly: if the process was suspended, the lease may have expired before its timer could fire.
-    if (this.#isEnding || !this.#options.ownership.isHeld || machine?.deliver === undefined)
-      throw this.#eventNotStartedError;
-    const current: CurrentDispatch = { id, event };
-    this.#currentDispatch = current;
-    const finishDispatch = (isAccepted: boolean): DispatchResult => {
-      const exit = this.#exitReason;
+    if (this.#isEnding || !this.#options.ownership.isHeld || machine === undefined) throw this.#eventNotStartedError;
+    this.#currentDispatch = { id, event };
+    return andThen(machine.dispatch(event, isResentInternalEvent(id)), (result) => {
       this.#currentDispatch = undefined;
-      if (current.isReturned) throw this.#eventNotStartedError;
-      const hasCrashed = exit !== undefined && isAbnormal(exit) && !current.isApplied;
-      this.lastOutcome = hasCrashed ? 'crashed' : (current.refusal ?? isAccepted);
-      return { outcome: this.lastOutcome, error: exit?.type === 'error' ? exit.message : undefined };
-    };
-    try {
-      const isAccepted = (isResentInternalEvent(id) ? machine.redeliver?.(event) : machine.deliver(event)) !== false;
-      if (machine.inFlight === undefined || current.refusal !== undefined) return finishDispatch(isAccepted);
-    } catch {
-      // The event cannot be copied to another thread or process, which the dead letter's reason reports.
-      current.refusal = 'unsendable';
-      return finishDispatch(false);
-    }
-    return new Promise<void>((resolve) => {
-      current.finish = resolve;
-    }).then(() => finishDispatch(current.isUnhandled !== true));
+      if (result === undefined) throw this.#eventNotStartedError;
+      this.lastOutcome = result.outcome;
+      return result;
+    });
   }
 
   get #eventNotStartedError(): Error {
@@ -310,29 +292,23 @@ export class SingletonActor implements Runner, ChildHooks {
     this.exited({ type: 'normal' });
   }
 
-  dispatched(): void {
+  acceptDispatch(): void {
     this.record.acceptDispatch();
     this.#activation.flush();
     if (this.#tasksFinished !== undefined && !this.#isRunningTask) this.#tasksFinished.resolve();
   }
 
+  discardDispatch(): void {
+    this.record.discardDispatch();
+  }
+
   /** Called when the current event has taken effect. */
   applied(): void {
     this.record.acceptDispatch();
-    if (this.#currentDispatch !== undefined) this.#currentDispatch.isApplied = true;
-  }
-
-  unhandled(): void {
-    if (this.#currentDispatch !== undefined) this.#currentDispatch.isUnhandled = true;
-  }
-
-  discarded(): void {
-    this.record.discardDispatch();
   }
 
   handled(): void {
     this.record.acceptDispatch();
-    this.#currentDispatch?.finish?.();
   }
 
   /** Stores an emitted event with the state, for listeners in all processes. */
@@ -348,25 +324,15 @@ export class SingletonActor implements Runner, ChildHooks {
     this.#isEnding = true;
   }
 
-  /**
-   * Records the refusal of the current event. A failed task or timer, which comes with a `cause`, gets its own dead
-   * letter instead.
-   */
+  /** Stores a dead letter that the machine has caused by itself, for example with a task or a timer that failed. */
   undelivered(event: AnyEventObject, reason: DeadLetterReason, cause?: string): void {
-    if (cause === undefined && this.#currentDispatch !== undefined) this.#currentDispatch.refusal = reason;
-    else {
-      const id = randomId(this.#options.context.world.random);
-      this.#activation.addDeadLetter(this.record, { event, id, reason, error: cause });
-    }
+    const id = randomId(this.#options.context.world.random);
+    this.#activation.addDeadLetter(this.record, { event, id, reason, error: cause });
   }
 
-  /** Receives the events that the machine did not handle before it exited. */
+  /** Receives the events that the machine had deferred when it exited. */
   returned(events: readonly AnyEventObject[]): void {
-    const current = this.#currentDispatch;
-    const wasNeverStarted = current?.finish !== undefined && events.at(-1) === current.event;
-    if (wasNeverStarted) current.isReturned = true;
-    const deferredEvents = wasNeverStarted ? events.slice(0, -1) : events;
-    if (deferredEvents.length > 0) this.#options.hooks.returned?.(deferredEvents);
+    if (events.length > 0) this.#options.hooks.returned?.(events);
   }
 
   exited(reason: ExitReason): void {
@@ -376,7 +342,6 @@ export class SingletonActor implements Runner, ChildHooks {
     else this.record.acceptDispatch();
     this.ending();
     this.#startup?.resolve();
-    this.#currentDispatch?.finish?.();
     this.#activation.flush();
     void this.#finish(reason);
   }

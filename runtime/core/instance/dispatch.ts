@@ -1,0 +1,40 @@
+/**
+ * The result of dispatching one event, for a caller that stores or acknowledges the event itself. An actor with a mailbox
+ * uses `deliver` instead, which reports dead letters to its supervisor.
+ */
+import type { AnyEventObject } from 'xstate';
+import type { ExitReason } from '../child/exitReason.ts';
+import type { MachineView } from '../machine/view.ts';
+import type { EventOutcome } from '../messaging/deadLetterQueue.ts';
+
+export interface DispatchResult {
+  readonly outcome: EventOutcome;
+  /** The error message, if the event has crashed the actor. */
+  readonly error?: string | undefined;
+}
+
+const handled: DispatchResult = { outcome: true };
+
+/** The usual result is shared, so that it costs no allocation. */
+export const toDispatchResult = (outcome: EventOutcome): DispatchResult => (outcome === true ? handled : { outcome });
+
+/** Returns the result of an event during which the actor exited abnormally. */
+export const toCrashResult = (reason: ExitReason | undefined): DispatchResult => ({
+  outcome: 'crashed',
+  error: reason?.type === 'error' ? reason.message : undefined,
+});
+
+/**
+ * Computes a request's reply inside its dispatch. An error from `before` or `after` crashes the instance before its state
+ * is saved.
+ */
+export interface DeliveryListener {
+  /** Called if the event does not match the schema in `accepts`. */
+  invalid(error: unknown): void;
+  /** Called before the transition, with the event as parsed by `accepts`. */
+  before(event: AnyEventObject, view: MachineView): void;
+  /** Called after the transition, unless the machine has crashed. */
+  after(view: MachineView, isHandled: boolean): void;
+  /** Receives the error that ends the dispatch. Returns true if it is a business error, which is not logged as a crash. */
+  recordError(error: unknown): boolean;
+}

@@ -1,0 +1,40 @@
+/**
+ * Connects the instance of a singleton or a keyed actor to the record in which its activation collects the next commit
+ * (runtime/durable/activation/). Timers and task results start dispatches that have no caller, so the instance itself
+ * says which dispatches belong in that commit.
+ */
+import type { AnyEventObject } from 'xstate';
+import type { MachineView } from '../machine/view.ts';
+
+export type Transaction = SingletonTransaction | KeyedTransaction;
+
+interface DispatchBoundary {
+  /** The machine has handled an event, a delay or a task result. The events that it sent belong in the next commit. */
+  acceptDispatch(): void;
+  /** The last dispatch has failed, so the events that it sent must be dropped. The instance may or may not exit. */
+  discardDispatch(): void;
+}
+
+/** A singleton's deferred events stay in the store until they have been handled. */
+export interface SingletonTransaction extends DispatchBoundary {
+  readonly kind: 'singleton';
+}
+
+export interface KeyedTransaction extends DispatchBoundary {
+  readonly kind: 'keyed';
+  readonly key: string;
+  /** Receives an emitted event, in a dispatch that may still fail. */
+  emit(event: AnyEventObject): void;
+  /** Stores the final state. If it throws, the actor crashes and keeps its last good state. */
+  storeResult(view: MachineView): void;
+  /**
+   * Returns the idempotency key for an action, or for the task with the path `taskPath`. `isRetry` is true if the task
+   * had already started before a restart.
+   */
+  getIdempotencyKey(taskPath: string | undefined, isRetry: boolean): Promise<string>;
+  /**
+   * Discards the idempotency key of a task's previous run when a new run is queued. Otherwise, after a restart, the
+   * queued run would look like a retry and reuse that key.
+   */
+  forgetIdempotencyKey(taskPath: string): void;
+}
