@@ -88,6 +88,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   currentEvent: AnyEventObject | undefined;
   /** The effect that is running synchronously: a task's path, or `''` for an action. */
   effect: string | undefined;
+  /** What the last crash threw. The exit reason holds only its text. */
+  crashError: unknown;
   readonly #environment: InstanceEnvironment;
   readonly #hooks: ChildHooks;
   readonly #status: ActorStatus;
@@ -496,6 +498,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
       log.warn('late_error', fields);
       return;
     }
+    this.crashError = error;
     const crashLocation = { state: this.#status.state, event: this.currentEvent?.type ?? '' };
     if (this.#delivery?.listener?.recordError(error) !== true) {
       log.error('actor_crashed', { ...fields, ...crashLocation, ...(isRejection && { unhandled: 'rejection' }) });

@@ -29,9 +29,13 @@ import { isRecoverable, readSetAside, type SetAsideState, setAsideEntries } from
 import { copyState, type StateCopy, UnstorableError } from './values.ts';
 
 /** An actor's stored state is unusable, and its definition forbids starting from scratch. */
-class StateUnreadableError extends IsochronError {
+export class StateUnreadableError extends IsochronError {
+  /** Why the state is unusable. */
+  readonly reason: string;
+
   constructor(id: string, reason: string) {
     super('STATE_UNREADABLE', 500, `'${id}' does not start without its state: ${reason}`, { details: { id } });
+    this.reason = reason;
   }
 }
 

@@ -11,13 +11,14 @@ import { ownValue } from '../../../protocol/ownValue.ts';
 import type { Partition } from '../../../storage/actorStorage.ts';
 import type { ChildHooks } from '../../core/child/child.ts';
 import { describeExit, type ExitReason, isAbnormal } from '../../core/child/exitReason.ts';
-import { crashFields, errorCode, MachineStartError, toExitReason } from '../../core/errors.ts';
+import { crashFields, MachineStartError, toExitReason } from '../../core/errors.ts';
 import { type DispatchResult, toCrashResult } from '../../core/instance/dispatch.ts';
 import { Instance } from '../../core/instance/instance.ts';
 import type { KeyedTransaction } from '../../core/instance/transaction.ts';
 import type { MachineView, VisibleState } from '../../core/machine/view.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
 import type { RuntimeWorld } from '../../core/runtimeWorld.ts';
+import { StateUnreadableError } from '../../core/state/durable.ts';
 import {
   finalStateOf,
   finalViewOf,
@@ -27,6 +28,7 @@ import {
   withoutOutput,
 } from '../../core/state/finished.ts';
 import { decodeValue, encodeValue, stateStartDepth } from '../../core/state/values.ts';
+import { withoutSecrets } from '../../observability/log/redact.ts';
 import { countRestart } from '../../observability/metrics/metricsActor.ts';
 import { backoffDelayMs } from '../../options/backoff.ts';
 import type { Activation, ActivationHost, Runner, RunnerResult } from '../activation/activation.ts';
@@ -73,9 +75,6 @@ interface CurrentDispatch {
   /** How many idempotency keys the event's actions have requested. */
   keyCount: number;
 }
-
-/** The code of the error with which a machine refuses its stored state (state/durable.ts). */
-const unreadableCode = 'STATE_UNREADABLE';
 
 /** A timer that keeps crashing the machine backs off after two attempts, so this limit is only a backstop. */
 const timerRestartsMax = 16;
@@ -309,9 +308,9 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
         record.version = version;
       if (this.#instance === instance) record.history?.recordStart(instance.look());
     } catch (error) {
-      if (errorCode(error) !== unreadableCode)
+      if (!(error instanceof StateUnreadableError))
         host.world.log.error('actor_crashed', { unit: id, ...crashFields(error) });
-      this.exited(toExitReason(error));
+      this.#onExited(toExitReason(error), error);
     }
   }
 
@@ -347,14 +346,18 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
   }
 
   exited(reason: ExitReason): void {
+    this.#onExited(reason, this.#instance?.crashError);
+  }
+
+  #onExited(reason: ExitReason, error: unknown): void {
     const { host, id, activation, partition, scheduleStart } = this.#options;
     const { log, metrics, random } = host.world;
     this.#instance = undefined;
     this.#lastExit = reason;
     if (reason.type === 'normal') this.acceptDispatch();
     else this.discardDispatch();
-    if (reason.type === 'error' && reason.code === unreadableCode) {
-      this.record.unreadableReason = reason.message.replace(/^.*?does not start without its state: /, '');
+    if (reason.type === 'error' && error instanceof StateUnreadableError) {
+      this.record.unreadableReason = withoutSecrets(error.reason);
       return;
     }
     if (reason.type === 'killed' || !isAbnormal(reason)) return;

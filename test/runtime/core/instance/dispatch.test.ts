@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { type AnyEventObject, setup } from 'xstate';
 import { z } from 'zod';
-import { activity } from '../../../../index.ts';
+import { activity, IsochronError } from '../../../../index.ts';
 import { restartable } from '../../../support/durable/restarts.ts';
 
 test.each(['singleton', 'keyed'] as const)(
@@ -23,3 +23,16 @@ test.each(['singleton', 'keyed'] as const)(
     expect(await it.deadLetters()).not.toContainEqual({ type: 'open' });
   },
 );
+
+test("a keyed actor that crashes on another actor's unreadable state can still read its own", async () => {
+  const readOther = (): never => {
+    throw new IsochronError('STATE_UNREADABLE', 409, "'other' is waiting for a process that can read its state");
+  };
+  const machine = setup({}).createMachine({
+    initial: 'closed',
+    states: { closed: { on: { read: { actions: readOther }, open: 'open' } }, open: {} },
+  });
+  const it = await restartable('keyed', machine);
+  expect(await it.send('read')).toBe(false);
+  expect(await it.send('open')).toBe(true);
+});
