@@ -78,6 +78,9 @@ const keyChecksum = (key: string): number => {
 
 const checksum = (key: string, body: Uint8Array): number => crc32(body, keyChecksum(key));
 
+const invalidValueError = (file: string, key: string, problem: string): StoreError =>
+  new StoreError('STORE_INVALID', file, `${key}: ${problem}`, undefined, { problem });
+
 /** @throws StoreError `STORE_INVALID` for a value that the store cannot hold */
 export const encodeEntry = (
   file: string,
@@ -88,7 +91,7 @@ export const encodeEntry = (
 ): Uint8Array => {
   checkKey(file, key);
   const problem = findUnstorable(value, 0);
-  if (problem) throw new StoreError('STORE_INVALID', file, `${key}: value${problem}`);
+  if (problem) throw invalidValueError(file, key, `value${problem}`);
   return encodeValidEntry(file, key, value, bytesMax, slabs);
 };
 
@@ -106,7 +109,7 @@ export const encodeValidEntry = (
   const entry = encodePlain(value, checksumBytes, slabs);
   const bytes = entry.length - checksumBytes;
   if (bytes > bytesMax) {
-    throw new StoreError('STORE_INVALID', file, `${key}: ${bytes} bytes exceed the ${bytesMax} a value may have`);
+    throw invalidValueError(file, key, `${bytes} bytes exceed the ${bytesMax} a value may have`);
   }
   return withChecksum(key, entry);
 };

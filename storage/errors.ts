@@ -35,13 +35,22 @@ export const storeErrorCodes = Object.keys(statusByCode) as readonly StoreErrorC
 
 export class StoreError extends IsochronError {
   declare readonly code: StoreErrorCode;
+  /** The message without the file. */
+  readonly reason: string;
 
   /** @param file the store's path, or `:memory:` */
-  constructor(code: StoreErrorCode, file: string, message: string, cause?: unknown) {
+  constructor(
+    code: StoreErrorCode,
+    file: string,
+    message: string,
+    cause?: unknown,
+    details?: IsochronError['details'],
+  ) {
     super(code, statusByCode[code], `${file}: ${message}`, {
-      details: { file },
+      details: { file, ...details },
       ...(cause === undefined ? {} : { cause }),
     });
+    this.reason = message;
   }
 }
 
