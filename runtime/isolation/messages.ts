@@ -17,6 +17,8 @@ import type { EventOutcome } from '../core/messaging/deadLetterQueue.ts';
 /** A serialised error. The receiver identifies it by its code. */
 export interface SerializedError {
   readonly message: string;
+  /** Set only for a `StoreError`. */
+  readonly storeReason?: string;
   /** The error's code, status and details. Set only for an `IsochronError`. */
   readonly coded?: {
     readonly code: string;

@@ -6,7 +6,7 @@
 import { serialize } from 'node:v8';
 import type { Transferable } from 'node:worker_threads';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
-import { StoreError, type StoreErrorCode, storeErrorCodes } from '../../storage/errors.ts';
+import { StoreError, type StoreErrorCode } from '../../storage/errors.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import { withoutLiveRefs } from '../core/state/actorRefs.ts';
 import { toPlainData } from '../observability/plain.ts';
@@ -19,17 +19,19 @@ import { getTransferList } from './transfer.ts';
 export const serializeError = (error: unknown): SerializedError => {
   if (!(error instanceof IsochronError)) return { message: errorText(error) };
   const { code, status, details, message } = error;
-  return { message, coded: { code, status, details } };
+  return {
+    message,
+    coded: { code, status, details },
+    ...(error instanceof StoreError && { storeReason: error.reason }),
+  };
 };
 
 /** Rebuilds an error with the same code. Only store errors keep their class, because actors check for that class. */
-export const deserializeError = ({ message, coded: errorFields }: SerializedError): Error => {
+export const deserializeError = ({ message, storeReason, coded: errorFields }: SerializedError): Error => {
   if (errorFields === undefined) return new Error(message);
   const { code, status, details } = errorFields;
-  if ((storeErrorCodes as readonly string[]).includes(code)) {
-    const file = String(details.file ?? '');
-    return new StoreError(code as StoreErrorCode, file, message.replace(`${file}: `, ''));
-  }
+  if (storeReason !== undefined)
+    return new StoreError(code as StoreErrorCode, String(details.file), storeReason, undefined, details);
   return new IsochronError(code, status, message, { details });
 };
 

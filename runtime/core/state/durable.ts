@@ -302,7 +302,7 @@ export class DurableState {
       this.#stagedDeferredEvents = undefined;
     } catch (error) {
       if (error instanceof StoreError && error.code === 'STORE_INVALID')
-        throw this.#unstorableError(error.message.split(`${key}: `).at(-1));
+        throw this.#unstorableError(String(error.details.problem ?? error.message));
       this.#reportStoreFailure(error);
       return;
     }
@@ -394,7 +394,7 @@ export class DurableState {
     }
   }
 
-  #unstorableError(reason: string | undefined): DefinitionError {
+  #unstorableError(reason: string): DefinitionError {
     return new DefinitionError(this.#definition.name, 'durable', `state cannot be stored: ${reason}`);
   }
 
