@@ -31,8 +31,6 @@ const statusByCode = {
 
 export type StoreErrorCode = keyof typeof statusByCode;
 
-export const storeErrorCodes = Object.keys(statusByCode) as readonly StoreErrorCode[];
-
 export class StoreError extends IsochronError {
   declare readonly code: StoreErrorCode;
   /** The message without the file. */
