@@ -6,8 +6,8 @@
  * The loop awaits only what is really asynchronous. With a synchronous store and an inline machine, an event is
  * therefore durable when `handle` returns, which singletons on SQLite promise.
  *
- * Terms: the *record* is everything that is stored for one actor (actorRecord.ts). A *task* is one item in the loop's
- * queue, such as a batch of events, and a *round* is the group of tasks that share one commit. *Crash marks* identify
+ * Terms: the *record* is everything that is stored for one actor (actorRecord.ts). An *operation* is one item in the loop's
+ * queue, such as a batch of events, and a *round* is the group of operations that share one commit. *Crash marks* identify
  * events that may be killing the process (quarantine.ts).
  */
 import type { AnyEventObject } from 'xstate';
@@ -29,10 +29,10 @@ import { type Batch, eventIdOf } from './batch.ts';
 import { type DeadLetterStore, isStoredReason } from './deadLetters.ts';
 import { DelayedCommit, isRefusedWrite } from './delayedCommit.ts';
 import { deadLetterResultIfIgnored, dropsLateEvents } from './eventHandlers.ts';
+import { commitWaiterOf, type Operation, runOperation, settleOperation } from './operation.ts';
 import { isRequest, isResentDeadLetter, isResentInternalEvent } from './outcomes.ts';
 import { type PoisonMessageIsolator, recordedCrashesMax } from './quarantine.ts';
 import type { SenderSweep } from './senderSweep.ts';
-import { commitWaiterOf, runTask, settleTask, type Task } from './task.ts';
 import type { TimeSlices } from './timeSlices.ts';
 import type { WaitMonitor } from './waitMonitor.ts';
 
@@ -107,9 +107,9 @@ export class Activation<R extends Runner> {
   /** Runs the actor's machine. Undefined until the record has been loaded. */
   runner: R | undefined;
   readonly #options: ActivationOptions<R>;
-  readonly #tasks: Task<R>[] = [];
-  /** The tasks that share the commit in progress. */
-  #round: readonly Task<R>[] = [];
+  readonly #operations: Operation<R>[] = [];
+  /** The operations that share the commit in progress. */
+  #round: readonly Operation<R>[] = [];
   #phase: 'idle' | 'busy' | 'ended' = 'idle';
   /** Set while the activation is paused because its ownership is in doubt. Resolves when it resumes or ends. */
   #pauseEnded: Deferred<void> | undefined;
@@ -172,7 +172,7 @@ export class Activation<R extends Runner> {
 
   /** Runs a function between two dispatches, and resolves with its result once everything up to then is committed. */
   execute<T>(run: (runner: R) => Awaitable<T>): Promise<T> {
-    return new Promise<T>((resolve, reject) => this.#enqueue({ run, resolve, reject } as Task<R>));
+    return new Promise<T>((resolve, reject) => this.#enqueue({ run, resolve, reject } as Operation<R>));
   }
 
   /** Resolves once everything up to now is committed. Unlike `execute`, it waits for a store that is full. */
@@ -180,10 +180,11 @@ export class Activation<R extends Runner> {
     return new Promise((resolve, reject) => this.#enqueue({ run: () => undefined, resolve, reject, source: 'actor' }));
   }
 
-  #enqueue(task: Task<R>): void {
-    if (this.hasEnded) task.reject(this.#actorMovedError);
-    else if (this.#delayedCommit !== undefined && task.source !== 'actor') task.reject(this.#delayedCommit.error);
-    else this.#tasks.push(task);
+  #enqueue(operation: Operation<R>): void {
+    if (this.hasEnded) operation.reject(this.#actorMovedError);
+    else if (this.#delayedCommit !== undefined && operation.source !== 'actor')
+      operation.reject(this.#delayedCommit.error);
+    else this.#operations.push(operation);
     this.flush();
   }
 
@@ -202,7 +203,7 @@ export class Activation<R extends Runner> {
           resolve(this.#deadLetterOversizedBatch(batch, error).then((outcomes) => reply(outcomes, undefined, error)));
       };
       const source = batch.origins === undefined ? 'caller' : 'outbox';
-      this.#enqueue({ run, resolve, reject: fail, waiter, source } as Task<R>);
+      this.#enqueue({ run, resolve, reject: fail, waiter, source } as Operation<R>);
     });
   }
 
@@ -228,7 +229,7 @@ export class Activation<R extends Runner> {
   async #loop(): Promise<void> {
     this.#phase = 'busy';
     try {
-      while (!this.hasEnded && (this.#tasks.length > 0 || this.runner?.record.isChanged === true)) {
+      while (!this.hasEnded && (this.#operations.length > 0 || this.runner?.record.isChanged === true)) {
         if (this.runner === undefined) {
           const loaded = this.#options.load();
           this.#attachRunner(loaded instanceof Promise ? await loaded : loaded);
@@ -237,8 +238,8 @@ export class Activation<R extends Runner> {
         const slice = this.#options.host.timeSlices?.enter();
         if (slice !== undefined) await slice;
         if (this.hasEnded) break;
-        const tasksInCommit = this.#tasks[0]?.needsOwnCommit ? 1 : this.#tasks.length;
-        const round = this.#tasks.splice(0, tasksInCommit);
+        const operationsInCommit = this.#operations[0]?.needsOwnCommit ? 1 : this.#operations.length;
+        const round = this.#operations.splice(0, operationsInCommit);
         this.#round = round;
         const { runner } = this;
         try {
@@ -250,7 +251,7 @@ export class Activation<R extends Runner> {
           const pendingWrite = this.#beginCommit(runner, round);
           if (pendingWrite instanceof Promise) await pendingWrite;
           if (pendingWrite !== false) runner.record.onCommitted();
-          for (const task of round) settleTask(task);
+          for (const operation of round) settleOperation(operation);
         } catch (error) {
           // Yield once, so that the failure is handled after the sender's call has returned, even with a synchronous
           // store.
@@ -264,7 +265,7 @@ export class Activation<R extends Runner> {
       for (const { reject } of this.#round) reject(error);
       // An activation that ended while it waited for the lock has acquired it since, and `abort` would not release it.
       this.#releaseSuspectLockIfHeld();
-      // The queued tasks did not cause the record to be too large, so give them the default error, which makes their
+      // The queued operations did not cause the record to be too large, so give them the default error, which makes their
       // senders retry.
       this.abort(error instanceof RecordTooLargeError ? undefined : error);
       this.#options.onFailure(error);
@@ -283,21 +284,23 @@ export class Activation<R extends Runner> {
     return this.#whenActive() ?? record.letters.firstAttempt;
   }
 
-  /** Runs the tasks that share a commit, in order. Their callers get the results only after that commit. */
-  #runRound(runner: R, round: readonly Task<R>[]): Awaitable<void> {
-    return forEachSequentially(round, (task) => andThen(this.#whenActive(), () => runTask(task, runner)));
+  /** Runs the operations that share a commit, in order. Their callers get the results only after that commit. */
+  #runRound(runner: R, round: readonly Operation<R>[]): Awaitable<void> {
+    return forEachSequentially(round, (operation) =>
+      andThen(this.#whenActive(), () => runOperation(operation, runner)),
+    );
   }
 
-  /** Reloads the record, and gives each task a commit of its own to find out which one makes the record too large. */
-  #retrySeparately(round: readonly Task<R>[], error: unknown): void {
+  /** Reloads the record, and gives each operation a commit of its own to find out which one makes the record too large. */
+  #retrySeparately(round: readonly Operation<R>[], error: unknown): void {
     if (!(error instanceof RecordTooLargeError) || round.length <= 1 || this.hasEnded) throw error;
     if (this.runner !== undefined) this.#discard(this.runner);
     this.runner = undefined;
-    this.#tasks.unshift(...round.map((task) => ({ ...task, needsOwnCommit: true })));
+    this.#operations.unshift(...round.map((operation) => ({ ...operation, needsOwnCommit: true })));
   }
 
   /** Starts writing the record. Returns false if it has no changes to write. */
-  #beginCommit(runner: R, round: readonly Task<R>[]): Awaitable<void> | false {
+  #beginCommit(runner: R, round: readonly Operation<R>[]): Awaitable<void> | false {
     const { record } = runner;
     if (!record.isChanged) return false;
     const pending = record.beginCommit(runner.dueMs !== undefined);
@@ -327,8 +330,8 @@ export class Activation<R extends Runner> {
     if (!isRefusedWrite(error) || this.hasEnded || this.#isDraining) throw error;
     onDelayed(error);
     this.#delayedCommit = new DelayedCommit(error, ownership.clock, host.waits);
-    for (const task of round) if (task.source !== 'actor') task.reject(error);
-    for (const task of this.#tasks.splice(0)) this.#enqueue(task);
+    for (const operation of round) if (operation.source !== 'actor') operation.reject(error);
+    for (const operation of this.#operations.splice(0)) this.#enqueue(operation);
     try {
       await this.#delayedCommit.run(round, write);
     } finally {
@@ -505,7 +508,7 @@ export class Activation<R extends Runner> {
   }
 
   /**
-   * Commits the checkpoint plus the current crash marks, and no other changes. Only a task in this activation's queue
+   * Commits the checkpoint plus the current crash marks, and no other changes. Only an operation in this activation's queue
    * may call it.
    */
   async commitCrashMarks(record: ActorRecord, { snapshot, dueMs }: Checkpoint): Promise<void> {
@@ -589,7 +592,7 @@ export class Activation<R extends Runner> {
   /** Ends the activation at once and discards what is not committed, because another process may run the actor. */
   abort(error: unknown = this.#actorMovedError): void {
     if (this.#end() && this.runner !== undefined) this.#discard(this.runner);
-    for (const { reject } of this.#tasks.splice(0)) reject(error);
+    for (const { reject } of this.#operations.splice(0)) reject(error);
   }
 
   #end(): boolean {

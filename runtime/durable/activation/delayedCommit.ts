@@ -14,7 +14,7 @@ import { deferred } from '../../../timing/promises.ts';
 import { settlesWithin } from '../../../timing/waiting.ts';
 import { eventTimeoutMs } from '../keyed/retryBudget.ts';
 import type { Awaitable } from './awaitable.ts';
-import type { Task } from './task.ts';
+import type { Operation } from './operation.ts';
 import type { WaitMonitor } from './waitMonitor.ts';
 
 const retryBackoff = { minMs: 50, maxMs: 2_000 };
@@ -39,9 +39,9 @@ export class DelayedCommit {
   }
 
   /** @throws the store's error if the commit is abandoned */
-  async run<R>(round: readonly Task<R>[], write: () => Awaitable<void>): Promise<void> {
+  async run<R>(round: readonly Operation<R>[], write: () => Awaitable<void>): Promise<void> {
     const clock = this.#clock;
-    const has = (source: Task<R>['source']): boolean => round.some((task) => task.source === source);
+    const has = (source: Operation<R>['source']): boolean => round.some((operation) => operation.source === source);
     const endMs = has('caller') && !has('outbox') ? clock.elapsed() + eventTimeoutMs : Number.POSITIVE_INFINITY;
     const wait = this.#waits.begin(`a state cannot be stored: ${errorText(this.error)}`);
     try {
