@@ -105,8 +105,8 @@ export type { Access, AccessGrant } from './runtime/gateway/access.ts';
 export { type ExposedActors, type HttpHandlerOptions, httpHandler } from './runtime/gateway/http.ts';
 export { transfer } from './runtime/isolation/transfer.ts';
 export { defineJob, type JobOptions, type JobRun } from './runtime/jobs/defineJob.ts';
+export { PoolStoppedError, ProgramDiedError, QueueFullError, WorkerDiedError } from './runtime/jobs/jobCall.ts';
 export { type JobsOptions, jobs } from './runtime/jobs/jobs.ts';
-export { PoolStoppedError, ProgramDiedError, QueueFullError, WorkerDiedError } from './runtime/jobs/task.ts';
 export {
   type Check,
   checkTree,

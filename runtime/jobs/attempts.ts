@@ -17,7 +17,7 @@ import { isAbortedByActorExit } from '../core/instance/scope.ts';
 import type { KeyedActors } from '../core/messaging/keyedActors.ts';
 import { crashesMax } from '../durable/activation/quarantine.ts';
 import { attemptingProcessesKey, tokenOf } from '../durable/record.ts';
-import { ProgramDiedError } from './task.ts';
+import { ProgramDiedError } from './jobCall.ts';
 
 /**
  * The store key for the number of attempts after the first. Version 0.3 reads only this count, and not the process ids.

@@ -24,7 +24,7 @@ import { encodeWithSizeLimit, recordBytesMax, tokenOf } from '../durable/record.
 import type { ChildDefinition } from '../supervisor/tree.ts';
 import { type AttemptCounts, type AttemptEvent, JobAttempts, type RunningJobs } from './attempts.ts';
 import { deserializeFailure, type SerializedFailure, serializeFailure } from './defineJob.ts';
-import type { TaskOptions } from './task.ts';
+import type { JobCallOptions } from './jobCall.ts';
 
 interface JobContext {
   readonly input?: unknown;
@@ -93,7 +93,7 @@ interface JobStorageOptions {
 
 interface OwningPool {
   /** Runs a job in one of this process's workers. */
-  readonly run: (input: unknown, options: TaskOptions) => Promise<unknown>;
+  readonly run: (input: unknown, options: JobCallOptions) => Promise<unknown>;
   readonly runningJobs: RunningJobs;
   /** Returns the keyed actors of the pool's jobs, once they are available. */
   readonly actors: () => KeyedActors | undefined;

@@ -3,7 +3,7 @@
 import { describeExit, type ExitReason } from '../core/child/exitReason.ts';
 import type { RuntimeWorld } from '../core/runtimeWorld.ts';
 import type { Counter, Histogram } from '../world/world.ts';
-import type { TaskOutcome } from './task.ts';
+import type { JobCallOutcome } from './jobCall.ts';
 
 const secondsPerMs = 1e-3;
 
@@ -28,7 +28,7 @@ export class JobMeters {
     this.#unregister = metrics.beforeRead(() => this.#updateGauges(readCounts()));
   }
 
-  recordOutcome(outcome: TaskOutcome, durationMs: number): void {
+  recordOutcome(outcome: JobCallOutcome, durationMs: number): void {
     this.#durationHistogram.observe(durationMs * secondsPerMs);
     if (outcome === 'done') {
       this.counts.done++;

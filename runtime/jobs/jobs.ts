@@ -13,8 +13,8 @@ import { optionTable } from '../options/table.ts';
 import { type ChildDefinition, type ChildOptions, program } from '../supervisor/tree.ts';
 import { workerDefinition } from './defineJob.ts';
 import { cancelDurableJob, type DurableJobMachine, restartFailedJob, runDurableJob } from './durableJobs.ts';
+import { PoolStoppedError } from './jobCall.ts';
 import { JobPool } from './pool.ts';
-import { PoolStoppedError } from './task.ts';
 
 export interface JobsOptions
   extends Pick<ChildOptions, 'name' | 'restart' | 'shutdown' | 'backoff' | 'heapMb' | 'hungAfterMs'> {

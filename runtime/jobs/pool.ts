@@ -4,8 +4,8 @@
  *
  * Trade-off: `restart` and `kill` apply to the whole pool, and not to a single worker.
  *
- * A task is one call of `run`. A durable job is a job with an `id`, which is stored as a keyed actor (durableJobs.ts)
- * and submits its task to this pool.
+ * Each call of `run` is a `JobCall`. A durable job is a job with an `id`, which is stored as a keyed actor (durableJobs.ts)
+ * and submits its call to this pool.
  */
 
 import type { Clock, Timer } from '../../timing/clock.ts';
@@ -23,17 +23,17 @@ import { startProgram } from '../supervisor/tree.ts';
 import { RunningJobs } from './attempts.ts';
 import { deserializeFailure, type JobReport } from './defineJob.ts';
 import { defineDurableJobs } from './durableJobs.ts';
-import { JobMeters } from './jobMeters.ts';
 import {
   AbortListeners,
+  JobCall,
+  type JobCallOptions,
+  type JobCallOutcome,
+  JobCallQueue,
   PoolStoppedError,
   QueueFullError,
-  Task,
-  type TaskOptions,
-  type TaskOutcome,
-  TaskQueue,
   WorkerDiedError,
-} from './task.ts';
+} from './jobCall.ts';
+import { JobMeters } from './jobMeters.ts';
 import { Worker, type WorkerHooks, type WorkerOptions } from './worker.ts';
 
 /** A cancelled job has this many milliseconds to react to its signal before its worker is replaced. */
@@ -60,7 +60,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
   readonly #options: PoolOptions;
   readonly #context: ProgramContext;
   readonly #hooks: ChildHooks;
-  readonly #queue: TaskQueue;
+  readonly #queue: JobCallQueue;
   readonly #workers: readonly Worker[];
   readonly #meters: JobMeters;
   readonly #abortListeners = new AbortListeners();
@@ -68,8 +68,8 @@ export class JobPool implements ChildHandle, WorkerHooks {
   readonly #durableJobs: ChildHandle | undefined;
   readonly runningDurableJobs = new RunningJobs();
   #areDurableJobsUp = false;
-  /** The backoff timers, each with the task to retry, or undefined if it restarts a worker. */
-  readonly #backoffTimers = new Map<Timer, Task | undefined>();
+  /** The backoff timers, each with the call to retry, or undefined if it restarts a worker. */
+  readonly #backoffTimers = new Map<Timer, JobCall | undefined>();
   #state: PoolState = { phase: 'starting' };
   #lastCallId = 0;
 
@@ -78,7 +78,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
     this.#options = options;
     this.#context = context;
     this.#hooks = hooks;
-    this.#queue = new TaskQueue(options.queue);
+    this.#queue = new JobCallQueue(options.queue);
     this.#meters = new JobMeters(context.world, options.job.name, () => this.status());
     const workerIds = Array.from({ length: options.workers }, (_, index) => `${context.id}-${index + 1}`);
     this.#workers = workerIds.map((id) => new Worker(id, { ...options, site: context }, this));
@@ -94,7 +94,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
   }
 
   #createDurableJobs(keepMs: number): ChildHandle {
-    const run = (input: unknown, options: TaskOptions) => this.run(input, { ...options, isDurable: true });
+    const run = (input: unknown, options: JobCallOptions) => this.run(input, { ...options, isDurable: true });
     const actors = () => (this.#isOpen ? this.byKey : undefined);
     const hooks: ChildHooks = {
       started: () => {
@@ -136,41 +136,44 @@ export class JobPool implements ChildHandle, WorkerHooks {
   }
 
   status(): PoolStatus {
-    const workers = this.#workers.map(({ id, isUp, task, incarnation, pid }) => {
+    const workers = this.#workers.map(({ id, isUp, call, incarnation, pid }) => {
       const idleState = isUp ? ('idle' as const) : ('starting' as const);
-      const state = task === undefined ? idleState : ('busy' as const);
+      const state = call === undefined ? idleState : ('busy' as const);
       return { id, state, incarnation, pid };
     });
-    const retryCount = [...this.#backoffTimers.values()].filter((task) => task !== undefined).length;
+    const retryCount = [...this.#backoffTimers.values()].filter((call) => call !== undefined).length;
     const running = workers.filter(({ state }) => state === 'busy').length;
     return { waiting: this.#queue.size + retryCount, running, ...this.#meters.counts, workers };
   }
 
-  run(input: unknown, { signal, withinMs, onProgress, beforeStart, isDurable = false }: TaskOptions): Promise<unknown> {
+  run(
+    input: unknown,
+    { signal, withinMs, onProgress, beforeStart, isDurable = false }: JobCallOptions,
+  ): Promise<unknown> {
     if (signal?.aborted) return Promise.reject(signal.reason);
     if (!this.#isOpen) return Promise.reject(new PoolStoppedError(this.id, this.#state.exit));
     const { clock } = this.#context.world;
     return new Promise((resolve, reject) => {
       const submittedAtMs = clock.elapsed();
-      const onSettled = (outcome: TaskOutcome): void =>
+      const onSettled = (outcome: JobCallOutcome): void =>
         this.#meters.recordOutcome(outcome, clock.elapsed() - submittedAtMs);
-      const task = new Task(++this.#lastCallId, input, {
+      const call = new JobCall(++this.#lastCallId, input, {
         resolve,
         reject,
         onSettled,
         onProgress,
         beforeStart,
       });
-      task.trace = this.#context.world.tracing?.here();
-      if (signal !== undefined) task.onEnd(this.#abortListeners.on(signal, (reason) => this.#cancel(task, reason)));
+      call.trace = this.#context.world.tracing?.here();
+      if (signal !== undefined) call.onEnd(this.#abortListeners.on(signal, (reason) => this.#cancel(call, reason)));
       if (withinMs !== undefined) {
-        const onTimeout = (): void => this.#cancel(task, new DeadlineError(`a job of ${this.id}`, withinMs));
+        const onTimeout = (): void => this.#cancel(call, new DeadlineError(`a job of ${this.id}`, withinMs));
         const timer = clock.after(withinMs, onTimeout);
-        task.onEnd(() => clock.cancel(timer));
+        call.onEnd(() => clock.cancel(timer));
       }
-      const refusedTask = this.#queue.put(task, isDurable);
-      refusedTask?.fail(new QueueFullError(this.id, this.#options.queue.capacity), 'refused');
-      this.#assignTasks();
+      const refusedCall = this.#queue.put(call, isDurable);
+      refusedCall?.fail(new QueueFullError(this.id, this.#options.queue.capacity), 'refused');
+      this.#assignCalls();
     });
   }
 
@@ -178,59 +181,59 @@ export class JobPool implements ChildHandle, WorkerHooks {
     return this.#queue.waitForCapacity();
   }
 
-  #assignTasks(): void {
+  #assignCalls(): void {
     // Postpone the assignment while the watchdog is timing a keyed actor, which would be blamed for an inline job's run
     // time.
     if (isInWatchedDispatch()) {
-      runUnattributed(() => this.clock.soon(() => this.#assignTasks()));
+      runUnattributed(() => this.clock.soon(() => this.#assignCalls()));
       return;
     }
     for (const worker of this.#workers) {
       while (worker.isIdle && this.#isOpen) {
-        const task = this.#queue.take();
-        if (task === undefined) return;
-        this.#startTask(worker, task);
+        const call = this.#queue.take();
+        if (call === undefined) return;
+        this.#startCall(worker, call);
       }
     }
   }
 
-  #startTask(worker: Worker, task: Task): void {
-    worker.task = task;
-    const preparation = task.beforeStart();
-    if (preparation === undefined) this.#dispatch(worker, task);
+  #startCall(worker: Worker, call: JobCall): void {
+    worker.call = call;
+    const preparation = call.beforeStart();
+    if (preparation === undefined) this.#dispatch(worker, call);
     else
       void preparation.then(() => {
-        // Do nothing if the task was cancelled or its worker exited in the meantime.
-        if (worker.task !== task) return;
-        this.#dispatch(worker, task);
-        this.#assignTasks();
+        // Do nothing if the call was cancelled or its worker exited in the meantime.
+        if (worker.call !== call) return;
+        this.#dispatch(worker, call);
+        this.#assignCalls();
       });
   }
 
-  #dispatch(worker: Worker, task: Task): void {
-    const { callId, input } = task;
-    task.state = 'running';
+  #dispatch(worker: Worker, call: JobCall): void {
+    const { callId, input } = call;
+    call.state = 'running';
     try {
       worker.send(transfer({ type: 'job', call: callId, input }, getTransferList(input)));
     } catch (error) {
-      worker.task = undefined;
-      task.fail(error, 'failed');
+      worker.call = undefined;
+      call.fail(error, 'failed');
     }
   }
 
-  #cancel(task: Task, reason: unknown): void {
-    const wasRunning = task.state === 'running';
-    this.#queue.remove(task);
-    task.fail(reason, 'given up');
-    const worker = this.#workers.find((candidate) => candidate.task === task);
+  #cancel(call: JobCall, reason: unknown): void {
+    const wasRunning = call.state === 'running';
+    this.#queue.remove(call);
+    call.fail(reason, 'given up');
+    const worker = this.#workers.find((candidate) => candidate.call === call);
     if (worker === undefined) return;
     if (!wasRunning) {
       this.#releaseWorker(worker);
       return;
     }
-    worker.send({ type: 'abort', call: task.callId });
+    worker.send({ type: 'abort', call: call.callId });
     this.#context.world.clock.after(abortGraceMs, () => {
-      if (worker.task === task) worker.kill();
+      if (worker.call === call) worker.kill();
     });
   }
 
@@ -240,59 +243,59 @@ export class JobPool implements ChildHandle, WorkerHooks {
       this.#state = { phase: 'running' };
       this.#hooks.started();
     }
-    this.#assignTasks();
+    this.#assignCalls();
   }
 
   onWorkerReport(worker: Worker, report: JobReport): void {
-    const { task } = worker;
-    if (task?.callId !== report.call) return;
+    const { call } = worker;
+    if (call?.callId !== report.call) return;
     if (report.type === 'job.progress') {
-      task.reportProgress(report.value);
+      call.reportProgress(report.value);
       return;
     }
-    worker.task = undefined;
+    worker.call = undefined;
     worker.failures = 0;
-    if (report.type === 'job.done') task.succeed(report.value);
-    else this.#retryOrFail(task, deserializeFailure(report.error), 'failed', this.#options.job.retriesErrors);
+    if (report.type === 'job.done') call.succeed(report.value);
+    else this.#retryOrFail(call, deserializeFailure(report.error), 'failed', this.#options.job.retriesErrors);
     this.#releaseWorker(worker);
   }
 
   #releaseWorker(worker: Worker): void {
-    worker.task = undefined;
-    if (this.#isOpen) this.#assignTasks();
+    worker.call = undefined;
+    if (this.#isOpen) this.#assignCalls();
     else worker.stop();
   }
 
-  onWorkerExited(worker: Worker, reason: ExitReason, task: Task | undefined): void {
-    if (task !== undefined) this.#onTaskInterrupted(task, reason);
+  onWorkerExited(worker: Worker, reason: ExitReason, call: JobCall | undefined): void {
+    if (call !== undefined) this.#onCallInterrupted(call, reason);
     if (this.#state.phase === 'starting') this.#beginExit(reason);
-    else if (this.#state.phase === 'running') this.#restartWorker(worker, reason, task !== undefined);
+    else if (this.#state.phase === 'running') this.#restartWorker(worker, reason, call !== undefined);
     this.#reportExit();
   }
 
-  #onTaskInterrupted(task: Task, reason: ExitReason): void {
-    if (!this.#isOpen) task.fail(new PoolStoppedError(this.id, this.#state.exit), 'stopped');
-    else if (task.state === 'waiting' && this.#hasInput(task)) this.#queue.putBack(task);
-    else this.#retryOrFail(task, new WorkerDiedError(this.id, reason, task.failedAttempts + 1), 'died');
+  #onCallInterrupted(call: JobCall, reason: ExitReason): void {
+    if (!this.#isOpen) call.fail(new PoolStoppedError(this.id, this.#state.exit), 'stopped');
+    else if (call.state === 'waiting' && this.#hasInput(call)) this.#queue.putBack(call);
+    else this.#retryOrFail(call, new WorkerDiedError(this.id, reason, call.failedAttempts + 1), 'died');
   }
 
   /** Retries a failed attempt, unless it was the last one or the result is no longer wanted. */
-  #retryOrFail(task: Task, error: Error, outcome: TaskOutcome, mayRetry = true): void {
-    const isLastAttempt = ++task.failedAttempts > this.#options.job.retries;
-    if (!mayRetry || isLastAttempt || task.state === 'settled' || !this.#isOpen || !this.#hasInput(task)) {
-      task.fail(error, outcome);
+  #retryOrFail(call: JobCall, error: Error, outcome: JobCallOutcome, mayRetry = true): void {
+    const isLastAttempt = ++call.failedAttempts > this.#options.job.retries;
+    if (!mayRetry || isLastAttempt || call.state === 'settled' || !this.#isOpen || !this.#hasInput(call)) {
+      call.fail(error, outcome);
       return;
     }
     this.#meters.retried();
-    task.state = 'waiting';
-    this.#backOff(task.failedAttempts, task, () => {
-      if (task.state !== 'settled') this.#queue.putBack(task);
-      this.#assignTasks();
+    call.state = 'waiting';
+    this.#backOff(call.failedAttempts, call, () => {
+      if (call.state !== 'settled') this.#queue.putBack(call);
+      this.#assignCalls();
     });
   }
 
-  /** Whether the task still has its input. Buffers that were transferred to a thread are lost with that thread. */
-  #hasInput({ input }: Task): boolean {
+  /** Whether the call still has its input. Buffers that were transferred to a thread are lost with that thread. */
+  #hasInput({ input }: JobCall): boolean {
     return this.#options.isolation !== 'thread' || getTransferList(input).length === 0;
   }
 
@@ -308,13 +311,13 @@ export class JobPool implements ChildHandle, WorkerHooks {
     else this.#backOff(worker.failures, undefined, () => worker.start());
   }
 
-  #backOff(failures: number, task: Task | undefined, run: () => void): void {
+  #backOff(failures: number, call: JobCall | undefined, run: () => void): void {
     const { clock, random } = this.#context.world;
     const timer = clock.after(backoffDelayMs(this.#options.backoff, failures, random.fraction()), () => {
       this.#backoffTimers.delete(timer);
       run();
     });
-    this.#backoffTimers.set(timer, task);
+    this.#backoffTimers.set(timer, call);
   }
 
   /** Lets running jobs finish, and rejects queued ones. */
@@ -338,15 +341,15 @@ export class JobPool implements ChildHandle, WorkerHooks {
   #beginExit(reason: ExitReason): void {
     if (!this.#isOpen) return;
     this.#state = { phase: 'ending', exit: reason };
-    // Kill the actors of durable jobs before their tasks are rejected below, so that the jobs resume later instead of
+    // Kill the actors of durable jobs before their calls are rejected below, so that the jobs resume later instead of
     // failing.
     this.#durableJobs?.kill();
     const { clock } = this.#context.world;
-    const tasks = [...this.#queue.takeAll(), ...this.#backoffTimers.values()];
+    const calls = [...this.#queue.takeAll(), ...this.#backoffTimers.values()];
     for (const timer of this.#backoffTimers.keys()) clock.cancel(timer);
     this.#backoffTimers.clear();
-    for (const task of tasks) task?.fail(new PoolStoppedError(this.id, reason), 'stopped');
-    for (const worker of this.#workers) if (worker.task === undefined) worker.stop();
+    for (const call of calls) call?.fail(new PoolStoppedError(this.id, reason), 'stopped');
+    for (const worker of this.#workers) if (worker.call === undefined) worker.stop();
   }
 
   #reportExit(): void {

@@ -10,7 +10,7 @@ import type { ActorRouter } from '../core/messaging/recipient.ts';
 import { createActorIncarnation } from '../isolation/isolatedUnit.ts';
 import { currentCarrier } from '../observability/traceCarrier.ts';
 import { type JobCommand, type JobReport, workerDefinition } from './defineJob.ts';
-import type { Task } from './task.ts';
+import type { JobCall } from './jobCall.ts';
 
 export interface WorkerOptions {
   readonly job: JobDefinition;
@@ -24,8 +24,8 @@ export interface WorkerOptions {
 export interface WorkerHooks {
   onWorkerUp(worker: Worker): void;
   onWorkerReport(worker: Worker, report: JobReport): void;
-  /** `task` is the task that was assigned to the worker. */
-  onWorkerExited(worker: Worker, reason: ExitReason, task: Task | undefined): void;
+  /** `call` is the call that was assigned to the worker. */
+  onWorkerExited(worker: Worker, reason: ExitReason, call: JobCall | undefined): void;
 }
 
 export class Worker implements ChildHooks {
@@ -37,8 +37,8 @@ export class Worker implements ChildHooks {
   #isUp = false;
   /** The span of the current attempt, if there is tracing. */
   #span: { readonly traceparent: string | undefined; readonly end: (error: string | undefined) => void } | undefined;
-  /** The task that the worker is running, or is about to run. */
-  task: Task | undefined;
+  /** The call that the worker is running, or is about to run. */
+  call: JobCall | undefined;
   incarnation = 0;
   /**
    * The number of consecutive times that the worker has exited for a reason other than a job, such as a failed start.
@@ -76,7 +76,7 @@ export class Worker implements ChildHooks {
   }
 
   get isIdle(): boolean {
-    return this.#isUp && this.task === undefined;
+    return this.#isUp && this.call === undefined;
   }
 
   /** Whether the worker has exited completely. */
@@ -126,7 +126,7 @@ export class Worker implements ChildHooks {
     };
     // The rejection only marks the span as failed and can be ignored, because the pool reports the failure to the
     // caller.
-    void tracing.dispatch(job.name, command.type, runAttempt, this.task?.trace);
+    void tracing.dispatch(job.name, command.type, runAttempt, this.call?.trace);
   }
 
   #endSpan(error: string | undefined): void {
@@ -155,18 +155,18 @@ export class Worker implements ChildHooks {
   }
 
   /**
-   * Marks the task as waiting again if the worker exited before starting it, so that this does not count as an attempt.
+   * Marks the call as waiting again if the worker exited before starting it, so that this does not count as an attempt.
    */
   returned(events: readonly AnyEventObject[]): void {
-    if (this.task?.state === 'running' && events.some(({ type }) => type === 'job')) this.task.state = 'waiting';
+    if (this.call?.state === 'running' && events.some(({ type }) => type === 'job')) this.call.state = 'waiting';
   }
 
   exited(reason: ExitReason): void {
-    const { task } = this;
+    const { call } = this;
     this.#endSpan(describeExit(reason));
     this.#isUp = false;
     this.#unit = undefined;
-    this.task = undefined;
-    this.#hooks.onWorkerExited(this, reason, task);
+    this.call = undefined;
+    this.#hooks.onWorkerExited(this, reason, call);
   }
 }

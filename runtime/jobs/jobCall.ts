@@ -1,6 +1,6 @@
 /**
- * A task is one call of `pool.run`. This file also holds the task queue, and the errors with which a pool rejects a
- * task.
+ * A job call is one call of `pool.run`, with all its attempts. This file also holds the queue of calls, and the errors
+ * with which a pool rejects a call.
  */
 import { IsochronError } from '../../protocol/errors.ts';
 import { Fifo } from '../base/fifo.ts';
@@ -9,39 +9,39 @@ import type { RunOptions } from '../core/definition/job.ts';
 import type { MailboxOptions } from '../core/messaging/mailbox.ts';
 import type { TraceContext } from '../world/world.ts';
 
-export interface TaskOptions extends RunOptions {
-  /** Called when the task has a worker. The job starts when the promise resolves. */
+export interface JobCallOptions extends RunOptions {
+  /** Called when the call has a worker. The job starts when the promise resolves. */
   readonly beforeStart?: () => Promise<void>;
   /** The job is stored and was acknowledged, so the queue must neither reject nor drop it. */
   readonly isDurable?: boolean;
 }
 
 /**
- * How a task ended, as a metric label. `died`: its worker exited. `refused`: the queue was full. `given up`: it was
+ * How a call ended, as a metric label. `died`: its worker exited. `refused`: the queue was full. `given up`: it was
  * cancelled or timed out. `stopped`: the pool stopped.
  */
-export type TaskOutcome = 'done' | 'failed' | 'died' | 'refused' | 'given up' | 'stopped';
+export type JobCallOutcome = 'done' | 'failed' | 'died' | 'refused' | 'given up' | 'stopped';
 
-interface TaskHooks {
+interface JobCallHooks {
   readonly onProgress?: RunOptions['onProgress'] | undefined;
-  readonly beforeStart?: TaskOptions['beforeStart'] | undefined;
+  readonly beforeStart?: JobCallOptions['beforeStart'] | undefined;
   resolve(value: unknown): void;
   reject(reason: unknown): void;
-  onSettled(outcome: TaskOutcome): void;
+  onSettled(outcome: JobCallOutcome): void;
 }
 
-export class Task {
+export class JobCall {
   readonly callId: number;
   readonly input: unknown;
-  readonly #hooks: TaskHooks;
+  readonly #hooks: JobCallHooks;
   #cleanups: (() => void)[] | undefined;
   failedAttempts = 0;
   /** The trace in which the job was submitted. */
   trace: TraceContext | undefined;
-  /** A `waiting` task is queued, in a backoff, or assigned to a worker that has not begun it. */
+  /** A `waiting` call is queued, in a backoff, or assigned to a worker that has not begun it. */
   state: 'waiting' | 'running' | 'settled' = 'waiting';
 
-  constructor(callId: number, input: unknown, hooks: TaskHooks) {
+  constructor(callId: number, input: unknown, hooks: JobCallHooks) {
     this.callId = callId;
     this.input = input;
     this.#hooks = hooks;
@@ -59,17 +59,17 @@ export class Task {
     if (this.#end('done')) this.#hooks.resolve(value);
   }
 
-  fail(reason: unknown, outcome: TaskOutcome): void {
+  fail(reason: unknown, outcome: JobCallOutcome): void {
     if (this.#end(outcome)) this.#hooks.reject(reason);
   }
 
-  /** Calls `release` when the task ends, whatever its outcome. */
+  /** Calls `release` when the call ends, whatever its outcome. */
   onEnd(release: () => void): void {
     if (this.#cleanups === undefined) this.#cleanups = [release];
     else this.#cleanups.push(release);
   }
 
-  #end(outcome: TaskOutcome): boolean {
+  #end(outcome: JobCallOutcome): boolean {
     if (this.state === 'settled') return false;
     this.state = 'settled';
     for (const release of this.#cleanups ?? []) release();
@@ -123,17 +123,17 @@ export class PoolStoppedError extends IsochronError {
   }
 }
 
-/** A bounded queue of the tasks that wait for a worker, with the overflow policies of a mailbox. */
-export class TaskQueue {
+/** A bounded queue of the calls that wait for a worker, with the overflow policies of a mailbox. */
+export class JobCallQueue {
   readonly #options: MailboxOptions;
-  /** The queued tasks, oldest first. It is a set, because any task may be cancelled. */
-  readonly #waitingTasks = new Set<Task>();
+  /** The queued calls, oldest first. It is a set, because any call may be cancelled. */
+  readonly #waitingCalls = new Set<JobCall>();
   /** The iterator is reused, because a new one would have to skip the set's deleted entries on every call. */
-  #waitingIterator = this.#waitingTasks.values();
-  /** The tasks to retry, which run first. */
-  readonly #retries = new Set<Task>();
-  /** The waiting tasks that `dropOldest` may drop, oldest first. */
-  readonly #droppableTasks = new Set<Task>();
+  #waitingIterator = this.#waitingCalls.values();
+  /** The calls to retry, which run first. */
+  readonly #retries = new Set<JobCall>();
+  /** The waiting calls that `dropOldest` may drop, oldest first. */
+  readonly #droppableCalls = new Set<JobCall>();
   readonly #blockedProducers = new Fifo<() => void>();
 
   constructor(options: MailboxOptions) {
@@ -141,50 +141,50 @@ export class TaskQueue {
   }
 
   get size(): number {
-    return this.#waitingTasks.size + this.#retries.size;
+    return this.#waitingCalls.size + this.#retries.size;
   }
 
   /**
-   * Enqueues a task. If the queue overflows, returns the task that was rejected or dropped. Durable tasks are always
+   * Enqueues a call. If the queue overflows, returns the call that was rejected or dropped. Durable calls are always
    * queued, even beyond the capacity.
    */
-  put(task: Task, isDurable: boolean): Task | undefined {
+  put(call: JobCall, isDurable: boolean): JobCall | undefined {
     const { capacity, overflow } = this.#options;
-    // With backpressure, allow `capacity` queued tasks plus `capacity` blocked ones, which matches a mailbox's limit.
+    // With backpressure, allow `capacity` queued calls plus `capacity` blocked ones, which matches a mailbox's limit.
     const limit = overflow === 'backpressure' ? 2 * capacity : capacity;
-    const isFull = !isDurable && this.#waitingTasks.size >= limit;
-    const [droppedTask] = isFull ? this.#droppableTasks : [];
-    if (isFull && droppedTask === undefined) return task;
-    this.#waitingTasks.add(task);
-    if (overflow === 'dropOldest' && !isDurable) this.#droppableTasks.add(task);
-    if (droppedTask !== undefined) this.remove(droppedTask);
-    return droppedTask;
+    const isFull = !isDurable && this.#waitingCalls.size >= limit;
+    const [droppedCall] = isFull ? this.#droppableCalls : [];
+    if (isFull && droppedCall === undefined) return call;
+    this.#waitingCalls.add(call);
+    if (overflow === 'dropOldest' && !isDurable) this.#droppableCalls.add(call);
+    if (droppedCall !== undefined) this.remove(droppedCall);
+    return droppedCall;
   }
 
-  /** Requeues a task at the front, regardless of the capacity. */
-  putBack(task: Task): void {
-    this.#retries.add(task);
+  /** Requeues a call at the front, regardless of the capacity. */
+  putBack(call: JobCall): void {
+    this.#retries.add(call);
   }
 
-  take(): Task | undefined {
-    const [retryTask] = this.#retries;
-    const task = retryTask ?? this.#nextWaitingTask();
-    if (task !== undefined) this.remove(task);
-    return task;
+  take(): JobCall | undefined {
+    const [retryCall] = this.#retries;
+    const call = retryCall ?? this.#nextWaitingCall();
+    if (call !== undefined) this.remove(call);
+    return call;
   }
 
-  #nextWaitingTask(): Task | undefined {
+  #nextWaitingCall(): JobCall | undefined {
     const next = this.#waitingIterator.next();
     if (!next.done) return next.value;
-    // An exhausted iterator never yields tasks that are added later, so create a new one.
-    this.#waitingIterator = this.#waitingTasks.values();
+    // An exhausted iterator never yields calls that are added later, so create a new one.
+    this.#waitingIterator = this.#waitingCalls.values();
     return this.#waitingIterator.next().value;
   }
 
-  remove(task: Task): void {
-    this.#retries.delete(task);
-    this.#waitingTasks.delete(task);
-    this.#droppableTasks.delete(task);
+  remove(call: JobCall): void {
+    this.#retries.delete(call);
+    this.#waitingCalls.delete(call);
+    this.#droppableCalls.delete(call);
     if (this.#hasCapacity) this.#blockedProducers.take()?.();
   }
 
@@ -195,17 +195,17 @@ export class TaskQueue {
   }
 
   /** Empties the queue, and releases all producers. */
-  takeAll(): Task[] {
-    const tasks = [...this.#retries, ...this.#waitingTasks];
+  takeAll(): JobCall[] {
+    const calls = [...this.#retries, ...this.#waitingCalls];
     this.#retries.clear();
-    this.#waitingTasks.clear();
-    this.#droppableTasks.clear();
+    this.#waitingCalls.clear();
+    this.#droppableCalls.clear();
     for (const resume of this.#blockedProducers.takeAll()) resume();
-    return tasks;
+    return calls;
   }
 
   get #hasCapacity(): boolean {
-    return this.#waitingTasks.size < this.#options.capacity;
+    return this.#waitingCalls.size < this.#options.capacity;
   }
 }
 
