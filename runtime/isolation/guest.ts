@@ -86,7 +86,7 @@ class Guest {
       if (this.#isStopping) return this.#onInstanceExited({ type: 'shutdown' });
       if (this.#hasExited) return;
       const transaction = this.#outbox && this.#createTransaction(this.#outbox);
-      const options = { restore, keep, storesResult, transaction, reach: this.#createRouter() };
+      const options = { restore, keep, storesResult, transaction, router: this.#createRouter() };
       const instance = new Instance(definition, id, this.#guestWorld.world, this.#createHooks(), options);
       this.#instance = instance;
       // An observer may have been added or removed since the start message was sent.

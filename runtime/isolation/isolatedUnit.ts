@@ -86,7 +86,7 @@ export interface IsolatedChildOptions {
   /** Set for a singleton. */
   readonly transaction?: SingletonTransaction | undefined;
   /** Routes events to the other actors in the tree. Without it, all sends fail. */
-  readonly reach?: ActorRouter | undefined;
+  readonly router?: ActorRouter | undefined;
 }
 
 /**
@@ -147,10 +147,10 @@ export const createActorIncarnation = (definition: AnyDefinition, options: Actor
   if (finishedChild !== undefined) return finishedChild;
   const storesResult = completion !== 'repeat';
   if (isolation !== 'inline')
-    return createIsolatedUnit(definition, { ...options, world, reach: router, storesResult, isolation, heap });
+    return createIsolatedUnit(definition, { ...options, world, router, storesResult, isolation, heap });
   const definitionWithInput = input === undefined ? definition : { ...definition, input: () => input };
   return new Instance(definitionWithInput, id, world, hooks, {
-    reach: router,
+    router,
     storesResult,
     restore,
     keep,
@@ -457,7 +457,7 @@ export class IsolatedChild implements ChildHandle {
   }
 
   #serveBlockingCall(syncCall: SyncCall): CallResult {
-    const { reach: router = nullRouter, transaction } = this.#options;
+    const { router = nullRouter, transaction } = this.#options;
     const send = (...sends: readonly OutboxSend[]): void => {
       for (const { call: callId, id, encodedEvent } of sends)
         this.#forward({ type: 'send', call: callId, id, event: decodeValue(encodedEvent) as AnyEventObject });
@@ -472,7 +472,7 @@ export class IsolatedChild implements ChildHandle {
   }
 
   #forward({ call: callId, id, event }: Extract<MessageToHost, { readonly type: 'send' }>): void {
-    const sendResult = (this.#options.reach ?? nullRouter).send(id, event);
+    const sendResult = (this.#options.router ?? nullRouter).send(id, event);
     if (callId === undefined) return;
     const acknowledge = (isAccepted: boolean): void => this.#send({ type: 'sent', call: callId, taken: isAccepted });
     if (typeof sendResult === 'boolean') acknowledge(sendResult);

@@ -126,9 +126,9 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     this.definition = definition;
     this.deployedAtMs = options.deployedAtMs;
     const log = world.log.child({ actor: id.slice(id.indexOf('/') + 1) });
-    const { inbox, reach, storesResult, transaction } = options;
+    const { inbox, router, storesResult, transaction } = options;
     const keyed = transaction?.kind === 'keyed' ? transaction : undefined;
-    this.#environment = { world, log, inbox, reach, storesResult, transaction, keyed };
+    this.#environment = { world, log, inbox, router, storesResult, transaction, keyed };
     this.#hooks = hooks;
     this.#stateSaver = createSaver(this, this.#environment, hooks, options);
     if (keyed === undefined)

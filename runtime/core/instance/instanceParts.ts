@@ -39,7 +39,7 @@ export interface StartOptions {
    */
   readonly inbox?: { post(event: AnyEventObject): unknown } | undefined;
   /** Routes events to the other actors in the tree. Without it, all sends fail. */
-  readonly reach?: ActorRouter | undefined;
+  readonly router?: ActorRouter | undefined;
   /** Set for a singleton or a keyed actor, whose dispatches are committed atomically. */
   readonly transaction?: Transaction | undefined;
   /** When this definition took over a stored actor. New and edited schedules start then. The default is now. */
@@ -47,7 +47,7 @@ export interface StartOptions {
 }
 
 /** The environment in which an incarnation runs. */
-export interface InstanceEnvironment extends Pick<StartOptions, 'inbox' | 'reach' | 'storesResult' | 'transaction'> {
+export interface InstanceEnvironment extends Pick<StartOptions, 'inbox' | 'router' | 'storesResult' | 'transaction'> {
   readonly world: RuntimeWorld;
   readonly log: Log;
   /** The transaction again, if this is a keyed actor. */
@@ -118,10 +118,10 @@ export const createParts = (
  */
 const createActorWorld = (
   owner: Incarnation,
-  { world, log, reach: router = nullRouter, keyed }: InstanceEnvironment,
+  { world, log, router = nullRouter, keyed }: InstanceEnvironment,
   scope: Scope,
 ) => {
-  const recipients = createRecipients({ id: owner.id, reach: router, scope, unit: owner });
+  const recipients = createRecipients({ id: owner.id, router, scope, unit: owner });
   const actorWorld = {
     ...world,
     clock: scope,

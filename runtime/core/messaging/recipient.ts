@@ -111,7 +111,7 @@ export const throwRequestUnavailable = (): never => {
 
 interface SendingIncarnation {
   readonly id: string;
-  readonly reach: ActorRouter;
+  readonly router: ActorRouter;
   /** Closed when the incarnation exits. Later sends are dropped. */
   readonly scope: { readonly open: boolean };
   /** Counts sends that happen after the exit. */
@@ -129,7 +129,7 @@ class ActorAddress implements Recipient {
 
   send(event: AnyEventObject): SendResult {
     checkEvent(event);
-    const { scope, reach: router, unit: incarnation } = this.#sender;
+    const { scope, router, unit: incarnation } = this.#sender;
     if (scope.open) return router.send(this.id, exposeCaller(event));
     incarnation.onLateResult();
     return false;
@@ -139,7 +139,7 @@ class ActorAddress implements Recipient {
     event: AnyEventObject,
     options?: RequestOptions,
   ): Promise<RequestOutcome<AnyStateMachine, Reply, Refusal>> {
-    const { scope, reach: router, unit: incarnation } = this.#sender;
+    const { scope, router, unit: incarnation } = this.#sender;
     checkEvent(event);
     if (scope.open)
       return (router.request ?? throwRequestUnavailable)(this.id, exposeCaller(event), options) as Promise<never>;
@@ -148,7 +148,7 @@ class ActorAddress implements Recipient {
   }
 
   post(event: AnyEventObject): void {
-    const { scope, reach: router, unit: incarnation } = this.#sender;
+    const { scope, router, unit: incarnation } = this.#sender;
     if (!scope.open) incarnation.onLateResult();
     else if (router.post === undefined) void router.send(this.id, exposeCaller(event));
     else router.post(this.id, exposeCaller(event));
@@ -169,14 +169,14 @@ const throwPoolUnavailable = (): never => {
 export const createRecipients = (sender: SendingIncarnation) => ({
   self: new ActorAddress(sender.id, sender) as Recipient,
   actor: (target: string | NamedDefinition, name?: string): Recipient & Requestable => {
-    const { reach: router } = sender;
+    const { router } = sender;
     if (typeof target === 'string')
       return new ActorAddress(target.includes('/') ? target : router.idOf(target), sender);
     if (target.durable !== undefined && router.idOfDurable !== undefined)
       return new ActorAddress(router.idOfDurable(target.name, name), sender);
     return new ActorAddress(name === undefined ? router.idOf(target.name) : router.idOfOwn(target.name, name), sender);
   },
-  pool: (sender.reach.pool ?? throwPoolUnavailable) as PoolFinder,
+  pool: (sender.router.pool ?? throwPoolUnavailable) as PoolFinder,
 });
 
 /**

@@ -291,7 +291,7 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
       const definition =
         input === undefined ? host.definition : { ...host.definition, input: () => decodeValue(input) };
       const instance = new Instance(definition, id, world, this, {
-        reach: record.outbox.createRouter(() => this.#instance?.effect),
+        router: record.outbox.createRouter(() => this.#instance?.effect),
         transaction: this,
         deployedAtMs: record.store.has(record.stateKey) ? host.deployedAtMsOf(partition) : undefined,
       });
