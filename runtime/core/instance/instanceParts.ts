@@ -121,7 +121,7 @@ const createActorWorld = (
   { world, log, router = nullRouter, keyed }: InstanceEnvironment,
   scope: Scope,
 ) => {
-  const recipients = createRecipients({ id: owner.id, router, scope, unit: owner });
+  const recipients = createRecipients({ id: owner.id, router, scope, incarnation: owner });
   const actorWorld = {
     ...world,
     clock: scope,

@@ -115,7 +115,7 @@ interface SendingIncarnation {
   /** Closed when the incarnation exits. Later sends are dropped. */
   readonly scope: { readonly open: boolean };
   /** Counts sends that happen after the exit. */
-  readonly unit: { onLateResult(): void };
+  readonly incarnation: { onLateResult(): void };
 }
 
 class ActorAddress implements Recipient {
@@ -129,7 +129,7 @@ class ActorAddress implements Recipient {
 
   send(event: AnyEventObject): SendResult {
     checkEvent(event);
-    const { scope, router, unit: incarnation } = this.#sender;
+    const { scope, router, incarnation } = this.#sender;
     if (scope.open) return router.send(this.id, exposeCaller(event));
     incarnation.onLateResult();
     return false;
@@ -139,7 +139,7 @@ class ActorAddress implements Recipient {
     event: AnyEventObject,
     options?: RequestOptions,
   ): Promise<RequestOutcome<AnyStateMachine, Reply, Refusal>> {
-    const { scope, router, unit: incarnation } = this.#sender;
+    const { scope, router, incarnation } = this.#sender;
     checkEvent(event);
     if (scope.open)
       return (router.request ?? throwRequestUnavailable)(this.id, exposeCaller(event), options) as Promise<never>;
@@ -148,7 +148,7 @@ class ActorAddress implements Recipient {
   }
 
   post(event: AnyEventObject): void {
-    const { scope, router, unit: incarnation } = this.#sender;
+    const { scope, router, incarnation } = this.#sender;
     if (!scope.open) incarnation.onLateResult();
     else if (router.post === undefined) void router.send(this.id, exposeCaller(event));
     else router.post(this.id, exposeCaller(event));
