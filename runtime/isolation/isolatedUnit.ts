@@ -122,7 +122,7 @@ export interface ActorIncarnationOptions
   readonly isolation: Isolation;
   readonly heapMb?: number | undefined;
   /** The child's context: its injected environment, its event router and its completion policy. */
-  readonly site: Pick<ProgramContext, 'world' | 'reach' | 'completion'>;
+  readonly context: Pick<ProgramContext, 'world' | 'reach' | 'completion'>;
 }
 
 /**
@@ -130,18 +130,7 @@ export interface ActorIncarnationOptions
  * @throws the errors of `createIsolatedUnit`; any error thrown by the definition's code
  */
 export const createActorIncarnation = (definition: AnyDefinition, options: ActorIncarnationOptions): ChildHandle => {
-  const {
-    id,
-    isolation,
-    site: context,
-    hooks,
-    heapMb: heap,
-    input,
-    restore,
-    keep = false,
-    inbox,
-    transaction,
-  } = options;
+  const { id, isolation, context, hooks, heapMb: heap, input, restore, keep = false, inbox, transaction } = options;
   const { world, reach: router, completion = 'repeat' } = context;
   const finishedChild = applyCompletionPolicy(definition, { id, store: world.store, completion }, hooks);
   if (finishedChild !== undefined) return finishedChild;

@@ -41,7 +41,7 @@ const abortGraceMs = 1_000;
 /** The pool exits if a worker fails this many times in a row while no other worker is up. */
 const failuresMax = 5;
 
-interface PoolOptions extends Omit<WorkerOptions, 'site'> {
+interface PoolOptions extends Omit<WorkerOptions, 'context'> {
   readonly workers: number;
   readonly queue: MailboxOptions;
   /** The backoff for retrying a job, and for restarting a worker that failed without a job. */
@@ -81,7 +81,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
     this.#queue = new JobCallQueue(options.queue);
     this.#meters = new JobMeters(context.world, options.job.name, () => this.status());
     const workerIds = Array.from({ length: options.workers }, (_, index) => `${context.id}-${index + 1}`);
-    this.#workers = workerIds.map((id) => new Worker(id, { ...options, site: context }, this));
+    this.#workers = workerIds.map((id) => new Worker(id, { ...options, context }, this));
     if (options.keepMs !== undefined) this.#durableJobs = this.#createDurableJobs(options.keepMs);
   }
 

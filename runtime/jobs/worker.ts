@@ -14,7 +14,7 @@ import type { JobCall } from './jobCall.ts';
 
 export interface WorkerOptions {
   readonly job: JobDefinition;
-  readonly site: ProgramContext;
+  readonly context: ProgramContext;
   readonly isolation: Isolation;
   readonly heapMb?: number | undefined;
   readonly hungAfterMs?: number | undefined;
@@ -49,12 +49,12 @@ export class Worker implements ChildHooks {
     this.id = id;
     this.#options = options;
     this.#hooks = hooks;
-    const { reach: router } = options.site;
+    const { reach: router } = options.context;
     // A worker reports to its pool by sending events to its own id. All other events are routed as usual.
     const send = (to: string, event: AnyEventObject) => {
       if (to !== id) {
         // Restore the job's trace context, which a message from a thread or process does not carry.
-        const tracing = options.isolation === 'inline' ? undefined : options.site.world.tracing;
+        const tracing = options.isolation === 'inline' ? undefined : options.context.world.tracing;
         return tracing?.within(this.#span?.traceparent, () => router.send(to, event)) ?? router.send(to, event);
       }
       const report = event as JobReport;
@@ -99,20 +99,20 @@ export class Worker implements ChildHooks {
   }
 
   #createIncarnation(): ChildHandle {
-    const { job, site: context, ...limits } = this.#options;
+    const { job, context, ...limits } = this.#options;
     const { id, incarnation } = this;
     return createActorIncarnation(workerDefinition(job), {
       ...limits,
       id,
       incarnation,
-      site: { ...context, reach: this.#router },
+      context: { ...context, reach: this.#router },
       hooks: this,
     });
   }
 
   /** @throws if the job's input cannot be copied to a thread or process */
   send(command: JobCommand): void {
-    const { job, site: context } = this.#options;
+    const { job, context } = this.#options;
     const { tracing } = context.world;
     if (tracing === undefined || command.type !== 'job') {
       this.#unit?.deliver?.(command);

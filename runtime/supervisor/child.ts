@@ -201,7 +201,7 @@ export class Child implements MailboxHost, DirectoryEntry {
           heapMb,
           hungAfterMs,
           input,
-          site: { world, reach: directory, completion },
+          context: { world, reach: directory, completion },
           hooks: incarnation,
           restore: resume ? this.lastState : undefined,
           keep: this.mayResume,

@@ -154,7 +154,7 @@ export class SingletonActor implements Runner, SingletonTransaction, ChildHooks 
           ...limits,
           id: context.id,
           incarnation,
-          site: { ...context, world, reach: router },
+          context: { ...context, world, reach: router },
           hooks: this,
           transaction: this,
         });
