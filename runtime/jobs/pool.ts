@@ -4,8 +4,8 @@
  *
  * Trade-off: `restart` and `kill` apply to the whole pool, and not to a single worker.
  *
- * Each call of `run` is a `JobCall`. A durable job is a job with an `id`, which is stored as a keyed actor (durableJobs.ts)
- * and submits its call to this pool.
+ * Each call of `run` is a `JobCall`. A durable job is a job with an `id`, which is stored as a keyed actor
+ * (durableJobs.ts) and submits its call to this pool.
  */
 
 import type { Clock, Timer } from '../../timing/clock.ts';

@@ -24,7 +24,7 @@ export interface WorkerOptions {
 export interface WorkerHooks {
   onWorkerUp(worker: Worker): void;
   onWorkerReport(worker: Worker, report: JobReport): void;
-  /** `call` is the call that was assigned to the worker. */
+  /** `call` is the job call that the worker had been assigned. */
   onWorkerExited(worker: Worker, reason: ExitReason, call: JobCall | undefined): void;
 }
 

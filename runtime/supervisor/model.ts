@@ -1,6 +1,6 @@
 /**
- * The types of supervision, adapted from OTP's `supervisor`: child rules, and a supervisor's inputs and
- * actions. All are plain data, so that `decide` needs no I/O.
+ * The types of supervision, adapted from OTP's `supervisor`: child rules, and a supervisor's inputs and actions. All
+ * are plain data, so that `decide` needs no I/O.
  */
 
 import type { Isolation } from '../core/child/child.ts';

@@ -6,9 +6,9 @@
  * The loop awaits only what is really asynchronous. With a synchronous store and an inline machine, an event is
  * therefore durable when `handle` returns, which singletons on SQLite promise.
  *
- * Terms: the *record* is everything that is stored for one actor (actorRecord.ts). An *operation* is one item in the loop's
- * queue, such as a batch of events, and a *round* is the group of operations that share one commit. *Crash marks* identify
- * events that may be killing the process (quarantine.ts).
+ * Terms: the *record* is everything that is stored for one actor (actorRecord.ts). An *operation* is one item in the
+ * loop's queue, such as a batch of events, and a *round* is the group of operations that share one commit. *Crash
+ * marks* identify events that may be killing the process (quarantine.ts).
  */
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
@@ -265,8 +265,8 @@ export class Activation<R extends Runner> {
       for (const { reject } of this.#round) reject(error);
       // An activation that ended while it waited for the lock has acquired it since, and `abort` would not release it.
       this.#releaseSuspectLockIfHeld();
-      // The queued operations did not cause the record to be too large, so give them the default error, which makes their
-      // senders retry.
+      // The queued operations did not cause the record to be too large, so give them the default error, which makes
+      // their senders retry.
       this.abort(error instanceof RecordTooLargeError ? undefined : error);
       this.#options.onFailure(error);
     }
@@ -291,7 +291,9 @@ export class Activation<R extends Runner> {
     );
   }
 
-  /** Reloads the record, and gives each operation a commit of its own to find out which one makes the record too large. */
+  /**
+   * Reloads the record, and gives each operation a commit of its own to find out which one makes the record too large.
+   */
   #retrySeparately(round: readonly Operation<R>[], error: unknown): void {
     if (!(error instanceof RecordTooLargeError) || round.length <= 1 || this.hasEnded) throw error;
     if (this.runner !== undefined) this.#discard(this.runner);
@@ -508,8 +510,8 @@ export class Activation<R extends Runner> {
   }
 
   /**
-   * Commits the checkpoint plus the current crash marks, and no other changes. Only an operation in this activation's queue
-   * may call it.
+   * Commits the checkpoint plus the current crash marks, and no other changes. Only an operation in this activation's
+   * queue may call it.
    */
   async commitCrashMarks(record: ActorRecord, { snapshot, dueMs }: Checkpoint): Promise<void> {
     try {

@@ -12,13 +12,13 @@ export interface Operation<Runner> {
   /** Returns the process that waits for this operation's commit. */
   readonly waiter?: ((result: unknown) => CommitWaiter) | undefined;
   /**
-   * Set after a shared commit made the record too large. The operation is then retried alone, to find out whether it was the
-   * cause.
+   * Set after a shared commit made the record too large. The operation is then retried alone, to find out whether it
+   * was the cause.
    */
   readonly needsOwnCommit?: boolean;
   /**
-   * Who is waiting for the operation, which decides what happens if the store is full (delayedCommit.ts). A `caller` retries
-   * its batch for a limited time, an `outbox` for ever, and the `actor` itself cannot retry.
+   * Who is waiting for the operation, which decides what happens if the store is full (delayedCommit.ts). A `caller`
+   * retries its batch for a limited time, an `outbox` for ever, and the `actor` itself cannot retry.
    */
   readonly source?: 'caller' | 'outbox' | 'actor';
   /** What `run` has returned or thrown. */
@@ -37,8 +37,8 @@ const setError = <Runner>(operation: Operation<Runner>, error: unknown): void =>
 };
 
 /**
- * Runs an operation and saves its result or error for `settleOperation`. An error need not fail the round: an operation that throws has
- * changed nothing, and a storage failure ends the activation by itself.
+ * Runs an operation and saves its result or error for `settleOperation`. An error need not fail the round: an operation
+ * that throws has changed nothing, and a storage failure ends the activation by itself.
  */
 export const runOperation = <Runner>(operation: Operation<Runner>, runner: Runner): Awaitable<void> => {
   try {
