@@ -14,7 +14,7 @@ export interface ExitPrediction {
   /** The reason with which the supervisor would exit and escalate, or undefined if it would keep running. */
   readonly exit: ExitReason | undefined;
   /** The number of restarts left within the restart intensity. */
-  readonly remaining: number;
+  readonly remainingRestarts: number;
 }
 
 /** Applies an exit to a copy of the state. `nowMs` is monotonic time. Returns undefined if there is no such child. */
@@ -38,6 +38,6 @@ export const explainExit = (
     restarts: toNames(affectedChildren.filter(({ wanted }) => wanted)),
     stops: toNames(affectedChildren.filter(isRunning)).reverse(),
     exit: state.phase === 'stopping' ? undefined : copy.exit,
-    remaining: remainingRestartsOf(state, nowMs),
+    remainingRestarts: remainingRestartsOf(state, nowMs),
   };
 };

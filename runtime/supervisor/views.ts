@@ -245,12 +245,12 @@ const unlimitedRestartsThreshold = 1_000;
 /** Returns whether so many restarts remain that the supervisor never escalates in practice. */
 export const isUnlimited = (remainingRestarts: number): boolean => remainingRestarts >= unlimitedRestartsThreshold;
 
-const noEffect: ExitPrediction = { restarts: [], stops: [], exit: undefined, remaining: 0 };
+const noEffect: ExitPrediction = { restarts: [], stops: [], exit: undefined, remainingRestarts: 0 };
 
 /** Predicts what would restart and stop if a child exited now, following escalations up to the root. */
 export const blastRadius = (child: Child, reason?: ExitReason): BlastRadius => {
   const prediction = child.supervisor.explain(child.name, reason) ?? noEffect;
-  const { exit, remaining: remainingRestarts } = prediction;
+  const { exit, remainingRestarts } = prediction;
   const escalates = exit !== undefined;
   const parent = escalates ? findParentEntry(child) : undefined;
   if (escalates && parent === undefined) return wholeTreeBlastRadius(child, prediction);
@@ -274,7 +274,7 @@ const findParentEntry = ({ supervisor, directory }: Child): Child | undefined =>
 /** Describes the case in which the root supervisor escalates, so that the whole tree stops. */
 const wholeTreeBlastRadius = (
   { id, supervisor, directory }: Child,
-  { remaining: remainingRestarts }: ExitPrediction,
+  { remainingRestarts }: ExitPrediction,
 ): BlastRadius => {
   const stops = [...supervisor.definition.children.flatMap(subtreeNamesOf).map(directory.idOf)].reverse();
   const text = `${id} would stop the whole tree: its supervisor is the root.`;
@@ -299,7 +299,7 @@ const withDescendants = (
 
 const summarizeBlastRadius = (
   child: Child,
-  { exit, remaining: remainingRestarts }: ExitPrediction,
+  { exit, remainingRestarts }: ExitPrediction,
   restarts: readonly string[],
   stops: readonly string[],
 ): string => {
