@@ -11,6 +11,7 @@ import type { DeadLetterSource } from '../messaging/deadLetterQueue.ts';
 import type { KeyedActors } from '../messaging/keyedActors.ts';
 import type { ActorRouter, StoredEvent } from '../messaging/recipient.ts';
 import type { Observer, RuntimeWorld } from '../runtimeWorld.ts';
+import type { LegacyChildHandle, LegacyChildHooks } from './compat.ts';
 import type { ExitReason } from './exitReason.ts';
 import type { RecordedStep } from './recordedStep.ts';
 
@@ -39,7 +40,7 @@ export interface ChildView {
 export const noMachineMessage = 'has no statechart: it is a process with its own actors, or a job pool';
 
 /** One incarnation of a supervised child, as its supervisor controls it. */
-export interface ChildHandle {
+export interface ChildHandle extends LegacyChildHandle {
   readonly id: string;
   view(): ChildView;
   /**
@@ -88,7 +89,7 @@ export interface ChildHandle {
  * The callbacks with which a child reports to its supervisor. It calls `started` when it is up, and `exited` when all
  * its resources are released. Reports after that are ignored.
  */
-export interface ChildHooks {
+export interface ChildHooks extends LegacyChildHooks {
   started(): void;
   exited(reason: ExitReason): void;
   /** Reports that the child declined to start (OTP `ignore`) and holds no resources. */
@@ -117,8 +118,6 @@ export interface ChildHooks {
    * it.
    */
   kept?(state: PersistedState): void;
-  /** @deprecated Supervisors ignore this report. */
-  dispatched?(): void;
   /**
    * @internal Reports that the current event was handled, so that it does not become a dead letter if a deferred event
    * crashes the actor next.
