@@ -3,9 +3,8 @@
  * `_INBOX.<from>.<random>.<n>`, because the client library's `request()` takes four times as long under load.
  */
 import type { RpcMethodTable } from '../protocol/declaration.ts';
-import { type GivenRequest, type Verb, type VerbReply, verbs } from '../protocol/verbs.ts';
 import type { Clock } from '../timing/clock.ts';
-import type { AskOptions, Bus, BusRandom, Frame, HeaderList, Transport } from './bus.ts';
+import type { AskOptions, BusRandom, Frame, HeaderList, Transport } from './bus.ts';
 import { buildHeaders, checkSize, contentTypeHeader, decodeFrame, encodePayload, frameFormat } from './codec.ts';
 import { Deadlines, type Expirable } from './deadlines.ts';
 import {
@@ -15,7 +14,6 @@ import {
   BusUnavailableError,
   errorCodeHeader,
   NoRespondersError,
-  ReplyInvalidError,
   readErrorReply,
 } from './errors.ts';
 import { FailoverRequests, timeoutHeader } from './failoverRequests.ts';
@@ -282,25 +280,4 @@ export const randomToken = (random: BusRandom, length: number): string => {
   let token = '';
   for (const byte of random.bytes(length)) token += alphabet[byte & alphabetMask];
   return token;
-};
-
-/** The part of a bus that sends requests. */
-export type RequestSender = Pick<Bus, 'ask'>;
-
-/**
- * Calls a built-in RPC method with a typed request and a validated reply.
- * @throws ReplyInvalidError and the errors of `Bus.ask`
- */
-export const askVerb = async <V extends Verb>(
-  bus: RequestSender,
-  to: string,
-  verb: V,
-  request: GivenRequest<V>,
-  options?: AskOptions,
-): Promise<VerbReply<V>> => {
-  const reply = await bus.ask(to, verb, request, options);
-  const parseResult = verbs[verb].reply.safeParse(reply);
-  if (parseResult.success) return parseResult.data as VerbReply<V>;
-  const issue = parseResult.error.issues[0];
-  throw new ReplyInvalidError(to, verb, issue?.path.join('.') || 'reply', issue?.message ?? 'invalid');
 };

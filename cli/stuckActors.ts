@@ -1,5 +1,5 @@
 /** Counts the unreadable actors and the stored dead letters of running applications, for `isochron status`. */
-import { askVerb } from '../bus/requester.ts';
+import { askVerb } from '../bus/askVerb.ts';
 import type { Connection } from '../cluster/actorRouting.ts';
 import { commandText } from '../cluster/commandText.ts';
 import { errorText } from '../protocol/errors.ts';

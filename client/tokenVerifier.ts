@@ -1,8 +1,9 @@
 /** Verifies admission tokens against a local copy of the validators' state, which is refreshed in the background. */
+
+import { askVerb } from '../bus/askVerb.ts';
 import type { Bus } from '../bus/bus.ts';
 import { BusOptionError } from '../bus/errors.ts';
 import { startPolling } from '../bus/polling.ts';
-import { askVerb } from '../bus/requester.ts';
 import { toHex } from '../protocol/bytes.ts';
 import { errorText } from '../protocol/errors.ts';
 import type { RandomBytes } from '../protocol/identity/identity.ts';

@@ -1,7 +1,7 @@
 /** Resolves an actor id to the node or host that runs the actor, and sends operator requests there. */
 
+import { askVerb } from '../bus/askVerb.ts';
 import type { AskOptions } from '../bus/bus.ts';
-import { askVerb } from '../bus/requester.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import { isName, reservedNames } from '../protocol/roles.ts';
 import type { TreeNode } from '../protocol/supervisor/verbs.ts';

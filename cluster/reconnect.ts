@@ -6,9 +6,9 @@
 import { membersFact, receivesBeaconsFact } from '../actors/facts.ts';
 import { currentSnapshot } from '../actors/membership/currentSnapshot.ts';
 import type { NodeWorld } from '../actors/world.ts';
+import { askVerb } from '../bus/askVerb.ts';
 import type { Bus } from '../bus/bus.ts';
 import { withoutCredentials } from '../bus/nats/servers.ts';
-import { askVerb } from '../bus/requester.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import { toServerUrls } from '../protocol/membership/multiaddr.ts';
 import type { System } from '../runtime/system/system.ts';

@@ -7,8 +7,8 @@
 import { keyring } from '../actors/identity/keyring.ts';
 import { nextRecoveryStep } from '../actors/ledger/recoveryStep.ts';
 import type { SignedSnapshot } from '../actors/membership/currentSnapshot.ts';
+import { askVerb } from '../bus/askVerb.ts';
 import type { Bus } from '../bus/bus.ts';
-import { askVerb } from '../bus/requester.ts';
 import { toHex } from '../protocol/bytes.ts';
 import { ignoreIsochronError } from '../protocol/errors.ts';
 import { computeTokenRequestProof } from '../protocol/identity/featureKeys.ts';

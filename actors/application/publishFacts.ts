@@ -3,8 +3,9 @@
  *
  * A fact is a retained value that is shared within one node. `facts.state` publishes it, and `facts.hear` subscribes.
  */
+
+import { askVerb, type RequestSender } from '../../bus/askVerb.ts';
 import { startPolling } from '../../bus/polling.ts';
-import { askVerb, type RequestSender } from '../../bus/requester.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { VerifierStateReplica } from '../../protocol/tokens/verifierState.ts';

@@ -13,8 +13,9 @@
  * keys by pseudonym from each validator, and a validator that lacks them fetches them, encrypted, from the leader.
  * Trade-off: two small requests per device, epoch and additional validator.
  */
+
+import { askVerb } from '../../bus/askVerb.ts';
 import { isRetryable } from '../../bus/hedgedRequests.ts';
-import { askVerb } from '../../bus/requester.ts';
 import type { DerivationInput, DerivedKeys, KeysInput } from '../../machines/keyRotation.ts';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';

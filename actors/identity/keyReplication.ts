@@ -2,7 +2,7 @@
  * Copies the keys that are in use to the other validators, in batches with one HPKE seal per validator. Replication is
  * best-effort, because a validator that misses a batch fetches the keys when it first needs them.
  */
-import { askVerb } from '../../bus/requester.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import { fromBase64, toBase64, toHex } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { openKeyBatch, sealKeyBatch } from '../../protocol/identity/seal.ts';

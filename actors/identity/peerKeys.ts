@@ -3,10 +3,11 @@
  * depend on which validator received it. Every validator caches the keys that are in use, so that they outlive the
  * validator that derived them.
  */
+
+import { askVerb } from '../../bus/askVerb.ts';
 import type { BusRequest } from '../../bus/bus.ts';
 import { AskTimeoutError } from '../../bus/errors.ts';
 import { isRetryable } from '../../bus/hedgedRequests.ts';
-import { askVerb } from '../../bus/requester.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';

@@ -8,8 +8,8 @@
  * Trade-off: after reconnecting, a validator forwards key requests until its comparison has finished.
  */
 
+import { askVerb } from '../../bus/askVerb.ts';
 import type { BusRequest } from '../../bus/bus.ts';
-import { askVerb } from '../../bus/requester.ts';
 import { compareBytes, fromBase64, fromHex, toBase64, toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { KeyAgreementError } from '../../protocol/cryptoTypes.ts';

@@ -4,7 +4,7 @@
  * The origin is the cluster's first membership. Its validators are the first validator set, from which all later sets
  * and blocks are verified.
  */
-import { askVerb } from '../../bus/requester.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import type { LedgerValidator, ProvenHeader, ValidatorSet } from '../../protocol/ledger/certificate.ts';
 import { ledgerValidatorsOf, needsRecovery } from '../../protocol/ledger/recovery.ts';
 import { decodeDelta } from '../../protocol/ledger/state.ts';

@@ -1,6 +1,7 @@
 /** The administrator's side of a ledger recovery, which `isochron ledger recover` and the simulator share. */
+
+import { askVerb } from '../../bus/askVerb.ts';
 import type { Bus } from '../../bus/bus.ts';
-import { askVerb } from '../../bus/requester.ts';
 import { IsochronError, ignoreIsochronError } from '../../protocol/errors.ts';
 import { ValidatorSet } from '../../protocol/ledger/certificate.ts';
 import {

@@ -1,5 +1,5 @@
 /** The ping side of the presence actor's failure detector. `presence.ts` sends and receives the heartbeats. */
-import { askVerb } from '../../bus/requester.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { duplicateMachinesMax } from '../../protocol/membership/verbs.ts';
 import { type VerbReply, verbs } from '../../protocol/verbs.ts';

@@ -21,7 +21,7 @@
  *
  * The removed node's own service endpoint stays open, but no longer gets time, keys or tokens from the cluster.
  */
-import { askVerb } from '../../bus/requester.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import { membershipMachine } from '../../machines/membership.ts';
 import { ignoreIsochronError } from '../../protocol/errors.ts';
 import { formatRfc3339Nano } from '../../protocol/membership/envelope.ts';

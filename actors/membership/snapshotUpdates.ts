@@ -3,8 +3,8 @@
  * and it is fetched from that node.
  */
 
+import { askVerb, type RequestSender } from '../../bus/askVerb.ts';
 import type { BusRequest } from '../../bus/bus.ts';
-import { askVerb, type RequestSender } from '../../bus/requester.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { mayBeNewer, type SnapshotSummary } from '../../protocol/membership/successor.ts';
 import { extensionFields, type Snapshot } from '../../protocol/membership/types.ts';

@@ -8,10 +8,10 @@
  * its keys every time too, because the leader must know that they are in use, and may have replaced them.
  */
 
+import { askVerb } from '../../bus/askVerb.ts';
 import type { AskOptions } from '../../bus/bus.ts';
 import { BadRequestError, UnknownVerbError } from '../../bus/errors.ts';
 import { isRetryable } from '../../bus/hedgedRequests.ts';
-import { askVerb } from '../../bus/requester.ts';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import type { RpcMethodSpec } from '../../protocol/declaration.ts';

@@ -1,6 +1,7 @@
 /** The polls with which a validator asks other members about their leader and the terms that they have seen. */
+
+import { askVerb } from '../../bus/askVerb.ts';
 import { NoRespondersError } from '../../bus/errors.ts';
-import { askVerb } from '../../bus/requester.ts';
 import type { PollResult } from '../../machines/election.ts';
 import type { Member } from '../../protocol/membership/types.ts';
 import type { ElectionReply, EpochReply } from '../../protocol/time/verbs.ts';

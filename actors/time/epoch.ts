@@ -17,8 +17,8 @@
  * instead (`epochAhead.ts`). Trade-off: cluster time may differ from the wall clock, as shown by `offsetMs`.
  */
 
+import { askVerb } from '../../bus/askVerb.ts';
 import type { BusMessage } from '../../bus/bus.ts';
-import { askVerb } from '../../bus/requester.ts';
 import {
   type ClockSample,
   type ConfigFetchInput,

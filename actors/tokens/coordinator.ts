@@ -3,7 +3,7 @@
  * received the requests collects commitments in advance, has each chosen co-signer check and sign the tokens, and adds
  * its own signature shares. Co-signers up to version 0.6 get one request per token.
  */
-import { askVerb } from '../../bus/requester.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import type { ChosenSigner, CommitmentPool, RoundResult, SigningRound } from '../../machines/mat.ts';
 import { fromHex, toBase64, toHex } from '../../protocol/bytes.ts';
 import { signatureBytes } from '../../protocol/messages.ts';

@@ -9,8 +9,8 @@
  * does not rely on this index alone (`revoke.ts`).
  */
 
+import { askVerb } from '../../bus/askVerb.ts';
 import { BusDeniedError } from '../../bus/errors.ts';
-import { askVerb } from '../../bus/requester.ts';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
 import { type IssuedToken, tokensPerReplyMax } from '../../protocol/tokens/verbs.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';

@@ -2,7 +2,7 @@
  * Verifies that a device holds the keys of its pseudonym. Keys that are unknown here are fetched from other validators.
  */
 
-import { askVerb } from '../../bus/requester.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import { fromHex, readMac, toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';

@@ -9,8 +9,9 @@
  *
  * `gossip` receives the requests, because an operator who has stopped `mat` must still be able to revoke tokens.
  */
+
+import { askVerb } from '../../bus/askVerb.ts';
 import type { BusRequest } from '../../bus/bus.ts';
-import { askVerb } from '../../bus/requester.ts';
 import { type MatEvent, zeroTokenCounts } from '../../machines/mat.ts';
 import { type RevocationInput, type RevocationOutcome, revocationMachine } from '../../machines/revocation.ts';
 import { fromHex } from '../../protocol/bytes.ts';

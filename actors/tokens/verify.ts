@@ -1,6 +1,7 @@
 /** Verifies admission tokens against the accepted group keys, the epoch and the revocations. */
+
+import { askVerb } from '../../bus/askVerb.ts';
 import type { BusRequest } from '../../bus/bus.ts';
-import { askVerb } from '../../bus/requester.ts';
 import { decodeToken, type MatReason, validateToken } from '../../protocol/tokens/mats.ts';
 import type { VerbRequest } from '../../protocol/verbs.ts';
 import { acceptedEpochs, clusterNow, currentEpoch, membersFact, revocationsStaleFact } from '../facts.ts';

@@ -6,7 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { askVerb } from '../../bus/requester.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import { cliMainFile } from '../../cluster/commandText.ts';
 import { clusterPaths, readClusterFiles, readClusterMembership, readNkey } from '../../cluster/files/clusterFiles.ts';
 import { signNextMembership } from '../../cluster/files/nextMembership.ts';

@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { askVerb } from '../../bus/requester.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import { connectClient } from '../../client/client.ts';
 import { askService } from '../../client/service.ts';
 import type { TokenVerifier } from '../../client/tokenVerifier.ts';

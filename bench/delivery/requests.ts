@@ -6,7 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { askVerb } from '../../bus/requester.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import { readDeliveryServer } from '../../cli/delivery/connection.ts';
 import { overGrpc, overRest } from '../../client/delivery/httpTransports.ts';
 import { createBusTransport, type DeliveryTransport } from '../../client/delivery/transport.ts';

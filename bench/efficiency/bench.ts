@@ -5,7 +5,7 @@
 import { createPublicKey, generateKeyPairSync, sign, verify } from 'node:crypto';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
-import { askVerb } from '../../bus/requester.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import { connectClient } from '../../client/client.ts';
 import { delay } from '../../timing/waiting.ts';
 import { findServerPids, measureUsage } from '../cluster/processUsage.ts';

@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { askVerb } from '../../bus/requester.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import { type Client, connectClient } from '../../client/client.ts';
 import { makeCluster } from '../../cluster/files/makeCluster.ts';
 import { findFreePorts } from '../../cluster/host/servers/ports.ts';

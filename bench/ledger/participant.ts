@@ -10,9 +10,9 @@ import { type AddressInfo, connect as connectTcp, createServer, type Socket } fr
 import { join } from 'node:path';
 import type { BlockAnnouncement, PeerLink } from '../../actors/ledger/chain.ts';
 import { createSyncManager, type SyncManager } from '../../actors/ledger/sync/syncManager.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import type { Bus } from '../../bus/bus.ts';
 import { connectNats } from '../../bus/nats/transport.ts';
-import { askVerb } from '../../bus/requester.ts';
 import type { SyncPeerRequest } from '../../protocol/ledger/verbs.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';

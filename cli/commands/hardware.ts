@@ -1,5 +1,5 @@
 /** `isochron hardware [node]` shows the status of a cluster's radios. With `--listen`, it measures new frames only. */
-import { askVerb } from '../../bus/requester.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import { connectOperator, type OperatorConnection } from '../../cluster/connect.ts';
 import { UnknownIdError, UsageError } from '../../cluster/errors.ts';
 import { gatherTimeoutMsDefault, settleRequest } from '../../cluster/status/gather.ts';

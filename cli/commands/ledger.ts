@@ -1,6 +1,6 @@
 /** `isochron ledger status|show|start|stop|recover` inspects the ledger and controls how validators sync it. */
 
-import { askVerb } from '../../bus/requester.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import { callerName, connectOperator, type OperatorConnection, validatorNames } from '../../cluster/connect.ts';
 import { UnknownIdError, UsageError } from '../../cluster/errors.ts';
 import { commandFor } from '../../cluster/findCluster.ts';

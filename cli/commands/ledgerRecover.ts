@@ -1,7 +1,7 @@
 /** `isochron ledger recover` authorises the current validators to continue a ledger that has lost its quorum. */
 import { nextRecoveryStep, type RecoveryStep } from '../../actors/ledger/recoveryStep.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import type { Bus } from '../../bus/bus.ts';
-import { askVerb } from '../../bus/requester.ts';
 import { callerName } from '../../cluster/connect.ts';
 import { clusterPaths } from '../../cluster/files/clusterFiles.ts';
 import { type Administrator, extractAdminProof, loadSystemKey } from '../../cluster/files/nextMembership.ts';

@@ -3,7 +3,7 @@
  * pseudonym, which identifies a device for one epoch.
  */
 
-import { askVerb } from '../../bus/requester.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import { callerName, connectOperator, type OperatorConnection } from '../../cluster/connect.ts';
 import { UsageError } from '../../cluster/errors.ts';
 import { findReadyValidator } from '../../cluster/status/gather.ts';

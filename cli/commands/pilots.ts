@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
-import { askVerb } from '../../bus/requester.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import { connectOperator, type OperatorConnection } from '../../cluster/connect.ts';
 import { UnknownIdError, UsageError } from '../../cluster/errors.ts';
 import { clusterPaths, readClusterFiles, readMembership } from '../../cluster/files/clusterFiles.ts';

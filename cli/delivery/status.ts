@@ -1,6 +1,6 @@
 /** `isochron delivery status|holders` show the progress of deliveries and who holds shares. */
 
-import { askVerb } from '../../bus/requester.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import { deliveriesPerReplyMax } from '../../protocol/delivery/verbs.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import type { Handler } from '../arguments.ts';

@@ -3,7 +3,7 @@
  * met in time.
  */
 import { setMaxListeners } from 'node:events';
-import { askVerb } from '../../bus/requester.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import { findInTree, parseActorAddress } from '../../cluster/actorRouting.ts';
 import { commandText, shellQuote } from '../../cluster/commandText.ts';
 import type { OperatorConnection } from '../../cluster/connect.ts';

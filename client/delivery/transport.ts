@@ -3,9 +3,9 @@
  * messages.
  */
 
+import { askVerb, type RequestSender } from '../../bus/askVerb.ts';
 import type { AskOptions } from '../../bus/bus.ts';
 import { BusOptionError } from '../../bus/errors.ts';
-import { askVerb, type RequestSender } from '../../bus/requester.ts';
 import type {
   BatchReply,
   BatchRequest,

@@ -2,7 +2,7 @@
  * The health check of the secret-sharing service: can a share holder who contacts this validator get a share? One
  * validator, the primary, stores the shares, and the others redirect requests to it.
  */
-import { askVerb } from '../../bus/requester.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Fix, HealthCheck } from '../../protocol/health.ts';
 import { deadline } from '../../timing/waiting.ts';

@@ -5,7 +5,7 @@
 import { z } from 'zod';
 import { clusterNow, leaderFact, membersFact, presenceFact } from '../../actors/facts.ts';
 import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';
-import { askVerb } from '../../bus/requester.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import type { Fix, HealthCheck } from '../../protocol/health.ts';
 import type { LedgerStatus } from '../../protocol/ledger/verbs.ts';
 import { stateText } from '../../protocol/supervisor/withoutSchemas.ts';

@@ -2,7 +2,7 @@
  * Checks that a node's radio delivers channel measurements, which the sampler actor collects in windows of frames.
  * Without them, keys are silently derived from public bits instead of the channel.
  */
-import { askVerb } from '../../bus/requester.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import { errorText } from '../../protocol/errors.ts';
 import type { Fix, HealthCheck } from '../../protocol/health.ts';
 import type { HardwareStatus } from '../../protocol/radio/verbs.ts';

@@ -4,8 +4,8 @@
  */
 
 import type { NodeWorld } from '../../actors/world.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import type { BusCore } from '../../bus/core.ts';
-import { askVerb } from '../../bus/requester.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { delay } from '../../timing/waiting.ts';
 import { BadSignatureLimit } from './badSignatures.ts';

@@ -1,6 +1,6 @@
 /** The health check for load balancers: whether a client that requests its secret share here would get it now. */
 import { isDeliveringSharesFact } from '../../actors/facts.ts';
-import { askVerb } from '../../bus/requester.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { System } from '../../runtime/system/system.ts';
 import { every } from '../../timing/waiting.ts';

@@ -2,8 +2,9 @@
  * Lets `isochron up` export the counters and histograms of its nodes. Each series gets a `node` label, because a sum
  * would decrease whenever one node restarts. Gauges are left out, because the alerts expect one node per instance.
  */
+
+import { askVerb, type RequestSender } from '../../bus/askVerb.ts';
 import type { Bus } from '../../bus/bus.ts';
-import { askVerb, type RequestSender } from '../../bus/requester.ts';
 import type { Labels, MetricFamily, Metrics } from '../../runtime/world/world.ts';
 
 const timeoutMs = 1_000;

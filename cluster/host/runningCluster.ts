@@ -3,8 +3,8 @@
  * leader. `host` is the supervisor of all its processes.
  */
 import { setMaxListeners } from 'node:events';
+import { askVerb } from '../../bus/askVerb.ts';
 import type { Bus } from '../../bus/bus.ts';
-import { askVerb } from '../../bus/requester.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import type { EpochReply } from '../../protocol/time/verbs.ts';
 import type { ExitReason } from '../../runtime/core/child/exitReason.ts';

@@ -5,7 +5,7 @@
 import { appendFileSync, mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { askVerb } from '../../bus/requester.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import type { Connection } from '../actorRouting.ts';
 import { settleRequest } from '../status/gather.ts';
 

@@ -3,8 +3,8 @@
  * version of the member list, and an envelope is its signed form. `host` is the `isochron up` process.
  */
 import { z } from 'zod';
+import { askVerb } from '../../bus/askVerb.ts';
 import type { Bus } from '../../bus/bus.ts';
-import { askVerb } from '../../bus/requester.ts';
 import { IsochronError, ignoreIsochronError } from '../../protocol/errors.ts';
 import { compareSnapshots } from '../../protocol/membership/successor.ts';
 import {

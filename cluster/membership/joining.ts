@@ -4,9 +4,9 @@
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { askVerb } from '../../bus/askVerb.ts';
 import { BusDeniedError, BusUnavailableError } from '../../bus/errors.ts';
 import { type BusTls, splitServerUrls } from '../../bus/nats/servers.ts';
-import { askVerb } from '../../bus/requester.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
 import { verifyAllowingSlowClock } from '../../protocol/membership/verify.ts';

@@ -4,8 +4,8 @@
  * unresponsive node causes little delay. The address `any` reaches any one ready validator.
  */
 
+import { askVerb, type RequestSender } from '../../bus/askVerb.ts';
 import type { Bus } from '../../bus/bus.ts';
-import { askVerb, type RequestSender } from '../../bus/requester.ts';
 import { fromBase64, fromUtf8 } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { envelopeSchema } from '../../protocol/membership/envelope.ts';

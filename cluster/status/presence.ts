@@ -2,8 +2,9 @@
  * Determines which members are online. Several nodes (the observers) report the state of every member as they see it,
  * and the majority decides.
  */
+
+import { askVerb } from '../../bus/askVerb.ts';
 import type { Bus } from '../../bus/bus.ts';
-import { askVerb } from '../../bus/requester.ts';
 import { type PeerState, type PresenceStatus, peerStates } from '../../protocol/membership/verbs.ts';
 import type { MemberRole } from '../../protocol/roles.ts';
 import { gatherTimeoutMsDefault, settleRequest } from './gather.ts';

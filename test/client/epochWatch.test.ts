@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { askVerb } from '../../bus/requester.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import { watchEpoch } from '../../client/epochWatch.ts';
 import { settled, startSimulatedCluster } from '../support/cluster/tokens.ts';
 

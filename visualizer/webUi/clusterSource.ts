@@ -1,5 +1,5 @@
 /** The data source for the actors of a cluster, which it inspects over NATS. */
-import { askVerb } from '../../bus/requester.ts';
+import { askVerb } from '../../bus/askVerb.ts';
 import type { LogLine } from '../../cluster/status/view.ts';
 import { IsochronError, ignoreIsochronError } from '../../protocol/errors.ts';
 import type { PendingWork } from '../../protocol/supervisor/verbs.ts';

@@ -5,7 +5,7 @@
  *
  * Trade-off: each change waits for one more round trip and disk write.
  */
-import { askVerb } from '../../../bus/requester.ts';
+import { askVerb } from '../../../bus/askVerb.ts';
 import { DeliveryError } from '../../../protocol/delivery/limits.ts';
 import type { VerbRequest } from '../../../protocol/verbs.ts';
 import { type BurstLog, createBurstLog } from '../../../runtime/observability/log/logBurst.ts';

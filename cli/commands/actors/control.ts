@@ -3,8 +3,8 @@
  * `host`, the process that `isochron up` runs. A bare id, such as `validator-1`, addresses a whole node.
  */
 
+import { askVerb } from '../../../bus/askVerb.ts';
 import { BusUnavailableError, NoRespondersError } from '../../../bus/errors.ts';
-import { askVerb } from '../../../bus/requester.ts';
 import {
   type ActorAddress,
   findInTree,

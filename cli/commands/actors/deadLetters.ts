@@ -1,6 +1,6 @@
 /** `isochron dead-letters [id]` lists undelivered and failed events from all nodes in time order. */
 
-import { askVerb } from '../../../bus/requester.ts';
+import { askVerb } from '../../../bus/askVerb.ts';
 import {
   type Connection,
   findInTree,

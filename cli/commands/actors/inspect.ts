@@ -1,8 +1,8 @@
 /** `isochron inspect <id>` shows an actor's status, snapshot and statechart, or a node's process and actors. */
 
 import { inspect } from 'node:util';
+import { askVerb } from '../../../bus/askVerb.ts';
 import { AskTimeoutError } from '../../../bus/errors.ts';
-import { askVerb } from '../../../bus/requester.ts';
 import {
   type ActorAddress,
   type Connection,

@@ -1,5 +1,5 @@
 /** `isochron epoch` shows each node's epoch and whether the nodes agree. `--config` shows the feature configuration. */
-import { askVerb } from '../../../bus/requester.ts';
+import { askVerb } from '../../../bus/askVerb.ts';
 import { type ClusterObserver, connectObserver } from '../../../cluster/connect.ts';
 import { gatherTimeoutMsDefault } from '../../../cluster/status/gather.ts';
 import {

@@ -1,5 +1,5 @@
 /** Checks the actor names given to `isochron logs`, because a misspelt name would look like an actor that is silent. */
-import { askVerb } from '../../../bus/requester.ts';
+import { askVerb } from '../../../bus/askVerb.ts';
 import { flattenTree, parseActorAddress } from '../../../cluster/actorRouting.ts';
 import { connectOperator } from '../../../cluster/connect.ts';
 import { UnknownIdError } from '../../../cluster/errors.ts';

@@ -1,8 +1,8 @@
 /** `isochron upgrade` finds out what a cluster is missing for this version, and upgrades it without downtime. */
 import { existsSync } from 'node:fs';
+import { askVerb } from '../../../bus/askVerb.ts';
 import { startupOnlySettings } from '../../../bus/nats/serverConfig.ts';
 import { isLoopback, splitServerUrls } from '../../../bus/nats/servers.ts';
-import { askVerb } from '../../../bus/requester.ts';
 import { commandText } from '../../../cluster/commandText.ts';
 import { callerName, type OperatorConnection } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';

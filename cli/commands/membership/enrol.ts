@@ -1,7 +1,7 @@
 /** `isochron enrol <file>` enrols a fleet of devices with every validator. */
 
 import { describeCapacityProblem } from '../../../actors/identity/fleet.ts';
-import { askVerb, type RequestSender } from '../../../bus/requester.ts';
+import { askVerb, type RequestSender } from '../../../bus/askVerb.ts';
 import { callerName, connectOperator, type OperatorConnection, validatorNames } from '../../../cluster/connect.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { enrolDevicesMax } from '../../../protocol/identity/verbs.ts';

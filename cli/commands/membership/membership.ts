@@ -1,7 +1,7 @@
 /** `isochron membership` shows the members of a cluster. Subcommands that change them are in `membershipChange.ts`. */
 
 import { existsSync, readdirSync } from 'node:fs';
-import { askVerb } from '../../../bus/requester.ts';
+import { askVerb } from '../../../bus/askVerb.ts';
 import { commandText } from '../../../cluster/commandText.ts';
 import type { OperatorConnection } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';

@@ -1,5 +1,5 @@
 /** `isochron enrol --remove` removes enrolled devices, which revokes their keys and tokens. */
-import { askVerb } from '../../../bus/requester.ts';
+import { askVerb } from '../../../bus/askVerb.ts';
 import { callerName, connectOperator, type OperatorConnection, validatorNames } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { macWithColons, readMac } from '../../../protocol/bytes.ts';

@@ -3,7 +3,7 @@
 import { copyFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { askVerb } from '../../../bus/requester.ts';
+import { askVerb } from '../../../bus/askVerb.ts';
 import type { LedgerStatus } from '../../../protocol/ledger/verbs.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { connectAsOperator, createCli } from '../../support/cli.ts';

@@ -1,5 +1,5 @@
 /** Injects and ends the faults of a plan at their scheduled times. */
-import { askVerb } from '../../../bus/requester.ts';
+import { askVerb } from '../../../bus/askVerb.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { sendSignal } from '../../../runtime/isolation/childProcess.ts';
 import type { Clock } from '../../../timing/clock.ts';

@@ -1,8 +1,8 @@
 /** Runs a plan on a new cluster, checks its invariants, waits for it to recover, and cleans up. */
 
+import { askVerb } from '../../../bus/askVerb.ts';
 import type { BusMessage } from '../../../bus/bus.ts';
 import { ReplyInvalidError } from '../../../bus/errors.ts';
-import { askVerb } from '../../../bus/requester.ts';
 import { Gatherer } from '../../../cluster/status/gather.ts';
 import { disagreements } from '../../../cluster/status/view.ts';
 import type { IsochronError } from '../../../protocol/errors.ts';

@@ -4,7 +4,7 @@
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
-import { askVerb } from '../../../bus/requester.ts';
+import { askVerb } from '../../../bus/askVerb.ts';
 import { checkedSigningTime } from '../../../cli/commands/membership/signedChange.ts';
 import { readAdministrator, signNextMembership } from '../../../cluster/files/nextMembership.ts';
 import { openMembership, replaceMembership } from '../../../cluster/membership/members.ts';

@@ -1,9 +1,9 @@
 /** Tests gathering the cluster state over the in-memory bus, in parallel and despite failing nodes. */
 import { describe, expect, it, test } from 'vitest';
+import { askVerb } from '../../../bus/askVerb.ts';
 import type { Bus } from '../../../bus/bus.ts';
 import { ReplyInvalidError } from '../../../bus/errors.ts';
 import { MemoryHub } from '../../../bus/memory.ts';
-import { askVerb } from '../../../bus/requester.ts';
 import { findInTree, flattenTree, parseActorAddress, requestForActor } from '../../../cluster/actorRouting.ts';
 import {
   findReadyValidator,

@@ -1,7 +1,7 @@
 /** Queries the keys and dead letters of a keyed actor without activating any instance. */
 
+import { askVerb } from '../../../bus/askVerb.ts';
 import { NoRespondersError } from '../../../bus/errors.ts';
-import { askVerb } from '../../../bus/requester.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { VerbReply, VerbRequest } from '../../../protocol/verbs.ts';
 import type { BrowserBus } from '../bus.ts';

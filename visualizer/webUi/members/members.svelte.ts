@@ -1,5 +1,5 @@
 /** Tracks the current membership, and builds and signs changes to it. */
-import { askVerb } from '../../../bus/requester.ts';
+import { askVerb } from '../../../bus/askVerb.ts';
 import {
   fetchMembership,
   fetchNewestMembership,

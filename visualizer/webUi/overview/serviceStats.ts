@@ -1,5 +1,5 @@
 /** Fetches the numbers of admission tokens and secret-share deliveries for the cluster overview. */
-import { askVerb, type RequestSender } from '../../../bus/requester.ts';
+import { askVerb, type RequestSender } from '../../../bus/askVerb.ts';
 import type { ClusterView } from '../../../cluster/status/view.ts';
 import { IsochronError, ignoreIsochronError } from '../../../protocol/errors.ts';
 import type { ComponentName } from '../../../protocol/health.ts';

@@ -3,7 +3,7 @@
  * the nodes nothing, so they are recorded from the moment that the page connects. The nodes' states are read only
  * while the diagram is open.
  */
-import { askVerb } from '../../../bus/requester.ts';
+import { askVerb } from '../../../bus/askVerb.ts';
 import type { NodeView } from '../../../cluster/status/view.ts';
 import { ignoreIsochronError } from '../../../protocol/errors.ts';
 import { WireError } from '../../../protocol/tlv.ts';

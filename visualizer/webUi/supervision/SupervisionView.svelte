@@ -1,6 +1,6 @@
 <script lang="ts">
 /** The page of a node, an application or a supervisor: its live supervision tree, as in Erlang's observer. */
-import { askVerb } from '../../../bus/requester.ts';
+import { askVerb } from '../../../bus/askVerb.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import LogList from '../actor/panes/LogList.svelte';
 import type { Router } from '../router.svelte.ts';

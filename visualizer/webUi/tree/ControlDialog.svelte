@@ -1,6 +1,6 @@
 <script lang="ts">
 /** The dialog with which an operator starts, restarts, stops or kills an actor or a process. */
-import { askVerb } from '../../../bus/requester.ts';
+import { askVerb } from '../../../bus/askVerb.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { BrowserBus } from '../bus.ts';
 import type { ActorRow } from './rows.ts';

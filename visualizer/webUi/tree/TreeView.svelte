@@ -1,6 +1,6 @@
 <script lang="ts">
 /** The Actors view: the supervision trees, the stop and restart controls, and the dead letters. */
-import { askVerb } from '../../../bus/requester.ts';
+import { askVerb } from '../../../bus/askVerb.ts';
 import { isResponding } from '../../../cluster/status/view.ts';
 import type { DeadLetter } from '../../../protocol/supervisor/verbs.ts';
 import type { BrowserBus } from '../bus.ts';
