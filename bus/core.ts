@@ -1,7 +1,7 @@
 /** Implements the bus on top of any `Transport`. `NatsBus` and `MemoryBus` are this class with different transports. */
 import type { RpcMethodTable } from '../protocol/declaration.ts';
+import { libraryMethods } from '../protocol/libraryMethods.ts';
 import type { Role } from '../protocol/roles.ts';
-import { verbs as verbTable } from '../protocol/verbs.ts';
 import type { Clock } from '../timing/clock.ts';
 import { settlesWithin } from '../timing/waiting.ts';
 import type {
@@ -77,7 +77,10 @@ export interface BusOptions {
   readonly pendingMax?: number;
   /** The prefix of reply subjects. Default: `_INBOX`. */
   readonly inboxPrefix?: string;
-  /** The table of RPC methods. Tests may replace it. */
+  /**
+   * The built-in RPC methods, whose requests the bus validates, load-balances and retries. A bus of a cluster needs the
+   * table in protocol/verbs.ts. Default: the methods of a standalone application.
+   */
   readonly verbs?: RpcMethodTable;
   /**
    * The validators to try by name when a request to `any` gets no prompt reply. By default, the request is retried on
@@ -119,7 +122,7 @@ export class BusCore implements Bus {
       onOverflow: (pending) => this.#emitStatus({ type: 'slowConsumer', pending }),
       onDropped: ({ subject }) => this.#reportFailure({ reason: 'slowConsumer', subject }),
     });
-    const verbs = options.verbs ?? verbTable;
+    const verbs = options.verbs ?? libraryMethods;
     this.#requester = new Requester({
       ...commonOptions,
       random: options.random,

@@ -68,6 +68,7 @@ export const connectClient = async (options: ClientOptions): Promise<Client> => 
     cluster: credentials.cluster,
     node: credentials.name,
     role: credentials.role,
+    verbs,
     servers,
     seed: credentials.natsSeed,
     clock,

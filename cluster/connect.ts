@@ -7,6 +7,7 @@ import { standaloneClusterName } from '../bus/findProcesses.ts';
 import { isLoopback, withoutCredentials } from '../bus/nats/servers.ts';
 import { validatorNamesOf } from '../protocol/membership/types.ts';
 import type { MemberRole } from '../protocol/roles.ts';
+import { verbs } from '../protocol/verbs.ts';
 import { version } from '../runtime/version.ts';
 import type { ClusterRecord } from './clusterRecords.ts';
 import { commandText } from './commandText.ts';
@@ -111,6 +112,7 @@ const connectToApplications = async (caller: Caller, target: ServerTarget): Prom
   const bus = await connectNats({
     ...resolveServerLogin(caller, target.url),
     ...standaloneOperator,
+    verbs,
     clock,
     random,
   });
@@ -170,6 +172,7 @@ const authenticate = async (
       cluster: config.cluster,
       node: 'operator',
       role: 'operator',
+      verbs,
       clock,
       random,
       validators,

@@ -13,7 +13,7 @@ import {
 } from '../actors/world.ts';
 import type { BusCore, BusOptions } from '../bus/core.ts';
 import { splitServerUrls } from '../bus/nats/servers.ts';
-import { connectNats, type NatsBus } from '../bus/nats/transport.ts';
+import { connectNats, type NatsBus, type NatsOptions } from '../bus/nats/transport.ts';
 import { readNetworkInterfaces } from '../bus/networkInterfaces.ts';
 import { tracedBus } from '../bus/traced.ts';
 import { type DatagramTransport, invalidUdpAddressMessage, openUdp, parseUdpAddress } from '../bus/udp.ts';
@@ -21,7 +21,7 @@ import { toHex } from '../protocol/bytes.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import { validatorNamesOf } from '../protocol/membership/types.ts';
 import { readShareHeader } from '../protocol/tokens/groupKey.ts';
-import type { VerbRequest } from '../protocol/verbs.ts';
+import { type VerbRequest, verbs } from '../protocol/verbs.ts';
 import { logBusStatus } from '../runtime/observability/log/busStatus.ts';
 import { createLog } from '../runtime/observability/log/log.ts';
 import { type BurstLog, createBurstLog } from '../runtime/observability/log/logBurst.ts';
@@ -284,10 +284,11 @@ const resolveHardwareConfig = ({ config, dir }: NodeFiles, env: Env): HardwareCo
 export const buildBusOptions = (
   { config: { cluster, name: node, role }, snapshot }: NodeFiles,
   { rejectionLog, ...services }: Pick<NodeWorld, 'clock' | 'random' | 'metrics'> & { readonly rejectionLog: BurstLog },
-): BusOptions => ({
+): BusOptions & Pick<NatsOptions, 'verbs'> => ({
   cluster,
   node,
   role,
+  verbs,
   ...services,
   validators: validatorNamesOf(snapshot).filter((name) => name !== node),
   service: { version, description: `Isochron ${role} ${node}` },

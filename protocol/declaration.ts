@@ -25,6 +25,9 @@ export interface RpcMethodSpec {
 /** RPC methods keyed by `<concern>.<verb>`. */
 export type RpcMethodTable = Readonly<Record<string, RpcMethodSpec>>;
 
+/** A deeply read-only version of `T`. Arguments are never modified, so callers may pass read-only values. */
+export type DeepReadonly<T> = unknown extends T ? T : { readonly [K in keyof T]: DeepReadonly<T[K]> };
+
 /** The declaration of a one-way message. */
 export interface TopicSpec {
   readonly summary: string;

@@ -1,8 +1,9 @@
 /**
  * The table of all RPC methods that nodes serve. NATS permissions, service discovery (ADR-32), docs/asyncapi.yaml, and
- * request and reply validation are all derived from it.
+ * request and reply validation are all derived from it. The library must not import it (protocol/libraryMethods.ts).
  */
 import type { z } from 'zod';
+import type { DeepReadonly } from './declaration.ts';
 import { deliveryMethods } from './delivery/verbs.ts';
 import { identityMethods } from './identity/verbs.ts';
 import { ledgerMethods } from './ledger/verbs.ts';
@@ -31,8 +32,6 @@ export type Verb = keyof typeof verbs;
 export type VerbRequest<V extends Verb> = z.infer<(typeof verbs)[V]['request']>;
 export type VerbReply<V extends Verb> = z.infer<(typeof verbs)[V]['reply']>;
 
-/** A deeply read-only version of `T`. Arguments are never modified, so callers may pass read-only values. */
-type DeepReadonly<T> = unknown extends T ? T : { readonly [K in keyof T]: DeepReadonly<T[K]> };
 /** Read-only versions of an RPC method's request and reply types, for use as function arguments. */
 export type GivenRequest<V extends Verb> = DeepReadonly<VerbRequest<V>>;
 export type GivenReply<V extends Verb> = DeepReadonly<VerbReply<V>>;

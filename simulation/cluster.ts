@@ -27,7 +27,7 @@ import { defaultThreshold, loadTokenKeyDealer, type TokenKeyDealer } from '../pr
 import type { MatReason } from '../protocol/tokens/mats.ts';
 import { loadSodium } from '../protocol/tokens/sodium.ts';
 import { type Topic, topics } from '../protocol/topics.ts';
-import type { Verb } from '../protocol/verbs.ts';
+import { type Verb, verbs } from '../protocol/verbs.ts';
 import { enableVerificationCache, withTrustedSignatures } from '../protocol/wire.ts';
 import { createVirtualClock, type NodeClock, type VirtualClock } from '../runtime/clock/virtualClock.ts';
 import { anyDefinition } from '../runtime/core/definition/define.ts';
@@ -428,7 +428,7 @@ export class SimulatedCluster {
     const validators = this.material.nodes
       .filter((member) => member.name !== node && member.role === 'validator')
       .map(({ name }) => name);
-    return this.#hub.connect({ cluster: 'sim', node, role, clock, random: this.#random, validators });
+    return this.#hub.connect({ cluster: 'sim', node, role, clock, random: this.#random, validators, verbs });
   }
 
   /**

@@ -14,9 +14,9 @@ import type { DeriveRequest, GetRequest, KeyMaterialReply, KeyRequest } from '..
 import { measurementField, removedDeviceKey } from '../../protocol/identity/verbs.ts';
 import type { Member } from '../../protocol/membership/types.ts';
 import { keyRetentionEpochs } from '../../protocol/parameters.ts';
-import type { AnswersOf } from '../../runtime/core/definition/define.ts';
 import { audit } from '../../runtime/observability/audit.ts';
 import { delay } from '../../timing/waiting.ts';
+import type { AnswersOf } from '../answers.ts';
 import { assertEpochTolerated, currentEpoch, keyValidityPeriod, membersFact, NotSynchronizedError } from '../facts.ts';
 import { confirmAgreedBits, handleAgree } from '../radio/links.ts';
 import { checkNonceReplay } from '../signedMessages.ts';

@@ -28,9 +28,9 @@ import { formatRfc3339Nano } from '../../protocol/membership/envelope.ts';
 import { conflictsWith, mayBeNewer, snapshotSummaryOf } from '../../protocol/membership/successor.ts';
 import { MembershipError, type Snapshot } from '../../protocol/membership/types.ts';
 import type { VerbReply } from '../../protocol/verbs.ts';
-import type { AnswersOf } from '../../runtime/core/definition/define.ts';
 import { memo } from '../../runtime/world/memory.ts';
 import { everyAligned } from '../../timing/waiting.ts';
+import type { AnswersOf } from '../answers.ts';
 import { clusterNow, isNodeReplacedFact, membersFact, presenceFact } from '../facts.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import {

@@ -9,8 +9,9 @@ import { countDamaged } from '../../hardware/ports.ts';
 import { type SamplerContext, samplerMachine } from '../../machines/sampler.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import type { CaptureRequest, HardwareCapture, HardwareStatus } from '../../protocol/radio/verbs.ts';
-import { type ActorDefinition, type AnswersOf, type EffectsOf, hears } from '../../runtime/core/definition/define.ts';
+import { type ActorDefinition, type EffectsOf, hears } from '../../runtime/core/definition/define.ts';
 import { delay } from '../../timing/waiting.ts';
+import type { AnswersOf } from '../answers.ts';
 import {
   channelMeasurementsFact,
   clockFact,

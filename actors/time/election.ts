@@ -36,15 +36,10 @@ import {
 import type { ElectionFactor } from '../../protocol/parameters.ts';
 import { type ElectionReply, type Fitness, fitnessLevels } from '../../protocol/time/verbs.ts';
 import { signMessage } from '../../protocol/wire.ts';
-import {
-  type AnswersOf,
-  type EffectsOf,
-  hears,
-  type ReceiversOf,
-  refuse,
-} from '../../runtime/core/definition/define.ts';
+import { type EffectsOf, hears, type ReceiversOf, refuse } from '../../runtime/core/definition/define.ts';
 import { createBurstLog } from '../../runtime/observability/log/logBurst.ts';
 import { every } from '../../timing/waiting.ts';
+import type { AnswersOf } from '../answers.ts';
 import { clockFact, clusterNow, type LeaderFact, leaderFact, membersFact } from '../facts.ts';
 import { type VerifiedMessage, verifyBusMessage } from '../signedMessages.ts';
 import { tryStore } from '../tryStore.ts';

@@ -36,9 +36,10 @@ import { epochAt, epochStart } from '../../protocol/time/epochs.ts';
 import { featureConfigFromJson, featureConfigToJson } from '../../protocol/time/featureConfig.ts';
 import type { EpochReply } from '../../protocol/time/verbs.ts';
 import { signMessage } from '../../protocol/wire.ts';
-import { type AnswersOf, type EffectsOf, hears, type Refusal, refuse } from '../../runtime/core/definition/define.ts';
+import { type EffectsOf, hears, type Refusal, refuse } from '../../runtime/core/definition/define.ts';
 import { createBurstLog } from '../../runtime/observability/log/logBurst.ts';
 import { Timeout } from '../../timing/timeout.ts';
+import type { AnswersOf } from '../answers.ts';
 import {
   clockFact,
   clusterNow,

@@ -11,9 +11,10 @@ import { parseGroupShare, readShareHeader } from '../../protocol/tokens/groupKey
 import { decodeToken, decodeTokenBase64 } from '../../protocol/tokens/mats.ts';
 import type { TokenReply } from '../../protocol/tokens/verbs.ts';
 import { signMessage } from '../../protocol/wire.ts';
-import { type AnswersOf, hears } from '../../runtime/core/definition/define.ts';
+import { hears } from '../../runtime/core/definition/define.ts';
 import { audit } from '../../runtime/observability/audit.ts';
 import { createBurstLog } from '../../runtime/observability/log/logBurst.ts';
+import type { AnswersOf } from '../answers.ts';
 import { assertEpochTolerated, clockFact, membersFact } from '../facts.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { collectCommitments, runSigningRound } from './coordinator.ts';

@@ -50,7 +50,7 @@ const measure = ({
       clock: createClock(),
       random: createRandom(),
     } as const;
-    const viewer = await connectNats({ ...busOptions, servers, seed: seeds.viewer ?? '' });
+    const viewer = await connectNats({ ...busOptions, verbs, servers, seed: seeds.viewer ?? '' });
     const participant = await Participant.open('watched', {
       comparisonManifest,
       nats: { servers, seed: seeds.server ?? '' },

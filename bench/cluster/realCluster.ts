@@ -9,6 +9,7 @@ import type { Bus } from '../../bus/bus.ts';
 import { connectNats } from '../../bus/nats/transport.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import type { EpochReply } from '../../protocol/time/verbs.ts';
+import { verbs } from '../../protocol/verbs.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import type { Clock } from '../../timing/clock.ts';
@@ -79,6 +80,7 @@ export const startCluster = async (dir?: string): Promise<RealCluster> => {
     cluster: config.cluster,
     node: 'operator',
     role: 'operator',
+    verbs,
     clock,
     random: createRandom(),
   });

@@ -14,6 +14,7 @@ import { askVerb } from '../../bus/askVerb.ts';
 import type { Bus } from '../../bus/bus.ts';
 import { connectNats } from '../../bus/nats/transport.ts';
 import type { SyncPeerRequest } from '../../protocol/ledger/verbs.ts';
+import { verbs } from '../../protocol/verbs.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { TestChain } from '../../simulation/ledger/testChain.ts';
@@ -58,6 +59,7 @@ const connect = (node: string, { cluster, server, seeds }: ConnectionOptions): P
     cluster,
     node,
     role: 'validator',
+    verbs,
     clock: createClock(),
     random: createRandom(),
     seed: seeds[node] ?? '',

@@ -3,6 +3,7 @@
  * and keep running while its server is unreachable.
  */
 import { errors, type Msg, type NatsConnection, type Status, type Subscription } from 'nats';
+import type { RpcMethodTable } from '../../protocol/declaration.ts';
 import { backoffMs } from '../../timing/backoff.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
@@ -27,6 +28,8 @@ const reconnectMaxMs = 2_000;
 const closeTimeoutMs = 1_500;
 
 export interface NatsOptions extends BusOptions, ServerLogin {
+  /** There is no default here, because a cluster connection without its methods would silently lose failover. */
+  readonly verbs: RpcMethodTable;
   /**
    * What happens if the server is unreachable at startup. `wait` starts as `reconnecting` and keeps retrying, and
    * `fail` rejects. Default: `fail`.

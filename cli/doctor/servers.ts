@@ -12,6 +12,7 @@ import { inspectServers } from '../../cluster/status/servers.ts';
 import { findDeniedMethods } from '../../cluster/status/singleServer.ts';
 import { listWebsocketAddresses } from '../../cluster/webUi/websocketProxy.ts';
 import { errorText } from '../../protocol/errors.ts';
+import { verbs } from '../../protocol/verbs.ts';
 import { deadline } from '../../timing/waiting.ts';
 import type { Context } from '../context.ts';
 import { formatCount } from '../render/text.ts';
@@ -121,7 +122,7 @@ const anonymousAccessCheck = async (
   const tlsFiles = dir === '' ? undefined : readClusterFiles(dir).config.nats.tls;
   const anonymousIdentity = { node: 'viewer', role: 'viewer', ...tlsOption(dir, tlsFiles) } as const;
   try {
-    await (await connectNats({ servers: login.server, cluster, ...anonymousIdentity, clock, random })).drain();
+    await (await connectNats({ servers: login.server, cluster, ...anonymousIdentity, clock, random, verbs })).drain();
     return warn('logins', 'the server accepts connections without a key; run it with the generated nats.conf');
   } catch (error) {
     if (error instanceof BusDeniedError) return ok('logins', 'the server rejects connections without a key');

@@ -11,6 +11,7 @@ import {
 import { extractAdminProof, readAdministrator } from '../../cluster/files/nextMembership.ts';
 import { Members } from '../../protocol/membership/types.ts';
 import { decodeNkeySeed, nkeySigner } from '../../protocol/nkeys.ts';
+import { verbs } from '../../protocol/verbs.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { Dealer } from './dealer.ts';
@@ -45,6 +46,7 @@ export const openDealer = async (directory: string): Promise<OpenedDealer> => {
     cluster,
     node: 'operator',
     role: 'operator',
+    verbs,
     clock,
     random,
     seed: operator.seed,

@@ -8,6 +8,7 @@ import { createNode } from '../../actors/node.ts';
 import { sampler } from '../../actors/radio/sampler.ts';
 import type { Bus } from '../../bus/bus.ts';
 import { MemoryHub } from '../../bus/memory.ts';
+import { verbs } from '../../protocol/verbs.ts';
 import type { ChildHandle, ChildHooks, ChildView } from '../../runtime/core/child/child.ts';
 import type { ExitReason } from '../../runtime/core/child/exitReason.ts';
 import { anyDefinition } from '../../runtime/core/definition/define.ts';
@@ -52,7 +53,7 @@ export const startMemoryCluster = (options: MemoryClusterOptions): MemoryCluster
   const { loadedCluster, clock, random, env = {}, metrics = createMetrics(), isServed = false } = options;
   const hub = new MemoryHub({ clock });
   const { cluster } = loadedCluster.config;
-  const bus = hub.connect({ cluster, node: 'host', role: 'host', clock, random, metrics });
+  const bus = hub.connect({ cluster, node: 'host', role: 'host', clock, random, metrics, verbs });
   const rootSupervisorExit = deferred<ExitReason>();
   const programs = loadedCluster.nodes.map((files) => defineInlineNode({ files, hub, clock, random, env, isServed }));
   const system = createHostSystem({

@@ -5,6 +5,7 @@
 import type { Bus } from '../../bus/bus.ts';
 import { connectNats } from '../../bus/nats/transport.ts';
 import { tracedBus } from '../../bus/traced.ts';
+import { verbs } from '../../protocol/verbs.ts';
 import { describeExit, type ExitReason } from '../../runtime/core/child/exitReason.ts';
 import { createLog } from '../../runtime/observability/log/log.ts';
 import { openTracing } from '../../runtime/observability/trace.ts';
@@ -90,6 +91,7 @@ const connectHost = (
     cluster: loadedCluster.config.cluster,
     node: 'host',
     role: 'host',
+    verbs,
     clock,
     random,
     metrics,

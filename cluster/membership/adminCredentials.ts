@@ -5,6 +5,7 @@
 import { existsSync, rmSync } from 'node:fs';
 import { BusDeniedError } from '../../bus/errors.ts';
 import { IsochronError } from '../../protocol/errors.ts';
+import { verbs } from '../../protocol/verbs.ts';
 import { pollUntil } from '../../timing/waiting.ts';
 import { callerName, connectOperator, type OperatorConnection } from '../connect.ts';
 import { type ClusterFiles, clusterPaths, readNkey, tlsOption } from '../files/clusterFiles.ts';
@@ -120,7 +121,7 @@ const connectAsNode = async (
     const { seed } = readNkey(keyFile);
     const login = { servers: nats, seed, ...tlsOption(dir, natsConfig.tls) };
     try {
-      const bus = await connectNats({ ...login, cluster, node: name, role, clock, random });
+      const bus = await connectNats({ ...login, cluster, node: name, role, clock, random, verbs });
       const close = (): Promise<void> => bus.drain();
       caller.onExit(close);
       return { bus, cluster, dir, record, nodes, login: { server: nats, seed }, close };

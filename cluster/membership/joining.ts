@@ -10,6 +10,7 @@ import { type BusTls, splitServerUrls } from '../../bus/nats/servers.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
 import { verifyAllowingSlowClock } from '../../protocol/membership/verify.ts';
+import { verbs } from '../../protocol/verbs.ts';
 import type { Random } from '../../runtime/world/world.ts';
 import { backoffMs } from '../../timing/backoff.ts';
 import type { Clock } from '../../timing/clock.ts';
@@ -132,7 +133,7 @@ const fetchOwnMembership = async (
   const { cluster, name, role, systemKey } = config;
   const lacksCa = !hasCaCertificate && config.nats.tls === undefined && servers.some((url) => url.startsWith('tls:'));
   const tlsOptions = lacksCa ? { tls: tlsBeforeJoining(dir) } : tlsOption(dir, config.nats.tls);
-  const busOptions = { cluster, node: name, role, clock, random, ...tlsOptions };
+  const busOptions = { cluster, node: name, role, clock, random, verbs, ...tlsOptions };
   const { connectNats } = await import('../../bus/nats/transport.ts');
   const bus = await connectNats({ ...busOptions, servers, seed }).catch((error: unknown) => {
     if (!(error instanceof BusUnavailableError) || problems.length === 0) throw error;

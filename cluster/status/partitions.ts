@@ -3,6 +3,7 @@
  * looks for the missing nodes through the cluster's other servers.
  */
 import type { Bus } from '../../bus/bus.ts';
+import { verbs } from '../../protocol/verbs.ts';
 import { DeadlineError, deadline } from '../../timing/waiting.ts';
 import { messageOf } from '../errors.ts';
 import { readClusterFiles, tlsOption } from '../files/clusterFiles.ts';
@@ -65,6 +66,7 @@ const probeServer = async (
     cluster: config.cluster,
     node: 'operator',
     role: 'operator',
+    verbs,
     clock,
     random,
   });

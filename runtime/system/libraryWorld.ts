@@ -10,6 +10,7 @@ import type { ServerLogin } from '../../bus/nats/credentials.ts';
 import type { NatsOptions } from '../../bus/nats/transport.ts';
 import { tracedBus } from '../../bus/traced.ts';
 import { generateKexKey, generateNkey } from '../../protocol/identity/identity.ts';
+import { libraryMethods } from '../../protocol/libraryMethods.ts';
 import type { JetStreamAccess, JetStreamOptions, StreamOptions } from '../../storage/jetstream/connection.ts';
 import { createMemoryStore, type MemoryStore } from '../../storage/memory/store.ts';
 import { checkStoreIsRestored } from '../../storage/restoreMarker.ts';
@@ -101,7 +102,7 @@ export const openWorld = async (options: LibraryWorldOptions): Promise<WorldHand
   const tracing = await openTracing(version);
   const clock = withUntracedTimers(createClock(), tracing);
   const random = createRandom();
-  const busOptions = { cluster: 'local', node: name, clock, random, metrics };
+  const busOptions = { cluster: 'local', node: name, clock, random, metrics, verbs: libraryMethods };
   const effectiveLog = log ?? createDefaultLog(clock);
   // SQLite and NATS are loaded only if the application uses them.
   const jetStream = nats && (await createJetStream({ ...nats, node: name }, clock, effectiveLog));

@@ -7,10 +7,11 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
+import type { z } from 'zod';
 import type { BusRequest, RequestHandler } from '../../bus/bus.ts';
-import type { RpcMethodSpec } from '../../protocol/declaration.ts';
+import type { DeepReadonly, RpcMethodSpec } from '../../protocol/declaration.ts';
 import type { HistoryStep, TreeNode } from '../../protocol/supervisor/verbs.ts';
-import { type GivenReply, type Verb, type VerbRequest, verbs } from '../../protocol/verbs.ts';
+import { supervisorMethods } from '../../protocol/supervisor/verbs.ts';
 import { noMachineMessage } from '../core/child/child.ts';
 import type { RequestError } from '../core/definition/replies.ts';
 import { NoStateError, NotOperableError, UnitStateError } from '../core/errors.ts';
@@ -39,6 +40,10 @@ import type { RunningTree } from './runningTree.ts';
 
 /** Maximum size of a history reply, which must fit into a 1 MiB message. */
 const historyBytesMax = 900_000;
+
+type Verb = keyof typeof supervisorMethods;
+type VerbRequest<V extends Verb> = z.infer<(typeof supervisorMethods)[V]['request']>;
+type GivenReply<V extends Verb> = DeepReadonly<z.infer<(typeof supervisorMethods)[V]['reply']>>;
 
 type Handlers = {
   readonly [V in Verb]?: (request: BusRequest<VerbRequest<V>>) => GivenReply<V> | Promise<GivenReply<V>>;
@@ -137,7 +142,7 @@ export const serveSystemMethods = (
 type ChangeRequest = BusRequest<VerbRequest<'supervisor.stop'> & { event?: AnyEventObject; key?: string }>;
 
 const withAuditLog = (log: Log, verb: Verb, handler: RequestHandler): RequestHandler => {
-  const spec: RpcMethodSpec = verbs[verb];
+  const spec: RpcMethodSpec = supervisorMethods[verb];
   if (spec.audited === undefined) return handler;
   return (request) => {
     const { id, event, key } = (request as ChangeRequest).payload;

@@ -27,6 +27,7 @@ import { allMachines } from '../../cli/allMachines.ts';
 import { type AnyDefinition, type ChildDefinition, createVirtualWorld, defineActor, type Pool } from '../../index.ts';
 import { deliveryMachine } from '../../machines/delivery.ts';
 import type { FeatureConfig } from '../../protocol/messages.ts';
+import { verbs } from '../../protocol/verbs.ts';
 import { defineReplicaSupervisor } from '../../replication/replica/actors.ts';
 import type { ReplicaContext } from '../../replication/replica/context.ts';
 import { anyDefinition, placeholdersOf } from '../../runtime/core/definition/define.ts';
@@ -134,8 +135,10 @@ const start = (cluster: SimulatedCluster, ...nodes: readonly string[]): void => 
 
 /** Runs a node without a valid membership. */
 const runUnconfigured = async (): Promise<void> => {
-  const { world, clock } = createVirtualWorld();
-  const system = createNode({ world, role: 'validator', onExit: () => {} });
+  const { world, clock, hub } = createVirtualWorld();
+  const { cluster, name: node } = world.identity;
+  const bus = hub.connect({ cluster, node, role: 'validator', clock: world.clock, random: world.random, verbs });
+  const system = createNode({ world: { ...world, bus }, role: 'validator', onExit: () => {} });
   void system.start();
   watch(system, world.identity.name);
   await clock.advance(100);

@@ -4,6 +4,7 @@ import { type Link, MemoryHub, type MemoryHubOptions } from '../../bus/memory.ts
 import { natsConfig, type ServerConfig } from '../../bus/nats/serverConfig.ts';
 import { checkServers, isLoopback } from '../../bus/nats/servers.ts';
 import type { Role } from '../../protocol/roles.ts';
+import { verbs } from '../../protocol/verbs.ts';
 import { createVirtualClock } from '../../runtime/clock/virtualClock.ts';
 import { createSeededRandom } from '../../runtime/world/random.ts';
 import { leaderlessTimeoutFor } from '../../storage/jetstream/jetStream.ts';
@@ -15,7 +16,8 @@ describe('the virtual network', () => {
     const clock = createVirtualClock();
     const hub = new MemoryHub({ clock, link, ...more });
     const random = createSeededRandom(1);
-    const bus = (node: string, role: Role = 'validator') => hub.connect({ cluster: 'c', node, role, clock, random });
+    const bus = (node: string, role: Role = 'validator') =>
+      hub.connect({ cluster: 'c', node, role, clock, random, verbs });
     const collect = (node: ReturnType<typeof bus>) => {
       const messages: (BusMessage & { atMs: number })[] = [];
       node.hear('a.b', (message) => messages.push({ ...message, atMs: clock.elapsed() }));

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import type { BusRequest } from '../../bus/bus.ts';
 import { MemoryHub } from '../../bus/memory.ts';
 import { IsochronError } from '../../protocol/errors.ts';
+import { verbs } from '../../protocol/verbs.ts';
 import { createVirtualClock } from '../../runtime/clock/virtualClock.ts';
 import { createSeededRandom } from '../../runtime/world/random.ts';
 import { delay } from '../../timing/waiting.ts';
@@ -13,7 +14,7 @@ const claim = { devicePseudonym: '00'.repeat(12), epoch: 1, proof: '00'.repeat(3
 const setUp = (first: { takesMs?: number; isHung?: true; error?: IsochronError }, validators = ['a', 'b']) => {
   const clock = createVirtualClock();
   const hub = new MemoryHub({ clock });
-  const common = { cluster: 'lab', clock, random: createSeededRandom(1) };
+  const common = { cluster: 'lab', clock, random: createSeededRandom(1), verbs };
   const received: (BusRequest & { node: string })[] = [];
   for (const node of ['a', 'b']) {
     const bus = hub.connect({ ...common, node, role: 'validator' });
@@ -57,7 +58,7 @@ test('a hung validator delays only the first request', async () => {
 test('a request that a validator lost in a quick restart is sent again', async () => {
   const clock = createVirtualClock();
   const hub = new MemoryHub({ clock });
-  const common = { cluster: 'lab', clock, random: createSeededRandom(1) };
+  const common = { cluster: 'lab', clock, random: createSeededRandom(1), verbs };
   const start = (node: string, issue: () => unknown) => {
     const bus = hub.connect({ ...common, node, role: 'validator' });
     bus.setReady(true);
@@ -84,7 +85,7 @@ test('a caller with a long timeout tolerates a longer silence', async () => {
 test('a validator ignores the hedges of a request that it is still handling', async () => {
   const clock = createVirtualClock();
   const hub = new MemoryHub({ clock });
-  const common = { cluster: 'lab', clock, random: createSeededRandom(1) };
+  const common = { cluster: 'lab', clock, random: createSeededRandom(1), verbs };
   const validator = hub.connect({ ...common, node: 'a', role: 'validator' });
   let calls = 0;
   validator.setReady(true);

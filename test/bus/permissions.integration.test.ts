@@ -50,7 +50,7 @@ const login = async (name: string): Promise<NatsConnection> => {
 };
 
 const startBus = async (node: string, role: Role): Promise<Bus> => {
-  const common = { cluster: 'test', clock: createClock(), random: createRandom() };
+  const common = { cluster: 'test', clock: createClock(), random: createRandom(), verbs };
   const bus = await connectNats({ ...common, servers: server.url, node, role, seed: server.seed(node) });
   buses.push(bus);
   return bus;

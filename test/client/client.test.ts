@@ -11,6 +11,7 @@ import { generateKexKey } from '../../protocol/identity/identity.ts';
 import type { NodeMaterial } from '../../protocol/material.ts';
 import type { Role } from '../../protocol/roles.ts';
 import { featureConfigToJson } from '../../protocol/time/featureConfig.ts';
+import { verbs } from '../../protocol/verbs.ts';
 import { createSeededRandom } from '../../runtime/world/random.ts';
 import type { SimulatedCluster } from '../../simulation/index.ts';
 import { deferred } from '../../timing/promises.ts';
@@ -45,7 +46,7 @@ const epochReply = {
 let hub: MemoryHub;
 let validator: Bus;
 let client: Client;
-const connect = (node: string, role: Role): Bus => hub.connect({ cluster: 'lab', node, role, clock, random });
+const connect = (node: string, role: Role): Bus => hub.connect({ cluster: 'lab', node, role, clock, random, verbs });
 beforeEach(() => {
   hub = new MemoryHub({ clock });
   validator = connect('validator-1', 'validator');
@@ -74,7 +75,7 @@ describe('time requests', () => {
     other.setReady(true);
     for (const bus of [validator, other]) bus.answer('epoch.get', () => (requests++ === 0 ? held.promise : epochReply));
     const validators = ['validator-1', 'validator-2'];
-    const bus = hub.connect({ cluster: 'lab', node: 'device-2', role: 'device', clock, random, validators });
+    const bus = hub.connect({ cluster: 'lab', node: 'device-2', role: 'device', clock, random, validators, verbs });
     expect(await new Client(bus, login).epoch()).toEqual(epochReply);
     expect(requests).toBe(2);
     held.resolve(epochReply);

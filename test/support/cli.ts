@@ -16,6 +16,7 @@ import { userCacheDirectory } from '../../cluster/userDirectories.ts';
 import { createClock } from '../../index.ts';
 import { type TreeNode, treeNodeSchema } from '../../protocol/supervisor/verbs.ts';
 import { epochReplySchema } from '../../protocol/time/verbs.ts';
+import { verbs } from '../../protocol/verbs.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { killProcessesInFolder } from './alive.ts';
 import { sharedDirectory, temporaryDirectory } from './temporary.ts';
@@ -204,6 +205,7 @@ export const connectAsOperator = (dir: string, nats: string, cluster = 'lab'): P
     cluster,
     node: 'operator',
     role: 'operator',
+    verbs,
     clock: createClock(),
     random: createRandom(),
   });

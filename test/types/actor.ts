@@ -5,8 +5,9 @@
  * TypeScript cannot detect a missing action or an extra effect, topic or verb. Those are rejected at run time.
  */
 import { setup } from 'xstate';
+import type { AnswersOf } from '../../actors/answers.ts';
 import { askVerb } from '../../bus/askVerb.ts';
-import { type ActorWorld, type AnswersOf, defineActor, hears, refuse } from '../../runtime/core/definition/define.ts';
+import { type ActorWorld, defineActor, hears, refuse } from '../../runtime/core/definition/define.ts';
 import { action, activity, task } from '../../runtime/core/definition/placeholder.ts';
 import { fact } from '../../runtime/core/messaging/facts.ts';
 

@@ -2,11 +2,11 @@
 import { type StrategyParams, type SyncInput, type SyncPause, syncMachine } from '../../../machines/sync.ts';
 import {
   type ActorWorld,
-  type AnswersOf,
   type AnyDefinition,
   anyDefinition,
   defineActor,
 } from '../../../runtime/core/definition/define.ts';
+import type { AnswersOf } from '../../answers.ts';
 import { conflictEvidenceKey } from './chainTips.ts';
 import { defineFastSync } from './strategies/fastSync.ts';
 import { defineIncrementalSync } from './strategies/incrementalSync.ts';

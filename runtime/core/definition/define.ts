@@ -20,8 +20,8 @@ import type {
   SnapshotFrom,
 } from 'xstate';
 import type { Bus, BusMessage, BusRequest } from '../../../bus/bus.ts';
+import type { LibraryMethod } from '../../../protocol/libraryMethods.ts';
 import type { Topic } from '../../../protocol/topics.ts';
-import type { GivenReply, Verb, VerbRequest } from '../../../protocol/verbs.ts';
 import { registerDefinition } from '../../base/builtModule.ts';
 import { checkOptions } from '../../options/check.ts';
 import { DefinitionError } from '../../options/definitionError.ts';
@@ -227,32 +227,9 @@ export type MessageReceiver<M extends AnyStateMachine, T extends Topic> = (
   snapshot: SnapshotFrom<M>,
 ) => EventFromLogic<M> | Refusal | undefined;
 
-export type RequestHandler<M extends AnyStateMachine, V extends Verb> = (
-  snapshot: SnapshotFrom<M>,
-  request: BusRequest<VerbRequest<V>>,
-  runtimeInfo: ActorRuntimeInfo,
-) => GivenReply<V> | Promise<GivenReply<V>>;
-
-/** A request handler that involves the machine: the request becomes an event, and a later state provides the reply. */
-export interface EventBasedHandler<M extends AnyStateMachine, V extends Verb> {
-  /** Maps the request to an event. */
-  readonly event: (request: BusRequest<VerbRequest<V>>) => EventFromLogic<M>;
-  /**
-   * Computes the reply. It is called after the request's event and after each later event, until it returns a value
-   * other than `undefined`. If it throws, the caller receives the error.
-   */
-  readonly reply: (snapshot: SnapshotFrom<M>, request: BusRequest<VerbRequest<V>>) => GivenReply<V> | undefined;
-  /** Timeout for the reply, in milliseconds. When it expires, the caller receives `DEADLINE_EXCEEDED`. */
-  readonly withinMs: number;
-}
-
 /** Message handlers by topic. Like `EffectsOf`, this is a conditional type, so that event types need no `as const`. */
 export type ReceiversOf<M extends AnyStateMachine> = M extends AnyStateMachine
   ? { readonly [T in Topic]?: MessageReceiver<M, T> }
-  : never;
-/** Typed handlers for the built-in RPC methods: `answers: (world): AnswersOf<typeof machine> => ({ … })`. */
-export type AnswersOf<M extends AnyStateMachine> = M extends AnyStateMachine
-  ? { readonly [V in Verb]?: RequestHandler<M, V> | EventBasedHandler<M, V> }
   : never;
 
 /** Declared as a method, whose parameters are bivariant, so that a handler may accept a narrower request type. */
@@ -269,7 +246,7 @@ export interface LooseEventBasedHandler<M extends AnyStateMachine> {
  * Loosely typed request handlers. The bus validates each reply at run time, so applications need not declare its type.
  */
 type AnyAnswersOf<M extends AnyStateMachine> = M extends AnyStateMachine
-  ? { readonly [V in Verb]?: LooseRequestHandler<M>['answer'] | LooseEventBasedHandler<M> }
+  ? { readonly [V in LibraryMethod]?: LooseRequestHandler<M>['answer'] | LooseEventBasedHandler<M> }
   : never;
 
 /** The part of an actor's state that is available even while the actor is passivated. */

@@ -106,17 +106,18 @@ export interface ActorRuntimeInfo {
   readonly stateMs: number;
 }
 
-type MethodHandler<M extends AnyStateMachine, Request, ReplyInput> = (
+export type MethodHandler<M extends AnyStateMachine, Request, ReplyInput> = (
   snapshot: SnapshotFrom<M>,
   request: BusRequest<Request>,
   runtimeInfo: ActorRuntimeInfo,
 ) => ReplyInput | Promise<ReplyInput>;
 
 /** A handler that involves the machine: the request becomes an event, and a later state provides the reply. */
-interface EventBasedMethodHandler<M extends AnyStateMachine, Request, ReplyInput> {
+export interface EventBasedMethodHandler<M extends AnyStateMachine, Request, ReplyInput> {
   readonly event: (request: BusRequest<Request>) => EventFromLogic<M>;
-  /** Called after each event until it returns a value other than `undefined`. */
+  /** Called after each event until it returns a value other than `undefined`. If it throws, the caller gets the error. */
   readonly reply: (snapshot: SnapshotFrom<M>, request: BusRequest<Request>) => ReplyInput | undefined;
+  /** Timeout for the reply, in milliseconds. When it expires, the caller receives `DEADLINE_EXCEEDED`. */
   readonly withinMs: number;
 }
 

@@ -11,6 +11,7 @@ import type { Frame } from '../../../bus/bus.ts';
 import { type Handlers, MessageReader, type Parser } from '../../../bus/nats/messageReader.ts';
 import { connectNats } from '../../../bus/nats/transport.ts';
 import { createClock } from '../../../index.ts';
+import { verbs } from '../../../protocol/verbs.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { writeCertificate } from '../../support/cluster/certificate.ts';
 import { startTestServer, type TestServer } from '../../support/servers/natsServer.ts';
@@ -167,7 +168,7 @@ it('the fast reader yields the same messages as nats.js, however the stream is s
 });
 
 it('large CBOR messages, which are sent without a copy, arrive intact and in order among small ones', async () => {
-  const common = { cluster: 'test', clock: createClock(), random: createRandom(), servers: server.url };
+  const common = { cluster: 'test', clock: createClock(), random: createRandom(), servers: server.url, verbs };
   const open = (node: string) => connectNats({ ...common, node, role: 'validator', seed: server.seed(node) });
   const sender = await open('validator-1');
   const receiver = await open('validator-2');
@@ -192,7 +193,7 @@ it('a bus connects over TLS only to a server whose certificate it trusts', async
   const secure = await startTestServer({ tls: files });
   try {
     expect(secure.url).toMatch(/^tls:/);
-    const common = { cluster: 'test', clock: createClock(), random: createRandom(), servers: secure.url };
+    const common = { cluster: 'test', clock: createClock(), random: createRandom(), servers: secure.url, verbs };
     const trusted = { ...common, tls: { caFile: files.caFile } };
     const node = await connectNats({
       ...trusted,

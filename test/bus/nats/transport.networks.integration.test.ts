@@ -6,6 +6,7 @@ import type { Bus } from '../../../bus/bus.ts';
 import type { ServerConfig } from '../../../bus/nats/serverConfig.ts';
 import { connectNats, type NatsOptions } from '../../../bus/nats/transport.ts';
 import { createClock } from '../../../index.ts';
+import { verbs } from '../../../protocol/verbs.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { connectJetStream, type JetStreamOptions } from '../../../storage/jetstream/connection.ts';
 import { writeCertificate } from '../../support/cluster/certificate.ts';
@@ -34,6 +35,7 @@ const connect = async (server: TestServer, options: Partial<NatsOptions> = {}, n
     cluster: 'test',
     node: name,
     role: 'validator',
+    verbs,
     clock: createClock(),
     random: createRandom(),
     servers: server.url.replace('127.0.0.1', 'localhost'),

@@ -22,6 +22,7 @@ import { cliMainFile } from '../../../cluster/commandText.ts';
 import { clusterPaths, readClusterFiles, readMembership, readNkey } from '../../../cluster/files/clusterFiles.ts';
 import type { Snapshot } from '../../../protocol/membership/types.ts';
 import type { Parameters } from '../../../protocol/parameters.ts';
+import { verbs } from '../../../protocol/verbs.ts';
 import { sendSignal } from '../../../runtime/isolation/childProcess.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { nodesOf } from '../../../simulation/scenario.ts';
@@ -152,6 +153,7 @@ const connectAsOperator = (dir: string, clock: Clock): Promise<Bus> => {
     cluster: config.cluster,
     node: 'operator',
     role: 'operator',
+    verbs,
     clock,
     random: createRandom(),
   });

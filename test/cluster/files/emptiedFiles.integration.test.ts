@@ -12,6 +12,7 @@ import { nodePaths, readNodeFiles } from '../../../cluster/files/nodeFiles.ts';
 import { loadCluster } from '../../../cluster/files/readCluster.ts';
 import { recoverDevice } from '../../../cluster/membership/joining.ts';
 import { createClock } from '../../../index.ts';
+import { verbs } from '../../../protocol/verbs.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { closeDatabase } from '../../../storage/sqlite/database.ts';
 import { openStore } from '../../../storage/sqlite/store.ts';
@@ -78,7 +79,7 @@ test('a device fetches an emptied membership again, and accepts only one signed 
   const server = await startTestServer({ cluster: 'lab', users });
   onTestFinished(() => server.close());
   const login = { cluster: 'lab', node: 'validator-1', role: 'validator', seed: nodes[0]!.natsSeed } as const;
-  const bus = await connectNats({ ...login, clock, random, servers: server.url });
+  const bus = await connectNats({ ...login, clock, random, servers: server.url, verbs });
   onTestFinished(() => bus.drain());
   let offered: unknown = envelopeOf();
   bus.answer('membership.get', () => ({ envelope: offered }));

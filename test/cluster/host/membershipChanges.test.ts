@@ -14,6 +14,7 @@ import { signNextMembership } from '../../../cluster/files/nextMembership.ts';
 import { followMembership } from '../../../cluster/host/membershipChanges.ts';
 import { createClock } from '../../../index.ts';
 import { snapshotSummaryOf, withoutMember } from '../../../protocol/membership/successor.ts';
+import { verbs } from '../../../protocol/verbs.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
@@ -43,7 +44,7 @@ const setUp = () => {
   });
   const random = createSeededRandom(1);
   const connect = (node: string, role: 'host' | 'operator' | 'validator') =>
-    hub.connect({ cluster: 'lab', node, role, clock, random });
+    hub.connect({ cluster: 'lab', node, role, clock, random, verbs });
   const asked: string[] = [];
   const validators = ['validator-1', 'validator-2'].map((name) => {
     const bus = connect(name, 'validator');

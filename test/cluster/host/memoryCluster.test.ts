@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { loadCluster } from '../../../cluster/files/readCluster.ts';
 import { type MemoryCluster, startMemoryCluster } from '../../../cluster/host/memoryCluster.ts';
 import { type Agreement, waitForAgreement } from '../../../cluster/host/runningCluster.ts';
+import { verbs } from '../../../protocol/verbs.ts';
 import { createVirtualClock, type VirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
@@ -56,6 +57,7 @@ describe(`a cluster on the in-memory bus (seed ${seed})`, () => {
       cluster: 'lab',
       node: 'operator',
       role: 'operator',
+      verbs,
       clock,
       random: createSeededRandom(seed),
     });

@@ -15,6 +15,7 @@ import { decodeJoinRequest } from '../../../protocol/membership/joinRequest.ts';
 import { signAdminProof, signSnapshot } from '../../../protocol/membership/sign.ts';
 import type { Member } from '../../../protocol/membership/types.ts';
 import { encodeNkeyPublic } from '../../../protocol/nkeys.ts';
+import { verbs } from '../../../protocol/verbs.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { admin, fields, members, ns, stranger, system, systemKey } from '../../support/cluster/membership.ts';
 import { argumentsOf, commandContext } from '../../support/commandContext.ts';
@@ -42,7 +43,7 @@ test('a node discovers its cluster through DNS, ignores a forged membership, and
   const dns = await startDnsServer({
     'TXT _dnsaddr.site.test': [`dnsaddr=/ip4/127.0.0.1/tcp/${new URL(server.url).port}`],
   });
-  const common = { cluster: 'lab', clock, random, servers: server.url };
+  const common = { cluster: 'lab', clock, random, servers: server.url, verbs };
   const bus = await connectNats({ ...common, node: 'validator-1', role: 'validator', seed: validator.seed });
   onTestFinished(() => bus.drain());
   let envelope = issued(members);

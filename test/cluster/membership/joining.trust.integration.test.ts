@@ -8,6 +8,7 @@ import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
 import { joinCluster } from '../../../cluster/membership/joining.ts';
 import { createClock } from '../../../index.ts';
 import { getMemberByName, withUpdatedMember } from '../../../protocol/membership/successor.ts';
+import { verbs } from '../../../protocol/verbs.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
 import { firstSnapshot, material, nextMembership } from '../../support/cluster/testNode.ts';
@@ -26,7 +27,7 @@ beforeAll(async () => {
   const server = await startTestServer({ cluster: 'lab' }, [validator, device]);
   url = server.url;
   const { name: node, role, seed } = validator;
-  const bus = await connectNats({ cluster: 'lab', servers: url, node, role, seed, clock, random });
+  const bus = await connectNats({ cluster: 'lab', servers: url, node, role, seed, clock, random, verbs });
   bus.answer('membership.get', () => ({ envelope: offered }));
   bus.setReady(true);
   await bus.flush();

@@ -17,7 +17,7 @@ import { type ClusterView, isAgreed, leaderOf, type NodeView, nodeStatusOf } fro
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { PeerState } from '../../../protocol/membership/verbs.ts';
 import type { Role } from '../../../protocol/roles.ts';
-import type { Verb } from '../../../protocol/verbs.ts';
+import { type Verb, verbs } from '../../../protocol/verbs.ts';
 import { createVirtualClock, type VirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { childOf, epochOf, nowMs, treeOf } from '../../support/cluster/clusterViews.ts';
@@ -75,7 +75,7 @@ const lab = (nodes: Readonly<Record<string, Answers>> = everyone, delayMs = 0): 
   const clock = createVirtualClock({ startMs: nowMs });
   const hub = new MemoryHub({ clock, link: () => [delayMs] });
   const random = createSeededRandom(5);
-  const connect = (node: string, role: Role) => hub.connect({ cluster: 'lab', node, role, clock, random });
+  const connect = (node: string, role: Role) => hub.connect({ cluster: 'lab', node, role, clock, random, verbs });
   const asked: string[] = [];
   for (const [name, answers] of Object.entries(nodes)) {
     const bus = connect(name, roleOf(name));

@@ -13,6 +13,7 @@ import { findFreePorts } from '../../../cluster/host/servers/ports.ts';
 import { probeServerInfo } from '../../../cluster/host/servers/serverInfo.ts';
 import type { ServersView } from '../../../cluster/status/servers.ts';
 import { createClock } from '../../../index.ts';
+import { verbs } from '../../../protocol/verbs.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { type Cli, createCli, epochOf, unitOf } from '../../support/cli.ts';
 import { connectAs, waitForPeers } from '../../support/servers/jetStreamPeers.ts';
@@ -41,7 +42,14 @@ const init = async (...args: readonly string[]): Promise<void> => {
 /** Connects as the operator to any available server. */
 const logIn = async (): Promise<void> => {
   const { servers = [], natsSeed: seed, tls, cluster } = readLogin(dir);
-  const common = { cluster, node: 'operator', role: 'operator', clock: createClock(), random: createRandom() } as const;
+  const common = {
+    cluster,
+    node: 'operator',
+    role: 'operator',
+    clock: createClock(),
+    random: createRandom(),
+    verbs,
+  } as const;
   operator = await connectNats({ ...common, servers, seed, ...(tls === undefined ? {} : { tls }) });
 };
 
@@ -133,7 +141,14 @@ it('standalone nodes run their own servers, survive the loss of one, and get new
   await until('the end of the former operator', () => operator.status().type !== 'connected' || undefined);
   start('validator-3');
   const { natsSeed: seed, cluster, tls = {} } = readLogin(dir);
-  const common = { cluster, node: 'operator', role: 'operator', clock: createClock(), random: createRandom() } as const;
+  const common = {
+    cluster,
+    node: 'operator',
+    role: 'operator',
+    clock: createClock(),
+    random: createRandom(),
+    verbs,
+  } as const;
   for (const port of ports)
     await until(`the new operator at ${port}`, async () => {
       const bus = await connectNats({ ...common, servers: `tls://localhost:${port}`, seed, tls }).catch(

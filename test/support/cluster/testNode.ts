@@ -35,7 +35,7 @@ import { nkeySigner } from '../../../protocol/nkeys.ts';
 import { labParameters } from '../../../protocol/parameters.ts';
 import { makeFeatureConfig } from '../../../protocol/time/featureConfig.ts';
 import type { Topic } from '../../../protocol/topics.ts';
-import type { GivenRequest, Verb, VerbReply } from '../../../protocol/verbs.ts';
+import { type GivenRequest, type Verb, type VerbReply, verbs } from '../../../protocol/verbs.ts';
 import { decodeMessage, signMessage } from '../../../protocol/wire.ts';
 import { createVirtualClock, type VirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { anyDefinition, factsPublishedBy, placeholdersOf } from '../../../runtime/core/definition/define.ts';
@@ -183,6 +183,7 @@ export class TestNode {
       cluster: 'lab',
       node: name,
       role: identityOf(name).role,
+      verbs,
       clock: this.clock,
       random: createSeededRandom(3),
     });
@@ -238,7 +239,7 @@ export class TestNode {
       context: { ...initial.context, ...state.context },
     }) as SnapshotFrom<M>;
     const receivers = definition.receives?.(world) as Record<Topic, Receiver>;
-    const handlers = definition.answers?.(world) as Record<Verb, Handler>;
+    const handlers = definition.answers?.(world) as unknown as Record<Verb, Handler>;
     const subscriptions = definition.hears?.(world) ?? [];
     const eventFor = (from: string, topic: Topic, payload: Uint8Array) =>
       receivers[topic]({ from, topic, payload, format: 'tlv' }, snapshot);

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { Replicas } from '../../../../actors/delivery/storage/replicas.ts';
 import type { NodeActorWorld } from '../../../../actors/world.ts';
+import { verbs } from '../../../../protocol/verbs.ts';
 import { parsePosition } from '../../../../storage/replicatedTables/logPosition.ts';
 import { testWorld } from '../../../support/runtime/runtime.ts';
 
@@ -17,7 +18,7 @@ const startPrimary = (peers: readonly (string | undefined)[]) => {
     const node = `peer-${index}`;
     validators.push({ name: node });
     if (reported === down) continue;
-    const bus = hub.connect({ cluster: 'test', node, role: 'validator', clock, random: world.random });
+    const bus = hub.connect({ cluster: 'test', node, role: 'validator', clock, random: world.random, verbs });
     bus.answer('delivery.follow', () => ({ position: reported, commands: true }));
   }
   const replicas = new Replicas({ ...world, facts: { get: () => ({ validators }) } } as unknown as NodeActorWorld);

@@ -34,6 +34,7 @@ import type { Role } from '../../../../protocol/roles.ts';
 import { servicePath } from '../../../../protocol/service/methods.ts';
 import { parseGroupShare } from '../../../../protocol/tokens/groupKey.ts';
 import { decodeToken, decodeTokenBase64 } from '../../../../protocol/tokens/mats.ts';
+import { verbs } from '../../../../protocol/verbs.ts';
 import { signMessage } from '../../../../protocol/wire.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
 import { createSharedCli, type RunningCommand } from '../../../support/cli.ts';
@@ -81,7 +82,7 @@ const isGranted = (request: Promise<unknown>): Promise<boolean> =>
 type Power = () => Promise<boolean>;
 
 const connectAs = (node: string, role: Role, seed: string) =>
-  connectNats({ servers: serverUrl, seed, cluster: 'lab', node, role, clock, random });
+  connectNats({ servers: serverUrl, seed, cluster: 'lab', node, role, clock, random, verbs });
 
 const logsIn = (node: string, role: Role, keyFile: string): Power => {
   const seed = text('lab', keyFile);

@@ -24,6 +24,7 @@ import { routeRecoveryMs, ServerReloader } from '../../../../cluster/host/server
 import { defineNatsProcess } from '../../../../cluster/host/servers/supervisedServer.ts';
 import { findNatsServer } from '../../../../cluster/install/findNatsServer.ts';
 import { type ChildHooks, createClock } from '../../../../index.ts';
+import { verbs } from '../../../../protocol/verbs.ts';
 import { createVirtualClock } from '../../../../runtime/clock/virtualClock.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
 import { connectJetStream } from '../../../../storage/jetstream/connection.ts';
@@ -113,7 +114,7 @@ describe('the managed nats-server', () => {
       users: logins.flatMap((login) => login ?? []),
     });
     const server = await start(of(old));
-    const common = { servers: server.url, cluster: 'test', clock: createClock(), random: createRandom() };
+    const common = { servers: server.url, cluster: 'test', clock: createClock(), random: createRandom(), verbs };
     const logIn = ({ name = '', role = 'validator', seed }: Partial<TestLogin> = {}) =>
       connectNats({ ...common, node: name, role, ...(seed === undefined ? {} : { seed }) });
     const first = await logIn(old);
@@ -152,7 +153,7 @@ describe('the managed nats-server', () => {
     const b = await start(configB, { directory: join(directory, String(portB)), config: configB, onLog });
     const link = await relayTo(b.url);
     onTestFinished(() => link.close());
-    const common = { cluster: 'test', clock: createClock(), random: createRandom() };
+    const common = { cluster: 'test', clock: createClock(), random: createRandom(), verbs };
     const first = await connectNats({ ...common, ...staying, node: staying.name, servers: a.url });
     const second = await connectNats({ ...common, ...leaving, node: leaving.name, servers: link.url });
     second.answer('membership.get', () => ({ envelope: 'here' }));
@@ -380,7 +381,7 @@ it.each([
   ['kill', { type: 'killed', signal: 'SIGKILL' }],
 ] as const)('a server that is ended during startup exits as soon as it is ready: %s', async (how, reason) => {
   const clock = createClock();
-  const common = { cluster: 'test', node: 'host', role: 'host', clock, random: createRandom() } as const;
+  const common = { cluster: 'test', node: 'host', role: 'host', clock, random: createRandom(), verbs } as const;
   const bus = new MemoryHub({ clock }).connect(common);
   const exits: unknown[] = [];
   const hooks = { started: () => undefined, exited: (one: unknown) => void exits.push(one) } as unknown as ChildHooks;
