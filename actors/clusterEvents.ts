@@ -5,6 +5,7 @@
  */
 import { type EventPublisher, publishEvent } from '../bus/publishEvent.ts';
 import { toHex } from '../protocol/bytes.ts';
+import { events } from '../protocol/events.ts';
 import type { Members } from '../protocol/membership/types.ts';
 import { epochStart } from '../protocol/time/epochs.ts';
 import type { FactBoard } from '../runtime/core/messaging/facts.ts';
@@ -27,7 +28,7 @@ const publishEpochs = (world: PublishingWorld, facts: FactBoard): void => {
     lastEpoch = epoch;
     if (isFirst) return;
     const timing = epochTiming(world);
-    publishEvent(world, 'event.epochBegan', {
+    publishEvent(world, events, 'event.epochBegan', {
       id: String(epoch),
       epoch,
       epochStartMs: epochStart(epoch, timing),
@@ -46,7 +47,7 @@ const publishLeaders = (world: PublishingWorld, facts: FactBoard): void => {
     // Winning an election is a change even for a validator that has seen no earlier leader.
     const isChange = lastId === undefined ? isSelf : id !== lastId;
     lastId = id;
-    if (isChange) publishEvent(world, 'event.leaderChanged', { id, leader: name, term });
+    if (isChange) publishEvent(world, events, 'event.leaderChanged', { id, leader: name, term });
   });
 };
 
@@ -64,7 +65,7 @@ const publishMemberships = (world: PublishingWorld, facts: FactBoard): void => {
     const previous = lastMembers;
     lastMembers = members;
     if (previous === undefined || membershipId(previous) === membershipId(members)) return;
-    publishEvent(world, 'event.membershipChanged', {
+    publishEvent(world, events, 'event.membershipChanged', {
       id: membershipId(members),
       version: members.seq,
       added: namesMissingFrom(previous, members),

@@ -14,8 +14,8 @@
  * test/bus/permissions.integration.test.ts checks each rule against a real server.
  */
 
-import type { RpcMethodTable } from '../protocol/declaration.ts';
-import { type EventSpec, events } from '../protocol/events.ts';
+import type { EventSpec, RpcMethodTable } from '../protocol/declaration.ts';
+import { events } from '../protocol/events.ts';
 import type { Role } from '../protocol/roles.ts';
 import { verbs as verbTable } from '../protocol/verbs.ts';
 import { discoveryKinds, discoveryPrefix, validatorQueueGroup } from './discovery.ts';

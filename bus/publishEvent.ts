@@ -1,5 +1,6 @@
 /** Publishes the JSON events of protocol/events.ts. Delivery is at most once. */
-import { type EventPayload, type EventSpec, type EventTopic, events } from '../protocol/events.ts';
+import type { z } from 'zod';
+import type { EventSpec } from '../protocol/declaration.ts';
 import type { Clock } from '../timing/clock.ts';
 import type { Bus } from './bus.ts';
 
@@ -10,11 +11,15 @@ export interface EventPublisher {
   readonly clock: Pick<Clock, 'now'>;
 }
 
-/** @param fields the payload, whose `id` needs to be unique only among the events of this topic */
-export const publishEvent = <Topic extends EventTopic>(
+/**
+ * @param events the table that declares the event
+ * @param fields the payload, whose `id` needs to be unique only among the events of this topic
+ */
+export const publishEvent = <Events extends Readonly<Record<Topic, EventSpec>>, Topic extends keyof Events & string>(
   { bus, clock }: EventPublisher,
+  events: Events,
   topic: Topic,
-  { id, ...fields }: Omit<EventPayload<Topic>, 'type' | 'node' | 'atMs'> & { readonly id: string },
+  { id, ...fields }: Omit<z.infer<Events[Topic]['payload']>, 'type' | 'node' | 'atMs'> & { readonly id: string },
 ): void => {
   const { isBuffered }: EventSpec = events[topic];
   // Servers start after `host` and stop before it, so an event without a connection is not a fault worth reporting.

@@ -1,4 +1,4 @@
-/** Types and shared fields for declaring RPC methods (verbs) and one-way messages (topics). */
+/** Types and shared fields for declaring RPC methods (verbs), one-way messages (topics) and JSON events. */
 import { z } from 'zod';
 import type { MessageName } from './messages.ts';
 import type { Role } from './roles.ts';
@@ -40,6 +40,21 @@ export interface TopicSpec {
 /** Topics keyed by `<concern>.<message>`. */
 export type Topics = Readonly<Record<string, TopicSpec>>;
 
+/** The declaration of a JSON event. */
+export interface EventSpec {
+  readonly summary: string;
+  readonly payload: z.ZodObject;
+  /** Roles that may publish the event. */
+  readonly publishedBy: readonly Role[];
+  /** Roles that may receive the event. */
+  readonly readBy: readonly Role[];
+  /** Whether the event is rare enough to be buffered while the publisher is disconnected. */
+  readonly isBuffered?: true;
+}
+
+/** Events keyed by `event.<type>`. */
+export type EventTable = Readonly<Record<string, EventSpec>>;
+
 // ── Common fields and role groups ──
 
 export const epochSchema = z.int().min(0).max(0xffff_ffff);
@@ -57,6 +72,13 @@ export const callerSchema = z
   .max(128)
   .optional()
   .describe('The caller as user@host/pid, for the audit log. It is self-declared and not verified.');
+/** The fields of every JSON event. */
+export const eventFieldsSchema = z.object({
+  id: z.string().describe('Identifies the change. Nodes that report the same change use the same ID.'),
+  type: z.string().describe('The last token of the subject, such as `epochBegan`.'),
+  node: nodeName.describe('The node that published the event.'),
+  atMs: z.number().describe("When the node saw the change, in Unix ms on that node's system clock."),
+});
 
 export const allRoles: readonly Role[] = ['validator', 'device', 'client', 'host', 'operator', 'viewer'];
 export const observerRoles: readonly Role[] = ['host', 'operator', 'viewer'];

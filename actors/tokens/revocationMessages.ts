@@ -1,5 +1,6 @@
 /** Encodes and broadcasts the gossip messages that carry revocations. */
 import { type EventPublisher, publishEvent } from '../../bus/publishEvent.ts';
+import { events } from '../../protocol/events.ts';
 import { gossipEntriesMax, type Revocation } from '../../protocol/messages.ts';
 import { signMessage } from '../../protocol/wire.ts';
 import { currentEpoch } from '../facts.ts';
@@ -46,5 +47,5 @@ export const announceRevocations = (
 
 /** Publishes a JSON event for each token that this validator has just revoked. */
 export const publishRevokedTokens = (world: EventPublisher, matIds: readonly string[]): void => {
-  for (const matId of matIds) publishEvent(world, 'event.tokenRevoked', { id: matId, matId });
+  for (const matId of matIds) publishEvent(world, events, 'event.tokenRevoked', { id: matId, matId });
 };

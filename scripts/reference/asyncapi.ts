@@ -7,8 +7,8 @@ import { stringify } from 'yaml';
 import { z } from 'zod';
 import { contentTypes } from '../../bus/codec.ts';
 import { discoveryKinds } from '../../bus/discovery.ts';
-import type { RpcMethodSpec, TopicSpec } from '../../protocol/declaration.ts';
-import { type EventSpec, type EventTopic, events } from '../../protocol/events.ts';
+import type { EventSpec, RpcMethodSpec, TopicSpec } from '../../protocol/declaration.ts';
+import { type EventTopic, events } from '../../protocol/events.ts';
 import {
   getSchema,
   keyedMethodSummaries,

@@ -1,7 +1,7 @@
 /** Generates docs/subjects.md from the tables of events, RPC methods and topics. */
 import { discoveryKinds } from '../../bus/discovery.ts';
-import type { RpcMethodSpec, TopicSpec } from '../../protocol/declaration.ts';
-import { type EventSpec, events } from '../../protocol/events.ts';
+import type { EventSpec, RpcMethodSpec, TopicSpec } from '../../protocol/declaration.ts';
+import { events } from '../../protocol/events.ts';
 import { keyedMethodSummaries } from '../../protocol/keyed/messages.ts';
 import { type Role, roles } from '../../protocol/roles.ts';
 import { topics } from '../../protocol/topics.ts';
