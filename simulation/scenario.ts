@@ -3,6 +3,7 @@
  * itself, so a scenario stays valid when shrinking removes any of them.
  */
 import { z } from 'zod';
+import { type NodeChildName, nodeActors } from '../actors/nodeChildren.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import { isName } from '../protocol/roles.ts';
 import { protocolSteps } from './steps.ts';
@@ -36,12 +37,17 @@ export type ByzantineBehaviour = (typeof deeds)[number];
 /** The effects that an `interrupt` fault can have. They are described in docs/simulation.md. */
 export const interruptions = ['crash', 'crashReceiver', 'powerCut', 'isolate', 'lose', 'fullDisk'] as const;
 
-/** The actors and supervisors that `killActor` can kill. The fault has no effect on a node that lacks the actor. */
-export const unitsOfNodes = [
+/** The targets of released versions. Their order determines which one each seed kills. */
+const releasedUnits = [
   ...(['membership', 'time', 'epoch', 'resync', 'election', 'beacon'] as const),
   ...(['identity', 'keyRotation', 'mat', 'gossip'] as const),
   ...(['presence', 'signer', 'chain', 'ledger', 'sync'] as const),
-] as const;
+] satisfies readonly NodeChildName[];
+/** These actors have nothing to do in most scenarios, which have neither share deliveries nor UDP. */
+const isIdle = (name: NodeChildName): name is 'deliveries' | 'air' => name === 'deliveries' || name === 'air';
+
+/** The actors and supervisors that `killActor` can kill. The fault has no effect on a node that lacks the actor. */
+export const unitsOfNodes = [...new Set([...releasedUnits, ...nodeActors.keys()])].filter((name) => !isIdle(name));
 
 export const faultSchema = z.discriminatedUnion('type', [
   /** Simulates SIGKILL. With `lose` or `tear`, the crash occurs during the next disk write, which is lost or torn. */

@@ -13,23 +13,16 @@ import {
   subtreeNamesOf,
   supervisor,
 } from '../../runtime/supervisor/tree.ts';
+import { type NodeChildName, nodeChildNames } from '../nodeChildren.ts';
 import type { NodeChildren } from './api.ts';
 
-export const applicationSupervisorName = 'app';
+export const applicationSupervisorName = 'app' satisfies NodeChildName;
 
 /**
  * The names of a node's built-in children, which an application must not use. Every name is reserved on every node,
  * because some children are added only after the node has started.
  */
-export const builtInNames: ReadonlySet<string> = new Set([
-  applicationSupervisorName,
-  ...['membership', 'presence', 'server', 'nats-server'],
-  ...['time', 'epoch', 'resync', 'election', 'beacon', 'air'],
-  ...['identity', 'sampler', 'keyRotation', 'mat', 'signer', 'gossip'],
-  ...['deliveries', 'recentDeliveries'],
-  ...['chain', 'ledger', 'sync', 'incrementalSync', 'parallelSync', 'fastSync'],
-  ...['region', 'conflictResolver', 'folder', 'replication'],
-]);
+export const builtInNames: ReadonlySet<string> = new Set(nodeChildNames);
 
 /**
  * Returns the supervisor of the application's children for one node, or undefined if it has none.

@@ -7,22 +7,11 @@
 
 import { beforeAll, describe, expect, test } from 'vitest';
 import type { AnyMachineSnapshot } from 'xstate';
-import { deliveries } from '../../actors/delivery/deliveries.ts';
 import { configFact } from '../../actors/facts.ts';
-import { keyRotation } from '../../actors/identity/keyRotation.ts';
 import { ledgerChildren } from '../../actors/ledger/ledger.ts';
-import { membership } from '../../actors/membership/membership.ts';
-import { presence } from '../../actors/membership/presence.ts';
 import { createNode } from '../../actors/node.ts';
+import { nodeActors } from '../../actors/nodeChildren.ts';
 import { sampler } from '../../actors/radio/sampler.ts';
-import { air } from '../../actors/time/air.ts';
-import { beacon } from '../../actors/time/beacon.ts';
-import { election } from '../../actors/time/election.ts';
-import { epoch } from '../../actors/time/epoch.ts';
-import { resync } from '../../actors/time/resync.ts';
-import { gossip } from '../../actors/tokens/gossip.ts';
-import { mat } from '../../actors/tokens/mat.ts';
-import { signer } from '../../actors/tokens/signer.ts';
 import { allMachines } from '../../cli/allMachines.ts';
 import { type AnyDefinition, type ChildDefinition, createVirtualWorld, defineActor, type Pool } from '../../index.ts';
 import { deliveryMachine } from '../../machines/delivery.ts';
@@ -51,21 +40,10 @@ const replication = actorsIn(defineReplicaSupervisor({ disk: {} } as ReplicaCont
 const ledger = actorsIn(ledgerChildren(createVirtualWorld().world));
 
 const definitions: Readonly<Record<string, AnyDefinition>> = {
-  air: anyDefinition(air),
-  beacon: anyDefinition(beacon),
-  deliveries: anyDefinition(deliveries),
+  ...Object.fromEntries(nodeActors),
   // A delivery has no effects, because its state is stored in a table row.
   delivery: anyDefinition(defineActor({ name: 'delivery', machine: deliveryMachine })),
-  election: anyDefinition(election),
-  epoch: anyDefinition(epoch),
-  keyRotation: anyDefinition(keyRotation),
-  membership: anyDefinition(membership),
-  presence: anyDefinition(presence),
-  resync: anyDefinition(resync),
-  gossip: anyDefinition(gossip),
-  mat: anyDefinition(mat),
   sampler: anyDefinition(sampler),
-  signer: anyDefinition(signer),
   ...Object.fromEntries(replication.map((definition) => [definition.name, definition])),
   ...Object.fromEntries(ledger.map((definition) => [definition.name, definition])),
 };
@@ -95,6 +73,10 @@ test('every statechart has an actor that provides exactly its placeholders', () 
     expect(definition.machine, name).toBe(allMachines[name]);
     expect(provided.sort(), name).toEqual([...actions, ...actors].sort());
   }
+});
+
+test("the table of a node's children lists each actor under the name of its definition", () => {
+  expect([...nodeActors.values()].map(({ name }) => name)).toEqual([...nodeActors.keys()]);
 });
 
 // ── States and steps of real nodes ──

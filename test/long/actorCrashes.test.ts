@@ -6,7 +6,7 @@ import { isTransient } from '../machines/models/parts.ts';
 import { type CrashPoint, crashAt, findCrashPoints, pointText } from '../support/cluster/crashes/crashes.ts';
 import { situations } from '../support/cluster/crashes/situations.ts';
 
-/** The statecharts that are not actors in the tree of `actors/node.ts`. */
+/** The statecharts that are not actors in the tree of `actors/nodeChildren.ts`. */
 const otherMachines = ['supervisor', 'delivery', 'conflictResolver', 'folder', 'replication'];
 
 const leavesOf = (node: AnyStateNode): readonly AnyStateNode[] => {

@@ -7,8 +7,6 @@ import { LogReader } from '../../../cluster/logs/logReader.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { type Context, interactiveTimeout } from '../../context.ts';
 
-const builtInSupervisors = ['time', 'identity', 'chain', 'region', 'recentDeliveries'];
-
 /** Lists a node's actors or, if it does not respond, all actors that a node can have. */
 const listActorIds = async (context: Context, node: string): Promise<readonly string[]> => {
   try {
@@ -17,8 +15,8 @@ const listActorIds = async (context: Context, node: string): Promise<readonly st
     return tree.children.flatMap(flattenTree).map(({ id }) => id);
   } catch (error) {
     if (!(error instanceof IsochronError)) throw error;
-    const { allMachines } = await import('../../allMachines.ts');
-    return [...Object.keys(allMachines), ...builtInSupervisors].map((name) => `${node}/${name}`);
+    const { nodeChildNames } = await import('../../../actors/nodeChildren.ts');
+    return nodeChildNames.map((name) => `${node}/${name}`);
   }
 };
 
