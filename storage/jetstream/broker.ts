@@ -285,10 +285,13 @@ export class JetStreamBroker implements Broker, StreamHost {
 
 const brokers = new WeakMap<NatsConnection, JetStreamBroker>();
 
-/** Waits for the connection, and returns the one broker that all of its users share. */
+/**
+ * Waits for the connection, and returns the one broker that all of its users share. The broker prefers the connection's
+ * clock, because the timers of an actor's clock stop when that actor exits.
+ */
 export const openBroker = async (access: JetStreamAccess, clock: Clock): Promise<Broker> => {
   const connection = await access.open();
-  const broker = brokers.get(connection) ?? new JetStreamBroker(connection, access, clock);
+  const broker = brokers.get(connection) ?? new JetStreamBroker(connection, access, access.clock ?? clock);
   brokers.set(connection, broker);
   return broker;
 };

@@ -44,7 +44,7 @@ export interface JetStreamAccess extends JetStreamSettings {
   readonly maxPayload?: number | undefined;
   /** @internal The server that the connection uses. It is known only after `open` has resolved. */
   readonly server?: { readonly version: string; readonly isClustered: boolean } | undefined;
-  /** If a clock is given, folder sync disconnects from a server without a quorum. */
+  /** The connection's own clock, which outlives any actor. Without it, folder sync does not watch the quorum. */
   readonly clock?: Clock | undefined;
   /** Waits until a server is reachable. It always resolves with the same connection. */
   readonly open: () => Promise<NatsConnection>;
@@ -158,8 +158,8 @@ export class SharedJetStream implements JetStreamAccess {
   readonly onUnderReplicated: WarningHandlers['onUnderReplicated'];
   readonly onServerRisk: WarningHandlers['onServerRisk'];
   readonly onQuorumChange: WarningHandlers['onQuorumChange'];
+  readonly clock: Clock;
   readonly #options: JetStreamOptions & WaitForServerOption;
-  readonly #clock: Clock;
   #connecting: Promise<NatsConnection> | undefined;
   #connection: NatsConnection | undefined;
   #isClosed = false;
@@ -167,7 +167,7 @@ export class SharedJetStream implements JetStreamAccess {
   constructor(options: JetStreamOptions & StreamOptions & WarningHandlers & WaitForServerOption, clock: Clock) {
     checkStreamOptions(options);
     this.#options = options;
-    this.#clock = clock;
+    this.clock = clock;
     this.replicas = options.replicas ?? 1;
     this.isReplicasConfigured = options.replicas !== undefined;
     this.maxBytes = options.maxBytes;
@@ -225,7 +225,7 @@ export class SharedJetStream implements JetStreamAccess {
         return connection;
       } catch (error) {
         if (!isTransient(error) || this.#options.waitsForServer === false) throw error;
-        await delay(this.#clock, reconnectMs);
+        await delay(this.clock, reconnectMs);
       }
     }
     throw new BusUnavailableError('cannot connect to JetStream: the node has stopped');

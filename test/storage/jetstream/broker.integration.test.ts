@@ -1,12 +1,12 @@
 /** Runs the broker contract and the actor storage contract on a real server. */
 // @module-tag nats
 import type { NatsConnection } from 'nats';
-import { afterAll, beforeAll } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { createClock } from '../../../index.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { createSharedActorStorage } from '../../../storage/distributed/actorStorage.ts';
-import { JetStreamBroker } from '../../../storage/jetstream/broker.ts';
-import { connectJetStream } from '../../../storage/jetstream/connection.ts';
+import { JetStreamBroker, openBroker } from '../../../storage/jetstream/broker.ts';
+import { connectJetStream, SharedJetStream } from '../../../storage/jetstream/connection.ts';
 import { actorStorageContract } from '../../support/contracts/actorStorageContract.ts';
 import { brokerContract } from '../../support/contracts/brokerContract.ts';
 import { layouts, selectLayout } from '../../support/durable/layouts.ts';
@@ -36,6 +36,14 @@ const connect = async (): Promise<JetStreamBroker> => {
 const run = (body: () => Promise<void>): Promise<void> => body();
 
 brokerContract('JetStream', () => ({ connect, run }));
+
+test("the shared broker's timers do not depend on the actor that opened it", async () => {
+  const access = new SharedJetStream({ servers: server.url, node: 'shared' }, clock);
+  onTestFinished(() => access.close());
+  const actorClock = createClock();
+  const broker = (await openBroker(access, actorClock)) as JetStreamBroker;
+  expect(broker.clock).toBe(clock);
+});
 
 const options = {
   clock,
