@@ -1,5 +1,5 @@
 /**
- * The broker port: the few operations of NATS and JetStream that the protocols in `distributed/` rely on.
+ * The broker port: the few operations of NATS and JetStream that durable actors and replicated tables rely on.
  * `jetstream/broker.ts` implements it on a real server and `test/support/broker/broker.ts` in memory with injectable
  * faults, so the same ownership and failover code runs in production and in deterministic simulation.
  *
@@ -47,6 +47,8 @@ export interface StreamState {
   readonly maxBytes?: number | undefined;
   /** Whether the leader has lost contact with a replica, which may be a deposed leader. */
   readonly hasAbsentReplica?: boolean;
+  /** Whether the stream has the intended number of replicas, and all of them are online and current. */
+  readonly isFullyReplicated?: boolean;
   readonly subjectCount: number;
   /** The number of messages by subject. It is empty unless a filter was given. */
   readonly subjects: Readonly<Record<string, number>>;
@@ -121,6 +123,13 @@ export interface StreamConfig {
   readonly maxAgeMs?: number;
   /** Whether a stream with `maxMessages` rejects new messages, instead of discarding the oldest. */
   readonly rejectsOverflow?: boolean;
+  /**
+   * Whether a majority of the configured replicas suffices to create the stream while a server is down. The other
+   * replicas are added later.
+   */
+  readonly acceptsMajority?: boolean;
+  /** The timeout for creating the stream. */
+  readonly timeoutMs?: number;
 }
 
 export interface BucketOptions extends Pick<StreamConfig, 'allowsProvenReads'> {

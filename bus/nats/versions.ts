@@ -36,7 +36,7 @@ export const serverProblems = {
     risk: 'a membership change can drop a subscription',
     note: 'If your own NATS client then reports "no responders", restart the servers.',
   },
-  // See storage/jetstream/changeLog.ts.
+  // See storage/replicatedTables/changeLog.ts.
   lossyFailover: {
     fixedIn: '2.9.21',
     setup: 'replicated',

@@ -116,6 +116,20 @@ export const readMessages = async (
   return [...(await readUntilCurrent(options.clock, read, ({ isComplete }) => isComplete)).messages.values()];
 };
 
+/** Returns the message that follows a sequence number, in a stream that is known to have reached `lastSeq`. */
+export const readNextMessage = async (
+  stream: Stream,
+  clock: Clock,
+  after: number,
+  lastSeq: number,
+): Promise<StoredMessage | undefined> => {
+  const message = await stream.next(after, '>');
+  if (message !== undefined || after >= lastSeq) return message;
+  // Either the last messages were removed, or a deposed leader that lacks them has replied.
+  await delay(clock, leaderStepDownMs);
+  return stream.next(after, '>');
+};
+
 const pageBytes = 16_000_000;
 const messagesPerPage = 1_000;
 
@@ -130,13 +144,7 @@ export async function* readInPages(
   clock: Clock,
   state: StreamState,
 ): AsyncGenerator<readonly StoredMessage[]> {
-  const readAfter = async (seq: number): Promise<StoredMessage | undefined> => {
-    const message = await stream.next(seq, '>');
-    if (message !== undefined || seq >= state.lastSeq) return message;
-    // Either the last messages were removed, or a deposed leader that lacks them has replied.
-    await delay(clock, leaderStepDownMs);
-    return stream.next(seq, '>');
-  };
+  const readAfter = (seq: number) => readNextMessage(stream, clock, seq, state.lastSeq);
   let page: StoredMessage[] = [];
   let bytes = 0;
   for (

@@ -124,6 +124,10 @@ export class JetStreamBroker implements Broker, StreamHost {
     });
   }
 
+  get replicas(): number {
+    return this.#settings.replicas;
+  }
+
   get credentials(): object | undefined {
     return this.#settings.credentials;
   }
@@ -157,9 +161,9 @@ export class JetStreamBroker implements Broker, StreamHost {
     };
     const plan = { config: { name, ...limits, ...(rejectsOverflow && { discard: DiscardPolicy.New }) } };
     const updates = update ? limits : directReads;
-    await this.#ensureStream({ ...plan, updates, share: config.share, maxBytes: this.#settings.maxBytes }).catch(
-      throwBrokerError,
-    );
+    const { acceptsMajority, share, timeoutMs } = config;
+    const options = { updates, acceptsMajority, share, timeoutMs, maxBytes: this.#settings.maxBytes };
+    await this.#ensureStream({ ...plan, ...options }).catch(throwBrokerError);
   }
 
   async createBucket(name: string, { maxAgeMs, timeoutMs, allowsProvenReads }: BucketOptions = {}): Promise<void> {

@@ -41,6 +41,10 @@ const absentAfterMs = 1_500;
 export const hasAbsentReplica = ({ cluster }: StreamInfo): boolean =>
   cluster?.replicas?.some(({ active }) => active <= 0 || active / nanosPerMs > absentAfterMs) === true;
 
+/** Counts the leader and the followers that are online and have caught up. */
+export const countCurrentReplicas = ({ cluster }: StreamInfo): number =>
+  1 + (cluster?.replicas?.filter(({ current, offline }) => current && !offline).length ?? 0);
+
 /** @throws BrokerError `unavailable` if only followers reply, or the errors of the JetStream client */
 export const fetchLeaderInfo = async (
   connection: NatsConnection,

@@ -37,6 +37,8 @@ export interface StreamPlan {
   readonly maxBytes?: number | undefined;
   /** The fraction of the account's storage that the stream reserves, if it must have a size and has no `maxBytes`. */
   readonly share?: number | undefined;
+  /** Whether a majority of the configured replicas suffices while a server is down. */
+  readonly acceptsMajority?: boolean | undefined;
   readonly timeoutMs?: number | undefined;
 }
 
@@ -112,6 +114,8 @@ export class Provisioner {
     const changes = requiredConfigChanges(currentConfig, plan);
     if (changes !== undefined)
       await hedgedSetup(this.#clock, () => manager.streams.update(currentConfig.name, changes));
+    // An earlier stream of this name may have had all its replicas.
+    this.#fullyReplicated.delete(currentConfig.name);
     if (currentConfig.num_replicas >= this.#settings.replicas) this.#markReplicated(currentConfig.name);
     else if (typeof lookupResult === 'object') await this.#raiseReplicas(manager, currentConfig.name);
     else this.track(currentConfig.name);
@@ -172,7 +176,7 @@ export class Provisioner {
     const config = this.#withSizeLimit(plan, limits);
     const add = (num_replicas: number) => manager.streams.add({ ...config, num_replicas });
     try {
-      return (await createReplicated(this.#settings, add)).config;
+      return (await createReplicated(this.#settings, add, plan.acceptsMajority)).config;
     } catch (error) {
       if (error instanceof TimeoutError) throw error;
       if (isConfigMismatch(error)) return (await manager.streams.info(config.name)).config;

@@ -28,11 +28,29 @@ const fallbackReplicaCount = (error: unknown, replicas: number): number | undefi
   return hasCode(error, notClusteredCode) || hasCode(error, noTierCode) ? 1 : undefined;
 };
 
-/** Creates a stream or bucket that other processes may create at the same time. @throws the server's refusal */
+/** "Insufficient resources", which older servers report instead of `noPeersCode`. */
+const insufficientResourcesCode = 10_023;
+
+/** Returns one less than `replicas`, if servers were lacking and that count is still a majority of `configured`. */
+const smallerMajority = (error: unknown, replicas: number, configured: number): number | undefined => {
+  const lacksServers = hasCode(error, noPeersCode) || hasCode(error, insufficientResourcesCode);
+  return lacksServers && replicas - 1 > configured / 2 ? replicas - 1 : undefined;
+};
+
+/**
+ * Creates a stream or bucket that other processes may create at the same time.
+ * @param acceptsMajority whether a majority of a configured replica count suffices
+ * @throws the server's refusal
+ */
 export const createReplicated = async <T>(
   access: JetStreamSettings,
   create: (replicas: number) => Promise<T>,
+  acceptsMajority = false,
 ): Promise<T> => {
+  const fallBack = (error: unknown, replicas: number): number | undefined => {
+    if (!access.isReplicasConfigured) return fallbackReplicaCount(error, replicas);
+    return acceptsMajority ? smallerMajority(error, replicas, access.replicas) : undefined;
+  };
   let refusal: unknown;
   for (let { replicas } = access; ; )
     try {
@@ -40,7 +58,7 @@ export const createReplicated = async <T>(
       if (refusal !== undefined) access.onUnderReplicated?.(replicas, errorText(refusal));
       return created;
     } catch (error) {
-      const fallbackCount = access.isReplicasConfigured ? undefined : fallbackReplicaCount(error, replicas);
+      const fallbackCount = fallBack(error, replicas);
       if (fallbackCount === undefined) throw error;
       // Do not report under-replication if the remote domain turns out to be a single server, for which one replica is
       // right.

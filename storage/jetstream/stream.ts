@@ -31,7 +31,7 @@ import { encodeRejectionAck, throwAppendError, throwBrokerError } from './broker
 import { readDirect } from './directReads.ts';
 import { type HedgedReads, hedgedScan } from './hedging.ts';
 import { ignoreMissing } from './jetStream.ts';
-import { fetchLeaderInfo, hasAbsentReplica } from './leaderInfo.ts';
+import { countCurrentReplicas, fetchLeaderInfo, hasAbsentReplica } from './leaderInfo.ts';
 import { DeliveredMessage, fromLeaderReply, toNatsHeaders, toStoredMessage } from './messages.ts';
 import { readConfirmingAbsence } from './missingStreams.ts';
 import type { QuorumWatch } from './quorumWatch.ts';
@@ -63,6 +63,8 @@ export interface StreamHost extends Pick<Broker, 'publish' | 'request' | 'stream
   readonly quorum: QuorumWatch;
   readonly space: AccountSpace;
   readonly reads: HedgedReads;
+  /** The intended number of replicas of each stream. */
+  readonly replicas: number;
   readonly mayBeClustered: boolean;
   readonly provesReads: boolean;
   onDirectReadsDenied(): void;
@@ -218,6 +220,7 @@ export class JetStreamStream implements Stream {
       bytes: state.bytes,
       maxBytes,
       hasAbsentReplica: hasAbsentReplica(info),
+      isFullyReplicated: countCurrentReplicas(info) >= this.#broker.replicas,
       subjectCount,
       subjects,
     };

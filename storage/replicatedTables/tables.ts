@@ -58,8 +58,11 @@ export interface ChangeLog {
    * @throws if another node has written, or on a timeout, in which case the entry may or may not be stored
    */
   append(entry: Uint8Array, position: string): Promise<number>;
-  /** Reads all entries after this sequence number. */
-  read(after: number): AsyncIterable<LogEntry>;
+  /**
+   * Reads the entries after a sequence number. If a replica lags, the read may end early, but not before `knownSeq`.
+   * @param knownSeq the sequence number of an entry that `readState` has reported
+   */
+  read(after: number, knownSeq?: number): AsyncIterable<LogEntry>;
   /**
    * Stores a snapshot and deletes the entries before it.
    * @throws the errors of `append`
@@ -275,7 +278,7 @@ export class ReplicatedTables implements Tables {
     const end = parsePosition(newest.position);
     let last = this.position;
     let entries: LogEntry[] = [];
-    for await (const entry of this.#options.log.read(this.#appliedSeq())) {
+    for await (const entry of this.#options.log.read(this.#appliedSeq(), newest.at)) {
       const position = parsePosition(entry.position);
       if (position !== undefined) {
         if (last !== undefined && hasAllEntries(last, position)) continue;

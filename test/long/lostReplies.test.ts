@@ -5,11 +5,12 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { fromUtf8, utf8 } from '../../protocol/bytes.ts';
 import { natsCoordinator } from '../../replication/server/natsCoordinator.ts';
-import { JetStreamLog } from '../../storage/jetstream/changeLog.ts';
 import { connectJetStream } from '../../storage/jetstream/connection.ts';
+import type { BrokerChangeLog } from '../../storage/replicatedTables/changeLog.ts';
 import { forMs } from '../support/faults/lift.ts';
 import { type Relay, relayTo } from '../support/faults/relay.ts';
 import { realWorld } from '../support/replication/realWorld.ts';
+import { openChangeLog } from '../support/servers/changeLog.ts';
 import { type PlainServer, startJetStream } from '../support/servers/jetStreamServer.ts';
 import { sharedDirectory } from '../support/temporary.ts';
 
@@ -50,17 +51,16 @@ const writeDuring = async (write: (number: number) => Promise<unknown>): Promise
 };
 
 test('the delivery log stores each acknowledged write exactly once', async () => {
-  const [connections, logs] = [[await connect(), await connect()], [] as JetStreamLog[]];
-  for (const connection of connections)
-    logs.push(await JetStreamLog.open({ connection, name: 'changes', replicas: 1 }));
+  const [connections, logs] = [[await connect(), await connect()], [] as BrokerChangeLog[]];
+  for (const connection of connections) logs.push(await openChangeLog(connection));
   // Two writers take turns. Each reads the log position before writing, as it would after a failure.
   const acknowledged = await writeDuring(async (number) => {
-    const log = logs[number % 2] as JetStreamLog;
+    const log = logs[number % 2] as BrokerChangeLog;
     await log.readState();
     await log.append(utf8(String(number)));
   });
   const stored: number[] = [];
-  for await (const { bytes } of (logs[0] as JetStreamLog).read(0)) stored.push(Number(fromUtf8(bytes)));
+  for await (const { bytes } of (logs[0] as BrokerChangeLog).read(0)) stored.push(Number(fromUtf8(bytes)));
   expect(stored.filter((number) => acknowledged.includes(number))).toEqual(acknowledged);
   expect(new Set(stored).size).toBe(stored.length);
   for (const connection of connections) await connection.close();

@@ -10,9 +10,9 @@ import type { VerbRequest } from '../../../protocol/verbs.ts';
 import { createBurstLog } from '../../../runtime/observability/log/logBurst.ts';
 import { Lease, type LeaseOptions } from '../../../storage/distributed/ownership/lease.ts';
 import { openBroker } from '../../../storage/jetstream/broker.ts';
-import { JetStreamLog } from '../../../storage/jetstream/changeLog.ts';
 import type { JetStreamAccess } from '../../../storage/jetstream/connection.ts';
 import { LeaderlessStreamReaper } from '../../../storage/jetstream/jetStream.ts';
+import { BrokerChangeLog } from '../../../storage/replicatedTables/changeLog.ts';
 import { formatPosition, parsePosition } from '../../../storage/replicatedTables/logPosition.ts';
 import { type ChangeLog, ReplicatedTables } from '../../../storage/replicatedTables/tables.ts';
 import type { Tables } from '../../../storage/store.ts';
@@ -389,13 +389,11 @@ class LeasedPrimary implements DeliveryPrimary {
     }
   }
 
-  async #open(): Promise<{ readonly tables: ReplicatedTables; readonly changes: JetStreamLog }> {
+  async #open(): Promise<{ readonly tables: ReplicatedTables; readonly changes: BrokerChangeLog }> {
     const { clock, config, identity, log, random } = this.#world;
-    const { open, replicas } = this.#jetStream;
     const localTables = this.#openLocalTables();
-    const changeLog = await JetStreamLog.open({ connection: await open(), name: streamName, replicas }).catch(
-      throwUnavailable,
-    );
+    const broker = await openBroker(this.#jetStream, clock);
+    const changeLog = await BrokerChangeLog.open({ broker, clock, name: streamName }).catch(throwUnavailable);
     const tables = new ReplicatedTables({
       localTables,
       log: withRetryableErrors(changeLog),
@@ -433,9 +431,9 @@ const throwUnavailable = (cause: unknown): never => {
 };
 
 /** Wraps JetStream errors as `DELIVERY_AWAY`, which clients retry. */
-const withRetryableErrors = (log: JetStreamLog): ChangeLog => ({
+const withRetryableErrors = (log: BrokerChangeLog): ChangeLog => ({
   append: (entry, position) => log.append(entry, position).catch(throwUnavailable),
-  read: (after) => withRetryableReadErrors(log.read(after)),
+  read: (after, knownSeq) => withRetryableReadErrors(log.read(after, knownSeq)),
   readState: async () => {
     const state = await log.readState().catch(throwUnavailable);
     const { copy } = state;

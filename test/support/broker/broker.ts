@@ -174,7 +174,7 @@ export class MemoryBroker implements Broker {
   }
 
   createStream(config: StreamConfig, update = false): Promise<void> {
-    return this.#manage(() => this.server.create(config, update), openTimeoutMs);
+    return this.#manage(() => this.server.create(config, update), config.timeoutMs ?? openTimeoutMs);
   }
 
   createBucket(name: string, { maxAgeMs, timeoutMs = openTimeoutMs }: BucketOptions = {}): Promise<void> {

@@ -127,6 +127,7 @@ export class MemoryStream implements Stream {
       ...log.state(filter),
       maxBytes: log.config.maxBytes ?? faults.streamBytesMax,
       hasAbsentReplica: cutOffLeaders.has(log.config.name),
+      isFullyReplicated: !cutOffLeaders.has(log.config.name),
     }));
   }
 

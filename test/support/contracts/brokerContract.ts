@@ -44,6 +44,7 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
     it('reads messages by sequence number, by subject and by filter', async ({ name, stream, message, appendAll }) => {
       expect(await stream.state()).toEqual({
         hasAbsentReplica: false,
+        isFullyReplicated: true,
         firstSeq: 0,
         lastSeq: 0,
         messages: 0,
@@ -64,6 +65,7 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
       const subjects = { [`${name}.a`]: 2 };
       expect(await stream.state(`${name}.*`)).toEqual({
         hasAbsentReplica: false,
+        isFullyReplicated: true,
         firstSeq: 1,
         lastSeq: 3,
         bytes: expect.any(Number),

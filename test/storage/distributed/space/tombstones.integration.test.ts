@@ -11,8 +11,8 @@ import { SharedDeadLetterLog } from '../../../../storage/distributed/deadLetterL
 import { lettersOf } from '../../../../storage/distributed/layout.ts';
 import { readSharedItems } from '../../../../storage/distributed/storedItems.ts';
 import { JetStreamBroker } from '../../../../storage/jetstream/broker.ts';
-import { JetStreamLog } from '../../../../storage/jetstream/changeLog.ts';
 import { connectJetStream } from '../../../../storage/jetstream/connection.ts';
+import { BrokerChangeLog } from '../../../../storage/replicatedTables/changeLog.ts';
 import { counter } from '../../../support/durable/counter.ts';
 import { layouts, selectLayout } from '../../../support/durable/layouts.ts';
 import { realWorld } from '../../../support/replication/realWorld.ts';
@@ -97,8 +97,8 @@ test('the removed entries and contents of a synced folder stay removed', async (
 });
 
 test('the change log of erased shares stays deleted', async () => {
-  const { open, crash } = await setUp();
-  const openLog = async () => JetStreamLog.open({ connection: await open(), name: 'delivery', replicas: 1 });
+  const { connect, crash } = await setUp();
+  const openLog = async () => BrokerChangeLog.open({ broker: await connect(), clock, name: 'delivery' });
   const log = await openLog();
   await log.readState();
   await log.append(utf8('share'));
