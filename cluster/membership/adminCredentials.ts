@@ -57,7 +57,7 @@ const pushNewKey = async (
   { envelope, snapshot }: VerifiedMembership,
   connection: OperatorConnection,
 ): Promise<OperatorConnection> => {
-  const push = { envelope, present: snapshot, next: snapshot, by: callerName() };
+  const push = { envelope, currentSnapshot: snapshot, next: snapshot, by: callerName() };
   const { hasHost } = await pushMembership(connection.bus, push);
   // A single server that runs without `up` does not learn the new key from a push, so the old connection is kept.
   if (!hasHost && config.nats.servers === undefined) return connection;

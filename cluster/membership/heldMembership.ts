@@ -110,7 +110,7 @@ export interface PushResult {
 
 export interface MembershipPush {
   readonly envelope: unknown;
-  readonly present: Snapshot;
+  readonly currentSnapshot: Snapshot;
   readonly next: Snapshot;
   /** The sender's identity, for the audit log. */
   readonly by: string;
@@ -230,7 +230,7 @@ const retryAfterDisconnect = (clock: Clock, push: Push): Push => {
  */
 export const pushMembership = async (
   bus: Requester,
-  { envelope, present: currentMembership, next, by: sender }: MembershipPush,
+  { envelope, currentSnapshot, next, by: sender }: MembershipPush,
   retryClock?: Clock,
 ): Promise<{ readonly nodes: readonly PushResult[]; readonly hasHost: boolean; readonly isRefused: boolean }> => {
   const pushOnce: Push = async (node) => {
@@ -240,7 +240,7 @@ export const pushMembership = async (
   };
   const push = retryClock === undefined ? pushOnce : retryAfterDisconnect(retryClock, pushOnce);
   const remainingNames = new Set(next.members.map(({ name }) => name));
-  const names = currentMembership.members.flatMap(({ name, role }) => (role === 'client' ? [] : [name]));
+  const names = currentSnapshot.members.flatMap(({ name, role }) => (role === 'client' ? [] : [name]));
   const removedNodeResults = await Promise.all(names.filter((name) => !remainingNames.has(name)).map(push));
   const nodes = [
     ...removedNodeResults,

@@ -136,7 +136,7 @@ export const replaceMembership = async (
     return restoreFiles;
   });
   if (connection === undefined) return { nodes: [], hasHost: false, needsManualServerReload: false };
-  const push = { envelope, present: currentMembership.snapshot, next: snapshot, by: callerName() };
+  const push = { envelope, currentSnapshot: currentMembership.snapshot, next: snapshot, by: callerName() };
   const hasNewOperatorKey = existsSync(clusterPaths(files.dir).formerOperator);
   const retryClock = hasNewOperatorKey ? undefined : caller.clock;
   const { hasHost, ...pushOutcome } = await pushMembership(connection.bus, push, retryClock);

@@ -69,7 +69,7 @@ test.each([
     return { taken: true, seq: 3 };
   };
   const next = { ...known.snapshot, members: members.slice(0, 2) };
-  expect(await pushMembership({ ask }, { envelope, present: known.snapshot, next, by: 'ada' })).toMatchObject({
+  expect(await pushMembership({ ask }, { envelope, currentSnapshot: known.snapshot, next, by: 'ada' })).toMatchObject({
     isRefused,
   });
   // The removed device must learn of its removal before the servers disconnect it.
@@ -91,7 +91,7 @@ test.each([
     if (elapsedMs < nodeOutageMs) throw new IsochronError('NO_RESPONDERS', 503, 'no node');
     return { taken: true, seq: 3 };
   };
-  const push = { envelope, present: known.snapshot, next: known.snapshot, by: 'ada' };
+  const push = { envelope, currentSnapshot: known.snapshot, next: known.snapshot, by: 'ada' };
   const [{ nodes, hasHost }] = await Promise.all([pushMembership({ ask }, push, clock), clock.advance(11_000)]);
   expect(nodes.map(({ error }) => error?.code)).toEqual([errorCode, errorCode, errorCode]);
   expect(hasHost).toBe(errorCode === undefined);
