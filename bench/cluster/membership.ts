@@ -89,7 +89,7 @@ const measureSnapshotPropagation = async (logProgress: (line: string) => void): 
     // Read the directory only once, because it may be updated after the nodes have adopted a snapshot.
     let membership = readClusterMembership(files);
     for (let push = 0; push < pushCount; push++) {
-      membership = signNextMembership({ files, present: membership, admin, nowMs: cluster.clock.now() }, {});
+      membership = signNextMembership({ files, currentMembership: membership, admin, nowMs: cluster.clock.now() }, {});
       const times = await pushSnapshot(cluster, membership);
       logProgress(`the last of ${times.length} nodes after ${Math.round(Math.max(...times))} ms`);
       samples.push(...times);

@@ -42,7 +42,7 @@ const authorise = async (
   admin: Administrator,
   { plan, survivors }: Extract<RecoveryStep, { readonly type: 'authorise' }>,
 ): Promise<Envelope | undefined> => {
-  const { files, present: currentMembership } = membership;
+  const { files, currentMembership } = membership;
   const { chain, set: validatorSet, voters, afterHeight } = plan;
   const remainingKeyCount = voters.filter(({ key }) => validatorSet.indexOf(key) >= 0).length;
   const names = validatorNamesOf(currentMembership.snapshot).join(', ');
@@ -73,7 +73,7 @@ const authorise = async (
  */
 const distributeAuthorisation = async (
   bus: Bus,
-  { present: currentMembership }: Membership,
+  { currentMembership }: Membership,
   envelope: Envelope,
 ): Promise<string | undefined> => {
   const send = (name: string) =>
@@ -88,7 +88,7 @@ const distributeAuthorisation = async (
 export const recoverLedger = async (context: Context, args: Arguments<'ledger'>): Promise<ExitCode> => {
   const { clock, output } = context;
   const membership = await openMembership(await applyDeputyOption(context, args));
-  const { connection, present: currentMembership } = membership;
+  const { connection, currentMembership } = membership;
   if (connection === undefined) throw new RecoveryError('the cluster is not running; start its validators first');
   const admin = loadAdministrator(context, args, membership);
   await ensurePermission(context, membership, 'ledger.recover');

@@ -67,7 +67,7 @@ export type LoginKeys = Readonly<Record<keyof Logins, Nkey>>;
 interface SigningRequest {
   readonly files: ClusterFiles;
   /** The current membership. */
-  readonly present: VerifiedMembership;
+  readonly currentMembership: VerifiedMembership;
   readonly admin: Administrator;
   readonly nowMs: number;
   /** Revokes the keys of all previous administrators. This requires the system key. */
@@ -86,7 +86,7 @@ interface SigningRequest {
  * @throws MembershipError if a handover has revoked this administrator
  */
 export const signNextMembership = (request: SigningRequest, change: Partial<SnapshotFields>): SignedMembership => {
-  const { admin, files, nowMs, people: userKeys, present: currentMembership, settings, tokenKey } = request;
+  const { admin, files, nowMs, people: userKeys, currentMembership, settings, tokenKey } = request;
   const paths = clusterPaths(files.dir);
   const changedFields = {
     ...change,
@@ -139,7 +139,7 @@ const collectSettings = (
  * is unaware of this change cannot accidentally restore them.
  */
 const credentialFields = (
-  { files, people: userKeys, present: currentMembership }: SigningRequest,
+  { files, people: userKeys, currentMembership }: SigningRequest,
   change: Partial<SnapshotFields>,
 ): Partial<SnapshotFields> => {
   if (userKeys === undefined) return {};
@@ -186,7 +186,7 @@ export const loadSystemKey = (files: ClusterFiles): Nkey => {
  * undefined if the system key is unavailable, or if the admin key is not this directory's and may thus be outdated.
  */
 const renewAdminProof = (
-  { admin, files, isHandOver = false, present: currentMembership }: SigningRequest,
+  { admin, files, isHandOver = false, currentMembership }: SigningRequest,
   fromNs: bigint,
 ): Envelope | undefined => {
   const { key } = clusterPaths(files.dir);
@@ -277,7 +277,7 @@ export interface RedealResult {
 interface RedealRequest {
   readonly files: ClusterFiles;
   /** The current membership. */
-  readonly present: VerifiedMembership;
+  readonly currentMembership: VerifiedMembership;
   /** The signing time in Unix milliseconds. */
   readonly nowMs: number;
   readonly threshold?: number | undefined;
@@ -290,15 +290,15 @@ interface RedealRequest {
  * @throws FileError without the admin key; GroupKeyError for an impossible threshold
  */
 export const redealCluster = async (
-  { files, present: currentMembership, nowMs, threshold, isRevoked = false }: RedealRequest,
+  { files, currentMembership, nowMs, threshold, isRevoked = false }: RedealRequest,
   random: Random,
 ): Promise<{ readonly result: RedealResult; readonly next: SignedMembership }> => {
   const { dir, config, parameters } = files;
   const { snapshot } = currentMembership;
   const admin = readNkey(clusterPaths(dir).key('admin'));
-  const tokenKey = await dealShares({ files, present: currentMembership }, snapshot.members, random, { threshold });
+  const tokenKey = await dealShares({ files, currentMembership }, snapshot.members, random, { threshold });
   const change = isRevoked ? withRevokedGroupKey(snapshot) : {};
-  const next = signNextMembership({ files, present: currentMembership, admin, nowMs, tokenKey }, change);
+  const next = signNextMembership({ files, currentMembership, admin, nowMs, tokenKey }, change);
   const validators = validatorsOf(snapshot.members).map(({ name }) => name);
   const redealResult = {
     cluster: config.cluster,

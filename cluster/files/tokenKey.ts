@@ -47,8 +47,8 @@ interface DealOptions {
 export const dealShares = async (
   {
     files: { dir },
-    present: currentMembership,
-  }: { readonly files: Pick<ClusterFiles, 'dir'>; readonly present: VerifiedMembership },
+    currentMembership,
+  }: { readonly files: Pick<ClusterFiles, 'dir'>; readonly currentMembership: VerifiedMembership },
   members: readonly Member[],
   random: Random,
   { threshold: requestedThreshold, keepsRoutes: keepsRouteSecret = false }: DealOptions = {},

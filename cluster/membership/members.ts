@@ -45,7 +45,7 @@ import {
 export interface Membership {
   readonly files: ClusterFiles;
   /** The newest valid membership. */
-  readonly present: VerifiedMembership;
+  readonly currentMembership: VerifiedMembership;
   /** The membership that the cluster directory had when it was read. */
   readonly stored: Snapshot;
   /** The operator's connection, or undefined if the cluster is not running. */
@@ -62,12 +62,13 @@ export const openMembership = async (caller: Caller): Promise<Membership> => {
   const storedMembership = readClusterMembership(files);
   const connection = await connectIfRunning(caller, files, storedMembership);
   const stored = storedMembership.snapshot;
-  if (connection === undefined) return { files, present: storedMembership, stored, connection, time: undefined };
+  if (connection === undefined)
+    return { files, currentMembership: storedMembership, stored, connection, time: undefined };
   const expectations = { systemKey: files.config.systemKey, clusterId: files.config.cluster };
   const time = await fetchClusterTime(connection.bus, caller.clock.now());
   return {
     files,
-    present: await fetchNewestMembership(connection.bus, storedMembership, expectations, time),
+    currentMembership: await fetchNewestMembership(connection.bus, storedMembership, expectations, time),
     stored,
     connection,
     time,
@@ -77,8 +78,8 @@ export const openMembership = async (caller: Caller): Promise<Membership> => {
 /** Updates the cluster directory if its membership is older than the nodes' membership. Returns whether it did. */
 export const saveNewestMembership = ({
   files,
-  present: currentMembership,
-}: Pick<Membership, 'files' | 'present'>): boolean => {
+  currentMembership,
+}: Pick<Membership, 'files' | 'currentMembership'>): boolean => {
   const { envelope, snapshot } = currentMembership;
   if (compareSnapshots(snapshot, readClusterMembership(files).snapshot) <= 0) return false;
   const pendingFiles = prepareMembershipFiles(files.dir, snapshot, envelopeSchema.parse(envelope));
@@ -101,7 +102,7 @@ export interface ReplaceResult {
  */
 export const ensurePermission = async (
   caller: Caller,
-  { connection, files, present: currentMembership }: Omit<Membership, 'stored' | 'time'>,
+  { connection, files, currentMembership }: Omit<Membership, 'stored' | 'time'>,
   method: Verb,
 ): Promise<void> => {
   if (connection === undefined || files.config.nats.servers !== undefined) return;
@@ -117,10 +118,10 @@ export const ensurePermission = async (
  */
 export const replaceMembership = async (
   caller: Caller,
-  { connection, files, present: currentMembership, stored }: Membership,
+  { connection, files, currentMembership, stored }: Membership,
   { drafts: pendingFiles, envelope, routeSecret, snapshot }: SignedMembership,
 ): Promise<ReplaceResult> => {
-  await ensurePermission(caller, { connection, files, present: currentMembership }, 'membership.push');
+  await ensurePermission(caller, { connection, files, currentMembership }, 'membership.push');
   if (connection !== undefined) await assertValidatorsUnchanged(connection.bus, currentMembership.snapshot, snapshot);
   const serverConfigFiles = prepareSingleServerFiles(files, snapshot);
   const hasNewSecret =

@@ -42,7 +42,7 @@ export const restore = async (context: Context, args: Arguments<'restore'>): Pro
   const hasEncryptedKeys = existsSync(clusterPaths(files.dir).sealed);
   const membership = hasEncryptedKeys ? undefined : await fetchCurrentMembership(context, files);
   const isNewer = membership?.connection !== undefined && saveNewestMembership(membership);
-  const { snapshot } = membership?.present ?? { snapshot: restoredSnapshot };
+  const { snapshot } = membership?.currentMembership ?? { snapshot: restoredSnapshot };
   const isClusterReachable = membership?.connection !== undefined;
   const membershipText = isClusterReachable
     ? membershipVersionText(snapshot, isNewer)

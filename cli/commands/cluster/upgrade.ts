@@ -61,7 +61,7 @@ export const run = async (context: Context, args: Arguments<'upgrade'>): Promise
   const { cluster } = membership.files.config;
   if (membership.connection === undefined) return upgradeStoppedCluster(context, membership, args.check);
   const initialReport = await findOutdated(membership, membership.connection);
-  const missingServerCount = countMissingServers(membership.files, membership.present.snapshot);
+  const missingServerCount = countMissingServers(membership.files, membership.currentMembership.snapshot);
   if (missingServerCount > 0)
     output.message(
       `${missingServerCount} validators share one nats-server, which is a single point of failure. Give each its own with: ${commandFor(context, membership.files.dir, ['upgrade', '--own-servers'])}`,
@@ -106,7 +106,7 @@ const outdatedText = ({
 
 /** Finds what is out of date. Node versions remain unknown while the server forbids the version request. */
 const findOutdated = async (
-  { files, present: currentMembership }: Membership,
+  { files, currentMembership }: Membership,
   connection: OperatorConnection,
 ): Promise<OutdatedReport> => {
   const { bus, nodes, record } = connection;
@@ -154,7 +154,7 @@ const upgrade = async (
   connection: OperatorConnection,
   { forbidden: forbiddenRequests }: OutdatedReport,
 ): Promise<readonly string[]> => {
-  const { files, present: currentMembership } = membership;
+  const { files, currentMembership } = membership;
   const { clock, output } = context;
   const arePermissionsRenewed =
     forbiddenRequests.length > 0 &&
@@ -206,7 +206,7 @@ const nodeInstructions = (names: readonly string[]): readonly string[] => [
  */
 const upgradeStoppedCluster = async (
   context: Context,
-  { files, present: currentMembership }: Membership,
+  { files, currentMembership }: Membership,
   isCheckOnly: boolean,
 ): Promise<ExitCode> => {
   const outdatedFiles = prepareSingleServerFiles(files, currentMembership.snapshot, 'restart').filter(
@@ -242,7 +242,7 @@ const upgradeStoppedCluster = async (
  */
 const renewCertificates = async (context: Context): Promise<ExitCode> => {
   const membership = await openMembership(context);
-  const { files, present: currentMembership } = membership;
+  const { files, currentMembership } = membership;
   const { authority: caFile, nodes } = clusterPaths(files.dir);
   if (!existsSync(caFile))
     throw new UsageError(

@@ -63,7 +63,7 @@ const warnIfBackupOutdated = (context: Context): void => {
 
 const showMembership = async ({ output, ...caller }: Context): Promise<undefined> => {
   const membership = await openMembership(caller);
-  const { present: currentMembership, connection } = membership;
+  const { currentMembership, connection } = membership;
   const { snapshot } = currentMembership;
   if (saveNewestMembership(membership))
     output.message('The cluster directory had an older membership and has been updated.');
@@ -122,7 +122,7 @@ const renewHint = (expiresAtNs: bigint, nowMs: number): readonly string[] => {
 
 /** Exits 0 if every node is healthy and all have the same membership version. */
 const showStatus = async ({ output, ...caller }: Context): Promise<ExitCode> => {
-  const { files, present: currentMembership, connection } = await openMembership(caller);
+  const { files, currentMembership, connection } = await openMembership(caller);
   const members = currentMembership.snapshot.members.filter(({ role }) => role !== 'client');
   const [view, ...statuses] = await Promise.all([
     connection && gatherPresence({ bus: connection.bus, members }),

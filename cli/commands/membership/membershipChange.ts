@@ -95,7 +95,7 @@ const addFromJoinRequest = (context: Context, membership: Membership, admin: Adm
     throw new UsageError(`${member.name}'s join request already specifies its role and MAC; omit --role and --mac`);
   const advice = 'create it with membership add <name> --role validator';
   if (member.role === 'validator') throw new UsageError(`a validator needs a share of the token key: ${advice}`);
-  const { snapshot } = membership.present;
+  const { snapshot } = membership.currentMembership;
   assertNameAvailable(member.name, snapshot);
   return confirmAndApplyMembership(
     context,
@@ -109,7 +109,7 @@ const addFromJoinRequest = (context: Context, membership: Membership, admin: Adm
  * @throws UsageError
  */
 const addWithNewKeys = async (context: Context, membership: Membership, admin: Administrator, args: AddArguments) => {
-  const { files, present: currentMembership } = membership;
+  const { files, currentMembership } = membership;
   const { operand: name, role } = args;
   if (role === undefined) throw new UsageError('membership add needs --role validator or --role device');
   assertNameAvailable(name, currentMembership.snapshot);
@@ -155,7 +155,7 @@ const planServer = async (
   membership: Membership,
   name: string,
 ) => {
-  const { files, present: currentMembership } = membership;
+  const { files, currentMembership } = membership;
   const requestedUrl = args.server;
   const url = requestedUrl === undefined ? undefined : normalizeServerUrl(requestedUrl);
   if (
@@ -172,8 +172,8 @@ const planServer = async (
 };
 
 /** The membership has no record of former members, so their keys cannot be revoked by name. @throws MembershipError */
-const assertStillMember = (context: Context, { files, present }: Membership, name: string): void => {
-  const names = present.snapshot.members.map((member) => member.name);
+const assertStillMember = (context: Context, { files, currentMembership }: Membership, name: string): void => {
+  const names = currentMembership.snapshot.members.map((member) => member.name);
   if (names.includes(name)) return;
   const command = commandFor(context, files.dir, ['mat', 'redeal', '--revoke']);
   const advice = `A revoked member and a removed device are already locked out. If a validator was only removed, and may be in the wrong hands, run: ${command}`;
@@ -191,7 +191,7 @@ const removeOrRevoke = async (
 ): Promise<ExitCode> => {
   const name = requireOperand(args, 'a member name');
   const membership = await openMembership(context);
-  const { files, present: currentMembership } = membership;
+  const { files, currentMembership } = membership;
   if (readMac(name) !== undefined && currentMembership.snapshot.members.every((member) => member.name !== name))
     throw new UsageError(
       `expected a member name; to lock out an enrolled device, run: ${commandFor(context, files.dir, ['enrol', '--remove', name])}`,
@@ -255,7 +255,7 @@ const revokeMember = (context: Context, args: Arguments<'membership'>): Promise<
 const pushSignedMembership = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
   const file = resolve(context.cwd, requireOperand(args, 'a signed membership file'));
   const membership = await openMembership(context);
-  const { files, present: currentMembership } = membership;
+  const { files, currentMembership } = membership;
   const nextMembership = readMembership(file, files.config, checkedSigningTime(context, membership));
   assertExtendsSnapshot(nextMembership.snapshot, currentMembership.snapshot);
   // `isSuccessor` is called because it throws for a conflicting membership. Its result is ignored, because pushing the
@@ -276,7 +276,7 @@ const pushSignedMembership = async (context: Context, args: Arguments<'membershi
 const renew = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
   const nextMembership = signChange(context, membership, loadAdministrator(context, args, membership), {});
-  const { files, present: currentMembership } = membership;
+  const { files, currentMembership } = membership;
   const expiresAtNs = effectiveExpiryNs(currentMembership.snapshot);
   if (effectiveExpiryNs(nextMembership.snapshot) > expiresAtNs)
     return confirmAndApplyMembership(context, membership, nextMembership);
@@ -328,7 +328,7 @@ const rotateCredentials = async (context: Context, args: Arguments<'membership'>
  */
 const handOverCluster = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
-  const { files, present: currentMembership } = membership;
+  const { files, currentMembership } = membership;
   const rollbackMembershipFile = args.operand;
   const userKeys = await generateLoginKeys(context, membership, 'routes');
   const admin = generateNkey((length) => context.random.bytes(length));

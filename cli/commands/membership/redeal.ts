@@ -31,7 +31,7 @@ export const redeal = async (context: Context, args: Arguments<'mat'>): Promise<
     return exitCodes.failure;
   }
   const { nodes: pushResults } = await replaceMembership(clusterContext, membership, nextMembership);
-  for (const warning of revocationWarnings(membership.present.snapshot, nextMembership.snapshot, pushResults))
+  for (const warning of revocationWarnings(membership.currentMembership.snapshot, nextMembership.snapshot, pushResults))
     output.warn(warning);
   const isRunning = membership.connection !== undefined;
   output.result({ ...redealResult, running: isRunning, nodes: pushResultsJson(pushResults) }, () =>

@@ -36,7 +36,7 @@ import {
  */
 export const replaceNode = async (context: Context, args: Arguments<'replace'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
-  const { files, present: currentMembership } = membership;
+  const { files, currentMembership } = membership;
   const { snapshot } = currentMembership;
   const admin = loadAdministrator(context, args, membership);
   const member = getMemberByName(snapshot, args.node);
@@ -77,7 +77,7 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
 /** Changes the address of a validator's nats-server. */
 export const moveServer = async (context: Context, args: Arguments<'move'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
-  const { files, present: currentMembership } = membership;
+  const { files, currentMembership } = membership;
   const admin = loadAdministrator(context, args, membership);
   const member = getMemberByName(currentMembership.snapshot, args.node);
   const relocation = await relocateServer(context, membership, member, args.address);
@@ -122,7 +122,7 @@ interface ServerRelocation {
  */
 const relocateServer = async (
   { random }: Context,
-  { files, present: currentMembership }: Membership,
+  { files, currentMembership }: Membership,
   { name, role }: Member,
   address: string | undefined,
 ): Promise<ServerRelocation | undefined> => {

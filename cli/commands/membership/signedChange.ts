@@ -32,7 +32,7 @@ import { revocationWarnings } from './revocationWarnings.ts';
  * `isochron up` process is too old as well.
  */
 export const findOutdatedNodes = async (
-  { connection, present: currentMembership }: Membership,
+  { connection, currentMembership }: Membership,
   changedField: ExtensionField,
 ): Promise<readonly string[]> =>
   connection === undefined ? [] : listOutdatedNodes(connection.bus, currentMembership, callerName(), changedField);
@@ -66,7 +66,7 @@ const clockOffText = (localMs: number, referenceMs: number, reference: string): 
  */
 export const checkedSigningTime = (
   { clock, output }: Context,
-  { present: currentMembership, time: clusterTime }: Membership,
+  { currentMembership, time: clusterTime }: Membership,
 ): number => {
   const localMs = clock.now();
   const nowMs = signingTime(localMs, clusterTime);
@@ -91,9 +91,9 @@ export const signChange = (
     Pick<Parameters<typeof signNextMembership>[0], 'isHandOver' | 'people' | 'settings' | 'tokenKey'>
   > = {},
 ): SignedMembership => {
-  const { files, present: currentMembership } = membership;
+  const { files, currentMembership } = membership;
   return signNextMembership(
-    { files, present: currentMembership, admin, nowMs: checkedSigningTime(context, membership), ...extraOptions },
+    { files, currentMembership, admin, nowMs: checkedSigningTime(context, membership), ...extraOptions },
     change,
   );
 };
@@ -160,7 +160,7 @@ export const confirmAndApplyMembership = async (
   change: MembershipChange,
 ): Promise<ExitCode> => {
   const { output } = context;
-  const { connection, files, present: currentMembership } = membership;
+  const { connection, files, currentMembership } = membership;
   const difference = diffMemberships(currentMembership.snapshot, change.snapshot);
   const lines = [...formatDifference(difference), ...adminLines(currentMembership.snapshot, change.snapshot)];
   const { seq } = change.snapshot;

@@ -40,8 +40,8 @@ const nats = { url: 'nats://127.0.0.1:4999', websocketPort: 5999 };
 /** Redeals the key as `isochron mat redeal` does while the cluster is stopped. */
 const redeal = async (dir: string, threshold?: number, nowMs = clock.now()) => {
   const files = readClusterFiles(dir);
-  const present = readClusterMembership(files);
-  const { next, result: redealt } = await redealCluster({ files, present, nowMs, threshold }, random);
+  const currentMembership = readClusterMembership(files);
+  const { next, result: redealt } = await redealCluster({ files, currentMembership, nowMs, threshold }, random);
   const { drafts, envelope, routeSecret, snapshot } = next;
   writeFilesAtomic(files.dir, [
     ...drafts,
@@ -109,10 +109,10 @@ describe('mat redeal', () => {
 
   it('is advised by doctor while a removed validator can still sign', async () => {
     const files = readClusterFiles(made.dir);
-    const present = readClusterMembership(files);
+    const currentMembership = readClusterMembership(files);
     const admin = readNkey(clusterPaths(made.dir).key('admin'));
-    const change = withoutMember(present.snapshot, 'validator-3');
-    const { envelope, snapshot } = signNextMembership({ files, present, admin, nowMs: clock.now() }, change);
+    const change = withoutMember(currentMembership.snapshot, 'validator-3');
+    const { envelope, snapshot } = signNextMembership({ files, currentMembership, admin, nowMs: clock.now() }, change);
     writeFilesAtomic(files.dir, prepareMembershipFiles(files.dir, snapshot, envelope));
     const check = async () =>
       (await directoryChecks(made.dir, undefined, clock)).find(({ name }) => name === 'validator-3');

@@ -143,19 +143,22 @@ test('a custodian backup exposes no keys until it is opened with the system key'
 test('a restored directory adopts the newest membership, so revoked members do not return', async () => {
   save();
   const files = readClusterFiles(dir);
-  const present = readClusterMembership(files);
-  expect(findOutdatedBackup(dir, present.snapshot)).toBeUndefined();
+  const currentMembership = readClusterMembership(files);
+  expect(findOutdatedBackup(dir, currentMembership.snapshot)).toBeUndefined();
   const admin = readNkey(clusterPaths(dir).key('admin'));
-  const newest = signNextMembership({ files, present, admin, nowMs }, withRevokedMember(present.snapshot, 'device-1'));
+  const newest = signNextMembership(
+    { files, currentMembership, admin, nowMs },
+    withRevokedMember(currentMembership.snapshot, 'device-1'),
+  );
   expect(findOutdatedBackup(dir, newest.snapshot)).toMatchObject({ file, seq: 1 });
 
   const restored = restoreBackup(file, await openBackup(file, none), join(root, 'again'));
   expect(readClusterMembership(restored).snapshot.members).toHaveLength(3);
-  expect(saveNewestMembership({ files: restored, present: newest })).toBe(true);
+  expect(saveNewestMembership({ files: restored, currentMembership: newest })).toBe(true);
   expect(readClusterMembership(restored).snapshot.members).toHaveLength(2);
   const ofNode = nodePaths(clusterPaths(restored.dir).node('validator-1')).membership;
   expect(readFileSync(ofNode)).toEqual(readFileSync(clusterPaths(restored.dir).membership));
-  expect(saveNewestMembership({ files: restored, present })).toBe(false);
+  expect(saveNewestMembership({ files: restored, currentMembership })).toBe(false);
 });
 
 test('there is no backup reminder if no backup was ever made', () => {

@@ -17,7 +17,13 @@ const storedKey = (name: 'admin' | 'operator' | 'viewer') => readNkey(clusterPat
 const sign = (request: Partial<Parameters<typeof signNextMembership>[0]> = {}) => {
   const files = readClusterFiles(dir);
   return signNextMembership(
-    { files, present: readClusterMembership(files), admin: storedKey('admin'), nowMs: Date.now(), ...request },
+    {
+      files,
+      currentMembership: readClusterMembership(files),
+      admin: storedKey('admin'),
+      nowMs: Date.now(),
+      ...request,
+    },
     {},
   );
 };
@@ -29,19 +35,19 @@ test('another key cannot sign, even on the machine that has the system key', () 
 test("only a handover starts a new generation, which revokes the former administrator's proof", () => {
   const renewed = sign();
   expect(renewed.snapshot.adminProof.generation ?? 0).toBe(0);
-  const first = sign({ present: renewed, admin: newKey(1), isHandOver: true });
-  const second = sign({ present: first, admin: newKey(2), isHandOver: true });
+  const first = sign({ currentMembership: renewed, admin: newKey(1), isHandOver: true });
+  const second = sign({ currentMembership: first, admin: newKey(2), isHandOver: true });
   expect(second.snapshot.adminProof).toMatchObject({ generation: 2, peerId: newKey(2).publicKey });
   const former = { ...newKey(1), proof: extractAdminProof('membership', first.envelope) };
-  expect(sign({ present: first, admin: former }).snapshot.seq).toBe(first.snapshot.seq + 1);
-  expect(() => sign({ present: second, admin: former })).toThrow(
+  expect(sign({ currentMembership: first, admin: former }).snapshot.seq).toBe(first.snapshot.seq + 1);
+  expect(() => sign({ currentMembership: second, admin: former })).toThrow(
     expect.objectContaining({ code: 'ADMIN_PROOF_REVOKED' }),
   );
 });
 
 test('new operator and viewer keys revoke all earlier ones', () => {
   const first = sign({ people: { operator: newKey(1), viewer: newKey(2) } });
-  const { snapshot } = sign({ present: first, people: { operator: newKey(3), viewer: newKey(4) } });
+  const { snapshot } = sign({ currentMembership: first, people: { operator: newKey(3), viewer: newKey(4) } });
   const replaced = [storedKey('operator'), storedKey('viewer'), newKey(1), newKey(2)];
   expect(new Set(snapshot.revoked)).toEqual(new Set(replaced.map(({ publicKey }) => publicKey)));
 });

@@ -27,12 +27,12 @@ test('doctor warns well before the revocation list is full, and a hand-over free
   const snapshot = () => readClusterMembership(readClusterFiles(dir)).snapshot;
   const revoke = (count: number) => {
     const files = readClusterFiles(dir);
-    const present = readClusterMembership(files);
-    const revoked = [...(present.snapshot.revoked ?? [])];
+    const currentMembership = readClusterMembership(files);
+    const revoked = [...(currentMembership.snapshot.revoked ?? [])];
     while (revoked.length < count) revoked.push(encodeNkeyPublic(random.bytes(32)));
     const admin = readNkey(clusterPaths(dir).key('admin'));
-    const { envelope } = signNextMembership({ files, present, admin, nowMs: clock.now() }, { revoked });
-    writeFilesAtomic(dir, prepareMembershipFiles(dir, present.snapshot, envelope));
+    const { envelope } = signNextMembership({ files, currentMembership, admin, nowMs: clock.now() }, { revoked });
+    writeFilesAtomic(dir, prepareMembershipFiles(dir, currentMembership.snapshot, envelope));
   };
   const warnings = async () =>
     (await directoryChecks(dir, undefined, clock)).filter(({ name }) => name === 'revoked keys');

@@ -32,7 +32,7 @@ const setUp = () => {
   const clock = createVirtualClock({ startMs: createClock().now() });
   const admin = readNkey(clusterPaths(dir).key('admin'));
   const next = signNextMembership(
-    { files, present: current, admin, nowMs: clock.now() },
+    { files, currentMembership: current, admin, nowMs: clock.now() },
     withoutMember(current.snapshot, 'device-1'),
   );
 

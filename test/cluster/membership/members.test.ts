@@ -19,8 +19,8 @@ const prepare = (ask?: (node: string, verb: string) => Promise<unknown>) => {
   const { context } = commandContext({ globals: { dir } });
   const files = readClusterFiles(dir);
   const connection = ask && ({ bus: { ask } } as unknown as OperatorConnection);
-  const present = readClusterMembership(files);
-  const membership = { files, present, stored: present.snapshot, connection, time: undefined };
+  const currentMembership = readClusterMembership(files);
+  const membership = { files, currentMembership, stored: currentMembership.snapshot, connection, time: undefined };
   const admin = readAdministrator(join(dir, 'keys/admin.nk'));
   const next = signNextMembership({ ...membership, admin, nowMs: context.clock.now() }, {});
   const added = { file: join(dir, 'nodes/device-1/nats.nk'), content: 'key', mode: 0o600 };

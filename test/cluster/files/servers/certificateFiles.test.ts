@@ -46,8 +46,8 @@ test('the membership retains the certificates after all node directories have be
   await initCluster(dir, { nats: urls, validators: 2, devices: 1 });
   const files = readClusterFiles(dir);
   const admin = readNkey(clusterPaths(dir).key('admin'));
-  const next = (present: ReturnType<typeof readClusterMembership>, change: object) =>
-    signNextMembership({ files, present, admin, nowMs: Date.now() }, change);
+  const next = (currentMembership: ReturnType<typeof readClusterMembership>, change: object) =>
+    signNextMembership({ files, currentMembership, admin, nowMs: Date.now() }, change);
   const first = next(readClusterMembership(files), {});
   rmSync(join(dir, 'nodes'), { recursive: true });
   const { settings } = next(first, withRevokedMember(first.snapshot, 'device-1')).snapshot;

@@ -99,12 +99,13 @@ it('a validator gets no server if no address is given for it', async () => {
 
 it('the route secret changes only when a validator that knows it leaves', async () => {
   const found = read();
-  const [own, present] = [
+  const [own, currentMembership] = [
     readServerFile(clusterPaths(dir).node('validator-1')),
     { snapshot: found.snapshot, envelope: {} },
   ];
   const secretAfter = async (keepsRoutes: boolean) =>
-    (await dealShares({ files: found, present }, found.snapshot.members, createRandom(), { keepsRoutes })).routeSecret;
+    (await dealShares({ files: found, currentMembership }, found.snapshot.members, createRandom(), { keepsRoutes }))
+      .routeSecret;
   expect(await secretAfter(true)).toBe(own?.routes.secret);
   expect(await secretAfter(false)).not.toBe(own?.routes.secret);
 });
