@@ -249,7 +249,7 @@ const phaseColour = ({ epoch }: NodeView): Colour => {
 };
 
 const nodeColumns = (view: ClusterView, nowMs: number): readonly TableColumn<NodeView>[] => {
-  const { head: leader } = leaderOf(view);
+  const { leader } = leaderOf(view);
   // A node is shown as leader only if the others follow it and it also considers itself the leader.
   const isLeader = ({ name, epoch }: NodeView): boolean => name === leader && epoch?.clusterHead === name;
   return [

@@ -179,7 +179,7 @@ const listValidators = ({ nodes }: ClusterView): readonly NodeView[] =>
   nodes.filter(({ role }) => role === 'validator');
 
 const hasClusterTime = (view: ClusterView): boolean =>
-  leaderOf(view).head !== null && view.nodes.some(({ epoch }) => epoch?.synchronized === true);
+  leaderOf(view).leader !== null && view.nodes.some(({ epoch }) => epoch?.synchronized === true);
 
 const unavailableNodeFix = ({ name, process, tree }: NodeView): Fix => {
   const stoppedActor = tree && findStoppedChildren(tree).find(({ id }) => /\/(time|epoch)$/.test(id));
@@ -216,7 +216,7 @@ const nodesHealth = (view: ClusterView, includeErrorCodes: boolean): ComponentRe
 const electionOrBeaconPattern = /\/(election|beacon)$/;
 
 const timeHealth = (view: ClusterView): ComponentResult => {
-  const { head: leader } = leaderOf(view);
+  const { leader } = leaderOf(view);
   const status = hasClusterTime(view) ? 'warning' : 'failed';
   const compareEpochsFix = {
     advice: 'if this persists, compare the nodes and check their connections',
@@ -351,7 +351,7 @@ export const healthReportOf = (view: ClusterView, includeErrorCodes = true): Hea
     .filter((component) => collectReports(view, component.name).length > 0 || isCoreComponent(component));
   // Cluster time does not depend on system clocks, so a wrong clock does not degrade the cluster.
   const isDegraded = components.some(({ name, findings }) => name !== 'clocks' && findings.length > 0);
-  const { head: leader, term } = leaderOf(view);
+  const { leader, term } = leaderOf(view);
   const referenceEpoch = nodes.find(({ name }) => name === leader)?.epoch ?? nodes.find(({ epoch }) => epoch)?.epoch;
   const healthIfSynchronized = isDegraded ? 'degraded' : 'healthy';
   return {

@@ -119,7 +119,7 @@ export class Timeline {
   #extendSpan(node: NodeView, view: ClusterView): void {
     const spans = this.#spans.get(node.name) ?? [];
     if (!this.#spans.has(node.name)) this.#spans.set(node.name, spans);
-    const activity = classifyActivity(node, leaderOf(view).head);
+    const activity = classifyActivity(node, leaderOf(view).leader);
     const lastSpan = spans.at(-1);
     const isContinuous = lastSpan !== undefined && view.atMs - lastSpan.toMs <= sampleGapMsMax;
     if (isContinuous) lastSpan.toMs = view.atMs;

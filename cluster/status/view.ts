@@ -4,7 +4,7 @@
  * Skew is the difference between two nodes' cluster clocks. It can be computed only for nodes that `host` runs, because
  * they share this machine's system clock.
  *
- * `host` is the `isochron up` process, which supervises the local nodes. The field `head` is the leader's name.
+ * `host` is the `isochron up` process, which supervises the local nodes.
  */
 import type { MemberRole } from '../../protocol/roles.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
@@ -98,7 +98,7 @@ export const isResponding = (node: NodeView): boolean =>
   node.tree !== undefined || node.epoch !== undefined || isEpochActorDown(node);
 
 /** Returns the leader that most nodes follow in the highest term, or null if none follows one. */
-export const leaderOf = ({ nodes }: ClusterView): { readonly head: string | null; readonly term: number } => {
+export const leaderOf = ({ nodes }: ClusterView): { readonly leader: string | null; readonly term: number } => {
   const epochs = nodes.flatMap(({ epoch }) => epoch ?? []);
   const term = Math.max(0, ...epochs.map((epoch) => epoch.term));
   const followedLeaders = epochs.flatMap((epoch) =>
@@ -107,19 +107,19 @@ export const leaderOf = ({ nodes }: ClusterView): { readonly head: string | null
   const votes = new Map<string, number>();
   for (const name of followedLeaders) votes.set(name, (votes.get(name) ?? 0) + 1);
   const [majorityLeader] = [...votes].sort(([, a], [, b]) => b - a).map(([name]) => name);
-  return { head: majorityLeader ?? null, term };
+  return { leader: majorityLeader ?? null, term };
 };
 
 /** Returns how long the leader has led, or null if it does not claim to lead, for example after a restart. */
 export const leaderTenureMs = (view: ClusterView): number | null => {
-  const { head: leader } = leaderOf(view);
+  const { leader } = leaderOf(view);
   const election = view.nodes.find(({ name }) => name === leader)?.election;
   return election?.state === 'leading' ? election.sinceMs : null;
 };
 
 /** Returns the node's cluster clock minus the leader's, or null unless `host` runs both. */
 export const skewOf = (view: ClusterView, node: NodeView): number | null => {
-  const { head: leader } = leaderOf(view);
+  const { leader } = leaderOf(view);
   const leaderNode = view.nodes.find(({ name }) => name === leader);
   if (leaderNode?.epoch === undefined || node.epoch === undefined || !isLocal(leaderNode) || !isLocal(node))
     return null;
@@ -158,7 +158,7 @@ export const isAgreed = (view: ClusterView): boolean => disagreements(view).leng
 export const disagreements = (view: ClusterView, includeErrorCodes = true): readonly string[] => {
   if (view.nodes.length === 0) return ['no nodes are known'];
   return [
-    ...(leaderOf(view).head === null ? ['no leader'] : []),
+    ...(leaderOf(view).leader === null ? ['no leader'] : []),
     ...partitionProblems(view),
     ...timeDisagreements(view),
     ...describeAbsentNodes(view, includeErrorCodes).map(({ text }) => text),
@@ -167,13 +167,13 @@ export const disagreements = (view: ClusterView, includeErrorCodes = true): read
 
 /** Describes how each responding node's view of the cluster time differs from the leader's. */
 export const timeDisagreements = (view: ClusterView): readonly string[] => {
-  const { head: leader, term } = leaderOf(view);
+  const { leader, term } = leaderOf(view);
   const referenceEpoch =
     view.nodes.find(({ name }) => name === leader)?.epoch ?? view.nodes.flatMap(({ epoch }) => epoch ?? [])[0];
   return problemSentences(
     view.nodes.map((node) => ({
       name: node.name,
-      problem: describeDisagreement(view, node, referenceEpoch, { head: leader, term }),
+      problem: describeDisagreement(view, node, referenceEpoch, { leader, term }),
     })),
   );
 };
@@ -224,7 +224,7 @@ const describeDisagreement = (
   view: ClusterView,
   node: NodeView,
   referenceEpoch: EpochReply | undefined,
-  { head: leader, term }: { readonly head: string | null; readonly term: number },
+  { leader, term }: { readonly leader: string | null; readonly term: number },
 ): string | undefined => {
   const { name, epoch } = node;
   if (epoch === undefined) return undefined;
@@ -252,7 +252,7 @@ export const partitionProblems = (view: ClusterView): readonly string[] => {
   const { nodes, remotePartitions = [], unreachableServers = [] } = view;
   const unreachableValidatorCount = nodes.filter((node) => node.role === 'validator' && !isResponding(node)).length;
   const confirmedPartitions = remotePartitions.map((partition) => {
-    const { head: leader } = leaderOf({ ...view, nodes: partition.nodes });
+    const { leader } = leaderOf({ ...view, nodes: partition.nodes });
     const leaderClause = partition.nodes.some(({ name }) => name === leader) ? `, with ${leader} as its leader` : '';
     const names = formatNameList(partition.nodes.map(({ name }) => name));
     return `network partition: the other side has ${names}${leaderClause}${describeTokenAvailability(partition)}; it is reachable through another server, so query it with --nats ${partition.server}`;

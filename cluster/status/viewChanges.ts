@@ -17,12 +17,12 @@ export const changesBetween = (before: ClusterView, after: ClusterView): readonl
 const leaderChange = (before: ClusterView, after: ClusterView): string[] => {
   const previous = leaderOf(before);
   const current = leaderOf(after);
-  if (current.head === null) return previous.head === null ? [] : ['the cluster has no leader'];
-  if (current.head === previous.head && current.term === previous.term) return [];
+  if (current.leader === null) return previous.leader === null ? [] : ['the cluster has no leader'];
+  if (current.leader === previous.leader && current.term === previous.term) return [];
   return [
-    current.head === previous.head
-      ? `${current.head} is the leader again in term ${current.term}`
-      : `${current.head} is the leader in term ${current.term}`,
+    current.leader === previous.leader
+      ? `${current.leader} is the leader again in term ${current.term}`
+      : `${current.leader} is the leader in term ${current.term}`,
   ];
 };
 

@@ -57,7 +57,7 @@ const pollWithinOneEpoch = async ({ gatherer }: ClusterObserver): Promise<Cluste
 const showEpochs = async ({ output }: Context, observer: ClusterObserver): Promise<ExitCode> => {
   const view = await pollWithinOneEpoch(observer);
   const problems = disagreements(view);
-  const { head: leader, term } = leaderOf(view);
+  const { leader, term } = leaderOf(view);
   const nodesAgree = problems.length === 0;
   const nodes = view.nodes.map((node) => toNodeJson(view, node));
   const epoch = nodesAgree ? (view.nodes[0]?.epoch?.epoch ?? null) : null;

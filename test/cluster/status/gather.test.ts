@@ -119,7 +119,7 @@ describe('gathering', () => {
       ['validator-2', 'validator'],
       ['device-1', 'device'],
     ]);
-    expect(leaderOf(view)).toEqual({ head: 'validator-2', term: 258 });
+    expect(leaderOf(view)).toEqual({ leader: 'validator-2', term: 258 });
     expect(isAgreed(view)).toBe(true);
     for (const node of view.nodes)
       expect(node).toMatchObject({ trouble: undefined, tree: { id: node.name }, process: { pid: 4_711 } });

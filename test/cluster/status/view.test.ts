@@ -35,15 +35,15 @@ const nodesWith = (index: number, more: Partial<NodeView>): NodeView[] =>
 
 describe('the leader', () => {
   it('is the one seen in the highest term', () => {
-    expect(leaderOf(viewOf())).toEqual({ head: 'validator-2', term: 258 });
+    expect(leaderOf(viewOf())).toEqual({ leader: 'validator-2', term: 258 });
     const later = nodesWith(0, { epoch: epochOf({ clusterHead: 'validator-1', term: 513 }) });
-    expect(leaderOf(viewOf(later))).toEqual({ head: 'validator-1', term: 513 });
+    expect(leaderOf(viewOf(later))).toEqual({ leader: 'validator-1', term: 513 });
   });
 
   it('is null if no node follows one', () => {
-    expect(leaderOf(viewOf([]))).toEqual({ head: null, term: 0 });
+    expect(leaderOf(viewOf([]))).toEqual({ leader: null, term: 0 });
     const leaderless = healthyNodes().map((node) => ({ ...node, epoch: epochOf({ clusterHead: null }) }));
-    expect(leaderOf(viewOf(leaderless)).head).toBeNull();
+    expect(leaderOf(viewOf(leaderless)).leader).toBeNull();
   });
 });
 

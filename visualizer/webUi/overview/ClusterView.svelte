@@ -33,7 +33,7 @@ const healthTone = $derived.by(() => {
 });
 const tenureMs = $derived(view && leaderTenureMs(view));
 const referenceEpoch = $derived(
-  view?.nodes.find(({ name }) => name === leadership?.head)?.epoch ?? view?.nodes.find(({ epoch }) => epoch)?.epoch,
+  view?.nodes.find(({ name }) => name === leadership?.leader)?.epoch ?? view?.nodes.find(({ epoch }) => epoch)?.epoch,
 );
 const warnings = $derived(view && report ? clusterWarnings(view, report, rows) : []);
 const statusText = $derived.by(() => {
@@ -127,7 +127,7 @@ const axis = $derived.by(() => {
         {@render statistic('Status', health ?? '', statusText, healthTone)}
         {@render statistic(
           'Leader',
-          leadership?.head ?? 'none',
+          leadership?.leader ?? 'none',
           `Term ${leadership?.term ?? '–'}${tenureMs == null ? '' : `, for ${durationSummary(tenureMs)}`}`,
         )}
         {@render statistic(

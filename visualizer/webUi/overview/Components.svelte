@@ -26,7 +26,7 @@ const actorByComponent: Partial<Record<ComponentName, string>> = {
 const refreshMs = 3_000;
 let stats = $state.raw<ServiceStats>({});
 // The polling effect depends on these two names rather than on `view`, so that a cluster update does not restart it.
-const leader = $derived(leaderOf(view).head ?? undefined);
+const leader = $derived(leaderOf(view).leader ?? undefined);
 const deliveryNode = $derived(findDeliveryNode(view));
 $effect(() => {
   stats = {};

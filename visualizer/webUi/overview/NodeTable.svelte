@@ -25,7 +25,7 @@ interface Props {
   readonly referenceEpoch: TimedEpoch | undefined;
 }
 const { router, view, spans, axis, referenceEpoch }: Props = $props();
-const leader = $derived(leaderOf(view).head);
+const leader = $derived(leaderOf(view).leader);
 
 const roleLabels: Readonly<Record<NodeActivity, string>> = {
   leads: 'Leader',

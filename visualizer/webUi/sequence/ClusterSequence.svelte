@@ -65,7 +65,7 @@ $effect(() => {
   return () => clearInterval(timer);
 });
 
-const leader = $derived(watch.view && leaderOf(watch.view).head);
+const leader = $derived(watch.view && leaderOf(watch.view).leader);
 const toneOf = (node: NodeView): string => {
   if (!isResponding(node)) return 'bad';
   return node.epoch?.synchronized === true ? 'good' : 'warn';
