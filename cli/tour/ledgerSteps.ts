@@ -9,7 +9,7 @@ const missedBlocks = 2;
 
 /** Lets a follower fall behind, and then catch up with `strategy`. */
 const demonstrateCatchUp = async (scene: Scene, strategy: StrategyName) => {
-  const { head: leader } = await scene.waitForLeader();
+  const { leader } = await scene.waitForLeader();
   const node = leader === tourValidators[0] ? tourValidators[1] : tourValidators[0];
   const fetchStatus = (name: string) => scene.ask(name, 'ledger.status', {});
   const resume = await scene.injectFault(['ledger', 'stop', node], ['ledger', 'start', node, '--strategy', strategy]);

@@ -12,7 +12,7 @@ const beaconStep: TourStep = {
   summary:
     'The leader broadcasts a signed beacon every second and rotates the feature configuration at an epoch boundary, and the other nodes synchronise to it.',
   run: async (scene) => {
-    const { head: leader } = await scene.waitForLeader();
+    const { leader } = await scene.waitForLeader();
     const actors = await scene.watch(`${leader}/beacon`, `${tourDevice}/epoch`);
     const { event } = await actors.expect(
       'a rotation of the feature configuration',
@@ -58,7 +58,7 @@ const electionStep: TourStep = {
   title: 'Failover',
   summary: 'The leader is stopped, so the other validators miss its heartbeats and elect a new leader.',
   run: async (scene) => {
-    const { head: formerLeader } = await scene.waitForLeader();
+    const { leader: formerLeader } = await scene.waitForLeader();
     const validators = tourValidators.filter((name) => name !== formerLeader);
     const elections = await scene.watchQuietly(validators.map((name) => `${name}/election`));
     const restart = await scene.injectFault(['stop', formerLeader], ['start', formerLeader]);

@@ -45,8 +45,7 @@ const requestTimeoutMs = 1_000;
 export interface Agreement {
   readonly epoch: number;
   readonly term: number;
-  /** The leader's name. */
-  readonly head: string;
+  readonly leader: string;
 }
 
 /** Returns the leader, term and epoch that all replies agree on, or undefined if one differs or is missing. */
@@ -56,7 +55,7 @@ export const findAgreement = (replies: readonly (EpochReply | undefined)[]): Agr
   const agrees = (reply: EpochReply | undefined): boolean =>
     reply?.synchronized === true && reply.clusterHead === firstReply.clusterHead && reply.epoch === firstReply.epoch;
   return replies.every(agrees)
-    ? { epoch: firstReply.epoch, term: firstReply.term, head: firstReply.clusterHead }
+    ? { epoch: firstReply.epoch, term: firstReply.term, leader: firstReply.clusterHead }
     : undefined;
 };
 

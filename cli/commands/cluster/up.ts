@@ -134,7 +134,8 @@ const reportStartup = async (
     clock.cancel(slowStartTimer),
   );
   health.markAgreed();
-  cluster.log.info('ready', { ...agreement, health: health.url });
+  const { epoch, leader, term } = agreement;
+  cluster.log.info('ready', { epoch, term, head: leader, health: health.url });
   const line = readyLine(cluster, webUiUrl);
   notifyParent(env, { type: 'ready', line });
   output.confirmation(line, () =>

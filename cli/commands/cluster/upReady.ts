@@ -33,7 +33,7 @@ export const readyMessage = (
   { interactive, paint }: Pick<Output, 'interactive' | 'paint'>,
   formatCommand: (words: readonly string[]) => string,
 ): string => {
-  const { epoch, head: leader, term } = agreement;
+  const { epoch, leader, term } = agreement;
   return [
     `${paint('green', 'Ready')}: ${nodesText(cluster.nodes)} agree on epoch ${epoch}; ${leader} leads (term ${term}).`,
     `Cluster ${cluster.cluster} in ${cluster.dir}; Ctrl-C stops it.`,

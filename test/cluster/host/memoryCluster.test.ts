@@ -40,7 +40,7 @@ const ready = async ({ clock, cluster }: Lab): Promise<Agreement> => {
 describe(`a cluster on the in-memory bus (seed ${seed})`, () => {
   it('becomes ready with the highest-ranked validator as its leader', async () => {
     const running = await startLab();
-    expect(await ready(running)).toMatchObject({ head: 'validator-2', epoch: 0 });
+    expect(await ready(running)).toMatchObject({ leader: 'validator-2', epoch: 0 });
     expect(running.cluster.tree().children.map(({ id, status, isolation }) => `${id} ${status} ${isolation}`)).toEqual([
       'validator-1 running inline',
       'validator-2 running inline',

@@ -7,7 +7,11 @@ import { epochOf } from '../../support/cluster/clusterViews.ts';
 
 describe('agreementOf', () => {
   it('returns the leader, term and epoch when all nodes are synchronised and report the same ones', () => {
-    expect(findAgreement([epochOf(), epochOf({ offsetMs: 3 })])).toEqual({ epoch: 7, term: 258, head: 'validator-2' });
+    expect(findAgreement([epochOf(), epochOf({ offsetMs: 3 })])).toEqual({
+      epoch: 7,
+      term: 258,
+      leader: 'validator-2',
+    });
   });
 
   it.each<[string, (TimedEpoch | undefined)[]]>([

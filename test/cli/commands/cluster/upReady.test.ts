@@ -14,7 +14,7 @@ describe('the ready message', () => {
       nats,
       nodes: ['validator-1', 'validator-2', 'device-1'],
     }) as unknown as RunningCluster;
-  const agreement = { epoch: 7, term: 258, head: 'validator-2' };
+  const agreement = { epoch: 7, term: 258, leader: 'validator-2' };
   const withNodes = (...configs: readonly object[]) =>
     ({ nodes: configs.map((config) => ({ dir: '/c/nodes/n', config })) }) as unknown as LoadedCluster;
 
