@@ -83,7 +83,7 @@ export const lastSentBeaconFact = fact<Beacon>('beacon.own');
 /** The last beacon received over UDP, and the cluster time estimated from the last few. */
 export interface UdpBeaconFact {
   /** The name of the leader that sent the beacon. */
-  readonly head: string;
+  readonly leader: string;
   readonly beacon: Beacon;
   /** Arrival time on the monotonic clock. */
   readonly atMs: number;

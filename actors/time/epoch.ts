@@ -269,7 +269,7 @@ const epochReceivers = (world: NodeActorWorld) => {
  */
 const onUdpBeacon = (
   world: NodeActorWorld,
-  { head: leader, beacon, isProved: isVerified, baseMs, spreadMs, atMs }: UdpBeaconFact,
+  { leader, beacon, isProved: isVerified, baseMs, spreadMs, atMs }: UdpBeaconFact,
 ) => {
   const isSynchronized = world.facts.get(clockFact)?.synchronized === true;
   const lateMs = clusterNow(world) - beacon.timestampMs;

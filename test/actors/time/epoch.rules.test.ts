@@ -126,7 +126,7 @@ test.each([
     const node = new TestNode();
     node.setClock({ synchronized });
     const received = {
-      head: 'validator-3',
+      leader: 'validator-3',
       beacon: beaconOf({ timestampMs: startMs + offsetMs }),
       isProved,
       atMs: 0,
