@@ -88,7 +88,7 @@ export interface UdpBeaconFact {
   /** Arrival time on the monotonic clock. */
   readonly atMs: number;
   /** Whether the beacon's arrival time is consistent with that of the previous beacon, which rules out a replay. */
-  readonly isProved: boolean;
+  readonly isVerified: boolean;
   /** Cluster time − monotonic time. */
   readonly baseMs: number;
   /** Difference between the longest and the shortest delay of the recent beacons. */

@@ -50,7 +50,7 @@ const buildUdpBeaconFact = (context: UdpContext, isVerified: boolean) => {
   if (context.lastReceived === null) return undefined;
   const { baseMs, spreadMs } = estimateClockOffset(context);
   const { leader, beacon, atMs } = context.lastReceived;
-  return { leader, beacon, atMs, isProved: isVerified, baseMs, spreadMs };
+  return { leader, beacon, atMs, isVerified, baseMs, spreadMs };
 };
 
 export const air = defineNodeActor({

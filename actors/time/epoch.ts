@@ -267,10 +267,7 @@ const epochReceivers = (world: NodeActorWorld) => {
  * Accepts a UDP beacon if its arrival time is consistent with the previous one, or if it agrees with a synchronised
  * clock. If a synchronised clock disagrees, the beacon is ignored until the clock loses synchronisation.
  */
-const onUdpBeacon = (
-  world: NodeActorWorld,
-  { leader, beacon, isProved: isVerified, baseMs, spreadMs, atMs }: UdpBeaconFact,
-) => {
+const onUdpBeacon = (world: NodeActorWorld, { leader, beacon, isVerified, baseMs, spreadMs, atMs }: UdpBeaconFact) => {
   const isSynchronized = world.facts.get(clockFact)?.synchronized === true;
   const lateMs = clusterNow(world) - beacon.timestampMs;
   if (isSynchronized && Math.abs(lateMs) > world.config.parameters.beaconFreshnessMs) return undefined;

@@ -116,19 +116,19 @@ test('a time request is served once, and only while the validator is synchronise
 });
 
 test.each([
-  { synchronized: true, offsetMs: 1_000, isProved: false, event: 'beacon.accepted' },
-  { synchronized: true, offsetMs: 1_001, isProved: true, event: undefined },
-  { synchronized: true, offsetMs: -1_001, isProved: true, event: undefined },
-  { synchronized: false, offsetMs: 1_001, isProved: true, event: 'udpBeacon.verified' },
+  { synchronized: true, offsetMs: 1_000, isVerified: false, event: 'beacon.accepted' },
+  { synchronized: true, offsetMs: 1_001, isVerified: true, event: undefined },
+  { synchronized: true, offsetMs: -1_001, isVerified: true, event: undefined },
+  { synchronized: false, offsetMs: 1_001, isVerified: true, event: 'udpBeacon.verified' },
 ])(
   'a UDP beacon $offsetMs ms from now causes $event (synchronised: $synchronized)',
-  ({ synchronized, offsetMs, isProved, event }) => {
+  ({ synchronized, offsetMs, isVerified, event }) => {
     const node = new TestNode();
     node.setClock({ synchronized });
     const received = {
       leader: 'validator-3',
       beacon: beaconOf({ timestampMs: startMs + offsetMs }),
-      isProved,
+      isVerified,
       atMs: 0,
       baseMs: startMs + offsetMs - node.world.clock.elapsed(),
       spreadMs: 0,
