@@ -26,7 +26,7 @@ import { dropTombstones, isObsoleteTombstone, TombstoneCounter } from '../distri
 import { retry } from '../retry.ts';
 import { hasReliableShardCount } from './logEntry.ts';
 import type { ShardErasure } from './logShard.ts';
-import { readHead } from './logTail.ts';
+import { readNewestEntry } from './logTail.ts';
 import { checkpointUnowned } from './maintenanceClaim.ts';
 import { checkpointSubject, describeLogStream, describeRecordStream, shardNames } from './names.ts';
 import { LayoutRegistry } from './registry.ts';
@@ -209,11 +209,11 @@ export class StreamPairEraser implements ShardErasure {
 
   async #checkpointUnownedShard(address: ActorAddress, number: number): Promise<void> {
     const { broker, clock } = this.#context;
-    const head = await readHead(this.#logs, shardNames(address, number).log);
+    const newestEntry = await readNewestEntry(this.#logs, shardNames(address, number).log);
     // Use the shard count in the log if possible, because it differs from the registry's count once resharding has
     // retired the log.
-    const storedShardCount = hasReliableShardCount(head)
-      ? head.shardCount
+    const storedShardCount = hasReliableShardCount(newestEntry)
+      ? newestEntry.shardCount
       : await new LayoutRegistry(broker, address, clock).storedShardCount();
     const context = { ...this.#context, address: { ...address, storedShardCount } };
     await checkpointUnowned(context, { number, timeoutMs: checkpointTimeoutMs });

@@ -1,9 +1,8 @@
 /**
  * The stored format of an entry of a shard's log. A damaged entry makes only the records in it unreadable.
  *
- * An entry holds a batch of record changes, and repeats the shard's metadata. The newest entry, called the head,
- * therefore tells who owns the shard and how much of the log has been checkpointed, that is, copied to the record
- * stream.
+ * An entry holds a batch of record changes, and repeats the shard's metadata. The newest entry therefore tells who
+ * owns the shard and how much of the log has been checkpointed, that is, copied to the record stream.
  */
 import { z } from 'zod';
 import { decodeCbor } from '../../bus/codec.ts';
@@ -136,7 +135,7 @@ export const decodeOrSalvageEntry = (message: StoredMessage, previous: StoredEnt
 };
 
 /** A placeholder for the newest entry of a log that is still empty. */
-export const emptyLogHead: StoredEntry = {
+export const emptyLogEntry: StoredEntry = {
   index: 0,
   owner: '',
   savedIndex: 0,

@@ -2,9 +2,8 @@
  * Reads committed records directly from the broker, so it also works while no process owns them. It reads a shard's log
  * first and its records second: a change that has left the log by then has reached the record stream.
  *
- * A log's head is its newest entry, and its tail is the entries that are not checkpointed yet. A proof shows that a
- * read is not stale (`distributed/provenRead.ts`). Watermarks and their generations detect lost data
- * (`distributed/watermarks.ts`).
+ * A log's tail is the entries that are not checkpointed yet. A proof shows that a read is not stale
+ * (`distributed/provenRead.ts`). Watermarks and their generations detect lost data (`distributed/watermarks.ts`).
  */
 import { coalesced } from '../../timing/promises.ts';
 import type { RecordSource, RecordVisitor } from '../actorStorage.ts';
@@ -53,8 +52,8 @@ interface ShardReadState {
   /** The subscription to the log. The owner needs none, because it reports its own commits. */
   writes?: Subscription | undefined;
   isOwned?: boolean;
-  /** For each watched record, its version and the index of the log's head when it was last read. */
-  readonly lastReads: Map<string, { readonly version: number; readonly headIndex: number }>;
+  /** For each watched record, its version and the index of the log's newest entry when it was last read. */
+  readonly lastReads: Map<string, { readonly version: number; readonly newestIndex: number }>;
 }
 
 interface ScanPosition {
@@ -150,7 +149,7 @@ export class LogReader implements RecordSource {
 
   /** A counter that increases whenever this reader sees a new commit. Backups compare it to detect changes. */
   get commitCount(): number {
-    return [...this.#shards.values()].reduce((sum, { tail }) => sum + tail.head.changedIndex, 0);
+    return [...this.#shards.values()].reduce((sum, { tail }) => sum + tail.newestEntry.changedIndex, 0);
   }
 
   close(): void {
@@ -171,7 +170,7 @@ export class LogReader implements RecordSource {
     let generation = watermarks.generationOf(names.logSource);
     let recordsGeneration = shardGeneration(watermarks, names);
     let isConsistentReadRequested = false;
-    /** The head as of the last update that succeeded. A failed one may have moved the tail back without checking why. */
+    /** The log's end at the last successful update. A failed one may have moved the tail back without checking why. */
     let checkedSeq = 0;
     const lastReads: ShardReadState['lastReads'] = new Map();
     const catchUp = async ({ needsProof }: ReadOptions): Promise<void> =>
@@ -187,16 +186,16 @@ export class LogReader implements RecordSource {
       if (recordsGeneration !== shardGeneration(watermarks, names)) lastReads.clear();
       recordsGeneration = shardGeneration(watermarks, names);
       generation = watermarks.generationOf(names.logSource);
-      const expectedSeq = Math.max(watermarks.acknowledgedSeq(names.logSource), tail.head.seq, checkedSeq);
+      const expectedSeq = Math.max(watermarks.acknowledgedSeq(names.logSource), tail.newestEntry.seq, checkedSeq);
       await catchUp({ needsProof });
-      const mayHaveLostEntries = tail.head.seq < Math.max(expectedSeq, 1);
+      const mayHaveLostEntries = tail.newestEntry.seq < Math.max(expectedSeq, 1);
       const verifiedSeq = (mayHaveLostEntries && (await watermarks.verify(names.logSource))) || 0;
-      if (tail.head.seq < verifiedSeq) await catchUp({ needsProof: true });
+      if (tail.newestEntry.seq < verifiedSeq) await catchUp({ needsProof: true });
       // Another replica may have passed the check, such as a deposed leader that still has the lost entries.
-      if (tail.head.seq < verifiedSeq) throw outdatedError();
-      checkedSeq = tail.head.seq;
-      checkShardCount(address, tail.head);
-      await raiseCheckpointWatermark(this.#context, names, tail.head);
+      if (tail.newestEntry.seq < verifiedSeq) throw outdatedError();
+      checkedSeq = tail.newestEntry.seq;
+      checkShardCount(address, tail.newestEntry);
+      await raiseCheckpointWatermark(this.#context, names, tail.newestEntry);
       if (watermarks.knownDataLoss(names.checkpointSource) !== undefined)
         await watermarks.verify(names.checkpointSource);
     });
@@ -217,17 +216,17 @@ export class LogReader implements RecordSource {
     const { broker, address } = this.#context;
     const shard = this.#shard(shardOf(token, address));
     await shard.refresh({ needsProof });
-    const { index: headIndex, changedIndex: lastChangeIndex, savedIndex: checkpointedIndex } = shard.tail.head;
+    const { index: newestIndex, changedIndex: lastChangeIndex, savedIndex: checkpointedIndex } = shard.tail.newestEntry;
     const lastRead = shard.lastReads.get(token);
     const isUnchanged =
       lastRead?.version === seenVersion &&
-      lastRead.headIndex <= headIndex &&
-      Math.min(lastChangeIndex, checkpointedIndex) <= lastRead.headIndex &&
+      lastRead.newestIndex <= newestIndex &&
+      Math.min(lastChangeIndex, checkpointedIndex) <= lastRead.newestIndex &&
       !shard.tail.changes.has(token);
     const record = isUnchanged ? undefined : await this.#read(shard, token, seenVersion);
     const mayBeOutdated = broker.mayBeClustered && !broker.provesReads;
     if (shard.watchers.has(token) && !mayBeOutdated)
-      shard.lastReads.set(token, { version: record?.version ?? seenVersion, headIndex });
+      shard.lastReads.set(token, { version: record?.version ?? seenVersion, newestIndex });
     return record;
   }
 
@@ -294,7 +293,7 @@ export class LogReader implements RecordSource {
     await Promise.all(shards.map(({ refresh }) => refresh({ needsProof: true })));
     // Copy the tails, because concurrent reads of single records may advance them during the scan.
     const tails = new Map(
-      shards.map((shard) => [shard, { head: shard.tail.head, changes: new Map(shard.tail.changes) }]),
+      shards.map((shard) => [shard, { newestEntry: shard.tail.newestEntry, changes: new Map(shard.tail.changes) }]),
     );
     const checkpointSeq = Math.max(0, ...shards.map(({ names }) => watermarks.acknowledgedSeq(names.checkpointSource)));
     const expectedSeq = watermarks.acknowledgedSeq(name);
@@ -310,7 +309,7 @@ export class LogReader implements RecordSource {
     const isIncremental =
       position?.generations === generations &&
       position.lastSeq <= lastSeq &&
-      [...tails].every(([shard, { head }]) => shard.scannedIndex <= head.index);
+      [...tails].every(([shard, { newestEntry }]) => shard.scannedIndex <= newestEntry.index);
     const shardsWithRecords = new Set(shards.filter(({ scanned }) => scanned.size > 0));
     for (const [shard, { changes }] of tails)
       for (const [token, { data, dueMs, entry }] of changes)
@@ -344,10 +343,11 @@ export class LogReader implements RecordSource {
       broker.mayBeClustered &&
       oldestNewRecordSeq !== undefined &&
       oldestNewRecordSeq < (await currentState(stream, clock)).firstSeq;
-    for (const [shard, { head, changes }] of tails) {
+    for (const [shard, { newestEntry, changes }] of tails) {
       // A checkpointed deletion leaves no trace once its tombstone is compacted, so list the subjects to find such
       // deletions.
-      const mayHaveMissedDeletion = !isIncremental || Math.min(head.deletedIndex, head.savedIndex) > shard.scannedIndex;
+      const mayHaveMissedDeletion =
+        !isIncremental || Math.min(newestEntry.deletedIndex, newestEntry.savedIndex) > shard.scannedIndex;
       if (mayHaveMissedDeletion && (hasReadRemovedRecords || shardsWithRecords.has(shard))) {
         const listings = shard.names.recordFilters.map((slotFilter) =>
           listSubjects(stream, clock, slotFilter, reachedSeq),
@@ -358,7 +358,7 @@ export class LogReader implements RecordSource {
             reportRecord(visitor, shard, token, undefined);
       }
     }
-    for (const [shard, { head }] of tails) shard.scannedIndex = head.index;
+    for (const [shard, { newestEntry }] of tails) shard.scannedIndex = newestEntry.index;
     this.#scanPositions.set(pair, {
       lastSeq: Math.min(lastSeq, firstDeferredSeq - 1, reachedSeq),
       generations,

@@ -2,9 +2,8 @@
  * One shard in the commit-log layout. A commit is durable once it is in the shard's log. In the background, checkpoints
  * copy the logged records to the record stream and trim the log, so a new owner replays only a short tail.
  *
- * The head is the log's newest entry, and the tail is the entries that are not checkpointed yet. A claim is the write
- * with which a process takes over the shard. Hints are fields of the head that save the next owner a scan
- * (`logEntry.ts`).
+ * The tail is the entries that are not checkpointed yet. A claim is the write with which a process takes over the
+ * shard. Hints are fields of the newest entry that save the next owner a scan (`logEntry.ts`).
  */
 
 import { utf8 } from '../../protocol/bytes.ts';
@@ -23,13 +22,10 @@ import type { TombstoneCounter } from '../distributed/space/tombstones.ts';
 import { StorageLostError } from '../distributed/watermarks.ts';
 import { FencedWriter } from '../distributed/writer.ts';
 import { appliedMarker, findResumedRollout, isApplied, markerForClaim, noSignature } from '../rollout.ts';
-import type { CheckpointScope } from './checkpointer.ts';
-import { Checkpointer } from './checkpointer.ts';
-import type { LogEntry, StoredEntry } from './logEntry.ts';
-import { sealedLogMarker } from './logEntry.ts';
-import { LogTail, readHead } from './logTail.ts';
-import type { LogWriterOptions } from './logWriter.ts';
-import { LogWriter } from './logWriter.ts';
+import { Checkpointer, type CheckpointScope } from './checkpointer.ts';
+import { type LogEntry, type StoredEntry, sealedLogMarker } from './logEntry.ts';
+import { LogTail, readNewestEntry } from './logTail.ts';
+import { LogWriter, type LogWriterOptions } from './logWriter.ts';
 import { checkpointSubject, type ShardNames, shardNames, streamPairNumber } from './names.ts';
 import { raiseCheckpointWatermark } from './readCheckpointed.ts';
 import { checkShardCount, LayoutRegistry } from './registry.ts';
@@ -91,8 +87,8 @@ const hintsForClaim = (
 const noMarker = { deployment: undefined, rollout: undefined };
 
 /** Maintenance may add actors that follow no deployment, but it must not change when a rollout started. */
-const markerBeforeLoad = (head: LogEntry, signature: string | undefined, isEmpty: boolean) => {
-  if (signature === undefined) return { deployment: undefined, rollout: head.rollout };
+const markerBeforeLoad = (newestEntry: LogEntry, signature: string | undefined, isEmpty: boolean) => {
+  if (signature === undefined) return { deployment: undefined, rollout: newestEntry.rollout };
   return isEmpty ? { ...noMarker, ...appliedMarker(signature) } : {};
 };
 
@@ -138,7 +134,7 @@ export class LogShard implements ShardStore {
   #isSizeLimited = false;
   #purgedIndex: number;
 
-  private constructor(context: LayoutContext, options: LogShardOptions, head: StoredEntry) {
+  private constructor(context: LayoutContext, options: LogShardOptions, newestEntry: StoredEntry) {
     const { broker, address, reporter, watermarks } = context;
     const { number, claimId, clock, pair, erasure } = options;
     const names = shardNames(address, number);
@@ -148,11 +144,11 @@ export class LogShard implements ShardStore {
     this.stream = stream;
     this.writer = new FencedWriter(
       { ...options, stream, subject, reporter, id: claimId, name: address.name },
-      head.seq,
+      newestEntry.seq,
     );
     this.reserve = pair.reserve;
     this.fenceName = `${address.name}.log-${number}`;
-    this.previousOwner = head.owner;
+    this.previousOwner = newestEntry.owner;
     this.#context = context;
     this.#options = options;
     this.#names = names;
@@ -171,7 +167,7 @@ export class LogShard implements ShardStore {
         watermarks.acknowledgedSeq(names.checkpointSource),
       ],
     };
-    this.#log = new LogWriter(writerOptions, head, this.#tail);
+    this.#log = new LogWriter(writerOptions, newestEntry, this.#tail);
     this.#records = new ShardRecords(context, {
       names,
       time,
@@ -189,7 +185,7 @@ export class LogShard implements ShardStore {
       save: (extent) => this.#saveCheckpoint(extent),
       onFailure: (error) => this.#onCheckpointFailed(error),
     });
-    this.#purgedIndex = head.savedIndex - (head.savedIndex % purgeBatchSizes.unlimited);
+    this.#purgedIndex = newestEntry.savedIndex - (newestEntry.savedIndex % purgeBatchSizes.unlimited);
   }
 
   /** @throws StorageLostError */
@@ -215,26 +211,27 @@ export class LogShard implements ShardStore {
     if (logStreamSeq === undefined && streamPairNumber(options.number) === 0)
       await new LayoutRegistry(broker, address, context.clock).restoreGuards();
     const expectedSeq = watermarks.acknowledgedSeq(names.logSource);
-    const head = await readHead(broker.stream(names.logs.name), names.log);
+    const newestEntry = await readNewestEntry(broker.stream(names.logs.name), names.log);
     // The log is shorter than expected, so check for lost data again. It may have been rolled back since the check
     // above.
-    if (head.seq < expectedSeq) {
+    if (newestEntry.seq < expectedSeq) {
       await watermarks.verify(names.logSource);
       throw new BrokerError('unavailable', 'the server returned an outdated commit log');
     }
-    checkShardCount(address, head);
-    const isEmpty = head.changedIndex === 0 && checkpointSeq === undefined && shardGeneration(watermarks, names) === 0;
-    const hints = hintsForClaim(isEmpty ? emptyShardHints : head, options.keepMs);
-    const usesTombstones = await markLegacyDeletions(context, names, head);
+    checkShardCount(address, newestEntry);
+    const isEmpty =
+      newestEntry.changedIndex === 0 && checkpointSeq === undefined && shardGeneration(watermarks, names) === 0;
+    const hints = hintsForClaim(isEmpty ? emptyShardHints : newestEntry, options.keepMs);
+    const usesTombstones = await markLegacyDeletions(context, names, newestEntry);
     const shardCount = address.storedShardCount;
-    const marker = markerBeforeLoad(head, options.deployment, isEmpty);
-    const shard = new LogShard(context, options, { ...head, ...hints, ...marker, usesTombstones, shardCount });
+    const marker = markerBeforeLoad(newestEntry, options.deployment, isEmpty);
+    const shard = new LogShard(context, options, { ...newestEntry, ...hints, ...marker, usesTombstones, shardCount });
     // Raise the watermarks to the stored positions, because the previous owner may have died before saving them.
-    if (head.changedIndex > 0) shard.#raiseLogWatermarks(head.seq);
+    if (newestEntry.changedIndex > 0) shard.#raiseLogWatermarks(newestEntry.seq);
     shard.#raiseCheckpointWatermarks(checkpointSeq ?? 0);
     // The newest entry may come from a stale read. Using its checkpoint is safe anyway, because the compare-and-set
     // that claims the shard would then fail.
-    await raiseCheckpointWatermark(context, names, head);
+    await raiseCheckpointWatermark(context, names, newestEntry);
     if (watermarks.acknowledgedSeq(names.checkpointSource) > (checkpointSeq ?? 0)) await shard.verify();
     return shard;
   }
@@ -254,11 +251,11 @@ export class LogShard implements ShardStore {
   async load(): Promise<void> {
     const { broker, address, reporter } = this.#context;
     const { number } = this.#options;
-    const { head } = this.#log;
+    const { newestEntry } = this.#log;
     // Announce the claim, because a previous owner that is still alive does not subscribe to the log and would not
     // notice.
-    broker.publish(claimSubject(address, number), utf8(head.owner));
-    await Promise.all([this.#tail.load(head), this.#applyStreamSizeLimit()]);
+    broker.publish(claimSubject(address, number), utf8(newestEntry.owner));
+    await Promise.all([this.#tail.load(newestEntry), this.#applyStreamSizeLimit()]);
     if (this.#isSizeLimited) await this.#purge();
     await this.#startRollout();
     this.#isLoaded = true;
@@ -277,9 +274,9 @@ export class LogShard implements ShardStore {
   async #startRollout(): Promise<void> {
     const { deployment: signature, clock } = this.#options;
     if (signature === undefined || this.isDeploymentApplied) return;
-    this.resumedRolloutMs = findResumedRollout(this.#log.head, signature)?.startedMs;
+    this.resumedRolloutMs = findResumedRollout(this.#log.newestEntry, signature)?.startedMs;
     if (this.resumedRolloutMs !== undefined) return;
-    const marker = { ...noMarker, ...markerForClaim(this.#log.head, signature, clock.now()) };
+    const marker = { ...noMarker, ...markerForClaim(this.#log.newestEntry, signature, clock.now()) };
     await getBallast(this.#context).writeUsingReserve(() => this.#log.update(marker));
   }
 
@@ -308,7 +305,7 @@ export class LogShard implements ShardStore {
   readonly dueTimes = coalesced(async (): Promise<ReadonlyMap<string, number>> => {
     const tombstoneCounter = this.#options.erasure?.tombstones;
     if (!(await this.#records.dueIndex.load())) await this.#rebuildHints();
-    if (this.#log.head.tombstones?.count) tombstoneCounter?.add((await this.#records.countTombstones(0)).count);
+    if (this.#log.newestEntry.tombstones?.count) tombstoneCounter?.add((await this.#records.countTombstones(0)).count);
     return this.#records.dueTimes();
   });
 
@@ -328,11 +325,11 @@ export class LogShard implements ShardStore {
   }
 
   get isRetentionApplied(): boolean {
-    return (this.#log.head.keepMs ?? Number.POSITIVE_INFINITY) <= this.#options.keepMs;
+    return (this.#log.newestEntry.keepMs ?? Number.POSITIVE_INFINITY) <= this.#options.keepMs;
   }
 
   get isDeploymentApplied(): boolean {
-    return isApplied(this.#log.head, this.#options.deployment ?? noSignature);
+    return isApplied(this.#log.newestEntry, this.#options.deployment ?? noSignature);
   }
 
   async markDeploymentApplied(): Promise<void> {
@@ -375,7 +372,7 @@ export class LogShard implements ShardStore {
   }
 
   async #saveCheckpoint(extent: CheckpointScope): Promise<void> {
-    await this.#records.saveUpTo(extent === 'all' ? this.#log.head : this.#tail.middle);
+    await this.#records.saveUpTo(extent === 'all' ? this.#log.newestEntry : this.#tail.middle);
     if (this.#isSizeLimited) await this.#applyStreamSizeLimit();
     this.#context.reporter.succeeded('checkpoint');
   }
@@ -395,7 +392,7 @@ export class LogShard implements ShardStore {
 
   /** Purges the checkpointed entries. Even a former owner may do so, because no later owner reads those entries. */
   #purge(): Promise<void> {
-    const { savedIndex, savedSeq } = this.#log.head;
+    const { savedIndex, savedSeq } = this.#log.newestEntry;
     this.#purgedIndex = savedIndex;
     return this.stream.purge(this.#names.log, savedSeq);
   }

@@ -1,24 +1,24 @@
 /**
  * An in-memory copy of a log's tail: the entries that no checkpoint has copied to the record stream yet. The newest
- * entry is called the head, and its `savedIndex` is the last entry before the tail.
+ * entry's `savedIndex` is the last entry before the tail.
  */
 import { BrokerError, type StoredMessage, type Stream, undefinedIfMissing } from '../broker.ts';
-import { decodeOrSalvageEntry, emptyLogHead, type StoredEntry, tryDecodeStoredEntry } from './logEntry.ts';
+import { decodeOrSalvageEntry, emptyLogEntry, type StoredEntry, tryDecodeStoredEntry } from './logEntry.ts';
 
 /**
  * Reads a log's newest entry. If the last message is damaged or is not a log entry, the log is replayed to reconstruct
  * the entry.
  */
-export const readHead = async (
+export const readNewestEntry = async (
   stream: Stream,
   subject: string,
   source: Pick<Stream, 'last'> = stream,
 ): Promise<StoredEntry> => {
   const message = await source.last(subject).catch(undefinedIfMissing);
-  if (message === undefined) return emptyLogHead;
-  const head = tryDecodeStoredEntry(message);
-  if (head !== undefined) return head;
-  let last = emptyLogHead;
+  if (message === undefined) return emptyLogEntry;
+  const newestEntry = tryDecodeStoredEntry(message);
+  if (newestEntry !== undefined) return newestEntry;
+  let last = emptyLogEntry;
   let first: StoredEntry | undefined;
   for (let seq = 0; seq < message.seq; ) {
     const next = await stream.next(seq, subject);
@@ -52,7 +52,7 @@ export const messageOverheadBytes = 250;
 export class LogTail {
   /** The newest change of each record, oldest first. */
   readonly changes = new Map<string, LoggedChange>();
-  head = emptyLogHead;
+  newestEntry = emptyLogEntry;
   /** The space that the entries of the tail take on the server. */
   bytes = 0;
   readonly #stream: Stream;
@@ -70,12 +70,12 @@ export class LogTail {
 
   /** The entry that ends the older half of the tail. */
   get middle(): StoredEntry {
-    return this.#entries[(this.#entries.length - 1) >> 1] ?? this.head;
+    return this.#entries[(this.#entries.length - 1) >> 1] ?? this.newestEntry;
   }
 
-  /** Adds the entry that follows the head. */
+  /** Adds the next entry. */
   add(entry: StoredEntry): void {
-    this.head = entry;
+    this.newestEntry = entry;
     this.#entries.push(entry);
     this.bytes += entry.bytes + messageOverheadBytes;
     for (const [token, data, dueMs] of entry.changes) {
@@ -87,7 +87,7 @@ export class LogTail {
 
   /** Discards the entries, so that the next refresh reads the whole tail. */
   clear(): void {
-    this.head = emptyLogHead;
+    this.newestEntry = emptyLogEntry;
     this.#dropUpTo(Number.POSITIVE_INFINITY);
   }
 
@@ -101,44 +101,48 @@ export class LogTail {
 
   /** Catches up with the leader. Calls must not overlap. @throws BrokerError */
   async refresh(source?: Pick<Stream, 'last'>): Promise<void> {
-    for (let previous = emptyLogHead; ; ) {
-      const head = await readHead(this.#stream, this.#subject, source);
-      if (await this.#catchUp(head)) return;
+    for (let previous = emptyLogEntry; ; ) {
+      const newestEntry = await readNewestEntry(this.#stream, this.#subject, source);
+      if (await this.#catchUp(newestEntry)) return;
       // A concurrent checkpoint may have purged the missing entries, so retry. If `savedIndex` has not advanced, no
       // checkpoint explains the gap.
-      if (head.savedIndex === previous.savedIndex && previous !== emptyLogHead) throw this.#incompleteError();
-      previous = head;
+      if (newestEntry.savedIndex === previous.savedIndex && previous !== emptyLogEntry) throw this.#incompleteError();
+      previous = newestEntry;
     }
   }
 
   /** Reads the tail that ends with the given entry. @throws BrokerError */
-  async load(head: StoredEntry): Promise<void> {
-    if (!(await this.#catchUp(head))) throw this.#incompleteError();
+  async load(newestEntry: StoredEntry): Promise<void> {
+    if (!(await this.#catchUp(newestEntry))) throw this.#incompleteError();
   }
 
   #incompleteError(): BrokerError {
     return new BrokerError('unavailable', `entries are missing from the commit log ${this.#subject}`);
   }
 
-  /** Reads and adds the entries up to `head`. Returns false, and changes nothing, if an entry is missing. */
-  async #catchUp(head: StoredEntry): Promise<boolean> {
-    const previousHead = this.head;
-    if (head.seq === previousHead.seq && head.index === previousHead.index) return true;
-    // Keep the cached entries only if the new head continues them. A recreated or rolled-back log moves backwards.
+  /** Reads and adds the entries up to `newestEntry`. Returns false, and changes nothing, if an entry is missing. */
+  async #catchUp(newestEntry: StoredEntry): Promise<boolean> {
+    const previousEntry = this.newestEntry;
+    if (newestEntry.seq === previousEntry.seq && newestEntry.index === previousEntry.index) return true;
+    // Keep the cached entries only if the new entry continues them. A recreated or rolled-back log moves backwards.
     const isContinuation =
-      head.seq > previousHead.seq && head.index > previousHead.index && previousHead.index >= head.savedIndex;
-    const start = isContinuation ? previousHead : { ...emptyLogHead, index: head.savedIndex, seq: head.savedSeq };
-    const entriesBetween = await this.#readBetween(start, head);
+      newestEntry.seq > previousEntry.seq &&
+      newestEntry.index > previousEntry.index &&
+      previousEntry.index >= newestEntry.savedIndex;
+    const start = isContinuation
+      ? previousEntry
+      : { ...emptyLogEntry, index: newestEntry.savedIndex, seq: newestEntry.savedSeq };
+    const entriesBetween = await this.#readBetween(start, newestEntry);
     if (entriesBetween === undefined) return false;
     if (!isContinuation) this.#dropUpTo(Number.POSITIVE_INFINITY);
-    for (const entry of [...entriesBetween, head]) this.add(entry);
+    for (const entry of [...entriesBetween, newestEntry]) this.add(entry);
     return true;
   }
 
-  async #readBetween(start: StoredEntry, head: StoredEntry): Promise<StoredEntry[] | undefined> {
+  async #readBetween(start: StoredEntry, newestEntry: StoredEntry): Promise<StoredEntry[] | undefined> {
     const entries: StoredEntry[] = [];
     const last = () => entries.at(-1) ?? start;
-    const missingCount = (): number => head.index - last().index - 1;
+    const missingCount = (): number => newestEntry.index - last().index - 1;
     const accept = (message: StoredMessage): boolean => {
       const entry = missingCount() > 0 && message.seq > last().seq ? decodeOrSalvageEntry(message, last()) : undefined;
       if (entry?.index !== last().index + 1) return false;

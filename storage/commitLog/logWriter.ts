@@ -2,8 +2,8 @@
  * Group commit: all changes that reach a shard while its previous write is in flight are appended to its log as one
  * entry, with a compare-and-set on the log's subject.
  *
- * A change writes one actor's record, whereas an update sets the log's own metadata, such as its owner. The head is the
- * newest entry, and the tail is the entries that are not checkpointed yet.
+ * A change writes one actor's record, whereas an update sets the log's own metadata, such as its owner. The tail is the
+ * entries that are not checkpointed yet.
  */
 import type { Clock } from '../../timing/clock.ts';
 import { atEndOfTurn } from '../../timing/waiting.ts';
@@ -76,26 +76,26 @@ export class LogWriter {
   readonly #tail: LogTail;
   readonly #changes: QueuedWrite<RecordChange>[] = [];
   readonly #updates: QueuedWrite<LogUpdate>[] = [];
-  #head: StoredEntry;
+  #newestEntry: StoredEntry;
   #isWriting = false;
   #tailBytesMax: number;
   /** The error of a checkpoint that found the store full, until a later one has trimmed the log. */
   #checkpointError: BrokerError | undefined;
 
-  constructor(options: LogWriterOptions, head: StoredEntry, tail: LogTail) {
+  constructor(options: LogWriterOptions, newestEntry: StoredEntry, tail: LogTail) {
     this.#options = options;
-    this.#head = head;
+    this.#newestEntry = newestEntry;
     this.#tail = tail;
     this.#tailBytesMax = tailLimits.bytesPerSlot * options.hashSlotCount;
   }
 
-  get head(): StoredEntry {
-    return this.#head;
+  get newestEntry(): StoredEntry {
+    return this.#newestEntry;
   }
 
   /** The tail's size as a fraction of its limit. At 1 or more, commits wait for a checkpoint. */
   get fill(): number {
-    const { index, savedIndex, changedIndex } = this.#head;
+    const { index, savedIndex, changedIndex } = this.#newestEntry;
     if (changedIndex <= savedIndex) return 0;
     return Math.max(this.#tail.bytes / this.#tailBytesMax, (index - savedIndex) / tailLimits.entries);
   }
@@ -203,8 +203,8 @@ export class LogWriter {
 
   async #append(update: LogUpdate, changes: readonly RecordChange[]): Promise<number> {
     const { writer, subject, time, clock, onAppended } = this.#options;
-    const head = this.#head;
-    const index = head.index + 1;
+    const newestEntry = this.#newestEntry;
+    const index = newestEntry.index + 1;
     const rows = changes.flatMap(expandPageChanges);
     const {
       owner,
@@ -218,17 +218,17 @@ export class LogWriter {
       tombstones,
       usesTombstones,
     } = {
-      ...head,
+      ...newestEntry,
       ...update,
     };
-    const checkpointPosition = savedIndex > head.savedIndex ? { savedIndex, savedSeq } : head;
+    const checkpointPosition = savedIndex > newestEntry.savedIndex ? { savedIndex, savedSeq } : newestEntry;
     // If no logged change awaits a checkpoint, mark all earlier entries as checkpointed, so that they can be purged.
-    const isFullyCheckpointed = checkpointPosition.savedIndex >= head.changedIndex;
+    const isFullyCheckpointed = checkpointPosition.savedIndex >= newestEntry.changedIndex;
     const entry: LogEntry = {
       index,
       owner,
-      savedIndex: isFullyCheckpointed ? head.index : checkpointPosition.savedIndex,
-      savedSeq: isFullyCheckpointed ? head.seq : checkpointPosition.savedSeq,
+      savedIndex: isFullyCheckpointed ? newestEntry.index : checkpointPosition.savedIndex,
+      savedSeq: isFullyCheckpointed ? newestEntry.seq : checkpointPosition.savedSeq,
       checkpoint: this.#options.lastCheckpoint(),
       shardCount,
       ...(dueIndex && { dueIndex }),
@@ -237,8 +237,8 @@ export class LogWriter {
       ...(rollout && { rollout }),
       ...(tombstones && { tombstones }),
       ...(usesTombstones && { usesTombstones }),
-      changedIndex: changes.length > 0 ? index : head.changedIndex,
-      deletedIndex: changes.some(isDeletion) || rows.some(isDeletion) ? index : head.deletedIndex,
+      changedIndex: changes.length > 0 ? index : newestEntry.changedIndex,
+      deletedIndex: changes.some(isDeletion) || rows.some(isDeletion) ? index : newestEntry.deletedIndex,
       changes: rows.map(({ token, data = null, dueMs = null }) => [token, data, dueMs && Math.ceil(dueMs)]),
     };
     const headers = changes.some(({ dueMs }) => dueMs !== undefined) ? time.clockHeaders() : undefined;
@@ -247,9 +247,9 @@ export class LogWriter {
     const waiter = changes.length === 1 ? changes[0]?.waiter : undefined;
     const seq = await writer.write({ subject, data, headers: { ...headers, ...summaryHeaders(entry) } }, waiter);
     const timestamp = { storedMs: clock.now(), header: (name: string) => headers?.[name] };
-    this.#head = { ...entry, seq, bytes: data.length, timestamp };
-    if (entry.savedIndex > head.savedIndex) this.#checkpointError = undefined;
-    onAppended(this.#head);
+    this.#newestEntry = { ...entry, seq, bytes: data.length, timestamp };
+    if (entry.savedIndex > newestEntry.savedIndex) this.#checkpointError = undefined;
+    onAppended(this.#newestEntry);
     return seq;
   }
 }

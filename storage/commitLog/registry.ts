@@ -19,7 +19,7 @@ import { retry } from '../retry.ts';
 import { defaultShardCount } from '../shardCounts.ts';
 import type { StoredEntry } from './logEntry.ts';
 import { hasReliableShardCount, sealedLogMarker } from './logEntry.ts';
-import { readHead } from './logTail.ts';
+import { readNewestEntry } from './logTail.ts';
 import { describeLogStream, guardSubject, isLogStream, shardStreamConfigs, streamPairNumbers } from './names.ts';
 import { createStreams } from './streams.ts';
 
@@ -80,8 +80,8 @@ const parseReadyState = (name: string, state: string): number | undefined => {
  * use the wrong logs.
  * @throws LayoutUnavailableError
  */
-export const checkShardCount = ({ name, storedShardCount }: ActorAddress, head: StoredEntry): void => {
-  if (hasReliableShardCount(head) && head.shardCount !== storedShardCount)
+export const checkShardCount = ({ name, storedShardCount }: ActorAddress, newestEntry: StoredEntry): void => {
+  if (hasReliableShardCount(newestEntry) && newestEntry.shardCount !== storedShardCount)
     throw new LayoutUnavailableError(name, 'its shard count has changed. Restart this process');
 };
 
@@ -92,8 +92,9 @@ const recoverState = async (broker: Broker, address: ActorAddress, clock: Clock)
     const stream = broker.stream(config.name);
     const { subjects = {} } = (await currentState(stream, clock, `${prefix}*`).catch(undefinedIfMissing)) ?? {};
     for (const subject of Object.keys(subjects)) {
-      const head = await readHead(stream, subject);
-      if (hasReliableShardCount(head) && head.shardCount !== sealedLogMarker) return readyState(head.shardCount);
+      const newestEntry = await readNewestEntry(stream, subject);
+      if (hasReliableShardCount(newestEntry) && newestEntry.shardCount !== sealedLogMarker)
+        return readyState(newestEntry.shardCount);
     }
   }
   return undefined;

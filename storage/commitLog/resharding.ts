@@ -16,7 +16,7 @@ import { inParallel } from '../distributed/readAll.ts';
 import { Watermarks } from '../distributed/watermarks.ts';
 import type { LogEntry, StoredEntry } from './logEntry.ts';
 import { encodeEntry, sealedLogMarker } from './logEntry.ts';
-import { readHead } from './logTail.ts';
+import { readNewestEntry } from './logTail.ts';
 import { checkpointUnowned } from './maintenanceClaim.ts';
 import type { MigrationOptions } from './migration.ts';
 import { retryStep } from './migration.ts';
@@ -83,24 +83,24 @@ const checkpointAll = (options: ReshardOptions, storedShardCount: number | undef
   );
 };
 
-const readCurrentHead = async ({ broker, address, clock }: ReshardOptions, shard: number): Promise<StoredEntry> => {
+const readCurrentEntry = async ({ broker, address, clock }: ReshardOptions, shard: number): Promise<StoredEntry> => {
   const { logs, log } = shardNames(address, shard);
   const stream = broker.stream(logs.name);
-  return readHead(stream, log, await currentView(stream, clock));
+  return readNewestEntry(stream, log, await currentView(stream, clock));
 };
 
 const replaceLogs = async (options: ReshardOptions, shardCount: number): Promise<void> => {
   const registry = new LayoutRegistry(options.broker, options.address, options.clock);
   let highestIndex = 0;
   await forEachShard(options, hashSlots, async (number) => {
-    const head = await readCurrentHead(options, number);
+    const newestEntry = await readCurrentEntry(options, number);
     // Skip logs that already have the new count. Also skip empty logs: `checkpointAll` has written to every log that is
     // in use.
-    if (head.index === 0 || head.shardCount === shardCount) return;
+    if (newestEntry.index === 0 || newestEntry.shardCount === shardCount) return;
     // Stop if a concurrent run has finished the resharding, because the log may be in use again.
     if ((await registry.state()) !== reshardingState(shardCount)) return;
-    if (head.shardCount !== sealedLogMarker)
-      await checkpointUnowned(contextFor(options, head.shardCount), {
+    if (newestEntry.shardCount !== sealedLogMarker)
+      await checkpointUnowned(contextFor(options, newestEntry.shardCount), {
         number,
         timeoutMs: checkpointTimeoutMs,
         seals: true,
@@ -108,7 +108,7 @@ const replaceLogs = async (options: ReshardOptions, shardCount: number): Promise
     await cleanUpShard(options, number, number % shardCount);
   });
   await forEachShard(options, hashSlots, async (number) => {
-    const { index } = await readCurrentHead(options, number);
+    const { index } = await readCurrentEntry(options, number);
     highestIndex = Math.max(highestIndex, index);
   });
   const watermarks = new Watermarks(options);
@@ -152,9 +152,9 @@ const startLog = async (
 ): Promise<void> => {
   const { broker, address } = options;
   const names = shardNames(address, number);
-  const head = await readCurrentHead(options, number);
-  if (head.shardCount === shardCount) return;
-  if (head.index > 0 && head.shardCount !== sealedLogMarker) throw outdatedError();
+  const newestEntry = await readCurrentEntry(options, number);
+  if (newestEntry.shardCount === shardCount) return;
+  if (newestEntry.index > 0 && newestEntry.shardCount !== sealedLogMarker) throw outdatedError();
   await watermarks.refresh();
   // Write a checkpoint marker after the old shards' final checkpoints. A replica that has this marker has all their
   // records.
@@ -164,9 +164,9 @@ const startLog = async (
   const entry: LogEntry = {
     shardCount,
     index: highestIndex + 1,
-    owner: head.owner,
+    owner: newestEntry.owner,
     savedIndex: highestIndex,
-    savedSeq: head.seq,
+    savedSeq: newestEntry.seq,
     checkpoint: [watermarks.generationOf(names.checkpointSource), savedSeq],
     changedIndex: highestIndex,
     deletedIndex: 0,
@@ -174,7 +174,7 @@ const startLog = async (
   };
   const logSeq = await broker
     .stream(names.logs.name)
-    .append({ subject: names.log, data: encodeEntry(entry) }, { lastSubjectSeq: head.seq })
+    .append({ subject: names.log, data: encodeEntry(entry) }, { lastSubjectSeq: newestEntry.seq })
     // Make a conflict retryable: it means that an earlier attempt arrived late, or that a secure erasure wrote to the
     // log.
     .catch((error: unknown) => Promise.reject(isBrokerFailure(error, 'conflict') ? outdatedError() : error));

@@ -83,7 +83,7 @@ export class ShardRecords {
       time,
       maxPayload: broker.maxPayload,
       generation: shardGeneration(watermarks, names),
-      stamp: log.head.dueIndex,
+      stamp: log.newestEntry.dueIndex,
     });
   }
 
@@ -131,7 +131,7 @@ export class ShardRecords {
   async countTombstones(added: number): Promise<NonNullable<LogEntry['tombstones']>> {
     const { names, log } = this.#options;
     const compactionSeq = (await this.stream.last(names.filler))?.seq ?? 0;
-    const { tombstones } = log.head;
+    const { tombstones } = log.newestEntry;
     return { compactionSeq, count: added + (tombstones?.compactionSeq === compactionSeq ? tombstones.count : 0) };
   }
 
@@ -140,15 +140,15 @@ export class ShardRecords {
     const { log, tail, isStopped } = this.#options;
     const fullError = this.#storeFullError;
     // A complete checkpoint works on a copy, because a record that changes again before its round would be skipped.
-    const copy = target === log.head ? [...tail.changes] : undefined;
+    const copy = target === log.newestEntry ? [...tail.changes] : undefined;
     const saveNextRound = (): Promise<void> => {
-      const unsavedChanges = copy?.filter(([, { entry }]) => entry.index > log.head.savedIndex) ?? tail.changes;
+      const unsavedChanges = copy?.filter(([, { entry }]) => entry.index > log.newestEntry.savedIndex) ?? tail.changes;
       return this.#saveRound(this.#nextRound(unsavedChanges, target));
     };
     try {
       await this.dueIndex.load();
       do await (fullError ? this.#saveInFullStore(target, fullError) : saveNextRound());
-      while (log.head.savedIndex < target.index && !isStopped());
+      while (log.newestEntry.savedIndex < target.index && !isStopped());
       this.#storeFullError = undefined;
     } catch (error) {
       if (isBrokerFailure(error, 'full')) this.#storeFullError = error;
@@ -171,7 +171,7 @@ export class ShardRecords {
       new Map(Array.from(tail.changes, ([token, change]) => [names.record(token), change])),
     );
     const emptyRound = this.#nextRound(tail.changes, target, 0);
-    if (emptyRound.upTo.index > log.head.savedIndex)
+    if (emptyRound.upTo.index > log.newestEntry.savedIndex)
       return ballast.writeUsingReserve(() => this.#saveRound(emptyRound));
     const round = this.#nextRound(tail.changes, target, lowSpaceBatchBytes);
     const save = async (): Promise<void> => {

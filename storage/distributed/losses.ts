@@ -3,7 +3,7 @@
  * after which the applications continue without the lost data.
  */
 import { type Broker, undefinedIfMissing } from '../broker.ts';
-import { readHead } from '../commitLog/logTail.ts';
+import { readNewestEntry } from '../commitLog/logTail.ts';
 import { isLogStream, shardNames, shardStreamConfigs } from '../commitLog/names.ts';
 import { type ActorAddress, parseStreamName } from './layout.ts';
 import { inboxStream } from './singleton/singletonRecord.ts';
@@ -78,7 +78,7 @@ const adoptLoggedCheckpoints = async (
       if (log !== subject) continue;
       const watermarks = watermarksByActor.get(name) ?? new Watermarks({ broker, address, clock });
       watermarksByActor.set(name, watermarks);
-      watermarks.adopt(checkpointSource, (await readHead(stream, log)).checkpoint);
+      watermarks.adopt(checkpointSource, (await readNewestEntry(stream, log)).checkpoint);
     }
   }
 };

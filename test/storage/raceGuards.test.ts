@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest';
 import { utf8 } from '../../protocol/bytes.ts';
 import type { Stream } from '../../storage/broker.ts';
-import { emptyLogHead } from '../../storage/commitLog/logEntry.ts';
-import { readHead } from '../../storage/commitLog/logTail.ts';
+import { emptyLogEntry } from '../../storage/commitLog/logEntry.ts';
+import { readNewestEntry } from '../../storage/commitLog/logTail.ts';
 import { shardNames } from '../../storage/commitLog/names.ts';
 import { RecordStream } from '../../storage/commitLog/recordStream.ts';
 import { reshard } from '../../storage/commitLog/resharding.ts';
@@ -56,7 +56,7 @@ test("a former owner's deletion does not remove a record that was created after 
     const records = new RecordStream(stream, 1, (name) => stream.last(name));
     const removeAt = (index: number) =>
       records.removeDeleted(
-        new Map([[subject, { data: undefined, dueMs: undefined, entry: { ...emptyLogHead, index } }]]),
+        new Map([[subject, { data: undefined, dueMs: undefined, entry: { ...emptyLogEntry, index } }]]),
       );
     await removeAt(6);
     expect(await stream.last(subject)).toBeDefined();
@@ -106,7 +106,7 @@ test('after resharding, every log continues above the highest index of the old l
   onMemoryBroker(4, async (network) => {
     const readIndex = async (shard: number): Promise<number> => {
       const { logs, log } = shardNames(address, shard);
-      return (await readHead(network.connect().stream(logs.name), log)).index;
+      return (await readNewestEntry(network.connect().stream(logs.name), log)).index;
     };
     let oldIndexes: readonly number[] = [];
     await reshardAfter(network, async () => {

@@ -3,7 +3,7 @@
 import { expect, test, vi } from 'vitest';
 import { encodeCbor } from '../../../bus/codec.ts';
 import { utf8 } from '../../../protocol/bytes.ts';
-import { readHead } from '../../../storage/commitLog/logTail.ts';
+import { readNewestEntry } from '../../../storage/commitLog/logTail.ts';
 import { shardNames } from '../../../storage/commitLog/names.ts';
 import { Watermarks } from '../../../storage/distributed/watermarks.ts';
 import { delay } from '../../../timing/waiting.ts';
@@ -55,7 +55,7 @@ const causes: Record<string, (network: MemoryNetwork, olderPage: Uint8Array) => 
     new Watermarks({ broker: connect(), address, clock }).reset([names.checkpointSource]),
   'an owner of release 0.5': async ({ connect }) => {
     const logs = connect().stream(names.logs.name);
-    const { index, seq, changedIndex } = await readHead(logs, names.log);
+    const { index, seq, changedIndex } = await readNewestEntry(logs, names.log);
     const entry = {
       index: index + 1,
       owner: '',

@@ -1,6 +1,6 @@
 /** Reads that a deposed stream leader answers with outdated data. */
 import { expect, test, vi } from 'vitest';
-import { readHead } from '../../../storage/commitLog/logTail.ts';
+import { readNewestEntry } from '../../../storage/commitLog/logTail.ts';
 import { shardNames } from '../../../storage/commitLog/names.ts';
 import { staleLeaderMaxMs } from '../../../storage/distributed/deposedLeader.ts';
 import { shardOf } from '../../../storage/distributed/layout.ts';
@@ -77,7 +77,7 @@ it('the log is trimmed even if a replica never returns', async (network) => {
   await owner.commit('a', 'new');
   const isLogged = async (afterMs: number) => {
     await delay(clock, afterMs);
-    const { savedIndex, changedIndex } = await readHead(network.connect().stream(logs.name), log);
+    const { savedIndex, changedIndex } = await readNewestEntry(network.connect().stream(logs.name), log);
     return savedIndex < changedIndex;
   };
   expect([await isLogged(staleLeaderMaxMs), await isLogged(checkpointedMs)]).toEqual([true, false]);
