@@ -32,11 +32,11 @@ export class InboundQueue {
    */
   #state: 'direct' | 'queueing' | 'full' = 'direct';
   /**
-   * The queued messages, from `#headIndex` onwards. The array is compacted occasionally, because `shift` would move
+   * The queued messages, from `#nextIndex` onwards. The array is compacted occasionally, because `shift` would move
    * every item.
    */
   #queue: QueuedFrame[] = [];
-  #headIndex = 0;
+  #nextIndex = 0;
   #handledCount = 0;
   /** A zero-delay timer that probes the event loop. While it is overdue, messages are queued. */
   readonly #lagProbe: Timeout;
@@ -69,7 +69,7 @@ export class InboundQueue {
   }
 
   get #pendingCount(): number {
-    return this.#queue.length - this.#headIndex;
+    return this.#queue.length - this.#nextIndex;
   }
 
   #drop(frame: Frame): void {
@@ -100,23 +100,23 @@ export class InboundQueue {
   /** Handles queued messages, and yields as soon as `#lagProbe` shows that timers are overdue again. */
   #processQueue(): void {
     this.#startProbe();
-    for (let count = 1; this.#headIndex < this.#queue.length; count++) {
-      const next = this.#queue[this.#headIndex++];
+    for (let count = 1; this.#nextIndex < this.#queue.length; count++) {
+      const next = this.#queue[this.#nextIndex++];
       next?.handler(next.frame);
       if (count % messagesPerLagCheck === 0 && this.#isOverdue()) break;
     }
     if (this.#pendingCount === 0) this.#becomeIdle();
     else if (this.#pendingCount <= this.#options.pendingMax / 2) this.#state = 'queueing';
-    if (this.#headIndex * 2 >= this.#queue.length) {
-      this.#queue = this.#queue.slice(this.#headIndex);
-      this.#headIndex = 0;
+    if (this.#nextIndex * 2 >= this.#queue.length) {
+      this.#queue = this.#queue.slice(this.#nextIndex);
+      this.#nextIndex = 0;
     }
   }
 
   #becomeIdle(): void {
     this.#state = 'direct';
     this.#queue = [];
-    this.#headIndex = 0;
+    this.#nextIndex = 0;
     for (const resolve of this.#idleWaiters.splice(0)) resolve();
   }
 }
