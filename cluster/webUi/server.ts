@@ -34,7 +34,7 @@ import { listWebsocketAddresses, proxyWebSocket, type WebsocketAddress } from '.
 interface ClusterWebUiOptions {
   readonly files: Pick<ClusterFiles, 'dir' | 'config'>;
   /** The role whose key is put into the URL. */
-  readonly as: Extract<ClusterKey, 'viewer' | 'operator'>;
+  readonly role: Extract<ClusterKey, 'viewer' | 'operator'>;
   /** The port to listen on. See `WebUiOptions` for the default. */
   readonly port?: number | undefined;
   /** Records a timeline, so that a browser that connects later can show earlier events. */
@@ -47,7 +47,7 @@ interface ClusterWebUiOptions {
  */
 export const serveClusterWebUi = async (
   { clock, env, onExit }: Pick<Caller, 'clock' | 'env' | 'onExit'>,
-  { files, as: role, port, gatherer }: ClusterWebUiOptions,
+  { files, role, port, gatherer }: ClusterWebUiOptions,
 ): Promise<string> => {
   const readSeed = (key: ClusterKey): string => readNkey(clusterPaths(files.dir).key(key)).seed;
   const { cluster: name, systemKey } = files.config;

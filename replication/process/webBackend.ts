@@ -34,7 +34,7 @@ export interface FolderOptions {
   /** Paths of the synced folders, or of directories inside them. */
   readonly folders: readonly string[];
   /** A viewer has read-only access. An operator can also resolve conflicts, restore versions and confirm deletions. */
-  readonly as: 'viewer' | 'operator';
+  readonly role: 'viewer' | 'operator';
   readonly clock: Clock;
   readonly random: Random;
 }
@@ -52,12 +52,7 @@ class AccessKeyError extends IsochronError {
 }
 
 /** @throws FileError if one of the folders is not replicated */
-export const createFolderApiBackend = ({
-  as: role,
-  clock,
-  folders: paths,
-  random,
-}: FolderOptions): FolderApiBackend => {
+export const createFolderApiBackend = ({ role, clock, folders: paths, random }: FolderOptions): FolderApiBackend => {
   // `findReplicatedFolder` checks only ancestors, so append a dummy name to make it check `path` too.
   const folders = [...new Set(paths.map((path) => findReplicatedFolder(join(path, 'x')) ?? path))];
   for (const folder of folders) readReplicaConfig(folder);

@@ -30,12 +30,12 @@ export const run = async (context: Context, args: Arguments<'viz'>): Promise<Exi
   const { port, input } = args;
   const role = args.operator ? 'operator' : 'viewer';
   if (file !== undefined && statSync(resolve(context.cwd, file), { throwIfNoEntry: false })?.isDirectory())
-    return printAndWait(context, await serveFolders(context, { paths: [file, ...otherPaths], as: role, port }));
+    return printAndWait(context, await serveFolders(context, { paths: [file, ...otherPaths], role, port }));
   if (otherPaths.length > 0) throw new UsageError('viz accepts either one machine file or several synced folders');
   for (const option of ['name', 'input'] as const)
     if (file === undefined && args[option] !== undefined)
       throw new UsageError(`--${option} requires a file that exports a machine`);
-  if (file === undefined) return showRunningActors(context, { as: role, port });
+  if (file === undefined) return showRunningActors(context, { role, port });
   rejectDatabase(resolve(context.cwd, file));
   const machine = { file, name: args.name, input: input && parseJsonOption('--input', input) };
   return printAndWait(context, await serveApplications(context, { ...machine, port }));
@@ -61,7 +61,7 @@ const rejectDatabase = (file: string): void => {
 };
 
 interface AccessOptions {
-  readonly as: 'operator' | 'viewer';
+  readonly role: 'operator' | 'viewer';
   readonly port: number | undefined;
 }
 
@@ -70,7 +70,7 @@ interface AccessOptions {
  * inspector, to which any XState application can report.
  */
 const showRunningActors = async (context: Context, access: AccessOptions): Promise<ExitCode | undefined> => {
-  const { as: role, port } = access;
+  const { role, port } = access;
   const target = await targetOf(context);
   try {
     if (!isApplication(target)) return await showCluster(context, access);
@@ -119,13 +119,13 @@ const serveWhileAwaitingApplications = async (context: Context, port: number | u
   return `${url}/`;
 };
 
-const showCluster = async (context: Context, { as: role, port }: AccessOptions): Promise<ExitCode | undefined> => {
+const showCluster = async (context: Context, { role, port }: AccessOptions): Promise<ExitCode | undefined> => {
   const cluster = findCluster(context);
   const existingUrl = port === undefined ? findWebUiUrl(cluster, role) : undefined;
   if (existingUrl === undefined)
     return printAndWait(
       context,
-      await serveClusterWebUi(context, { files: readClusterFiles(cluster.dir), as: role, port }),
+      await serveClusterWebUi(context, { files: readClusterFiles(cluster.dir), role, port }),
     );
   context.output.result({ console: existingUrl }, () => existingUrl);
   return exitCodes.ok;
@@ -171,7 +171,7 @@ const serveApplications = async (context: Context, { file, name, input, port }: 
 const serveStandalone = async (
   { clock, env, onExit }: Context,
   source: { readonly server: ServerLogin } | { readonly getLocalHub: () => MemoryHub },
-  { as: role, port }: AccessOptions,
+  { role, port }: AccessOptions,
 ): Promise<string> => {
   const programHub = createProgramHub({ clock, runs: createRunStore(env) });
   const { url, close } = await serveWebUi({ clock, cluster: undefined, ...source, programs: programHub, port });
@@ -182,14 +182,14 @@ const serveStandalone = async (
 interface FolderOptions {
   /** The synced folders, or paths inside them. */
   readonly paths: readonly string[];
-  readonly as: 'operator' | 'viewer';
+  readonly role: 'operator' | 'viewer';
   readonly port: number | undefined;
 }
 
 /** @throws FileError if a path is not in a synced folder */
-const serveFolders = async (context: Context, { as: role, paths, port }: FolderOptions): Promise<string> => {
+const serveFolders = async (context: Context, { role, paths, port }: FolderOptions): Promise<string> => {
   const { clock, cwd, env, onExit, random } = context;
-  const folders = await openFolderHub({ folders: paths.map((path) => resolve(cwd, path)), as: role, clock, random });
+  const folders = await openFolderHub({ folders: paths.map((path) => resolve(cwd, path)), role, clock, random });
   const programHub = createProgramHub({ clock, runs: createRunStore(env) });
   const { url, close } = await serveWebUi({ clock, cluster: undefined, programs: programHub, folders, port });
   onExit(close);

@@ -82,10 +82,10 @@ it('an invalid request gets an error, and the next request still works', async (
 
 it.each(['viewer', 'operator'] as const)(
   'the web backend requires its key, and only operators can make changes: %s',
-  async (as) => {
+  async (role) => {
     const folder = temporaryDirectory();
     await startControlApi(folder).answering;
-    const folders = createFolderApiBackend({ folders: [folder], as, clock, random: createSeededRandom(2) });
+    const folders = createFolderApiBackend({ folders: [folder], role, clock, random: createSeededRandom(2) });
     const about = { clock, cluster: undefined, programs: createProgramHub({ clock }), folders, port: 0 };
     const { close, url } = await serveWebUi(about);
     onTestFinished(close);
@@ -99,7 +99,7 @@ it.each(['viewer', 'operator'] as const)(
         asked.on('error', fail).end(JSON.stringify({ folder: at, question }));
       });
     expect(await statusOf({ ask: 'status' })).toBe(200);
-    expect(await statusOf({ ask: 'resolve', path: 'a' })).toBe(as === 'operator' ? 404 : 403);
+    expect(await statusOf({ ask: 'resolve', path: 'a' })).toBe(role === 'operator' ? 404 : 403);
     for (const ask of ['restore', 'preview'])
       expect(await statusOf({ ask, path: 'a', atMs: 1, to: temporaryDirectory() })).toBe(403);
     expect(await statusOf({ ask: 'status' }, {})).toBe(403);

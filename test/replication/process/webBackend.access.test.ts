@@ -10,8 +10,8 @@ import { httpVerdict, listenDuringTest } from '../../support/web/requests.ts';
 /** The hub has no folders, so this is its reply to a request that has passed every access check. */
 const allowed = 'NOT_FOUND';
 
-const ask = async (as: 'viewer' | 'operator', question: object | undefined, headers = {}) => {
-  const hub = createFolderApiBackend({ as, folders: [], clock: createClock(), random: createSeededRandom(1) });
+const ask = async (role: 'viewer' | 'operator', question: object | undefined, headers = {}) => {
+  const hub = createFolderApiBackend({ role, folders: [], clock: createClock(), random: createSeededRandom(1) });
   const url = await listenDuringTest(createServer((request, response) => void hub.handle(request, response)));
   const authorization = `Bearer ${hub.login.split('=')[1]}`;
   return httpVerdict(url, '/folders', { authorization, ...headers }, question && { folder: 0, question });
