@@ -320,7 +320,7 @@ const clusterSecretsCheck = ({ dir, config }: ClusterFiles, runningNodes: readon
 };
 
 const diskCheck = (dir: string): CheckResult => {
-  const { free: freeBytes } = readDiskSpace(dir);
+  const { freeBytes } = readDiskSpace(dir);
   if (!Number.isFinite(freeBytes)) return ok('disk', 'the file system does not report its free space');
   const text = `${Math.floor(freeBytes / 1_048_576)} MiB free on this machine`;
   return freeBytes < freeBytesMin ? warn('disk', `${text}: stores and logs may soon fill the disk`) : ok('disk', text);

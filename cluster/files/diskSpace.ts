@@ -4,17 +4,17 @@ import { type StatsFs, statfsSync } from 'node:fs';
 
 interface DiskSpace {
   readonly total: number;
-  readonly free: number;
+  readonly freeBytes: number;
 }
 
-const unknownSpace: DiskSpace = { total: 0, free: Number.POSITIVE_INFINITY };
+const unknownSpace: DiskSpace = { total: 0, freeBytes: Number.POSITIVE_INFINITY };
 
 /** Returns the size and free space, in bytes, of the disk at `path`. Some network drives do not report them. */
 export const readDiskSpace = (path: string): DiskSpace => {
   try {
     const stats = statfsSync(path);
     const blockSize = detectBlockSize(path, stats);
-    return stats.blocks > 0 ? { total: stats.blocks * blockSize, free: stats.bavail * blockSize } : unknownSpace;
+    return stats.blocks > 0 ? { total: stats.blocks * blockSize, freeBytes: stats.bavail * blockSize } : unknownSpace;
   } catch {
     // A disk that cannot be measured must not be reported as full.
     return unknownSpace;

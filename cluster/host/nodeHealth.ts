@@ -179,7 +179,7 @@ const checkStoppedActors = ({ identity }: HealthCheckWorld, system: NodeSystem):
 const freeBytesMin = 1_048_576;
 
 const checkDisk = (failure: Error | undefined, dir: string | undefined): Check => {
-  if (dir !== undefined && readDiskSpace(dir).free < freeBytesMin)
+  if (dir !== undefined && readDiskSpace(dir).freeBytes < freeBytesMin)
     return checkResult('disk', `the disk containing ${dir} is full`);
   return checkResult('disk', failure && `cannot write to storage: ${failure.message}`);
 };

@@ -41,7 +41,7 @@ export class DiskRecovery {
   }
 
   #isWritable(): boolean {
-    if (readDiskSpace(this.#directory).free < freeBytesMin) return false;
+    if (readDiskSpace(this.#directory).freeBytes < freeBytesMin) return false;
     // Free space proves nothing on a disk that is read-only, over its quota or out of inodes.
     const probe = join(this.#directory, 'write-probe');
     try {

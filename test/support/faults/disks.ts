@@ -32,7 +32,7 @@ export const failDisk = <T extends object>(disk: T, name: keyof T, error = diskE
 export const fillDisk = (folder: string): EndFault => {
   const filler = join(folder, 'filler');
   try {
-    writeFileSync(filler, Buffer.alloc(readDiskSpace(folder).free + 1_048_576));
+    writeFileSync(filler, Buffer.alloc(readDiskSpace(folder).freeBytes + 1_048_576));
   } catch {
     // The write is expected to fail once the disk is full.
   }
