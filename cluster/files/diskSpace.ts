@@ -3,18 +3,20 @@ import { execFileSync } from 'node:child_process';
 import { type StatsFs, statfsSync } from 'node:fs';
 
 interface DiskSpace {
-  readonly total: number;
+  readonly totalBytes: number;
   readonly freeBytes: number;
 }
 
-const unknownSpace: DiskSpace = { total: 0, freeBytes: Number.POSITIVE_INFINITY };
+const unknownSpace: DiskSpace = { totalBytes: 0, freeBytes: Number.POSITIVE_INFINITY };
 
-/** Returns the size and free space, in bytes, of the disk at `path`. Some network drives do not report them. */
+/** Returns the size and free space of the disk at `path`. Some network drives do not report them. */
 export const readDiskSpace = (path: string): DiskSpace => {
   try {
     const stats = statfsSync(path);
     const blockSize = detectBlockSize(path, stats);
-    return stats.blocks > 0 ? { total: stats.blocks * blockSize, freeBytes: stats.bavail * blockSize } : unknownSpace;
+    return stats.blocks > 0
+      ? { totalBytes: stats.blocks * blockSize, freeBytes: stats.bavail * blockSize }
+      : unknownSpace;
   } catch {
     // A disk that cannot be measured must not be reported as full.
     return unknownSpace;

@@ -123,7 +123,7 @@ export class VersionArchive implements Archive {
   }
 
   bytesMax(bytes: number): number | undefined {
-    const { total: totalBytes, freeBytes } = readDiskSpace(this.#folder);
+    const { totalBytes, freeBytes } = readDiskSpace(this.#folder);
     return totalBytes === 0
       ? undefined
       : Math.floor(Math.min(totalBytes * archiveFractionMax, (freeBytes + bytes) / 2));

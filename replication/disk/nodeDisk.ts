@@ -322,7 +322,7 @@ export class NodeDisk implements Disk {
   }
 
   checkFreeSpace(bytes: number): void {
-    const { total: totalBytes, freeBytes } = readDiskSpace(this.#privateDir);
+    const { totalBytes, freeBytes } = readDiskSpace(this.#privateDir);
     const reservedBytes = bytes < pieceBytes ? 0 : totalBytes * reservedFraction;
     if (freeBytes - reservedBytes < bytes)
       throw Object.assign(new Error('ENOSPC: no space left on device'), { code: 'ENOSPC' });

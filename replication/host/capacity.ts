@@ -36,7 +36,7 @@ export const measureCapacity = async (dir: string, configuredMb?: number): Promi
 
 /** Computes the capacity for a known usage, which takes only one system call. */
 export const estimateCapacity = (usedBytes: number, dir: string, configuredMb = Number.POSITIVE_INFINITY): Capacity => {
-  const { total: totalBytes, freeBytes } = readDiskSpace(dir);
+  const { totalBytes, freeBytes } = readDiskSpace(dir);
   const reservedBytes = Math.min(totalBytes * reservedFraction, reservedBytesMax);
   const capacityBytes = Math.max(
     bytesPerMb,
