@@ -19,7 +19,7 @@ const openCoordinator = (context: Context, args: Arguments<'replicate'>) => {
   const replicaConfig = readReplicaConfig(folder);
   const coordinator = createShareCoordinator(context, replicaConfig, (keys) => saveShareKeys(folder, keys));
   context.onExit(() => coordinator.close());
-  return { coordinator, regionFile: replicaConfig };
+  return { coordinator, replicaConfig };
 };
 
 const replicaColumns = (nowMs: number): readonly TableColumn<ShareMembers['people'][number]>[] => [
@@ -40,7 +40,7 @@ const replicaColumns = (nowMs: number): readonly TableColumn<ShareMembers['peopl
 
 export const listReplicas = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
   const { clock, output } = context;
-  const { coordinator, regionFile: replicaConfig } = openCoordinator(context, args);
+  const { coordinator, replicaConfig } = openCoordinator(context, args);
   const members = await fetchMembers(coordinator, replicaConfig, clock);
   output.result(members, () => tableLines(replicaColumns(clock.now()), members.people, output).join('\n'));
   if (!members.isOwnServer)
@@ -57,7 +57,7 @@ export const removeReplica = async (context: Context, args: Arguments<'replicate
     output.message('cancelled; nothing was changed');
     return exitCodes.failure;
   }
-  const { coordinator, regionFile: replicaConfig } = openCoordinator(context, args);
+  const { coordinator, replicaConfig } = openCoordinator(context, args);
   const removal = await removeRegion(coordinator, replicaConfig, replicaName, clock);
   const isLoginRevoked = removal.ended.includes('login');
   const isKeyRotated = removal.ended.includes('key');

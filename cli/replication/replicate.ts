@@ -90,7 +90,7 @@ const join = async (context: Context, args: Arguments<'replicate'>): Promise<Exi
   const { readInvitation } = await import('./joining.ts');
   const preparedJoin = await readInvitation(context, args, strategy);
   if (preparedJoin === undefined) return exitCodes.interrupted;
-  const { regionFile: replicaConfig, folder, join } = preparedJoin;
+  const { replicaConfig, folder, join } = preparedJoin;
   context.output.message(`the sync group '${replicaConfig.share}' is hosted at ${replicaConfig.nats}`);
   if (args.dryRun) return printDryRun(context, args, folder, replicaConfig);
   await join();

@@ -156,16 +156,16 @@ const handlers: { readonly [Q in ControlRequest['ask']]: Handler<Q> } = {
     return { deletions: (await allowDeletions?.()) ?? 0 };
   },
   people: async (replicaContext, _request, context) => {
-    const { coordinator, regionFile, fetchMembers } = await loadMembershipModules(replicaContext, context);
-    return fetchMembers(coordinator, regionFile, context.clock);
+    const { coordinator, replicaConfig, fetchMembers } = await loadMembershipModules(replicaContext, context);
+    return fetchMembers(coordinator, replicaConfig, context.clock);
   },
   invite: async (replicaContext, { mayOnlyRead: isReadOnly, region }, context) => {
-    const { coordinator, issueInvitation, regionFile } = await loadMembershipModules(replicaContext, context);
-    return issueInvitation(coordinator, regionFile, { region, may: isReadOnly ? 'read' : 'write' }, createRandom());
+    const { coordinator, issueInvitation, replicaConfig } = await loadMembershipModules(replicaContext, context);
+    return issueInvitation(coordinator, replicaConfig, { region, may: isReadOnly ? 'read' : 'write' }, createRandom());
   },
   remove: async (replicaContext, { region }, context) => {
-    const { coordinator, regionFile, removeRegion } = await loadMembershipModules(replicaContext, context);
-    return removeRegion(coordinator, regionFile, region, context.clock);
+    const { coordinator, replicaConfig, removeRegion } = await loadMembershipModules(replicaContext, context);
+    return removeRegion(coordinator, replicaConfig, region, context.clock);
   },
 };
 
@@ -177,7 +177,7 @@ const loadMembershipModules = async ({ coordinator }: HandlerContext, { folder }
   if (coordinator === undefined)
     throw new ReplicationError('FOLDER_AWAY', 'this folder is not being synced right now: start it first');
   const [{ issueInvitation }, members] = await Promise.all([import('./invitation.ts'), import('./members.ts')]);
-  return { coordinator, issueInvitation, regionFile: readReplicaConfig(folder), ...members };
+  return { coordinator, issueInvitation, replicaConfig: readReplicaConfig(folder), ...members };
 };
 
 const dispatchRequest = (replicaContext: HandlerContext, request: ControlRequest, context: RequestContext): unknown =>
@@ -241,13 +241,13 @@ export const callReplica = async <Q extends ControlRequest>(
   { clock }: { readonly clock: Clock },
 ): Promise<ControlReplies[Q['ask']]> => {
   const folder = resolve(folderPath);
-  const regionFile = readReplicaConfig(folder);
+  const replicaConfig = readReplicaConfig(folder);
   let lockError: StoreError | undefined;
   const tryRequest = async (): Promise<Reply | undefined> => {
     const text = await requestOverSocket(folder, JSON.stringify(request));
     if (text !== undefined) return JSON.parse(text);
     try {
-      return { answer: await queryDatabase(folder, regionFile, request, clock) };
+      return { answer: await queryDatabase(folder, replicaConfig, request, clock) };
     } catch (error) {
       if (!(error instanceof StoreError) || error.code !== 'STORE_LOCKED') throw error;
       lockError = error;
@@ -262,19 +262,19 @@ export const callReplica = async <Q extends ControlRequest>(
 
 const queryDatabase = async (
   folder: string,
-  regionFile: ReplicaConfig,
+  replicaConfig: ReplicaConfig,
   request: ControlRequest,
   clock: Clock,
 ): Promise<unknown> => {
   const tempDir = readOnlyRequests.includes(request.ask) ? copyDatabaseToTemp(folder) : undefined;
   const tables = new NodeTables(databasePathIn(tempDir ?? folder), clock);
   try {
-    const replica = openExclusive(folder, () => openReplica(regionFile.region, tables.open, clock));
+    const replica = openExclusive(folder, () => openReplica(replicaConfig.region, tables.open, clock));
     const disk = new NodeDisk(folder, { history: replica.history, isReadOnly: tempDir !== undefined });
     const { signal } = new AbortController();
     await indexArchive({ disk, replica }, new Yielder(clock, signal));
     const context = { clock, signal, folder, onChanged: () => undefined };
-    return await dispatchRequest({ replica, disk, share: regionFile.share }, request, context);
+    return await dispatchRequest({ replica, disk, share: replicaConfig.share }, request, context);
   } finally {
     tables.close();
     if (tempDir !== undefined) rmSync(tempDir, { recursive: true, force: true });

@@ -55,16 +55,16 @@ type ServerSettings = Pick<ReplicaConfig, 'region' | 'key' | 'nats' | 'authority
 /** @throws what `findCluster` throws, FileError, UsageError */
 const resolveConnectionOptions = (
   caller: CallerSettings,
-  regionFile: ServerSettings,
+  replicaConfig: ServerSettings,
 ): JetStreamOptions & { readonly domain?: string } => {
-  const { authority: caKeyHex, key, nats: storedUrls, region } = regionFile;
+  const { authority: caKeyHex, key, nats: storedUrls, region } = replicaConfig;
   const { env, globals } = caller;
   if (globals.nats !== undefined && withoutCredentials(globals.nats) !== globals.nats)
     throw new UsageError(
       '--nats: other users of this machine can see credentials on the command line; put the URL in NATS_URL instead',
     );
   if (globals.dir === undefined) {
-    const flagUrls = globals.nats && resolveHostedServers(globals.nats, regionFile);
+    const flagUrls = globals.nats && resolveHostedServers(globals.nats, replicaConfig);
     const servers = flagUrls || chooseServerUrls(env.ISOCHRON_NATS || env.NATS_URL, storedUrls);
     if (caKeyHex !== undefined)
       return { servers, node: region, seed: nkeyOf(fromHex(key)).seed, tls: pinnedTls(fromHex(caKeyHex)) };
@@ -83,18 +83,18 @@ const resolveConnectionOptions = (
  */
 export const createShareCoordinator = (
   caller: CallerSettings & Pick<Caller, 'clock' | 'random'>,
-  regionFile: ReplicaConfig,
+  replicaConfig: ReplicaConfig,
   onKeys?: KeyOwner['onKeys'],
   syncSettings?: SyncSettings,
 ): Coordinator => {
-  const { authority: caKeyHex, share } = regionFile;
+  const { authority: caKeyHex, share } = replicaConfig;
   const coordinator = natsCoordinator(
-    createJetStreamAccess(caller, regionFile, syncSettings),
+    createJetStreamAccess(caller, replicaConfig, syncSettings),
     share,
     caller,
     caKeyHex !== undefined,
   );
-  return withEncryption(coordinator, regionFile, caller.random, onKeys);
+  return withEncryption(coordinator, replicaConfig, caller.random, onKeys);
 };
 
 /** Wraps a coordinator with encryption if the folder has a sync group key. */
@@ -117,8 +117,8 @@ export const formatServerAddresses = (nats = ''): string => {
 };
 
 /** Returns the replica's server URLs without credentials. */
-export const serverUrlsWithoutCredentials = (caller: CallerSettings, regionFile: ReplicaConfig): string =>
-  splitServerUrls(resolveConnectionOptions(caller, regionFile).servers).map(withoutCredentials).join(',');
+export const serverUrlsWithoutCredentials = (caller: CallerSettings, replicaConfig: ReplicaConfig): string =>
+  splitServerUrls(resolveConnectionOptions(caller, replicaConfig).servers).map(withoutCredentials).join(',');
 
 /** JetStream settings that apply only while a folder is syncing. Commands that just query the server omit them. */
 export type SyncSettings = Pick<
@@ -128,10 +128,10 @@ export type SyncSettings = Pick<
 
 export const createJetStreamAccess = (
   caller: CallerSettings,
-  regionFile: ServerSettings,
+  replicaConfig: ServerSettings,
   syncSettings: SyncSettings = {},
 ): JetStreamAccess => {
-  const options = resolveConnectionOptions(caller, regionFile);
+  const options = resolveConnectionOptions(caller, replicaConfig);
   const settings = { ...syncSettings, domain: options.domain };
   checkStreamOptions(settings);
   let replicas = 1;

@@ -21,7 +21,7 @@ const admissionTimeoutMs = 15_000;
 
 interface JoinParameters {
   /** The replica's name, key, servers and pinned CA. */
-  readonly regionFile: ReplicaConfig;
+  readonly replicaConfig: ReplicaConfig;
   /** Whether the user chose the name. */
   readonly isNameExplicit: boolean;
   readonly secret: Uint8Array;
@@ -35,10 +35,10 @@ export const defaultReplicaName = (): string => toClusterName(hostname().split('
  * @throws ReplicationError `INVITATION_OVER`, `REGION_TAKEN`; BusUnavailableError
  */
 export const joinHost = async (
-  { regionFile, isNameExplicit, secret }: JoinParameters,
+  { replicaConfig, isNameExplicit, secret }: JoinParameters,
   clock: Clock,
 ): Promise<HostReply<'join'>> => {
-  const { authority: caKeyHex = '', key, nats = '', region } = regionFile;
+  const { authority: caKeyHex = '', key, nats = '', region } = replicaConfig;
   const credentials = invitationCredentials(secret);
   const connect = createConnector(
     { servers: nats, seed: credentials.seed, tls: pinnedTls(fromHex(caKeyHex)), node: region, echo: false },

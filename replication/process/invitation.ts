@@ -144,14 +144,16 @@ export interface IssuedInvitation {
 /** Creates an invitation for the servers that this folder uses, along with the join command. */
 export const issueInvitation = async (
   coordinator: Coordinator,
-  regionFile: ReplicaConfig,
+  replicaConfig: ReplicaConfig,
   options: Omit<InviteOptions, 'nats'>,
   random: Random,
 ): Promise<IssuedInvitation> => {
   const nats =
-    regionFile.authority === undefined ? (regionFile.nats ?? natsUrlDefault) : formatServerAddresses(regionFile.nats);
-  const invitation = await createInvitation(coordinator, regionFile, { ...options, nats }, random);
-  return { ...invitation, command: joinCommand(regionFile.share, invitation.line) };
+    replicaConfig.authority === undefined
+      ? (replicaConfig.nats ?? natsUrlDefault)
+      : formatServerAddresses(replicaConfig.nats);
+  const invitation = await createInvitation(coordinator, replicaConfig, { ...options, nats }, random);
+  return { ...invitation, command: joinCommand(replicaConfig.share, invitation.line) };
 };
 
 export const joinCommand = (share: string, line: string): string => `isochron replicate join ~/${share} ${line}`;
@@ -162,13 +164,13 @@ export const joinCommand = (share: string, line: string): string => `isochron re
  */
 export const createInvitation = async (
   coordinator: Coordinator,
-  regionFile: ReplicaConfig,
+  replicaConfig: ReplicaConfig,
   { may: accessLevel = 'write', ...target }: InviteOptions,
   random: Random,
 ): Promise<{ readonly line: string; readonly untilMs?: number }> => {
-  const { oldKeys, share, shareKey } = regionFile;
+  const { oldKeys, share, shareKey } = replicaConfig;
   if (coordinator.askHost !== undefined)
-    return createHostedInvitation(coordinator.askHost, regionFile, { ...target, may: accessLevel }, random);
+    return createHostedInvitation(coordinator.askHost, replicaConfig, { ...target, may: accessLevel }, random);
   const secret = random.bytes(secretBytes);
   const sealer = createInvitationSealer(secret, share, random);
   if (accessLevel === 'read')
@@ -176,15 +178,15 @@ export const createInvitation = async (
       'NOT_ALLOWED',
       `isochron does not manage the credentials at ${target.nats}, so only its owner can grant read-only access. Read-only invitations need a server run by isochron replicate serve`,
     );
-  if ((await coordinator.getEntry(replicaEntryKey(regionFile.region))) === undefined)
+  if ((await coordinator.getEntry(replicaEntryKey(replicaConfig.region))) === undefined)
     throw new ReplicationError(
       'SHARE_MISSING',
-      `'${regionFile.region}' has not joined '${share}' at ${target.nats} yet: replicate the folder first, or specify its server with --nats`,
+      `'${replicaConfig.region}' has not joined '${share}' at ${target.nats} yet: replicate the folder first, or specify its server with --nats`,
     );
   if (target.region !== undefined) await checkNameAvailable(coordinator, share, target.region);
   if (shareKey === undefined) return { line: encodeInvitation({ ...target, share }) };
   const key = invitationEntryKey(sealer);
-  await coordinator.setEntry(key, sealKeys(sealer, regionFile) ?? '', 0);
+  await coordinator.setEntry(key, sealKeys(sealer, replicaConfig) ?? '', 0);
   const nowMs = (await coordinator.getEntry(key))?.storedMs ?? 0;
   await removeOldInvitations(coordinator, nowMs);
   // Version 0.3 supports only one key, so a rotated sync group needs the `isochron2` format.
@@ -200,13 +202,13 @@ export const createInvitation = async (
 /** Creates an invitation on a server run by `isochron replicate serve`. */
 export const createHostedInvitation = async (
   askHost: RequestHost,
-  regionFile: ShareKeys & Pick<ReplicaConfig, 'authority' | 'share'>,
+  replicaConfig: ShareKeys & Pick<ReplicaConfig, 'authority' | 'share'>,
   { may: accessLevel = 'write', nats, region }: InviteOptions,
   random: Random,
 ): Promise<{ readonly line: string; readonly untilMs: number }> => {
-  const { authority: caKey = '', share } = regionFile;
+  const { authority: caKey = '', share } = replicaConfig;
   const secret = random.bytes(secretBytes);
-  const shareKey = sealKeys(createInvitationSealer(secret, share, random), regionFile);
+  const shareKey = sealKeys(createInvitationSealer(secret, share, random), replicaConfig);
   const invitation = { key: invitationCredentials(secret).publicKey, may: accessLevel, ...(region && { region }) };
   const { untilMs } = await askHost({
     ask: 'invite',

@@ -47,12 +47,12 @@ interface JoinOptions extends Pick<ReplicaContext, 'strategy'> {
   readonly nats: string | undefined;
   readonly clock: Clock;
   readonly random: Random;
-  readonly coordinator: (regionFile: ReplicaConfig) => Coordinator;
+  readonly coordinator: (replicaConfig: ReplicaConfig) => Coordinator;
 }
 
 export interface PreparedJoin {
   /** The replica configuration that the folder will have after joining. */
-  readonly regionFile: ReplicaConfig;
+  readonly replicaConfig: ReplicaConfig;
   /**
    * Redeems the invitation.
    * @throws ReplicationError `INVITATION_OVER` if another folder redeemed it first
@@ -76,27 +76,27 @@ export const prepareJoin = async (options: JoinOptions): Promise<PreparedJoin> =
   const chosenReplicaName = options.region ?? (existingFile === undefined ? invitation.region : undefined);
   const region =
     chosenReplicaName ?? (existingFile === undefined && caKey !== undefined ? defaultReplicaName() : undefined);
-  const regionFile = { ...readOrBuildReplicaConfig(folder, { region, share }, random), nats };
+  const replicaConfig = { ...readOrBuildReplicaConfig(folder, { region, share }, random), nats };
   if (existingFile !== undefined && hasSynced(options, existingFile)) {
     // Join again, because the folder may have been removed from the sync group and then reinvited.
     if (isSameHostedShare(existingFile, invitation))
       return prepareHostedJoin(options, { ...existingFile, nats }, { isNameExplicit: true, wasMember: true });
     if (caKey === undefined && existingFile.nats === nats)
-      return { regionFile: existingFile, join: async () => undefined };
+      return { replicaConfig: existingFile, join: async () => undefined };
     throw new UsageError(`${folder} is already replicated: to leave its sync group, move .isochron/ out of it`);
   }
   if (caKey !== undefined)
     return prepareHostedJoin(
       options,
-      { ...regionFile, authority: toHex(caKey) },
+      { ...replicaConfig, authority: toHex(caKey) },
       { isNameExplicit: chosenReplicaName !== undefined },
     );
-  const unencryptedCoordinator = options.coordinator({ ...regionFile, shareKey: undefined });
+  const unencryptedCoordinator = options.coordinator({ ...replicaConfig, shareKey: undefined });
   const redemption =
     invitation.secret === undefined
       ? undefined
       : await prepareRedemption(unencryptedCoordinator, options, existingFile);
-  const joinedReplicaConfig = { ...regionFile, ...redemption?.keys };
+  const joinedReplicaConfig = { ...replicaConfig, ...redemption?.keys };
   const coordinator = withEncryption(unencryptedCoordinator, joinedReplicaConfig, random);
   await checkJoinable({ coordinator, share, strategy });
   await checkNameAvailable(
@@ -110,7 +110,7 @@ export const prepareJoin = async (options: JoinOptions): Promise<PreparedJoin> =
     writeReplicaConfig(folder, joinedReplicaConfig);
     await unencryptedCoordinator.close();
   };
-  return { regionFile: joinedReplicaConfig, join };
+  return { replicaConfig: joinedReplicaConfig, join };
 };
 
 /** Returns the server URLs. An invitation omits the `tls://` prefix for a hosted server. */
@@ -123,7 +123,7 @@ const isSameHostedShare = (existingFile: ReplicaConfig, { authority: caKey, shar
 /** Prepares a join through `isochron replicate serve`, which issues credentials and any encryption keys. */
 const prepareHostedJoin = (
   options: JoinOptions,
-  regionFile: ReplicaConfig,
+  replicaConfig: ReplicaConfig,
   { isNameExplicit, wasMember = false }: { readonly isNameExplicit: boolean; readonly wasMember?: boolean },
 ): PreparedJoin => {
   const { clock, coordinator, folder, invitation, random } = options;
@@ -131,8 +131,8 @@ const prepareHostedJoin = (
   const wasReplicated = isReplicated(folder);
   const join = async (): Promise<void> => {
     // Persist the key first, so that the command can be retried if the reply is lost.
-    if (!wasMember) writeReplicaConfig(folder, regionFile);
-    const reply = await joinHost({ regionFile, isNameExplicit, secret }, clock).catch((error: unknown) => {
+    if (!wasMember) writeReplicaConfig(folder, replicaConfig);
+    const reply = await joinHost({ replicaConfig, isNameExplicit, secret }, clock).catch((error: unknown) => {
       // If the folder has synced before, ignore the failure and continue with its existing credentials.
       if (wasMember) return undefined;
       if (!wasReplicated && error instanceof IsochronError && error.status < 500) removeReplicaConfig(folder);
@@ -141,13 +141,13 @@ const prepareHostedJoin = (
     if (reply === undefined) return;
     const keys =
       reply.shareKey === undefined ? {} : unsealKeys(createInvitationSealer(secret, share, random), reply.shareKey);
-    const joinedRegionFile = { ...regionFile, region: reply.region, ...keys };
+    const joinedRegionFile = { ...replicaConfig, region: reply.region, ...keys };
     writeReplicaConfig(folder, joinedRegionFile);
     const joinedCoordinator = coordinator(joinedRegionFile);
     await waitUntilAdmitted(joinedCoordinator, clock);
     await joinedCoordinator.close();
   };
-  return { regionFile, join };
+  return { replicaConfig, join };
 };
 
 /**

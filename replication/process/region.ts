@@ -80,7 +80,7 @@ interface ReplicaOptions
   readonly metrics?: Metrics;
   /** Creates the inspector for the replica's statecharts. */
   readonly inspect?: (context: ReplicaContext) => World['inspect'];
-  readonly coordinator: (regionFile: ReplicaConfig) => Coordinator | Promise<Coordinator>;
+  readonly coordinator: (replicaConfig: ReplicaConfig) => Coordinator | Promise<Coordinator>;
   /** Starts the actors in an existing supervision tree. By default they run in their own actor system. */
   readonly supervise?: (tree: SupervisorDefinition, world: World) => ReplicaActorSystem;
 }
@@ -106,13 +106,13 @@ export const startReplica = async (options: ReplicaOptions): Promise<RunningRepl
   const folder = resolve(options.folder);
   checkFolder(folder);
   const { clock, random } = options;
-  const regionFile = ensureReplicaConfig(folder, options, random);
-  const { key, region, share } = regionFile;
+  const replicaConfig = ensureReplicaConfig(folder, options, random);
+  const { key, region, share } = replicaConfig;
   const tables = new NodeTables(databasePathIn(folder), clock, options.log);
   const replica = openExclusive(folder, () => openReplica(region, tables.open, clock));
   await saveFolderSettings(folder, replica, options);
   const disk = new NodeDisk(folder, { clock, history: replica.history });
-  const coordinator = await options.coordinator(regionFile);
+  const coordinator = await options.coordinator(replicaConfig);
   const onProgress = (progress: TransferProgress): void => {
     trackProgress(context, progress);
     options.onProgress?.(progress);
@@ -173,7 +173,7 @@ export const startReplica = async (options: ReplicaOptions): Promise<RunningRepl
   return {
     region,
     share,
-    isEncrypted: regionFile.shareKey !== undefined,
+    isEncrypted: replicaConfig.shareKey !== undefined,
     context,
     system,
     healthUrl: health?.url,

@@ -129,14 +129,14 @@ export const readOrBuildReplicaConfig = (folder: string, settings: ReplicaSettin
       : { ...existingFile, nats: resolveHostedServers(nats, existingFile) };
   }
   if (region === undefined) throw new UsageError('--region: give this folder a name, for example --region eu');
-  const regionFile = {
+  const replicaConfig = {
     region,
     share: share ?? syncGroupNameDefault,
     key: toHex(random.bytes(seedBytes)),
     ...(isEncrypted ? { shareKey: toHex(random.bytes(shareKeyBytes)), nats } : {}),
   };
-  for (const option of ['region', 'share'] as const) checkNameOption(option, regionFile[option]);
-  return regionFile;
+  for (const option of ['region', 'share'] as const) checkNameOption(option, replicaConfig[option]);
+  return replicaConfig;
 };
 
 /** @throws UsageError */
@@ -150,21 +150,21 @@ export const checkNameOption = (option: 'region' | 'share', name: string): void 
  * @throws UsageError, FileError
  */
 export const ensureReplicaConfig = (folder: string, settings: ReplicaSettings, random: Random): ReplicaConfig => {
-  const regionFile = readOrBuildReplicaConfig(folder, settings, random);
-  if (!isReplicated(folder) || regionFile.nats !== readReplicaConfig(folder).nats)
-    writeReplicaConfig(folder, regionFile);
-  return regionFile;
+  const replicaConfig = readOrBuildReplicaConfig(folder, settings, random);
+  if (!isReplicated(folder) || replicaConfig.nats !== readReplicaConfig(folder).nats)
+    writeReplicaConfig(folder, replicaConfig);
+  return replicaConfig;
 };
 
 /** Number of server addresses to remember. A server's address depends on the client's network and may change. */
 const addressesMax = 6;
 
 export const saveAddresses = (folder: string, addresses: readonly string[]): void => {
-  const regionFile = readReplicaConfig(folder);
-  const storedUrls = (regionFile.nats ?? '').split(',');
+  const replicaConfig = readReplicaConfig(folder);
+  const storedUrls = (replicaConfig.nats ?? '').split(',');
   const currentUrls = toTlsUrls(addresses).split(',');
   const nats = [...new Set([...currentUrls, ...storedUrls])].slice(0, addressesMax).join(',');
-  if (currentUrls.some((url) => !storedUrls.includes(url))) writeReplicaConfig(folder, { ...regionFile, nats });
+  if (currentUrls.some((url) => !storedUrls.includes(url))) writeReplicaConfig(folder, { ...replicaConfig, nats });
 };
 
 /** Saves the keys of an encrypted sync group, current key first. */
@@ -174,7 +174,7 @@ export const saveShareKeys = (folder: string, [shareKey, ...oldKeys]: readonly s
 /** Removes the replica configuration after a failed join. */
 export const removeReplicaConfig = (folder: string): void => rmSync(replicaConfigPath(folder), { force: true });
 
-export const writeReplicaConfig = (folder: string, regionFile: ReplicaConfig): void => {
+export const writeReplicaConfig = (folder: string, replicaConfig: ReplicaConfig): void => {
   mkdirSync(join(folder, privateDirName), { recursive: true });
-  writeFileAtomic(secretFile(replicaConfigPath(folder), `${JSON.stringify(regionFile)}\n`));
+  writeFileAtomic(secretFile(replicaConfigPath(folder), `${JSON.stringify(replicaConfig)}\n`));
 };

@@ -117,8 +117,8 @@ it('a member removed from an encrypted share cannot read new data, and its messa
       ),
   });
   const carl = personOf(meeting, 'carl', {
-    shareKey: joining.regionFile.shareKey,
-    oldKeys: joining.regionFile.oldKeys,
+    shareKey: joining.replicaConfig.shareKey,
+    oldKeys: joining.replicaConfig.oldKeys,
   });
   await exchange(carl, anna, carl);
   expect(treeOf(carl.folder)).toEqual(treeOf(anna.folder));

@@ -203,7 +203,7 @@ describe('an invitation', () => {
     const meeting = createMemoryServer();
     const { line } = await invited(meeting, shareKey);
     const both = await Promise.all([joining(meeting, line), joining(meeting, line)]);
-    expect(both.map(({ regionFile: about }) => about)).toMatchObject([{ region: 'us', shareKey }, { nats }]);
+    expect(both.map(({ replicaConfig: about }) => about)).toMatchObject([{ region: 'us', shareKey }, { nats }]);
     const joined = await Promise.allSettled(both.map(({ join }) => join()));
     expect(joined.map(({ status }) => status)).toEqual(['fulfilled', 'rejected']);
     await expect(joining(meeting, line)).rejects.toMatchObject(expired);
@@ -214,7 +214,7 @@ describe('an invitation', () => {
     const { line, untilMs } = await invited(meeting, shareKey);
     expect(untilMs).toBe(clock.now() + 86_400_000);
     await clock.advance(86_400_000);
-    expect((await joining(meeting, line)).regionFile).toMatchObject({ shareKey });
+    expect((await joining(meeting, line)).replicaConfig).toMatchObject({ shareKey });
     await clock.advance(1);
     await expect(joining(meeting, line)).rejects.toMatchObject(expired);
     const left = () => coordinatorOf(meeting).listEntryKeys('invitation.');
@@ -234,7 +234,7 @@ describe('an invitation', () => {
     const folder = temporaryDirectory();
     await (await joining(meeting, line, 'asia', folder)).join();
     // The process was killed at this point, and the same command is run again.
-    expect((await joining(meeting, line, 'asia', folder)).regionFile).toMatchObject({ region: 'asia', shareKey });
+    expect((await joining(meeting, line, 'asia', folder)).replicaConfig).toMatchObject({ region: 'asia', shareKey });
   });
 
   it('to an unencrypted share never expires and has no secret', async () => {
