@@ -219,7 +219,7 @@ class LeasedPrimary implements DeliveryPrimary {
    * land in the new stream.
    */
   async #erase(runExclusive: RunExclusive): Promise<void> {
-    const { tables, changes: changeLog } = await this.#replicatedTables.get();
+    const { tables, changeLog } = await this.#replicatedTables.get();
     const assertCaughtUp = async (): Promise<void> => {
       const laggingReplicas = await this.#replicas.findLagging(tables.position);
       if (laggingReplicas.length > 0)
@@ -353,7 +353,7 @@ class LeasedPrimary implements DeliveryPrimary {
   }
 
   async purgeHistory(): Promise<readonly string[]> {
-    const { tables, changes: changeLog } = await this.#replicatedTables.get();
+    const { tables, changeLog } = await this.#replicatedTables.get();
     await tables.restartLog(() => changeLog.remove().catch(throwUnavailable));
     await tables.takeOver();
     return this.#replicas.deleteBackups();
@@ -389,7 +389,7 @@ class LeasedPrimary implements DeliveryPrimary {
     }
   }
 
-  async #open(): Promise<{ readonly tables: ReplicatedTables; readonly changes: BrokerChangeLog }> {
+  async #open(): Promise<{ readonly tables: ReplicatedTables; readonly changeLog: BrokerChangeLog }> {
     const { clock, config, identity, log, random } = this.#world;
     const localTables = this.#openLocalTables();
     const broker = await openBroker(this.#jetStream, clock);
@@ -413,7 +413,7 @@ class LeasedPrimary implements DeliveryPrimary {
       onEntriesRecovered: (entries) => log.warn('delivery_log_completed', { entries }),
       onLost: (entries) => this.#backUpUnreplicated(localTables, entries),
     });
-    return { tables, changes: changeLog };
+    return { tables, changeLog };
   }
 
   /** Writes a backup of the changes that only this validator had, so that an operator can recover them. */
