@@ -255,7 +255,7 @@ export class ReplicatedTables implements Tables {
   }
 
   async #syncFromLog(newest: LogLocation, copy: LogSnapshot | undefined): Promise<void> {
-    const { onLost, localTables: local } = this.#options;
+    const { onLost, localTables } = this.#options;
     const localPosition = this.position;
     const logPosition = parsePosition(newest.position);
     const isPrefixOfLog =
@@ -264,8 +264,8 @@ export class ReplicatedTables implements Tables {
     const canReplay = isPrefixOfLog && (copy === undefined || copy.at <= this.#appliedSeq());
     if (!(canReplay && (await this.#applyUpTo(newest)))) {
       if (copy !== undefined) {
-        await local.restore(copy.pieces);
-        await local.write(() => this.#setAppliedSeq(copy.at, parsePosition(copy.position)));
+        await localTables.restore(copy.pieces);
+        await localTables.write(() => this.#setAppliedSeq(copy.at, parsePosition(copy.position)));
         this.#bytesSinceSnapshot = 0;
       }
       if (!this.#hasApplied(newest) && !(await this.#applyUpTo(newest)))
@@ -304,10 +304,10 @@ export class ReplicatedTables implements Tables {
 
   /** Writes a snapshot to the log, for nodes that are new or far behind. An empty log starts with a snapshot. */
   async writeSnapshot(): Promise<void> {
-    const { log, onEntriesRecovered, localTables: local, random } = this.#options;
+    const { log, onEntriesRecovered, localTables, random } = this.#options;
     const position = this.position ?? nextPosition(undefined, random);
     if (this.position === undefined)
-      await local.write(() => this.#setAppliedSeq(Math.max(0, this.#appliedSeq()), position));
+      await localTables.write(() => this.#setAppliedSeq(Math.max(0, this.#appliedSeq()), position));
     const copy = this.copy();
     await log.writeSnapshot({ at: this.#appliedSeq(), position: formatPosition(position), pieces: () => copy });
     if (typeof this.#syncState === 'object' && this.#syncState.lost > 0) onEntriesRecovered?.(this.#syncState.lost);
@@ -375,20 +375,20 @@ export class ReplicatedTables implements Tables {
 
   /** Runs one change, and rolls back only that change if it fails. */
   #runInSavepoint({ run, resolve, reject }: PendingWrite, changes: SqlCommand[]): () => void {
-    const { localTables: local } = this.#options;
+    const { localTables } = this.#options;
     this.#changes = [];
     this.#deferredChecks = [];
-    local.change('SAVEPOINT part');
+    localTables.change('SAVEPOINT part');
     try {
       const value = run();
       for (const check of this.#deferredChecks) check();
       changes.push(...this.#changes);
       return () => resolve(value as never);
     } catch (error) {
-      local.change('ROLLBACK TO part');
+      localTables.change('ROLLBACK TO part');
       return () => reject(error);
     } finally {
-      local.change('RELEASE part');
+      localTables.change('RELEASE part');
     }
   }
 

@@ -234,10 +234,10 @@ class Esp32Reader implements CaptureRecordReader {
   }
 
   read(bytes: CaptureBytes, offset: number): ParsedRecord {
-    const { buffer, end, isAtEnd: isFinal } = bytes;
+    const { buffer, end, isAtEnd } = bytes;
     const newline = buffer.indexOf(lineFeed, offset);
     const hasLineEnd = newline >= 0 && newline < end;
-    if (!hasLineEnd && !isFinal && end - offset <= lineBytesMax) return incompleteRecord(end - offset + 1);
+    if (!hasLineEnd && !isAtEnd && end - offset <= lineBytesMax) return incompleteRecord(end - offset + 1);
     const lineEnd = hasLineEnd ? newline + 1 : end;
     // Fast path: nearly all lines are in the native format and end with the number list.
     if (
@@ -426,7 +426,7 @@ const isListByte = (byte: number): boolean =>
  * yet.
  */
 const lengthWithContinuation = (
-  { buffer, end, isAtEnd: isFinal }: CaptureBytes,
+  { buffer, end, isAtEnd }: CaptureBytes,
   offset: number,
   recordBytes: number,
 ): number | undefined => {
@@ -435,11 +435,11 @@ const lengthWithContinuation = (
   if (listOffset < 0 || line.includes(closeBracket, listOffset) || line.at(-1) !== lineFeed) return recordBytes;
   let nextOffset = offset + recordBytes;
   while (nextOffset < end && nextOffset - offset < lineBytesMax && isListByte(buffer[nextOffset] ?? 0)) nextOffset++;
-  if (nextOffset === end && !isFinal) return undefined;
+  if (nextOffset === end && !isAtEnd) return undefined;
   if (buffer[nextOffset] !== closeBracket) return recordBytes;
   const lineEnd = buffer.indexOf(lineFeed, nextOffset);
   if (lineEnd >= 0 && lineEnd < end) return lineEnd + 1 - offset;
-  return isFinal ? end - offset : undefined;
+  return isAtEnd ? end - offset : undefined;
 };
 
 /** Matches `CSI_DATA` with its first columns, but not the same word in JSON, in prose or in binary data. */

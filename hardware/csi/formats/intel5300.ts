@@ -195,9 +195,9 @@ class IntelReader implements CaptureRecordReader {
   }
 
   /** Skips a record without CSI. It has no checksum, so its length is trusted only if another record follows. */
-  #skip({ buffer, view, end, isAtEnd: isFinal }: CaptureBytes, offset: number, recordBytes: number): ParsedRecord {
+  #skip({ buffer, view, end, isAtEnd }: CaptureBytes, offset: number, recordBytes: number): ParsedRecord {
     const nextOffset = offset + recordBytes;
-    if (end < nextOffset || (end < nextOffset + headerBytes && !isFinal))
+    if (end < nextOffset || (end < nextOffset + headerBytes && !isAtEnd))
       return incompleteRecord(recordBytes + headerBytes);
     const code = end < nextOffset + headerBytes ? csiCode : view.getUint8(nextOffset + 2);
     if (code !== csiCode && !nonCsiCodes.includes(code)) return outOfSyncRecord('no record');
