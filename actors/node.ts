@@ -19,7 +19,9 @@ import { childrenOf, type NodeParts } from './nodeChildren.ts';
 
 export interface NodeOptions extends Omit<SystemOptions, 'tree' | 'world'>, NodeParts {
   /** The supervisor of the user's actors (`defineApplication`), and the function with which they call this node. */
-  readonly application?: { readonly supervisor: ChildDefinition; readonly askOwn: BusCore['askOwn'] } | undefined;
+  readonly application?:
+    | { readonly supervisor: ChildDefinition; readonly askOwnNode: BusCore['askOwnNode'] }
+    | undefined;
 }
 
 /**
@@ -31,7 +33,9 @@ export const createNode = (options: NodeOptions): System => {
   const tree = defineSupervisor({ name: 'node', strategy: 'one_for_one', children: childrenOf(options) });
   const systemOptions = { ...options, tree };
   const system =
-    application === undefined ? new System(systemOptions) : createApplicationSystem(systemOptions, application.askOwn);
+    application === undefined
+      ? new System(systemOptions)
+      : createApplicationSystem(systemOptions, application.askOwnNode);
   enforceRevocations({ ...world, facts: system.facts, memory: system.memory });
   system.facts.hear(clockFact, ({ synchronized }) => world.bus.setReady(synchronized));
   registerTimeMetrics(world, system.facts);
@@ -48,11 +52,11 @@ export const createNode = (options: NodeOptions): System => {
 /** Creates the system of a node that also provides `askNode` and `nodeFacts` to the user's actors. */
 const createApplicationSystem = (
   options: SystemOptions & Pick<NodeOptions, 'world'>,
-  askOwn: BusCore['askOwn'],
+  askOwnNode: BusCore['askOwnNode'],
 ): System => {
   const { world } = options;
   const system: System = new System({ ...options, world: { ...world, bus: createApplicationBus(world, () => node) } });
-  const node = { ...world, askOwn, facts: system.facts, memory: system.memory };
+  const node = { ...world, askOwnNode, facts: system.facts, memory: system.memory };
   const stopPublishing = publishNodeFacts(node);
   void system.exited.then(stopPublishing);
   return system;

@@ -194,8 +194,8 @@ export class BusCore implements Bus {
    * delivers a node's own requests back to that node.
    * @throws UnknownVerbError if no actor currently serves the verb; BadRequestError; the handler's errors
    */
-  askOwn(verb: string, request: unknown, timeoutMs?: number): Promise<unknown> {
-    return this.#responder.askOwn(this.node, verb, request, timeoutMs);
+  askOwnNode(verb: string, request: unknown, timeoutMs?: number): Promise<unknown> {
+    return this.#responder.askOwnNode(this.node, verb, request, timeoutMs);
   }
 
   setReady(ready: boolean): void {

@@ -42,7 +42,12 @@ export interface MemoryHubOptions {
   readonly door?: (node: string, deliver: () => void) => void;
 }
 
-export class MemoryBus extends BusCore {}
+export class MemoryBus extends BusCore {
+  /** @deprecated Use `askOwnNode`. Applications reach this class through `VirtualWorld.hub`. */
+  askOwn(verb: string, request: unknown, timeoutMs?: number): Promise<unknown> {
+    return this.askOwnNode(verb, request, timeoutMs);
+  }
+}
 
 interface Subscription {
   readonly transport: MemoryTransport;

@@ -154,9 +154,9 @@ export class Responder {
 
   /**
    * Passes a local request directly to its handler.
-   * @throws the errors of `BusCore.askOwn`
+   * @throws the errors of `BusCore.askOwnNode`
    */
-  async askOwn(from: string, verb: string, request: unknown, timeoutMs?: number): Promise<unknown> {
+  async askOwnNode(from: string, verb: string, request: unknown, timeoutMs?: number): Promise<unknown> {
     const servedMethod = this.#servedMethods.get(verb);
     if (servedMethod === undefined) throw new UnknownVerbError(verb);
     const payload = checkRequest(servedMethod.spec, request);

@@ -53,8 +53,8 @@ type Env = Readonly<Record<string, string | undefined>>;
 
 interface OpenedNode {
   readonly world: NodeWorld;
-  /** Sends a request to this node's own actors without going through the server (`BusCore.askOwn`). */
-  readonly askOwn: BusCore['askOwn'];
+  /** Sends a request to this node's own actors without going through the server (`BusCore.askOwnNode`). */
+  readonly askOwnNode: BusCore['askOwnNode'];
   readonly storageHealth: StorageHealth;
   readonly reconnect: NatsBus['reconnect'];
   /** Calls the listener with the server's `host:port` whenever JetStream can commit again after losing its quorum. */
@@ -151,7 +151,7 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
   };
   return {
     world,
-    askOwn: (...request) => natsBus.askOwn(...request),
+    askOwnNode: (...request) => natsBus.askOwnNode(...request),
     storageHealth,
     reconnect: (servers) => natsBus.reconnect(servers),
     onQuorumRegained: (listener) => quorumListeners.push(listener),

@@ -283,7 +283,7 @@ export class SimulatedCluster {
     };
     const application = defineSimulatedApplication(this.#options.actors, node);
     const system = createNode({
-      application: application && { supervisor: application, askOwn: bus.askOwn.bind(bus) },
+      application: application && { supervisor: application, askOwnNode: bus.askOwnNode.bind(bus) },
       sampler: anyDefinition(sampler),
       world,
       role: node.role,

@@ -120,6 +120,6 @@ export class Thief {
   }
 
   #askApplication(validator: string, method: string, request: object): Promise<unknown> {
-    return (this.#cluster.world(validator).bus as BusCore).askOwn(method, request).catch(ignoreIsochronError);
+    return (this.#cluster.world(validator).bus as BusCore).askOwnNode(method, request).catch(ignoreIsochronError);
   }
 }

@@ -22,7 +22,7 @@ import { serviceMethodPrefix } from './api.ts';
 export const createApplicationBus = ({ bus, clock }: NodeWorld, getNode: () => ServedNode): Bus => {
   const askLocalActor = async (verb: string, request: unknown, options: AskOptions = {}): Promise<unknown> => {
     const { format = 'json', signal, timeoutMs = askTimeoutDefaultMs } = options;
-    const call = () => getNode().askOwn(verb, roundTripPayload(request, format), timeoutMs);
+    const call = () => getNode().askOwnNode(verb, roundTripPayload(request, format), timeoutMs);
     const reply = await deadline(clock, timeoutMs, call, { what: verb, ...(signal && { signal }) });
     return roundTripPayload(reply ?? {}, format);
   };

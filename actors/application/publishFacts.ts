@@ -50,9 +50,9 @@ const findOwnPseudonym = (
  * Polls the revoked token IDs and publishes them as a fact. A validator reads its own list. A device takes no part in
  * gossip, so it fetches the list from the validators. Returns a function that stops the polling.
  */
-const publishRevocations = ({ askOwn, bus, clock, config, facts, identity, log }: PublishingNode): (() => void) => {
+const publishRevocations = ({ askOwnNode, bus, clock, config, facts, identity, log }: PublishingNode): (() => void) => {
   const source: RequestSender =
-    identity.role === 'validator' ? { ask: (_to, verb, request) => askOwn(verb, request) } : bus;
+    identity.role === 'validator' ? { ask: (_to, verb, request) => askOwnNode(verb, request) } : bus;
   const replica = new VerifierStateReplica({
     cluster: identity.cluster,
     clock,

@@ -35,8 +35,8 @@ import type { NodeWorld } from '../world.ts';
 export interface ServedNode extends Pick<NodeWorld, 'bus' | 'clock' | 'config' | 'identity' | 'store'> {
   readonly facts: FactReader;
   readonly memory: MemoStore;
-  /** Sends a request to this node's own actors (`BusCore.askOwn`). */
-  readonly askOwn: (verb: string, request: unknown, timeoutMs?: number) => Promise<unknown>;
+  /** Sends a request to this node's own actors (`BusCore.askOwnNode`). */
+  readonly askOwnNode: (verb: string, request: unknown, timeoutMs?: number) => Promise<unknown>;
 }
 
 /** `get_health` covers the whole cluster, so cluster/service/health.ts handles it. */
@@ -50,7 +50,7 @@ const askSelfOrValidator = async <V extends Verb>(
   request: GivenRequest<V>,
   options?: AskOptions,
 ): Promise<VerbReply<V>> => {
-  const { bus, identity, askOwn } = node;
+  const { bus, identity, askOwnNode } = node;
   const { answeredBy, askedBy }: RpcMethodSpec = verbs[verb];
   if (!answeredBy.includes(identity.role)) {
     // This node cannot handle the method, so it asks a validator, unless its role is not permitted to.
@@ -61,7 +61,7 @@ const askSelfOrValidator = async <V extends Verb>(
     return askVerb(bus, 'any', verb, request, options);
   }
   try {
-    return await askVerb({ ask: () => askOwn(verb, request, serviceTimeoutMs) }, identity.name, verb, request);
+    return await askVerb({ ask: () => askOwnNode(verb, request, serviceTimeoutMs) }, identity.name, verb, request);
   } catch (error) {
     if (!(error instanceof UnknownVerbError)) throw error;
     const message = `the actor that handles ${verb} is not running; try again in a moment`;

@@ -43,9 +43,9 @@ export class DeliveriesMonitor implements Monitor {
   }
 
   async #findPrimary(): Promise<string> {
-    const { askOwn, world } = this.#node;
+    const { askOwnNode, world } = this.#node;
     try {
-      await askOwn('delivery.ready', {});
+      await askOwnNode('delivery.ready', {});
       return world.identity.name;
     } catch (error) {
       const primary = primaryFromRedirect(error);

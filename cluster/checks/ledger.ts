@@ -69,9 +69,9 @@ export class LedgerMonitor implements Monitor {
   }
 
   async #fetchStatus(): Promise<void> {
-    const { askOwn, world } = this.#node;
+    const { askOwnNode, world } = this.#node;
     const { name } = world.identity;
-    const localBus = { ask: (_to: string, verb: string, request: unknown) => askOwn(verb, request) };
+    const localBus = { ask: (_to: string, verb: string, request: unknown) => askOwnNode(verb, request) };
     const status = await askVerb(localBus, name, 'ledger.status', {});
     if (status.height !== this.#status?.height || !this.#isLeader) {
       this.#proposalError = null;

@@ -25,7 +25,7 @@ export interface MonitoredNode {
   readonly world: Pick<NodeWorld, 'bus' | 'clock' | 'config' | 'identity' | 'jetStream'>;
   readonly system: Pick<System, 'facts' | 'memory' | 'tree'>;
   /** Sends a request to this node's own actors, without going through NATS. */
-  readonly askOwn: BusCore['askOwn'];
+  readonly askOwnNode: BusCore['askOwnNode'];
 }
 
 /** Interval between probes while the results are being read, or a fault is suspected. */

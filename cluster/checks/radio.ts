@@ -44,10 +44,10 @@ export class RadioMonitor implements Monitor {
   }
 
   async probe(): Promise<void> {
-    const { askOwn, world } = this.#node;
+    const { askOwnNode, world } = this.#node;
     const { name } = world.identity;
     const fetchStatus = () =>
-      askVerb({ ask: (_, verb, request) => askOwn(verb, request) }, name, 'hardware.status', {});
+      askVerb({ ask: (_, verb, request) => askOwnNode(verb, request) }, name, 'hardware.status', {});
     try {
       this.#result = this.#evaluate(await deadline(world.clock, statusTimeoutMs, fetchStatus, { what: 'the sampler' }));
     } catch (error) {

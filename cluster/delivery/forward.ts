@@ -25,14 +25,14 @@ export type ForwardDelivery = (verb: ClientMethod, message: unknown, connection:
 
 export interface ForwardingContext {
   readonly world: NodeWorld;
-  readonly askOwn: BusCore['askOwn'];
+  readonly askOwnNode: BusCore['askOwnNode'];
 }
 
-export const createForwarder = ({ world, askOwn }: ForwardingContext): ForwardDelivery => {
+export const createForwarder = ({ world, askOwnNode }: ForwardingContext): ForwardDelivery => {
   const badSignatures = new BadSignatureLimit(world.clock);
   const forward = async (verb: ClientMethod, message: unknown): Promise<object> => {
     try {
-      return (await askOwn(verb, message)) as object;
+      return (await askOwnNode(verb, message)) as object;
     } catch (error) {
       const primary = primaryFromRedirect(error);
       if (primary === undefined) throw error;

@@ -22,12 +22,12 @@ interface HealthContext extends ForwardingContext {
   readonly system: Pick<System, 'facts'>;
 }
 
-export const createDeliveryHealth = ({ askOwn, system, world }: HealthContext): DeliveryHealth => {
+export const createDeliveryHealth = ({ askOwnNode, system, world }: HealthContext): DeliveryHealth => {
   const { bus, clock } = world;
   let cachedProbe: { readonly result: Promise<boolean>; readonly expiresAtMs: number } | undefined;
   const probe = async (): Promise<boolean> => {
     try {
-      await askOwn('delivery.ready', {});
+      await askOwnNode('delivery.ready', {});
       return true;
     } catch (error) {
       const primary = primaryFromRedirect(error);

@@ -126,11 +126,11 @@ class InlineNode implements ChildHandle {
     const config = buildNodeConfig(files, clock, env);
     const { deriveKeys } = files;
     const world = { clock, random, bus, log, metrics, store, openTables: tables.open, identity, config, deriveKeys };
-    const askOwn = bus.askOwn.bind(bus);
+    const askOwnNode = bus.askOwnNode.bind(bus);
     this.#system = createNode({
       world,
       role: files.config.role,
-      application: files.application && { supervisor: files.application, askOwn },
+      application: files.application && { supervisor: files.application, askOwnNode },
       sampler: anyDefinition(sampler),
       ledger: files.config.role === 'validator' ? ledgerChildren(world) : undefined,
       onExit: (reason) => {
@@ -141,7 +141,7 @@ class InlineNode implements ChildHandle {
       },
     });
     serveCounters(world);
-    this.#service = isServed ? serveNode({ files, world, system: this.#system, askOwn }) : undefined;
+    this.#service = isServed ? serveNode({ files, world, system: this.#system, askOwnNode }) : undefined;
     // The rejection is ignored, because a failed start is also reported through `onExit`.
     this.#system.start().then(
       () => hooks.started(),

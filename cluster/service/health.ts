@@ -14,9 +14,9 @@ import { healthReportOf } from '../status/health.ts';
 import { offlineCode } from '../status/view.ts';
 
 export const gatherHealthReport = async (node: ServedNode, clock: Clock): Promise<LocalHealthReport> => {
-  const { askOwn, bus, facts, identity } = node;
+  const { askOwnNode, bus, facts, identity } = node;
   const ask: Bus['ask'] = async (to, verb, request, options) => {
-    if (to === identity.name) return askOwn(verb, request);
+    if (to === identity.name) return askOwnNode(verb, request);
     try {
       // Fails at once while disconnected. The request would otherwise time out, and the other node would be blamed.
       if (bus.status().type !== 'connected') throw new BusUnavailableError('this node has no NATS connection');

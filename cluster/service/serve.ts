@@ -31,7 +31,7 @@ export interface NodeServiceOptions {
   readonly files: Pick<NodeFiles, 'dir' | 'config'>;
   readonly world: NodeWorld;
   readonly system: Pick<System, 'facts' | 'memory'>;
-  readonly askOwn: ServedNode['askOwn'];
+  readonly askOwnNode: ServedNode['askOwnNode'];
   /** The environment variables, which tell whether `up` or systemd already listens on the service's addresses. */
   readonly env?: Readonly<Record<string, string | undefined>>;
 }
@@ -100,9 +100,9 @@ interface Listener {
 }
 
 /** Creates a listener that hands its connections to an HTTP server, which is loaded on the first connection. */
-const createListener = ({ world, system, askOwn }: NodeServiceOptions, token: BearerToken): Listener => {
+const createListener = ({ world, system, askOwnNode }: NodeServiceOptions, token: BearerToken): Listener => {
   const { clock, log } = world;
-  const node = { ...world, facts: system.facts, memory: system.memory, askOwn };
+  const node = { ...world, facts: system.facts, memory: system.memory, askOwnNode };
   const loadHttpServer = async (): Promise<HttpServer> => {
     const http = (await import('./http.ts')).createServiceServer({ node, clock, log, token });
     connections.watch(http);

@@ -17,7 +17,7 @@ import { type Invariant, lookEveryMs } from './invariant.ts';
 /** Returns the local API of a running node. */
 export const localApiOf = (cluster: SimulatedCluster, node: string) => {
   const world = cluster.world(node);
-  return createServiceMethods({ ...world, askOwn: (...request) => (world.bus as BusCore).askOwn(...request) });
+  return createServiceMethods({ ...world, askOwnNode: (...request) => (world.bus as BusCore).askOwnNode(...request) });
 };
 
 /**

@@ -68,7 +68,7 @@ export const run = async (context: Context, args: Arguments<'node'>): Promise<Ex
   if (signal.aborted) return exitCodes.ok;
   const files = await readFilesToStart(dir);
   const nodeRuntime = await openNodeRuntime(files, context, args, parent.isPresent);
-  const { askOwn, urls, world } = nodeRuntime;
+  const { askOwnNode, urls, world } = nodeRuntime;
   const { log } = world;
   const exitCode = deferred<ExitCode>();
   installCrashHandlers((error) => {
@@ -80,10 +80,10 @@ export const run = async (context: Context, args: Arguments<'node'>): Promise<Ex
   context.onExit(watchdog.stop);
   const system = await createActors(files, nodeRuntime, context, exitCode.resolve);
   signal.addEventListener('abort', () => void drainAndStop(world, system), { once: true });
-  context.onExit(await serveNode({ files, world, system, askOwn, env }));
+  context.onExit(await serveNode({ files, world, system, askOwnNode, env }));
   if (ports !== undefined) {
     const { serveDelivery } = await import('../../../cluster/delivery/serve.ts');
-    context.onExit(await serveDelivery({ files, ports, world, system, askOwn }));
+    context.onExit(await serveDelivery({ files, ports, world, system, askOwnNode }));
   }
   log.info('starting', { role, cluster, nats: urls.map(withoutCredentials).join(), pid: process.pid });
   // A failed start is ignored here, because `onExit` reports it.
@@ -132,7 +132,7 @@ const createActors = async (
   { clock, onExit, signal }: Context,
   exitWith: (code: ExitCode) => void,
 ): Promise<System> => {
-  const { askOwn, config, health, onQuorumRegained, reconnect, server, urls, world } = nodeRuntime;
+  const { askOwnNode, config, health, onQuorumRegained, reconnect, server, urls, world } = nodeRuntime;
   const { role } = config;
   const samplerModule = world.config.hardware && (await import('../../../actors/radio/sampler.ts'));
   const ledger =
@@ -154,7 +154,7 @@ const createActors = async (
     sampler: samplerModule && anyDefinition(samplerModule.sampler),
     samplerIn: world.config.hardware?.isolation ?? 'thread',
     ledger: ledger || undefined,
-    application: files.application && { supervisor: files.application, askOwn },
+    application: files.application && { supervisor: files.application, askOwnNode },
     beneath: server && [await server.child(world)],
     onExit: (reason) => {
       if (!signal.aborted) world.log.error('gave_up', { reason: reason.type });

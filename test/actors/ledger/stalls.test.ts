@@ -184,7 +184,7 @@ test('a validator that missed a membership which has since expired votes again a
   expect(await status(cluster)).toMatchObject({ height: 1 });
   const world = cluster.world(leader);
   const bus = world.bus as BusCore;
-  const monitor = new LedgerMonitor({ world, system: cluster.system(leader), askOwn: bus.askOwn.bind(bus) });
+  const monitor = new LedgerMonitor({ world, system: cluster.system(leader), askOwnNode: bus.askOwnNode.bind(bus) });
   const { checks } = runMonitors([monitor], world.clock);
   await cluster.clock.advance(30_000);
   expect(checks()).toMatchObject([{ status: 'failed', fix: { command: ['membership', 'renew'] } }]);

@@ -94,7 +94,7 @@ test('a radio that hears only itself is unhealthy, and is not reopened', async (
   expect(cluster.metrics('device-1').filter(({ labels }) => labels.trouble === 'deviceLost')).toEqual([]);
   const world = cluster.world('device-1');
   const bus = world.bus as BusCore;
-  const monitor = new RadioMonitor({ world, system: cluster.system('device-1'), askOwn: bus.askOwn.bind(bus) });
+  const monitor = new RadioMonitor({ world, system: cluster.system('device-1'), askOwnNode: bus.askOwnNode.bind(bus) });
   const { checks } = runMonitors([monitor], world.clock);
   await cluster.clock.advance(12_000);
   expect(checks()).toMatchObject([{ status: 'failed' }]);
@@ -111,7 +111,7 @@ test('a fault of the source is unhealthy even while the channel is measured', as
   expect(await statusOf('device-1')).toMatchObject({ reason: null, sourceProblem: 'the rate is wrong' });
   const world = cluster.world('device-1');
   const bus = world.bus as BusCore;
-  const monitor = new RadioMonitor({ world, system: cluster.system('device-1'), askOwn: bus.askOwn.bind(bus) });
+  const monitor = new RadioMonitor({ world, system: cluster.system('device-1'), askOwnNode: bus.askOwnNode.bind(bus) });
   const { checks } = runMonitors([monitor], world.clock);
   await cluster.clock.advance(12_000);
   expect(checks()).toMatchObject([{ status: 'warning' }]);

@@ -37,7 +37,7 @@ const shared = (): Promise<SimulatedCluster> => {
 
 const served = (cluster: SimulatedCluster, name: string): ServedNode => {
   const world = cluster.world(name);
-  return { ...world, askOwn: (verb, wanted) => (world.bus as BusCore).askOwn(verb, wanted) };
+  return { ...world, askOwnNode: (verb, wanted) => (world.bus as BusCore).askOwnNode(verb, wanted) };
 };
 const macOf = (cluster: SimulatedCluster, name: string): Uint8Array => cluster.world(name).identity.mac;
 
@@ -170,8 +170,8 @@ const open = async (service?: NodeConfigJson['service'], dir = temporaryDirector
   const world = { ...cluster.world(name), clock: createClock(), log };
   const config = { service } as NodeConfigJson;
   const system = cluster.system(name);
-  const { askOwn } = served(cluster, name);
-  const close = await serveNode({ files: { dir, config }, world, system, askOwn });
+  const { askOwnNode } = served(cluster, name);
+  const close = await serveNode({ files: { dir, config }, world, system, askOwnNode });
   onTestFinished(close);
   const socketPath = join(dir, 'service.sock');
   const tokenFile = join(dir, 'service.token');
@@ -289,7 +289,7 @@ describe('the service over HTTP', () => {
       reached();
       return new Promise(() => undefined);
     };
-    const node = { ...served(cluster, 'validator-2'), askOwn: hung };
+    const node = { ...served(cluster, 'validator-2'), askOwnNode: hung };
     const { log } = cluster.world('validator-2');
     const http = createServiceServer({ node, clock, log, token: { file: '', text: '' } });
     const server = createServer((socket) => http.emit('connection', socket));

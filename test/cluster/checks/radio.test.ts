@@ -21,7 +21,7 @@ test.each([
   const cluster = await startSimulatedCluster({ validators: 1, radio: () => source, replace }, 1);
   const world = cluster.world('device-1');
   const bus = world.bus as BusCore;
-  const monitor = new RadioMonitor({ world, system: cluster.system('device-1'), askOwn: bus.askOwn.bind(bus) });
+  const monitor = new RadioMonitor({ world, system: cluster.system('device-1'), askOwnNode: bus.askOwnNode.bind(bus) });
   const { checks } = runMonitors([monitor], world.clock);
   expect(checks()).toMatchObject([{ status: 'unknown' }]);
   await cluster.clock.advance(22_000);

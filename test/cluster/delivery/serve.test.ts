@@ -378,12 +378,12 @@ test('a non-loopback port requires a certificate', () => {
 test('after too many invalid signatures, only the connections that sent one are refused, for a minute', async () => {
   const clock = createVirtualClock();
   let verifications = 0;
-  const askOwn = async (_verb: string, { isForged }: { readonly isForged: boolean }) => {
+  const askOwnNode = async (_verb: string, { isForged }: { readonly isForged: boolean }) => {
     verifications++;
     if (isForged) throw new DeliveryError('SIGNATURE_INVALID', 'another key signed it');
     return record;
   };
-  const forward = createForwarder({ world: { clock }, askOwn } as unknown as ForwardingContext);
+  const forward = createForwarder({ world: { clock }, askOwnNode } as unknown as ForwardingContext);
   const send = async (connection: string, isForged: boolean) => {
     const verdict = verdictOf(() => forward('delivery.request', { isForged }, connection));
     await clock.advance(2_000);

@@ -63,7 +63,7 @@ const monitored = (cluster: SimulatedCluster, name: string): MonitoredNode => {
   return {
     world,
     system: cluster.system(name),
-    askOwn: (verb, request) => (world.bus as BusCore).askOwn(verb, request),
+    askOwnNode: (verb, request) => (world.bus as BusCore).askOwnNode(verb, request),
   };
 };
 
@@ -124,7 +124,7 @@ it('the deliveries check reports a lost database once a failover would have ende
   const monitor = new DeliveriesMonitor({
     world: node.world,
     system: { facts: node.system.facts, memory: node.system.memory, tree: () => tree },
-    askOwn: () => Promise.reject(new StoreError('STORE_UNREADABLE', 'delivery.sqlite', 'it is new')),
+    askOwnNode: () => Promise.reject(new StoreError('STORE_UNREADABLE', 'delivery.sqlite', 'it is new')),
   });
   runMonitors([monitor], node.world.clock);
   await cluster.clock.advance(2_000);

@@ -8,11 +8,11 @@ import type { Clock } from '../../../timing/clock.ts';
 type Ask = (verb: string, message: object) => Promise<object>;
 
 /**
- * Opens both ports. `askOwn` handles requests for this validator, and `askKeeper` handles those forwarded to another
+ * Opens both ports. `askOwnNode` handles requests for this validator, and `askKeeper` handles those forwarded to another
  * one.
  */
 export const serve = async (
-  askOwn: Ask,
+  askOwnNode: Ask,
   askKeeper?: Ask,
   ports: DeliveryPortOptions['ports'] = { port: 0, grpcPort: 0 },
   clock: Clock = createClock(),
@@ -27,7 +27,7 @@ export const serve = async (
   const facts = Object.assign(new Map([[isDeliveringSharesFact, true]]), { hear });
   const options = {
     ports,
-    askOwn,
+    askOwnNode,
     files: { dir: '.' },
     system: { facts },
     world: { bus, clock, metrics: createMetrics(), log: { info: write, error: write } },
