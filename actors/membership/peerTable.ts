@@ -164,10 +164,10 @@ class PeerTable {
 
   /**
    * Persists the table as one small entry.
-   * @param marginMs added to the sequence number, to cover the heartbeats that are sent before the next save
+   * @param heartbeatSeqMargin added to the sequence number, to cover the heartbeats that are sent before the next save
    * @throws StoreError
    */
-  save(store: Pick<Store, 'put'>, marginMs: number): void {
+  save(store: Pick<Store, 'put'>, heartbeatSeqMargin: number): void {
     const members = Object.fromEntries(
       [...this.#peers].map(([name, peer]) => {
         const { state, sinceMs } = (peer.state === 'unknown' && peer.lastKnown) || peer;
@@ -177,7 +177,7 @@ class PeerTable {
         ];
       }),
     );
-    store.put(peerTableKey, { count: this.#heartbeatSeq + marginMs, members });
+    store.put(peerTableKey, { count: this.#heartbeatSeq + heartbeatSeqMargin, members });
   }
 
   /** Loads the table saved by an earlier process. A corrupt entry is treated as missing. */
