@@ -1,4 +1,4 @@
-/** The names under which `isochron/simulation` exported types up to version 0.5. */
+/** The names under which `isochron/simulation` exported types and values in earlier versions. */
 
 export type {
   /** @deprecated Use `HandledEvent`. */
@@ -12,6 +12,12 @@ export type {
   /** @deprecated Use `MessageListener`. */
   MessageListener as Ear,
 } from './interceptor.ts';
+export {
+  /** @deprecated Use `keysExpire`. */
+  keysExpire as keysEnd,
+  /** @deprecated Use `tokensExpire`. */
+  tokensExpire as tokensEnd,
+} from './invariants/tokens.ts';
 export type {
   /** @deprecated Use `EndFault`. */
   EndFault as Lift,

@@ -13,7 +13,7 @@ import {
   soonResynchronized,
   termsPersist,
 } from './time.ts';
-import { keysEnd, revokedStaysRevoked, tokensEnd } from './tokens.ts';
+import { keysExpire, revokedStaysRevoked, tokensExpire } from './tokens.ts';
 
 export * from './actors.ts';
 export * from './field.ts';
@@ -31,7 +31,7 @@ export const invariants: readonly Invariant[] = [
   termsPersist,
   followersAgree,
   acceptedBeacons,
-  keysEnd,
+  keysExpire,
   keysAgree,
   restartBudget,
   oneIncarnation,
@@ -40,7 +40,7 @@ export const invariants: readonly Invariant[] = [
   everyoneIsBack,
   refusedReplays,
   soonResynchronized,
-  tokensEnd,
+  tokensExpire,
   revokedStaysRevoked,
   oneHeadASide,
   timeIsNeverReused,

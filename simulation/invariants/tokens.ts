@@ -9,7 +9,7 @@ import type { Invariant } from './invariant.ts';
 import { readClusterTime, runningValidators, TestTokens } from './testTokens.ts';
 
 /** Old keys stay valid while their epoch is tolerated, and are then deleted from memory and disk. */
-export const keysEnd: Invariant = {
+export const keysExpire: Invariant = {
   promise: 'no node has the keys of an epoch that is no longer tolerated',
   watch: ({ cluster }, reportViolation) => {
     const retainedEpochs = keyRetentionEpochs(cluster.parameters);
@@ -59,7 +59,7 @@ const expiryReason = (
 };
 
 /** No validator accepts an expired token, which limits how long a stolen token can be used. */
-export const tokensEnd: Invariant = {
+export const tokensExpire: Invariant = {
   promise: 'no validator accepts a token after its end, or outside the tolerated epochs',
   watch: ({ cluster }, reportViolation) => {
     const tokens = new TestTokens(cluster);

@@ -2,17 +2,12 @@
 // @module-tag slow
 import { describe, expect, test, vi } from 'vitest';
 import type { AnyDefinition } from '../../../index.ts';
-import {
-  parseScenario,
-  revokedStaysRevoked,
-  runScenario,
-  SimulatedCluster,
-  tokensEnd,
-} from '../../../simulation/index.ts';
+import { parseScenario, revokedStaysRevoked, runScenario, SimulatedCluster } from '../../../simulation/index.ts';
+import { tokensExpire } from '../../../simulation/invariants/all.ts';
 
 const scenario = parseScenario({ name: 'quiet', preset: 'lab', durationMs: 120_000 });
 const promises = async (replace?: (definition: AnyDefinition) => AnyDefinition): Promise<readonly string[]> => {
-  const watched = [tokensEnd, revokedStaysRevoked];
+  const watched = [tokensExpire, revokedStaysRevoked];
   const { violations } = await runScenario(scenario, { watched, ...(replace === undefined ? {} : { replace }) });
   return [...new Set(violations.map(({ promise }) => promise))];
 };
@@ -30,7 +25,7 @@ describe('the token invariants', () => {
 
   test('detect an expired token that is accepted', async () => {
     const judge = vi.spyOn(SimulatedCluster.prototype, 'judge').mockReturnValue('ok');
-    expect(await promises()).toEqual(expect.arrayContaining([tokensEnd.promise]));
+    expect(await promises()).toEqual(expect.arrayContaining([tokensExpire.promise]));
     judge.mockRestore();
   });
 });
