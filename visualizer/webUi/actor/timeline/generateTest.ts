@@ -25,13 +25,14 @@ export const generateTest = (
   const lines = steps.flatMap((step, i) => generateStepLines(step, steps[i - 1]));
   const context = JSON.stringify(withoutTruncatedValues(steps.at(-1)?.snapshot.context ?? {}));
   const invocationStubs = `
-const { actors } = given.implementations;
-const rests = fromPromise(() => new Promise(() => {}));
-const machine = given.provide({ actors: Object.fromEntries(Object.keys(actors).map((name) => [name, rests])) });
+const { actors } = originalMachine.implementations;
+const neverSettles = fromPromise(() => new Promise(() => {}));
+const stubs = Object.fromEntries(Object.keys(actors).map((name) => [name, neverSettles]));
+const machine = originalMachine.provide({ actors: stubs });
 `;
   return `import { expect, test } from 'vitest';
 import { createActor, ${hasInvocations ? 'fromPromise, ' : ''}SimulatedClock } from 'xstate';
-import { machine${hasInvocations ? ' as given' : ''} } from './machine.js';
+import { machine${hasInvocations ? ' as originalMachine' : ''} } from './machine.js';
 ${hasInvocations ? invocationStubs : ''}
 test(${JSON.stringify(name)}, () => {
   const clock = new SimulatedClock();
