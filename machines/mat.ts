@@ -69,7 +69,7 @@ export type MatEvent =
   | { readonly type: 'token.requested'; readonly requestId: number; readonly timeoutMs: number }
   /** The caller's timeout has passed. */
   | { readonly type: 'token.abandoned'; readonly requestId: number }
-  /** The `signer` actor has completed a task, or the task has failed. */
+  /** The `signer` actor has completed an operation, or the operation has failed. */
   | { readonly type: 'signer.replied'; readonly requestId: number; readonly outcome: unknown }
   /** Reports how many tokens were issued, verified, rejected and revoked since the last report. */
   | ({ readonly type: 'tokens.counted' } & TokenCounts)
@@ -159,7 +159,7 @@ const matSetup = setup({
   actions: {
     deliverTokens: action<Pick<RoundResult, 'signed'>>(),
     rejectTokens: action<RejectTokensParams>(),
-    settleSignerTask: action<SignerResultParams>(),
+    settleSignerOperation: action<SignerResultParams>(),
     dropExpiredTokens: action(),
 
     addCounts: assign(({ context: { tokens }, event }) => {
@@ -268,7 +268,7 @@ export const matMachine = matSetup.createMachine({
     'token.abandoned': { actions: 'dropAbandoned' },
     'signer.replied': {
       actions: {
-        type: 'settleSignerTask',
+        type: 'settleSignerOperation',
         params: ({ event }) => ({ requestId: event.requestId, outcome: event.outcome }),
       },
     },

@@ -1,8 +1,8 @@
 /**
- * Statechart of the FROST signer (RFC 9591), which signs with this validator's share of the group key. Each task covers
+ * Statechart of the FROST signer (RFC 9591), which signs with this validator's share of the group key. Each operation covers
  * a batch of tokens.
  *
- * The key share is loaded for the first task, and tasks that arrive in the meantime are queued. Operators can inspect
+ * The key share is loaded for the first operation, and operations that arrive in the meantime are queued. Operators can inspect
  * the machine's context, so it holds neither the key share nor any secret derived from it.
  */
 import { assign, setup } from 'xstate';
@@ -21,7 +21,7 @@ export type SigningItem = {
   readonly otherShares?: readonly SignatureShare[];
 };
 /** An operation that needs the key share. */
-export type SignerTask =
+export type SignerOperation =
   /** Round one: generate nonce commitments. */
   | { readonly type: 'prepare'; readonly count: number }
   /** Round two: compute this validator's signature shares. */
@@ -31,13 +31,13 @@ export type SignerRequest = {
   readonly requestId: number;
   /** The ID of the actor that sent the request. */
   readonly replyTo: string;
-  readonly task: SignerTask;
+  readonly operation: SignerOperation;
 };
 
 export type SignerContext = { readonly queue: readonly SignerRequest[]; readonly reason: string | null };
 export type SignerEvent =
   /** The `mat` actor needs nonce commitments, signature shares or aggregated signatures. */
-  | { readonly type: 'task.requested'; readonly request: SignerRequest }
+  | { readonly type: 'operation.requested'; readonly request: SignerRequest }
   /** An operator requests another attempt to load the key share. */
   | { readonly type: 'operator.open' };
 
@@ -52,10 +52,10 @@ const signer = setup({
   },
   actors: { loadKeyShare: task<null>() },
   actions: {
-    runTasks: action<SignerRequestsParams>(),
-    rejectTasks: action<RejectRequestsParams>(),
+    runOperations: action<SignerRequestsParams>(),
+    rejectOperations: action<RejectRequestsParams>(),
     enqueue: assign(({ context, event }) => ({
-      queue: [...context.queue, narrowEvent(event, 'task.requested').request],
+      queue: [...context.queue, narrowEvent(event, 'operation.requested').request],
     })),
     clearQueue: assign({ queue: [] }),
     recordReason: assign((_, { reason }: { readonly reason: string }) => ({ reason })),
@@ -79,39 +79,39 @@ export const signerMachine = signer.createMachine({
   states: {
     idle: {
       description: 'No token has been requested yet.',
-      on: { 'task.requested': { target: 'loadingKeyShare', actions: 'enqueue' } },
+      on: { 'operation.requested': { target: 'loadingKeyShare', actions: 'enqueue' } },
     },
     loadingKeyShare: {
       description: "Loads this validator's key share and checks that it belongs to the group key.",
       invoke: {
         id: 'keyShare',
         src: 'loadKeyShare',
-        onDone: { target: 'ready', actions: [{ type: 'runTasks', params: queuedRequests }, 'clearQueue'] },
+        onDone: { target: 'ready', actions: [{ type: 'runOperations', params: queuedRequests }, 'clearQueue'] },
         onError: {
           target: 'noKeyShare',
           actions: [
             { type: 'recordReason', params: failureReason },
             {
-              type: 'rejectTasks',
+              type: 'rejectOperations',
               params: ({ context, event }) => ({ requests: context.queue, ...failureReason({ event }) }),
             },
             'clearQueue',
           ],
         },
       },
-      on: { 'task.requested': { actions: 'enqueue' } },
+      on: { 'operation.requested': { actions: 'enqueue' } },
     },
     ready: {
-      description: 'Generates commitments, signs and aggregates signature shares, one task at a time.',
+      description: 'Generates commitments, signs and aggregates signature shares, one operation at a time.',
       tags: 'ready',
-      on: { 'task.requested': { actions: { type: 'runTasks', params: incomingRequests } } },
+      on: { 'operation.requested': { actions: { type: 'runOperations', params: incomingRequests } } },
     },
     noKeyShare: {
       description: 'Has no usable key share. The other validators sign without this one.',
       on: {
-        'task.requested': {
+        'operation.requested': {
           actions: {
-            type: 'rejectTasks',
+            type: 'rejectOperations',
             params: ({ context, event }) => ({ requests: [event.request], reason: context.reason ?? '' }),
           },
         },

@@ -10,7 +10,7 @@ import type { SignRequest } from '../../protocol/tokens/verbs.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { checkProof } from './keys.ts';
-import { prepareOwnCommitments, SignerError, signWithOwnShare } from './signerTasks.ts';
+import { prepareOwnCommitments, SignerError, signWithOwnShare } from './signerOperations.ts';
 import {
   commitmentFromJson,
   commitmentToJson,

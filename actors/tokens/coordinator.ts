@@ -17,7 +17,7 @@ import { membersFact } from '../facts.ts';
 import { perIncarnation } from '../perIncarnation.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { otherValidators } from './issuedTokens.ts';
-import { prepareOwnCommitments, signWithOwnShare } from './signerTasks.ts';
+import { prepareOwnCommitments, signWithOwnShare } from './signerOperations.ts';
 import { commitmentFromJson, commitmentToJson, newToken, pendingTokens } from './signing.ts';
 
 /**

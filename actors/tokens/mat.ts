@@ -23,7 +23,7 @@ import { isCurrentGroupKeyRevoked } from './groupKeys.ts';
 import { dropExpiredTokens, recordIssuedToken } from './issuedTokens.ts';
 import { checkProof, requireDevicePseudonym } from './keys.ts';
 import type { SignerResult } from './signer.ts';
-import { settleSignerTask } from './signerTasks.ts';
+import { settleSignerOperation } from './signerOperations.ts';
 import {
   buildTokenReply,
   NoShareError,
@@ -129,7 +129,8 @@ export const mat = defineNodeActor({
         const error = new IsochronError('MAT_NOT_SIGNED', 503, `the token was not signed: ${reason}`);
         for (const requestId of requestIds) tokens.get(requestId)?.reject(error);
       },
-      settleSignerTask: ({ requestId, outcome }) => settleSignerTask(world, requestId, outcome as SignerResult),
+      settleSignerOperation: ({ requestId, outcome }) =>
+        settleSignerOperation(world, requestId, outcome as SignerResult),
       dropExpiredTokens: () => dropExpiredTokens(world),
       collectCommitments: (_input, signal) => collectCommitments(world, signal),
       runSigningRound: (round) => runSigningRound(world, round),

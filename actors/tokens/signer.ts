@@ -4,7 +4,7 @@
  * The actor holds the key share and its prepared single-use nonces. The nonces exist only in this incarnation's memory,
  * so no restart, store or backup can bring a used one back. A validator that signs on its own needs no `signer`.
  */
-import { type SignerRequest, type SignerTask, type SigningItem, signerMachine } from '../../machines/signer.ts';
+import { type SignerOperation, type SignerRequest, type SigningItem, signerMachine } from '../../machines/signer.ts';
 import { parseGroupShare } from '../../protocol/tokens/groupKey.ts';
 import {
   type Commitment,
@@ -23,7 +23,7 @@ export interface SigningFailure {
 }
 /** The signature or signature share of one token. One token's failure does not affect the rest of its batch. */
 export type SigningResult = { readonly value: Uint8Array } | SigningFailure;
-/** The result of a task: its commitments or signing results, or why the signer cannot run it. */
+/** The result of an operation: its commitments or signing results, or why the signer cannot run it. */
 export type SignerResult = { readonly value: unknown } | { readonly message: string };
 
 /** Maximum number of nonces retained for unused commitments. The oldest are evicted. */
@@ -42,10 +42,10 @@ class SigningShare {
     this.#random = random;
   }
 
-  run(task: SignerTask): readonly Commitment[] | readonly SigningResult[] {
-    return task.type === 'prepare'
-      ? Array.from({ length: task.count }, () => this.#prepare())
-      : task.items.map((item) => this.#sign(item));
+  run(operation: SignerOperation): readonly Commitment[] | readonly SigningResult[] {
+    return operation.type === 'prepare'
+      ? Array.from({ length: operation.count }, () => this.#prepare())
+      : operation.items.map((item) => this.#sign(item));
   }
 
   #prepare(): Commitment {
@@ -86,10 +86,10 @@ const signerEffects = (world: NodeActorWorld): EffectsOf<typeof signerMachine> =
       signingShare = new SigningShare(await createThresholdSigner(share), (length) => world.random.bytes(length));
       return null;
     },
-    runTasks: ({ requests }) => {
-      for (const request of requests) reply(request, { value: signingShare?.run(request.task) });
+    runOperations: ({ requests }) => {
+      for (const request of requests) reply(request, { value: signingShare?.run(request.operation) });
     },
-    rejectTasks: ({ requests, reason }) => {
+    rejectOperations: ({ requests, reason }) => {
       for (const request of requests) reply(request, { message: reason });
     },
   };

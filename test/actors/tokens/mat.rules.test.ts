@@ -11,10 +11,10 @@ import { countIndexedTokens } from '../../../actors/tokens/issuedTokens.ts';
 import { mat } from '../../../actors/tokens/mat.ts';
 import { revocations } from '../../../actors/tokens/revocations.ts';
 import { type SignerResult, signer } from '../../../actors/tokens/signer.ts';
-import { settleSignerTask } from '../../../actors/tokens/signerTasks.ts';
+import { settleSignerOperation } from '../../../actors/tokens/signerOperations.ts';
 import { commitmentToJson, newToken, pendingTokens, validateSignRequest } from '../../../actors/tokens/signing.ts';
 import { verifyToken } from '../../../actors/tokens/verify.ts';
-import type { SignerTask } from '../../../machines/signer.ts';
+import type { SignerOperation } from '../../../machines/signer.ts';
 import { fromBase64, toBase64, toHex, utf8 } from '../../../protocol/bytes.ts';
 import { createSigner } from '../../../protocol/crypto.ts';
 import { withoutMember } from '../../../protocol/membership/successor.ts';
@@ -237,7 +237,7 @@ describe('co-signing', () => {
     // The request fails, because no signer runs in this test.
     await expect(node.load(mat).request('validator-1', 'signer.sign', requestOf({}))).rejects.toThrow();
     const displayedEvents = JSON.stringify(toBoundedPlainData(node.events, 10_000).value);
-    expect(displayedEvents).toContain('task.requested');
+    expect(displayedEvents).toContain('operation.requested');
     expect(displayedEvents).not.toContain(toHex(fields.matId));
   });
 
@@ -245,8 +245,8 @@ describe('co-signing', () => {
     const node = createValidator(thresholdKey.shares[1]);
     const { effects } = node.load(signer);
     await effects.loadKeyShare(undefined, new AbortController().signal);
-    const run = (task: SignerTask): SignerResult => {
-      effects.runTasks({ requests: [{ requestId: 1, replyTo: 'mat', task }] });
+    const run = (operation: SignerOperation): SignerResult => {
+      effects.runOperations({ requests: [{ requestId: 1, replyTo: 'mat', operation }] });
       return (node.events.pop() as { outcome: SignerResult }).outcome;
     };
     const [own] = (run({ type: 'prepare', count: 1 }) as { value: [Commitment] }).value;
@@ -263,8 +263,8 @@ describe('co-signing', () => {
     const request = { ...requestOf({}), proof: '00'.repeat(32), more };
     const reply = createSignatureShares(node.world, 'validator-1', request);
     await node.clock.settle();
-    expect(node.events).toMatchObject([{ request: { task: { items: { length: 2 } } } }]);
-    settleSignerTask(node.world, 1, { value: [{ value: filled(32, 1) }, { value: filled(32, 2) }] });
+    expect(node.events).toMatchObject([{ request: { operation: { items: { length: 2 } } } }]);
+    settleSignerOperation(node.world, 1, { value: [{ value: filled(32, 1) }, { value: filled(32, 2) }] });
     expect(await reply).toHaveProperty('parts', [
       { refused: expect.stringContaining('proof') },
       '01'.repeat(32),
@@ -305,10 +305,10 @@ describe('coordinating', () => {
     }
     void pendingTokens(node.world).submit(claim, { timeoutMs: 5_000, start: () => {} });
     const round = runSigningRound(node.world, { requestIds: [1], signers });
-    settleSignerTask(node.world, 2, { value: [commitmentAt(2)] });
+    settleSignerOperation(node.world, 2, { value: [commitmentAt(2)] });
     await node.clock.settle();
     expect(requests).toMatchObject([{ proof: claim.proof }, { proof: claim.proof }]);
-    settleSignerTask(node.world, 3, { value: [{ message: 'invalid share', signers: [3] }] });
+    settleSignerOperation(node.world, 3, { value: [{ message: 'invalid share', signers: [3] }] });
     expect(await round).toMatchObject({ signed: [], faulty: ['validator-3'], unresponsive: [] });
   });
 });

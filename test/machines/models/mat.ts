@@ -201,7 +201,7 @@ export const mat = model<typeof matMachine>({
     {
       description: 'signer results are forwarded',
       holds: (step) =>
-        text(paramsOf(step, 'settleSignerTask')) ===
+        text(paramsOf(step, 'settleSignerOperation')) ===
         text(step.event.type === 'signer.replied' ? [{ requestId: 9, outcome: 'done' }] : []),
     },
     {
