@@ -22,10 +22,10 @@ import { type FolderActivity, recentActivity } from '../replica/history/activity
 import { type RestoreResult, restoreVersions } from '../replica/history/restoring.ts';
 import { indexArchive } from '../replica/history/retention.ts';
 import {
+  type OperationContext,
   previewRestore,
   type RestoreContext,
   type RestorePreview,
-  type TaskContext,
 } from '../replica/history/rewinding.ts';
 import { openReplica } from '../replica/replica.ts';
 import { buildReplicaStatus, type Conflict, type RegionStatus, type VersionView } from '../replica/status.ts';
@@ -107,7 +107,7 @@ export const readOnlyRequests: readonly ControlRequest['ask'][] = [
 
 type HandlerContext = Pick<ReplicaContext, 'replica' | 'share'> & Partial<ReplicaContext>;
 
-interface RequestContext extends TaskContext {
+interface RequestContext extends OperationContext {
   readonly folder: string;
   /** Called when a request has changed something, or needs data from other replicas. */
   readonly onChanged: () => void;

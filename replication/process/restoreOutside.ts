@@ -18,10 +18,10 @@ import {
   buildPointInTimeView,
   destinationPathOf,
   findLocalReaders,
+  type OperationContext,
   type RestoreContext,
   type RestorePreview,
   type RestoreRequest,
-  type TaskContext,
 } from '../replica/history/rewinding.ts';
 import { Yielder } from '../replica/yielder.ts';
 
@@ -34,7 +34,7 @@ const retryMs = 1_000;
 export const restoreToExternalPath = async (
   restoreContext: RestoreContext,
   request: RestoreRequest,
-  context: TaskContext,
+  context: OperationContext,
 ): Promise<RestoreResult> => {
   const yielder = new Yielder(context.clock, context.signal);
   const { files } = await buildPointInTimeView(restoreContext, request, yielder);
@@ -74,7 +74,7 @@ export const restoreToExternalPath = async (
 export const previewExternalRestore = async (
   restoreContext: RestoreContext,
   request: RestoreRequest,
-  context: TaskContext,
+  context: OperationContext,
 ): Promise<RestorePreview> => {
   const yielder = new Yielder(context.clock, context.signal);
   const preview = { missing: [] as string[], same: 0, elsewhere: 0 };
@@ -127,7 +127,7 @@ const createFileAtomically = async (
   }
 };
 
-type DownloadContext = TaskContext & { readonly deadline: { endMs: number } };
+type DownloadContext = OperationContext & { readonly deadline: { endMs: number } };
 
 /** Reads content from the local disk if possible, and otherwise from the server. */
 const readContent = async (

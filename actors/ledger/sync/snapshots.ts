@@ -185,8 +185,8 @@ const fetchBucketHashes = async (context: SyncContext, offer: SnapshotOffer, sig
   );
 };
 
-/** Minimum number of state buckets per download task. Tasks run concurrently, and each fetches its chunks in order. */
-const bucketsPerTaskMin = 64;
+/** Minimum number of state buckets per range. Ranges are fetched concurrently, and the chunks of each in order. */
+const bucketsPerRangeMin = 64;
 
 const fetchChunks = async (
   context: SyncContext,
@@ -205,17 +205,17 @@ const fetchChunks = async (
     onProgress(staging.stagedPercent);
     return bucket + chunk.bucketCount;
   };
-  // Fetch the first chunk on its own, because it may hold the whole state. Its bucket count sets the size of each task.
-  const bucketsPerTask = Math.max(bucketsPerTaskMin, await fetchNext(0, totalBuckets, signal));
+  // Fetch the first chunk on its own, because it may hold the whole state. Its bucket count sets the size of each range.
+  const bucketsPerRange = Math.max(bucketsPerRangeMin, await fetchNext(0, totalBuckets, signal));
   staging.dropOtherSnapshots();
   await processConcurrentlyInOrder(
     {
-      items: Array.from({ length: Math.ceil(totalBuckets / bucketsPerTask) }, (_, i) => i * bucketsPerTask),
+      items: Array.from({ length: Math.ceil(totalBuckets / bucketsPerRange) }, (_, i) => i * bucketsPerRange),
       concurrency: context.config.parallelDownloadLimit,
       bufferSize: 0,
       work: async (start, workSignal) => {
-        for (let nextBucket = start; nextBucket < start + bucketsPerTask; )
-          nextBucket = await fetchNext(nextBucket, start + bucketsPerTask, workSignal);
+        for (let nextBucket = start; nextBucket < start + bucketsPerRange; )
+          nextBucket = await fetchNext(nextBucket, start + bucketsPerRange, workSignal);
       },
       consume: () => {},
     },

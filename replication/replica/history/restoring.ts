@@ -16,9 +16,9 @@ import {
   destinationPathOf,
   findLocalReaders,
   hashFileOnDisk,
+  type OperationContext,
   type RestoreContext,
   type RestoreRequest,
-  type TaskContext,
 } from './rewinding.ts';
 
 export interface RestoreResult {
@@ -41,7 +41,7 @@ export interface RestoreResult {
 export const restoreVersions = async (
   restoreContext: RestoreContext,
   request: RestoreRequest,
-  context: TaskContext,
+  context: OperationContext,
 ): Promise<RestoreResult> => {
   const { clock, signal } = context;
   const { atMs, path } = request;
@@ -175,7 +175,7 @@ const requestDownloads = async (
   restoreContext: RestoreContext,
   files: readonly FileMetadata[],
   result: { readonly coming: string[]; readonly failed: { path: string; reason: string }[] },
-  { clock, signal }: TaskContext,
+  { clock, signal }: OperationContext,
 ): Promise<void> => {
   const { coordinator, downloads, peers, publishMissingBlobs } = restoreContext;
   const hasNoPeers = peers === undefined || peers.size === 0;

@@ -36,7 +36,7 @@ export interface RestoreContext
   readonly publishMissingBlobs?: () => void;
 }
 
-export interface TaskContext {
+export interface OperationContext {
   readonly clock: Clock;
   readonly signal: AbortSignal;
 }
@@ -148,7 +148,7 @@ const findShareCreationTime = async ({ records }: Replica, yielder: Yielder): Pr
 export const previewRestore = async (
   context: RestoreContext,
   request: RestoreRequest,
-  { clock, signal }: TaskContext,
+  { clock, signal }: OperationContext,
 ): Promise<RestorePreview> => {
   const { disk } = context;
   const yielder = new Yielder(clock, signal);

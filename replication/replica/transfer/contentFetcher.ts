@@ -57,24 +57,28 @@ export const mapInOrder = async <T>({
   endIndex,
   work,
 }: MapInOrderOptions<T>): Promise<void> => {
-  const tasks: Promise<T>[] = [];
+  const pendingResults: Promise<T>[] = [];
   try {
     let nextIndex = startIndex;
     for (let index = startIndex; index < endIndex(); index++) {
-      while (nextIndex < endIndex() && tasks.length < concurrency() && (nextIndex === startIndex || !shouldStop())) {
+      while (
+        nextIndex < endIndex() &&
+        pendingResults.length < concurrency() &&
+        (nextIndex === startIndex || !shouldStop())
+      ) {
         const result = work(nextIndex++);
         // Avoid an unhandled rejection while an earlier piece is awaited. The error is thrown below, when this piece is
         // awaited.
         result.catch(() => undefined);
-        tasks.push(result);
+        pendingResults.push(result);
       }
-      const oldestTask = tasks[0];
-      if (oldestTask === undefined) return;
-      await onResult(await oldestTask, index);
-      tasks.shift();
+      const oldestResult = pendingResults[0];
+      if (oldestResult === undefined) return;
+      await onResult(await oldestResult, index);
+      pendingResults.shift();
     }
   } finally {
-    await Promise.allSettled(tasks);
+    await Promise.allSettled(pendingResults);
   }
 };
 

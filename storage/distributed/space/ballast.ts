@@ -97,7 +97,7 @@ export class Ballast {
   }
 
   /**
-   * Halves the ballast, and runs one task at a time in the freed space. The other half stays reserved for deletions.
+   * Halves the ballast, and runs one operation at a time in the freed space. The other half stays reserved for deletions.
    * @throws BrokerError `full`
    */
   runWithHalfReserve(fullError: BrokerError, work: () => Promise<void>): Promise<void> {
