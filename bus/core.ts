@@ -33,7 +33,7 @@ import {
   traceparentOf,
 } from './codec.ts';
 import { InboundQueue } from './inbound.ts';
-import { Requester, randomToken } from './requester.ts';
+import { Requester, randomSubjectToken } from './requester.ts';
 import { Responder } from './responder.ts';
 import {
   actorPathToSubject,
@@ -329,7 +329,7 @@ export class BusCore implements Bus {
 }
 
 const serviceIdentity = ({ cluster, node, role, clock, random, service }: BusOptions) => ({
-  id: randomToken(random, serviceIdLength),
+  id: randomSubjectToken(random, serviceIdLength),
   version: service?.version ?? '0.0.0',
   description: service?.description ?? 'A node of an Isochron cluster.',
   // An application has no role, but must advertise `validator`, because discovery in versions 0.1 to 0.4 filters on it

@@ -96,7 +96,7 @@ export class Requester {
     this.#verbs = verbs;
     this.#validators = validators;
     this.#deadlines = new Deadlines(clock);
-    const token = randomToken(random, inboxTokenLength);
+    const token = randomSubjectToken(random, inboxTokenLength);
     this.#inbox = `${subjects.inbox}${token}.`;
     this.#failover = new FailoverRequests({
       validators,
@@ -275,8 +275,8 @@ const checkTimeout = (timeoutMs: number | undefined): number => {
 const alphabet = '0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz_-';
 const alphabetMask = 63;
 
-/** Returns a random token of `[A-Za-z0-9_-]`, with six bits of entropy per character. */
-export const randomToken = (random: BusRandom, length: number): string => {
+/** Returns a random subject token of `[A-Za-z0-9_-]`, with six bits of entropy per character. */
+export const randomSubjectToken = (random: BusRandom, length: number): string => {
   let token = '';
   for (const byte of random.bytes(length)) token += alphabet[byte & alphabetMask];
   return token;
