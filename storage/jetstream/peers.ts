@@ -2,7 +2,6 @@
  * Manages JetStream's peers: the servers that vote in its Raft groups and store its replicas. JetStream needs a quorum
  * of them, and a decommissioned server still counts until a user of the system account removes it.
  */
-import { jetstreamManager } from '@nats-io/jetstream';
 import type { NatsConnection } from 'nats';
 import { z } from 'zod';
 import { storeAccount } from '../../bus/nats/servers.ts';
@@ -20,7 +19,7 @@ export const peerIdOf = (server: string): string =>
   Array.from(sha256(utf8(server)).subarray(0, idLength), (byte) => base62Digits[byte % base62Digits.length]).join('');
 
 /** The servers that should hold a replica of one stream. */
-interface StreamReplicas {
+export interface StreamReplicas {
   readonly ids: ReadonlySet<string>;
   /** The last sequence number on each server that responded. */
   readonly lastSeqByPeer: ReadonlyMap<string, number>;
@@ -58,11 +57,11 @@ const responseSchema = z.object({
     .optional(),
 });
 
-const apiReplySchema = z.object({ error: z.object({ description: z.string() }).optional() });
+export const apiReplySchema = z.object({ error: z.object({ description: z.string() }).optional() });
 
 /** All servers count as having responded once no further response has arrived for this long. */
 const stallMs = 500;
-const timeoutMs = 5_000;
+export const timeoutMs = 5_000;
 
 /**
  * Returns the peer ids of a Raft group as one server sees it. A server omits itself from `replicas`, so it is added
@@ -118,80 +117,4 @@ export const removePeer = async (systemConnection: NatsConnection, id: string, p
   }
   const request = JSON.stringify({ peer: '', peer_id: id });
   await systemConnection.request('$JS.API.SERVER.REMOVE', request, { timeout: timeoutMs }).catch(() => undefined);
-};
-
-/**
- * Whether a replica has not started to catch up. This relies on what the peers themselves report, because the stream's
- * leader lists a new replica only after a delay.
- */
-const hasEmptyReplica = (lastSeqByPeer: StreamReplicas['lastSeqByPeer'], peerIds: Peers['ids']): boolean => {
-  const lastSeqs = [...(peerIds ?? [])].flatMap((id) => lastSeqByPeer.get(id) ?? []);
-  return lastSeqs.includes(0) && lastSeqs.some((seq) => seq > 0);
-};
-
-/** A replica that makes no progress moves to another server after this many attempts. */
-const attemptsPerReplica = 5;
-
-/**
- * Moves stream replicas off departing servers, one at a time. A new replica starts empty, and two empty replicas could
- * outvote the complete one, so each must catch up before the next step. A replica that the server reports as current
- * may still be empty.
- * @param storeConnection a connection to the JetStream account
- * @param departingServers the departing servers, by peer id
- * @param previousPeerSnapshot an earlier result of `findPeers`
- * @param replicas the replica count for streams that are on only one server
- * @param attempt the number of unsuccessful attempts so far
- * @returns the ids of the departing servers that are still needed
- */
-export const moveReplicas = async (
-  storeConnection: NatsConnection,
-  departingServers: ReadonlyMap<string, { readonly name: string }>,
-  { answering: respondingServers, ids: peerIds, streams }: Peers,
-  previousPeerSnapshot: Peers,
-  replicas: number,
-  attempt: number,
-): Promise<ReadonlySet<string>> => {
-  // Skip the API check, because a server that has missed its own removal may answer it first, with an error.
-  const manager = await jetstreamManager(storeConnection, { timeout: timeoutMs, checkAPI: false });
-  const onlineNames = new Map([...respondingServers].map((name) => [peerIdOf(name), name]));
-  /** Returns false if JetStream refused. A later attempt then repeats the request. */
-  const removeReplica = async (stream: string, peer: string | undefined): Promise<boolean> => {
-    const subject = `$JS.API.STREAM.PEER.REMOVE.${stream}`;
-    const reply = await storeConnection.request(subject, JSON.stringify({ peer }), { timeout: timeoutMs });
-    return apiReplySchema.parse(reply.json()).error === undefined;
-  };
-  const replicaIds = [...streams.values()].flatMap(({ ids }) => [...ids]);
-  const neededIds = new Set(replicaIds.filter((id) => departingServers.has(id)));
-  // All streams leave the same server, because JetStream may place a replacement on another departing server. Replicas
-  // could otherwise swap places forever. The servers take turns, in case one of them cannot be drained yet.
-  const departingIds = [...departingServers.keys()].filter((id) => peerIds?.has(id) || replicaIds.includes(id));
-  const nextToRemove = departingIds[Math.floor(attempt / attemptsPerReplica) % departingIds.length];
-  const isLastAttempt = attempt % attemptsPerReplica === attemptsPerReplica - 1;
-  const onlineDepartingIds = departingIds.filter((id) => onlineNames.has(id));
-  for (const [stream, { ids, lastSeqByPeer }] of streams) {
-    // An empty replica may have to be replaced, and a departing server may be the only place for its replacement.
-    const needsDepartingServer = onlineDepartingIds.length > 0 && hasEmptyReplica(lastSeqByPeer, peerIds);
-    if (needsDepartingServer) for (const id of onlineDepartingIds) neededIds.add(id);
-    if (nextToRemove === undefined || !(ids.has(nextToRemove) || needsDepartingServer)) continue;
-    const previousSeqs = previousPeerSnapshot.streams.get(stream)?.lastSeqByPeer;
-    const expectedSeq = Math.max(...(previousSeqs?.values() ?? [Number.POSITIVE_INFINITY]));
-    const otherReplicas = [...ids].filter((id) => id !== nextToRemove && onlineNames.has(id));
-    const isCaughtUp = (id: string): boolean => (lastSeqByPeer.get(id) ?? -1) >= expectedSeq;
-    const stalledReplica = otherReplicas.find(
-      (id) => !isCaughtUp(id) && lastSeqByPeer.get(id) === previousSeqs?.get(id),
-    );
-    // An unreachable replica may be empty, so a working one is not given up until it responds or has been replaced.
-    const mustWait = onlineNames.has(nextToRemove) && [...ids].some((id) => peerIds?.has(id) && !onlineNames.has(id));
-    const canMove = ids.has(nextToRemove) && !mustWait && otherReplicas.length > 0 && otherReplicas.every(isCaughtUp);
-    if (ids.size === 1) await manager.streams.update(stream, { num_replicas: replicas });
-    else if (canMove) await removeReplica(stream, departingServers.get(nextToRemove)?.name);
-    else if (stalledReplica !== undefined && [...ids].some(isCaughtUp) && isLastAttempt) {
-      const isRemoved = await removeReplica(stream, onlineNames.get(stalledReplica));
-      // In nats-server 2.9, a leader sometimes answers no catch-up requests until the next election. An incomplete
-      // replica could win that election, unless it is so new that its Raft log is still empty.
-      if (isRemoved && [...ids].every((id) => id === stalledReplica || isCaughtUp(id)))
-        await storeConnection.request(`$JS.API.STREAM.LEADER.STEPDOWN.${stream}`, '', { timeout: timeoutMs });
-    }
-  }
-  return neededIds;
 };

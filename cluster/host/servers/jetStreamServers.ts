@@ -15,7 +15,8 @@ import type { HealthCheck } from '../../../protocol/health.ts';
 import { highestAssignedRank } from '../../../protocol/membership/successor.ts';
 import type { Log } from '../../../runtime/world/world.ts';
 import type { LostStreams } from '../../../storage/jetstream/lostStreams.ts';
-import { findPeers, moveReplicas, type Peers, peerIdOf, removePeer } from '../../../storage/jetstream/peers.ts';
+import { moveReplicas } from '../../../storage/jetstream/moveReplicas.ts';
+import { findPeers, type Peers, peerIdOf, removePeer } from '../../../storage/jetstream/peers.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { Timeout } from '../../../timing/timeout.ts';
 import {

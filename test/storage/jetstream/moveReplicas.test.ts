@@ -1,6 +1,7 @@
 /** Tests that departing servers are drained wherever their replacement replicas go, and however those catch up. */
 import { expect, test } from 'vitest';
-import { moveReplicas, peerIdOf } from '../../../storage/jetstream/peers.ts';
+import { moveReplicas } from '../../../storage/jetstream/moveReplicas.ts';
+import { peerIdOf } from '../../../storage/jetstream/peers.ts';
 
 const names = ['old-1', 'old-2', 'new-1', 'new-2'];
 const departingServers = new Map(['old-1', 'old-2'].map((name) => [peerIdOf(name), { name }]));
