@@ -55,70 +55,93 @@ const isTransient = (error: unknown): boolean => isBrokerFailure(error, 'timeout
 const readWithRetries = <T>(clock: Clock, read: () => Promise<T>): Promise<T> =>
   retry(read, { clock, withinMs: readRetryTimeoutMs, isTransient });
 
-const copyStates = async (
+/**
+ * Returns a function that lists the copy of each definition. Every call adds the definitions that have appeared since
+ * the last one, and keeps the earlier copies, so that they can be updated.
+ */
+const createCopyLister = async (
   broker: Broker,
   cluster: string,
   clock: Clock,
-  { cut, spool = (data) => () => data, includes = () => true }: ReadItemsOptions,
-): Promise<readonly StateCopy[]> => {
+  { spool = (data) => () => data, includes = () => true }: ReadItemsOptions,
+): Promise<() => Promise<readonly StateCopy[]>> => {
   const copies = new Map<string, StateCopy>();
-  const createContext = (name: string, storedShardCount?: number) => ({
+  const contextOf = (name: string, storedShardCount?: number) => ({
     broker,
     clock,
     address: { cluster, name, shardCount: broker.shardCount, storedShardCount },
   });
+  const addKeyed = (name: string, layout: Parameters<typeof createKeyedCopy>[1], storedShardCount?: number): void => {
+    const id = `keyed ${name}`;
+    if (!copies.has(id)) copies.set(id, createKeyedCopy(contextOf(name, storedShardCount), layout, spool));
+  };
+  const addSingleton = (name: string): void => {
+    const id = `singleton ${name}`;
+    if (!copies.has(id)) copies.set(id, createSingletonCopy(contextOf(name)));
+  };
   const inboxPrefix = inboxStream({ cluster, name: '' });
   // A stream that is deleted during the copy must fail it, instead of leaving its actors out.
   const usedStreams = await readWithRetries(clock, () => listUsedStreams(broker, cluster, clock));
-  const addIfAbsent = (id: string, create: () => StateCopy) => copies.set(id, copies.get(id) ?? create());
-  const findDefinitions = async (): Promise<readonly StateCopy[]> => {
+
+  return async () => {
     const shardCounts = await commitLogDefinitions(broker, cluster, clock);
-    for (const name of [...shardCounts.keys()].sort())
-      addIfAbsent(`keyed ${name}`, () =>
-        createKeyedCopy(createContext(name, shardCounts.get(name)), 'commit-log', spool),
-      );
-    for (const stream of [...new Set([...(await broker.streamNames()), ...usedStreams])].sort()) {
+    for (const name of [...shardCounts.keys()].sort()) addKeyed(name, 'commit-log', shardCounts.get(name));
+    const streams = new Set([...(await broker.streamNames()), ...usedStreams]);
+    for (const stream of [...streams].sort()) {
       const oldStream = parseStreamName(cluster, stream);
-      if (oldStream?.kind === 'record')
-        addIfAbsent(`keyed ${oldStream.actor}`, () =>
-          createKeyedCopy(createContext(oldStream.actor), 'stream-per-shard', spool),
-        );
-      if (stream.startsWith(inboxPrefix))
-        addIfAbsent(stream, () => createSingletonCopy(createContext(stream.slice(inboxPrefix.length))));
+      if (oldStream?.kind === 'record') addKeyed(oldStream.actor, 'stream-per-shard');
+      if (stream.startsWith(inboxPrefix)) addSingleton(stream.slice(inboxPrefix.length));
     }
     return [...copies.values()].filter(({ address }) => includes(address.name));
   };
-  let heldCopies: readonly StateCopy[] = [];
-  let heldSinceMs: number | undefined;
+};
+
+/** Runs one pass over the states, and returns whether any has changed. If so, it reads the singletons' inboxes too. */
+const updateCopies = async (copies: readonly StateCopy[], clock: Clock): Promise<boolean> => {
+  let hasChanged = false;
+  await inParallel(copies, concurrentCopies, async ({ update }) => {
+    if (await readWithRetries(clock, update)) hasChanged = true;
+  });
+  if (!hasChanged) return false;
+  await inParallel(copies, concurrentCopies, async ({ readInbox }) => {
+    if (readInbox !== undefined) await readWithRetries(clock, readInbox);
+  });
+  return true;
+};
+
+/** Whether to stop trying for a point-in-time snapshot, after this many passes and this long with paused commits. */
+const isSnapshotFutile = (pausedPasses: number, pausedMs: number): boolean =>
+  pausedMs >= snapshotTimeoutMs ||
+  (pausedPasses >= snapshotMinimumEffort.passes && pausedMs >= snapshotMinimumEffort.ms);
+
+/** Copies all states. For a point-in-time snapshot, it repeats its pass until nothing has changed. */
+const copyStates = async (
+  broker: Broker,
+  cluster: string,
+  clock: Clock,
+  options: ReadItemsOptions,
+): Promise<readonly StateCopy[]> => {
+  const { cut } = options;
+  const listCopies = await createCopyLister(broker, cluster, clock, options);
+  let pausedCopies: readonly StateCopy[] = [];
+  let pausedSinceMs: number | undefined;
   try {
     for (let pass = 1; ; pass++) {
-      const stateCopies = await readWithRetries(clock, findDefinitions);
-      let hasChanged = false;
-      await inParallel(stateCopies, concurrentCopies, async (copy) => {
-        if (await readWithRetries(clock, copy.update)) hasChanged = true;
-      });
-      if (!hasChanged) return stateCopies;
-      await inParallel(
-        stateCopies,
-        concurrentCopies,
-        async ({ readInbox }) => readInbox && readWithRetries(clock, readInbox),
-      );
-      if (cut === undefined) return stateCopies;
+      const copies = await readWithRetries(clock, listCopies);
+      const hasChanged = await updateCopies(copies, clock);
+      if (!hasChanged || cut === undefined) return copies;
       if (pass < passesBeforePause) continue;
-      heldSinceMs ??= clock.elapsed();
-      const heldMs = clock.elapsed() - heldSinceMs;
-      if (
-        heldMs >= snapshotTimeoutMs ||
-        (pass >= passesBeforePause + snapshotMinimumEffort.passes && heldMs >= snapshotMinimumEffort.ms)
-      ) {
+
+      pausedSinceMs ??= clock.elapsed();
+      if (isSnapshotFutile(pass - passesBeforePause, clock.elapsed() - pausedSinceMs)) {
         cut.onMissed();
-        return stateCopies;
+        return copies;
       }
-      heldCopies = stateCopies;
-      for (const { address } of heldCopies) setCommitsPaused(broker, address, true);
+      pausedCopies = copies;
+      for (const { address } of pausedCopies) setCommitsPaused(broker, address, true);
     }
   } finally {
-    for (const { address } of heldCopies) setCommitsPaused(broker, address, false);
+    for (const { address } of pausedCopies) setCommitsPaused(broker, address, false);
   }
 };
 
