@@ -4,7 +4,7 @@
  * Each shard uses one pair of streams: commits are appended to a log stream, and checkpoints copy them to a record
  * stream. `storage/README.md` describes the design.
  */
-import { CommitHold } from '../distributed/commitHold.ts';
+import { CommitPause } from '../distributed/commitPause.ts';
 import { shardNumbersOf } from '../distributed/layout.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
 import type { Layout, ShardStore, ShardStoreOptions } from '../distributed/shardStore.ts';
@@ -28,7 +28,7 @@ export const commitLog = (
 ): Layout => {
   const { address } = context;
   const records = new LogReader(context);
-  const hold = new CommitHold(context);
+  const commitPause = new CommitPause(context);
   const pairs = new Map<number, StreamPair & { readonly erasure: StreamPairEraser }>();
   let stopExpiry: (() => void) | undefined;
   let isClosed = false;
@@ -64,13 +64,13 @@ export const commitLog = (
       await createStreams(context, shardStreamConfigs(address));
     },
     records,
-    hold,
+    commitPause,
     hungSubjects: shardNumbersOf(address).map((number) => shardNames(address, number).hung),
     openShard,
     close: async () => {
       isClosed = true;
       records.close();
-      hold.close();
+      commitPause.close();
       stopExpiry?.();
       await Promise.all(Array.from(pairs.values(), ({ erasure }) => erasure.close()));
     },

@@ -7,13 +7,13 @@
 import type { Clock } from '../../timing/clock.ts';
 import type { RecordChange, RecordSource, StoredRecord } from '../actorStorage.ts';
 import type { Stream } from '../broker.ts';
-import type { CommitHold } from './commitHold.ts';
+import type { CommitPause } from './commitPause.ts';
 import type { SpaceReserve } from './space/spaceReserve.ts';
 import type { FencedWriter, FencedWriterOptions } from './writer.ts';
 
 /** The stored data of one definition, as one process uses it. */
 export interface Layout {
-  readonly hold: CommitHold;
+  readonly commitPause: CommitPause;
   readonly records: RecordSource;
   /** For each shard, the subject on which a watchdog records a hung dispatch. */
   readonly hungSubjects: readonly string[];

@@ -13,7 +13,7 @@ import * as commitLogNames from '../commitLog/names.ts';
 import { commitLogDefinitions } from '../commitLog/registry.ts';
 import { retry } from '../retry.ts';
 import { Bucket } from './bucket.ts';
-import { setCommitsPaused } from './commitHold.ts';
+import { setCommitsPaused } from './commitPause.ts';
 import { type ActorAddress, actorsBucket, heartbeatSubject, parseStreamName, shardCountOf } from './layout.ts';
 import { findDataLosses } from './losses.ts';
 import { subscribeToCombinedHeartbeats } from './ownership/combinedHeartbeats.ts';

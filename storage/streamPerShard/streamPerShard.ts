@@ -8,7 +8,7 @@
 import { utf8 } from '../../protocol/bytes.ts';
 import type { CommitWaiter, RecordChange, StoredRecord } from '../actorStorage.ts';
 import type { NewMessage, StoredMessage, Stream } from '../broker.ts';
-import { CommitHold } from '../distributed/commitHold.ts';
+import { CommitPause } from '../distributed/commitPause.ts';
 import { StaleStreamGuard } from '../distributed/deposedLeader.ts';
 import {
   claimSubject,
@@ -55,7 +55,7 @@ const reservedFraction = 0.01;
 export const streamPerShard = (context: LayoutContext): Layout => {
   const { broker, address, clock, reporter, watermarks } = context;
   const records = new RecordReader(broker, address, clock, reporter, watermarks);
-  const hold = new CommitHold(context);
+  const commitPause = new CommitPause(context);
   return {
     createStreams: async () => {
       const configs = shardNumbersOf(address).map((number) => shardConfig(address, number));
@@ -65,7 +65,7 @@ export const streamPerShard = (context: LayoutContext): Layout => {
       );
     },
     records,
-    hold,
+    commitPause,
     hungSubjects: shardNumbersOf(address).map((number) => hangReportSubject(address, number)),
     openShard: async (options) => {
       const config = shardConfig(address, options.number);
@@ -76,7 +76,7 @@ export const streamPerShard = (context: LayoutContext): Layout => {
     },
     close: async () => {
       records.close();
-      hold.close();
+      commitPause.close();
     },
   };
 };

@@ -243,7 +243,7 @@ export class Shard implements Partition {
   commit(changes: readonly RecordChange[]): readonly Promise<void>[] {
     return changes.map((change) => {
       const { data, erases } = change;
-      const commit = () => this.#options.layout.hold.run(() => this.#store.commit(change));
+      const commit = () => this.#options.layout.commitPause.run(() => this.#store.commit(change));
       const bytes = expandPageChanges(change).reduce((sum, row) => sum + (row.data?.length ?? 0), 0);
       const isDeletion = data === undefined || erases;
       return this.#trackWrite(

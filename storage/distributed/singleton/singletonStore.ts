@@ -24,7 +24,7 @@ import {
 } from '../../broker.ts';
 import { consumeUntilAborted, retry } from '../../retry.ts';
 import { Bucket, type BucketEntry, escapeKeyPart } from '../bucket.ts';
-import { CommitHold } from '../commitHold.ts';
+import { CommitPause } from '../commitPause.ts';
 import { rereadIfOutdated } from '../deposedLeader.ts';
 import { type ActorAddress, actorsBucket } from '../layout.ts';
 import { Lease } from '../ownership/lease.ts';
@@ -102,7 +102,7 @@ export class SingletonStore {
   readonly #inbox: Stream;
   readonly #lease: Lease;
   readonly #trimmer: InboxTrimmer;
-  readonly #commitHold: CommitHold;
+  readonly #commitPause: CommitPause;
   readonly #processId: string;
   readonly #watermarks: Watermarks;
   /** The keys under which the watermarks of the inbox and the record are stored. */
@@ -153,7 +153,7 @@ export class SingletonStore {
       reporter: observer,
       operation: 'delete',
     });
-    this.#commitHold = new CommitHold(options);
+    this.#commitPause = new CommitPause(options);
     this.standIn = new SingletonStandIn(broker, address, this.#lease);
     this.#watcher = new SingletonWatcher(this.#bucket, options);
     this.#watcher.start();
@@ -344,7 +344,7 @@ export class SingletonStore {
     const claimedMs = clock.elapsed();
     return {
       record,
-      commit: async (next) => void (await this.#commitHold.run(() => commit(next))),
+      commit: async (next) => void (await this.#commitPause.run(() => commit(next))),
       clockAheadMs: () => Math.round(clock.now() - serverClock.now()),
       hungDispatch,
       clock,
@@ -445,7 +445,7 @@ export class SingletonStore {
   async close(): Promise<void> {
     this.#integrity.stop();
     this.#watcher.stop();
-    this.#commitHold.close();
+    this.#commitPause.close();
     this.#unsubscribeReconnect();
     this.standIn.close();
 

@@ -1,6 +1,6 @@
 /**
- * Lets a backup briefly pause (hold) the commits of a definition, in order to get a consistent snapshot. The backup
- * checks the snapshot's consistency itself, so a lost request or an expired hold only makes it retry.
+ * Lets a backup briefly pause the commits of a definition, in order to get a consistent snapshot. The backup
+ * checks the snapshot's consistency itself, so a lost request or an expired pause only makes it retry.
  */
 import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
@@ -15,12 +15,12 @@ const commitPauseMaxMs = 10_000;
 
 const commitPauseSubject = (address: ActorAddress): string => `${baseSubject(address)}.hold`;
 
-export const setCommitsPaused = (broker: Broker, address: ActorAddress, isHeld: boolean): void =>
-  broker.publish(commitPauseSubject(address), Uint8Array.of(Number(isHeld)));
+export const setCommitsPaused = (broker: Broker, address: ActorAddress, isPaused: boolean): void =>
+  broker.publish(commitPauseSubject(address), Uint8Array.of(Number(isPaused)));
 
-export class CommitHold {
+export class CommitPause {
   readonly #subscription: Subscription;
-  readonly #heldCommits: (() => void)[] = [];
+  readonly #waitingCommits: (() => void)[] = [];
   readonly #timeout: Timeout;
 
   constructor({
@@ -37,7 +37,7 @@ export class CommitHold {
 
   run<T>(commit: () => Promise<T>): Promise<T> {
     if (!this.#timeout.isPending) return commit();
-    return new Promise<void>((resolve) => this.#heldCommits.push(resolve)).then(commit);
+    return new Promise<void>((resolve) => this.#waitingCommits.push(resolve)).then(commit);
   }
 
   close(): void {
@@ -47,6 +47,6 @@ export class CommitHold {
 
   #release(): void {
     this.#timeout.cancel();
-    for (const resume of this.#heldCommits.splice(0)) resume();
+    for (const resume of this.#waitingCommits.splice(0)) resume();
   }
 }
