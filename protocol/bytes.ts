@@ -217,3 +217,14 @@ export const validateSenderMac = (mac: string): string | undefined => {
   if (/^0+$/.test(mac)) return 'only zeros';
   return (Number.parseInt(mac.slice(0, 2), 16) & 1) === 0 ? undefined : 'multicast';
 };
+
+/** Packs an array of zeros and ones, most significant bit first, and pads the last byte with zeros. */
+export const packBits = (bits: Uint8Array): Uint8Array => {
+  const packed = new Uint8Array(Math.ceil(bits.length / 8));
+  for (const [i, bit] of bits.entries()) packed[i >> 3] = (packed[i >> 3] ?? 0) | (bit << (7 - (i & 7)));
+  return packed;
+};
+
+/** Unpacks the first `count` bits. Missing bits are 0. */
+export const unpackBits = (packed: Uint8Array, count: number): Uint8Array =>
+  Uint8Array.from({ length: count }, (_, i) => ((packed[i >> 3] ?? 0) >> (7 - (i & 7))) & 1);

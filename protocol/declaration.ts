@@ -1,6 +1,5 @@
 /** Types and shared fields for declaring RPC methods (verbs), one-way messages (topics) and JSON events. */
 import { z } from 'zod';
-import type { MessageName } from './messages.ts';
 import type { Role } from './roles.ts';
 
 /** The declaration of an RPC method. */
@@ -29,12 +28,12 @@ export type RpcMethodTable = Readonly<Record<string, RpcMethodSpec>>;
 export type DeepReadonly<T> = unknown extends T ? T : { readonly [K in keyof T]: DeepReadonly<T[K]> };
 
 /** The declaration of a one-way message. */
-export interface TopicSpec {
+export interface TopicSpec<Message extends string = string> {
   readonly summary: string;
   /** `say` broadcasts the message, and `tell` sends it to one node. */
   readonly mode: 'say' | 'tell';
-  /** The wire message type. */
-  readonly radio: MessageName;
+  /** The name of the wire message in protocol/messages.ts. */
+  readonly radio: Message;
 }
 
 /** Topics keyed by `<concern>.<message>`. */

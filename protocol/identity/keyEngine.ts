@@ -2,9 +2,9 @@
  * Key engines let an application replace the derivation in `featureKeys.ts` with its own. Both ends of a link call the
  * engine with the same channel bits and must get the same keys.
  */
+import { unpackBits } from '../bytes.ts';
 import { equalBytes } from '../crypto.ts';
 import { errorText, IsochronError } from '../errors.ts';
-import { unpackBits } from '../radio/quantise.ts';
 import { type DeriveKeys, derivationVersion } from './featureKeys.ts';
 
 /** The keys that an engine returns, 32 bytes each. */

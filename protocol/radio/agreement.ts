@@ -11,7 +11,7 @@
  * replayed or reflected.
  */
 import { z } from 'zod';
-import { fromBase64, lengthPrefixed, toBase64, u32Bytes, utf8 } from '../bytes.ts';
+import { fromBase64, lengthPrefixed, packBits, toBase64, u32Bytes, unpackBits, utf8 } from '../bytes.ts';
 import { equalBytes, hkdfSha256, hmacSha256 } from '../crypto.ts';
 import { epochSchema, hex } from '../declaration.ts';
 import type { FeatureBits, KeyContext } from '../identity/featureKeys.ts';
@@ -30,11 +30,9 @@ import {
   applyMask,
   type Bits,
   featureBitsOf,
-  packBits,
   type QuantiserConfig,
   quantise,
   selectUsableSubcarriers,
-  unpackBits,
 } from './quantise.ts';
 
 /** Maximum number of windows that one agreement uses. */

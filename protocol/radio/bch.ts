@@ -23,8 +23,9 @@
  * secret can test guesses against the device's proof, although mismatched keys would reveal the same. Radios of
  * different makes must order and scale subcarriers identically.
  */
+import { unpackBits } from '../bytes.ts';
 import type { RandomBytes } from '../identity/identity.ts';
-import { type Bits, unpackBits } from './quantise.ts';
+import type { Bits } from './quantise.ts';
 
 /** Primitive polynomials of degree 3 to 10 (Lin & Costello, Table 2.7): bit i is the coefficient of xⁱ. */
 const polynomials = [0o13, 0o23, 0o45, 0o103, 0o211, 0o435, 0o1021, 0o2011] as const;

@@ -7,17 +7,11 @@
  * A window is a short period in which both ends measure the radio channel. Subcarriers are counted per
  * antenna pair. A mask marks the subcarriers that yielded a key bit (`quantise.ts`).
  */
-import { toHex } from '../bytes.ts';
+import { toHex, unpackBits } from '../bytes.ts';
 import { equalBytes, sha256 } from '../crypto.ts';
 import { BandwidthCheck } from './bandwidth.ts';
 import { type EntropyEstimate, entropyBitsMin, estimateEntropy, mostCommonValueEntropy } from './entropy.ts';
-import {
-  AgreementError,
-  type AgreementErrorCode,
-  type QuantiserConfig,
-  selectUsableSubcarriers,
-  unpackBits,
-} from './quantise.ts';
+import { AgreementError, type AgreementErrorCode, type QuantiserConfig, selectUsableSubcarriers } from './quantise.ts';
 
 /** The channel measurements of one time window, as the radio sampler reports them. */
 export interface MeasuredWindow {

@@ -7,6 +7,7 @@
  * With α = 0.8, the bits of simulated links were identical in all of 3,000 windows at 20 dB, and differed by at most
  * one bit in 99% of windows at 10 dB. With only one end's mask, 17% of the bits of real capture pairs differ.
  */
+import { packBits } from '../bytes.ts';
 import { type ErrorDetails, IsochronError } from '../errors.ts';
 import type { FeatureBits } from '../identity/featureKeys.ts';
 import type { FeatureConfig } from '../messages.ts';
@@ -83,17 +84,6 @@ export const quantise = (values: ArrayLike<number>, alpha: number): Quantised =>
 
 /** Returns the bits at the positions where `mask` is 1. */
 export const applyMask = (bits: Bits, mask: Bits): Bits => bits.filter((_, position) => mask[position] === 1);
-
-/** Packs bits, most significant first, and pads the last byte with zeros. */
-export const packBits = (bits: Bits): Uint8Array => {
-  const packed = new Uint8Array(Math.ceil(bits.length / 8));
-  for (const [i, bit] of bits.entries()) packed[i >> 3] = (packed[i >> 3] ?? 0) | (bit << (7 - (i & 7)));
-  return packed;
-};
-
-/** Unpacks the first `count` bits. Missing bits are 0. */
-export const unpackBits = (packed: Uint8Array, count: number): Bits =>
-  Uint8Array.from({ length: count }, (_, i) => ((packed[i >> 3] ?? 0) >> (7 - (i & 7))) & 1);
 
 /** A raw feature vector cannot be quantised. */
 class FeatureVectorError extends IsochronError {

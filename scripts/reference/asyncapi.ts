@@ -16,7 +16,7 @@ import {
   sendSchema,
   stateSchema,
 } from '../../protocol/keyed/messages.ts';
-import { messageTypes } from '../../protocol/messages.ts';
+import { type MessageName, messageTypes } from '../../protocol/messages.ts';
 import type { Role } from '../../protocol/roles.ts';
 import { exitReasonSchema, liveEnvelopeSchema, treeNodeSchema } from '../../protocol/supervisor/verbs.ts';
 import { topics } from '../../protocol/topics.ts';
@@ -185,7 +185,7 @@ const methodOperation = ([verb, spec]: readonly [string, RpcMethodSpec]): readon
   },
 ];
 
-const topicChannel = ([topic, spec]: readonly [string, TopicSpec]): readonly [string, JsonObject] => [
+const topicChannel = ([topic, spec]: readonly [string, TopicSpec<MessageName>]): readonly [string, JsonObject] => [
   `${spec.mode}.${topic}`,
   {
     address:
@@ -295,7 +295,7 @@ const keyedOperations: readonly (readonly [string, JsonObject])[] = [
 ];
 
 const allMethods = Object.entries<RpcMethodSpec>(verbs);
-const allTopics = Object.entries<TopicSpec>(topics);
+const allTopics = Object.entries<TopicSpec<MessageName>>(topics);
 
 const channels = (): JsonObject =>
   Object.fromEntries([

@@ -2,7 +2,7 @@
 
 import { type ChannelEnd, createChannel, type SimulatedChannel } from '../../../hardware/channel.ts';
 import { amplitudesOf } from '../../../hardware/index.ts';
-import { toHex, u32Bytes } from '../../../protocol/bytes.ts';
+import { packBits, toHex, u32Bytes, unpackBits } from '../../../protocol/bytes.ts';
 import { sha256 } from '../../../protocol/crypto.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { deriveFeatureKeys, type FeatureBits } from '../../../protocol/identity/featureKeys.ts';
@@ -21,11 +21,9 @@ import { estimateEntropy } from '../../../protocol/radio/entropy.ts';
 import { computeLinkVector, type LinkVector, type MeasuredWindow } from '../../../protocol/radio/history.ts';
 import {
   applyMask,
-  packBits,
   type QuantiserConfig,
   quantise,
   selectUsableSubcarriers,
-  unpackBits,
 } from '../../../protocol/radio/quantise.ts';
 
 export const config: QuantiserConfig = {
