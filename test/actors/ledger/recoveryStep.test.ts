@@ -1,5 +1,5 @@
 /** What an administrator is told to do, when exactly one validator reports something different from the others. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { nextRecoveryStep, type RecoveryStep } from '../../../actors/ledger/recoveryStep.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
@@ -75,6 +75,12 @@ test.each<[Change, RegExp]>([
 ])('a validator that reports %o is waited for', async (change, reason) => {
   const { step } = await stepWith(only('validator-3', change));
   expect(step).toEqual({ type: 'wait', reason: expect.stringMatching(reason) });
+});
+
+test('a programming error is not mistaken for a validator that is down', async () => {
+  const { bus } = new TestNode('device-1').world;
+  vi.spyOn(bus, 'ask').mockRejectedValue(new TypeError('a bug'));
+  await expect(nextRecoveryStep(bus, firstSnapshot)).rejects.toThrow('a bug');
 });
 
 test('a validator of an earlier release makes the recovery fail', async () => {

@@ -74,12 +74,13 @@ describe('a reply', () => {
   });
 
   test.each([
-    ['it is not a validator', sign(replyOf(initial, { validator: device.name }))],
-    ['it is not a validator', sign(replyOf(initial, { validator: 'stranger' }))],
-    ['it has an outdated token key', sign(replyOf(initial, { groupKeys: ['other', ...initial.reply.groupKeys] }))],
-    ['its signature is invalid', sign(replyOf(initial, { validator: second.name }))],
-    ['its signature is invalid', sign(replyOf(initial), 'other')],
-  ])('is ignored if %s', async (reason, reply) => {
+    ['it is not a validator', { validator: device.name }, 'lab'],
+    ['it is not a validator', { validator: 'stranger' }, 'lab'],
+    ['it has an outdated token key', { groupKeys: ['other', ...initial.reply.groupKeys] }, 'lab'],
+    ['its signature is invalid', { validator: second.name }, 'lab'],
+    ['its signature is invalid', {}, 'other'],
+  ])('is ignored if %s', async (reason, change, cluster) => {
+    const reply = sign(replyOf(initial, change), cluster);
     await expect(setUp().receive(initial, reply)).rejects.toMatchObject(ignored(reason));
   });
 

@@ -88,12 +88,14 @@ test('a new log points to a checkpoint marker after all records, and both have w
     }
   }));
 
-test('a pending erasure moves to the new shard or stays with its own, and the due index is emptied', () =>
+test('a pending erasure reaches its new shard despite a crash, and the due index is emptied', () =>
   onMemoryBroker(4, async (network) => {
     const { recordsOf, reshardTo } = await prepare(network);
     const duePage = `${namesOf(2).duePagePrefix}9`;
     for (const shard of [1, 2]) recordsOf(shard).append({ subject: namesOf(shard).erasure, data: utf8(`of ${shard}`) });
     recordsOf(2).append({ subject: duePage, data: utf8('keys of actors') });
+    const crashAtHandover: AppendHook = ({ subject }) => subject === namesOf(0).erasure && crash();
+    await expect(reshardTo(2, crashAtHandover)).rejects.toThrow('killed');
     await reshardTo(2);
     const markers = [0, 1, 2, 3].map((shard) => textOf(recordsOf(shard).last(namesOf(shard).erasure)?.data));
     expect(markers).toEqual(['of 2', 'of 1', undefined, undefined]);

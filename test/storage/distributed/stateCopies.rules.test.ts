@@ -117,9 +117,10 @@ describe('a singleton', () => {
 
   test('is copied with exactly the events that its state does not reflect', () =>
     onMemoryBroker(1, async (network) => {
-      const { store, send, read } = await startCopy(network);
+      const { copy, store, send, read } = await startCopy(network);
       const handled = await send('first', { id: 'one' });
       expect(await read()).toEqual({ entries: {}, inbox: [['first', 'one']] });
+      expect(await copy.update()).toBe(false);
       await send('second');
       await store(recordOf(handled));
       expect(await read()).toEqual({ entries: { state: [handled] }, inbox: [['second', '']] });

@@ -1,7 +1,11 @@
 /** What the last step of a compaction may delete, and when a compaction is requested. */
 import { expect, test, vi } from 'vitest';
 import { BrokerError } from '../../../../storage/broker.ts';
-import { dropTombstones, TombstoneCounter } from '../../../../storage/distributed/space/tombstones.ts';
+import {
+  dropTombstones,
+  TombstoneCounter,
+  tombstoneHeaders,
+} from '../../../../storage/distributed/space/tombstones.ts';
 import { delay } from '../../../../timing/waiting.ts';
 import { onStagedStream, type StagedStream } from '../../../support/durable/stagedStream.ts';
 
@@ -13,6 +17,10 @@ const fill = ({ put }: StagedStream, during = () => {}) => {
 };
 const subjectsOf = ({ log }: StagedStream) => Object.keys(log.state('>').subjects).sort();
 const notMoved = { kind: 'unavailable', message: 'the compaction has not moved all older messages' };
+
+test('a tombstone keeps its stored header', () => {
+  expect(tombstoneHeaders).toEqual({ 'Isochron-Deleted': 'true' });
+});
 
 test('old tombstones are purged, and everything from the end of the filler stays', () =>
   onStagedStream(async (staged) => {

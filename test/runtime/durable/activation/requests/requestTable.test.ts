@@ -28,14 +28,15 @@ test.each([
 test('callers that use the same id each get their own outcome and reply', () => {
   const table = new RequestTable();
   table.add(senderOf('x', ann), true, { fingerprint: 1, reply: replyOf(1, 2) });
-  expect([table.outcomeOf(senderOf('x', bob)), table.detailsOf(senderOf('x', bob))]).toEqual([undefined, {}]);
+  expect([table.outcomeOf(senderOf('x', bob)), table.detailsOf(senderOf('x', bob))]).toStrictEqual([undefined, {}]);
+  expect(table.outcomeOf(senderOf('x', undefined))).toBe(true);
   table.add(senderOf('x', bob), false, { fingerprint: 2, reply: replyOf(2, 3) });
-  table.add(local('x'), 'crashed');
+  table.add(local('x'), 'crashed', { fingerprint: 3 });
   const senders = [senderOf('x', ann), senderOf('x', bob), local('x')];
   expect(senders.map((sender) => [table.outcomeOf(sender), table.detailsOf(sender)])).toEqual([
     [true, { fingerprint: 1, reply: replyOf(1, 2) }],
     [false, { fingerprint: 2, reply: replyOf(2, 3) }],
-    ['crashed', {}],
+    ['crashed', { fingerprint: 3 }],
   ]);
 });
 
@@ -61,7 +62,8 @@ test('a reply expires as soon as its first byte is dropped, and its outcome stay
   table.add(local('large'), true, { reply: replyOf(2, repliesBytesMax - 10) });
   expect(table.detailsOf(local('old')).reply).toEqual(replyOf(1, 10));
   table.add(local('new'), true, { reply: replyOf(3) });
-  expect(table.detailsOf(local('old'))).toEqual({ fingerprint: 5, reply: expiredReply });
+  expect(table.detailsOf(local('old')).fingerprint).toBe(5);
+  expect(table.detailsOf(local('old')).reply).toBe(expiredReply);
   expect([table.outcomeOf(local('old')), table.detailsOf(local('new')).reply]).toEqual([true, replyOf(3)]);
 });
 
@@ -80,7 +82,7 @@ test('a reply leaves the table with its row, even after a reload', () => {
 });
 
 test.each([
-  ['many rows', 30, 1, [0]],
+  ['many rows', 400, 1, [0, 1]],
   ['a long reply', 1, 600, [4]],
   ['few rows with short replies', 2, 1, []],
 ])('with %s, only a long tail moves to a page', (_, rowCount, replyBytes, slots) => {

@@ -1,0 +1,115 @@
+/** A fenced writer's reads, computed writes and reports, with another writer acting between two of its steps. */
+import { describe, expect, test, vi } from 'vitest';
+import { utf8 } from '../../../protocol/bytes.ts';
+import { BrokerError } from '../../../storage/broker.ts';
+import { AckReceiver } from '../../../storage/distributed/acks.ts';
+import { FencedWriter, type FencedWriterOptions } from '../../../storage/distributed/writer.ts';
+import { onStagedStream, type StagedStream } from '../../support/durable/stagedStream.ts';
+
+const message = { subject: 'test.a', data: utf8('state') };
+const fenced = { code: 'LEASE_LOST' };
+
+const openWriter = ({ stream, clock }: StagedStream, options: Partial<FencedWriterOptions> = {}) => {
+  const reporter = { failed: vi.fn(), succeeded: vi.fn() };
+  const settings = { stream, clock, reporter, id: 'w', name: 'log', mayWrite: () => true, ...options };
+  return { reporter, writer: new FencedWriter(settings, 0) };
+};
+
+describe.each([
+  ['a stream', {}],
+  ['a subject', { subject: message.subject }],
+])('the writer of %s', (_, scope) => {
+  test("finds a successor's write by a read, even if a lagging replica answers first", () =>
+    onStagedStream(async (staged) => {
+      const { writer } = openWriter(staged, scope);
+      await writer.write(message);
+      await writer.checkNotFenced();
+      staged.lagFor(1);
+      staged.put(message.subject, 'of the successor');
+      await expect(writer.checkNotFenced()).rejects.toMatchObject(fenced);
+    }));
+
+  test('is fenced if its last write has been removed and replaced by nothing', () =>
+    onStagedStream(async (staged) => {
+      const { writer } = openWriter(staged, scope);
+      await writer.write(message);
+      staged.log.remove(staged.put(message.subject, 'of the successor'));
+      await expect(writer.write(message)).rejects.toMatchObject(fenced);
+      expect(staged.log.state().messages).toBe(0);
+    }));
+
+  test('does not mistake its previous write, or that of a successor, for one whose reply was lost', () =>
+    onStagedStream(async (staged) => {
+      const { writer, reporter } = openWriter(staged, scope);
+      await writer.write({ ...message, headers: { own: 'header' } });
+      expect(staged.log.get(1)?.headers()).toEqual({ own: 'header', 'Isochron-Write': 'w.1' });
+      const timeout = new BrokerError('timeout', 'timeout');
+      vi.spyOn(staged.stream, 'append').mockImplementationOnce(async () => {
+        staged.put(message.subject, 'copied', { 'Isochron-Write': 'w.1' });
+        throw timeout;
+      });
+      await expect(writer.write(message)).rejects.toMatchObject(fenced);
+      expect([reporter.succeeded.mock.calls, reporter.failed.mock.calls]).toEqual([[['write']], [['write', timeout]]]);
+    }));
+});
+
+test('the writer of a subject is not fenced by other subjects, but by the removal of its own', () =>
+  onStagedStream(async (staged) => {
+    const { writer } = openWriter(staged, { subject: message.subject });
+    const seq = await writer.write(message);
+    staged.put('test.other', 'unrelated');
+    await writer.checkNotFenced();
+    staged.log.remove(seq);
+    await expect(writer.checkNotFenced()).rejects.toMatchObject(fenced);
+  }));
+
+test('a computed write sees all earlier writes, and may turn out to be unnecessary', () =>
+  onStagedStream(async (staged) => {
+    const { writer } = openWriter(staged);
+    const ifFirstIsStored = async () => (writer.lastSeq === 1 ? message : undefined);
+    const writes = [
+      writer.write(message),
+      writer.writeComputed(ifFirstIsStored),
+      writer.writeComputed(ifFirstIsStored),
+    ];
+    expect(await Promise.all(writes)).toEqual([1, 2, undefined]);
+  }));
+
+test('a writer that was ended writes nothing', () =>
+  onStagedStream(async (staged) => {
+    const { writer } = openWriter(staged);
+    writer.end();
+    await expect(writer.write(message)).rejects.toMatchObject(fenced);
+    expect(staged.log.state().lastSeq).toBe(0);
+  }));
+
+test('a refusal does not end the writer, and a conflict ends it without being reported as a failure', () =>
+  onStagedStream(async (staged) => {
+    const { writer, reporter } = openWriter(staged);
+    vi.spyOn(staged.stream, 'append').mockRejectedValueOnce(new BrokerError('overflow', 'too many messages'));
+    await expect(writer.write(message)).rejects.toMatchObject({ kind: 'overflow' });
+    staged.put(message.subject, 'of the successor');
+    await expect(writer.write(message)).rejects.toMatchObject(fenced);
+    expect(reporter.failed).not.toHaveBeenCalled();
+  }));
+
+test('a deleted stream ends the writer, instead of being retried', () =>
+  onStagedStream(async (staged) => {
+    const { writer } = openWriter(staged);
+    staged.server.streams.delete('test');
+    await expect(writer.write(message)).rejects.toMatchObject({ ...fenced, cause: { kind: 'missing' } });
+  }));
+
+test('only a waiter in another process shares the acknowledgement of a write', () =>
+  onStagedStream(async (staged) => {
+    const sharedAcks = { acks: new AckReceiver(staged.broker, 'base', 'owner', staged.clock), processId: 'owner' };
+    const onSent = vi.fn();
+    const { writer } = openWriter(staged, { sharedAcks });
+    for (const processId of [undefined, 'owner', 'sender'])
+      await writer.write(message, processId === undefined ? undefined : { processId, onSent });
+    await openWriter(staged, { subject: 'test.b' }).writer.write(
+      { ...message, subject: 'test.b' },
+      { processId: 'sender', onSent },
+    );
+    expect(onSent.mock.calls).toEqual([['owner.sender.w-3']]);
+  }));
