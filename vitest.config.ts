@@ -29,7 +29,10 @@ const alias = process.env.XSTATE === undefined ? {} : { xstate: process.env.XSTA
 
 /** Small files that take long to run. Without recorded durations, Vitest orders files by size and starts these late. */
 const slowTestFilePattern =
-  /\/(chaos|erasure|keyed|manual|members|quickStart|keyed\.takeover|servers|tour)\.integration\.|actors\.simulation\./;
+  /\/(chaos|erasure|keyed|manual|members|quickStart|keyed\.takeover|servers|tour)\.integration\.|actors\.simulation\.|\/long\/(actorCrashes|deliveryLiveness|manual|otp)\./;
+
+/** These long tests must keep up with real time, so no other test runs beside them. */
+const realTimeTests = 'test/long/{gnuRadio,rollingDeploy,singleton}.test.ts';
 
 /** This test counts heap objects, which takes ten times as long after other files have run in the same worker. */
 const heapTestPattern = /\/dynamicChildren\.test\.ts$/;
@@ -98,9 +101,15 @@ export default defineConfig(async ({ mode }) => {
           sequence: { groupOrder: 2 },
         }),
         project('long', 'test/long/**/*.test.ts', longTimeoutMs, {
+          exclude: [realTimeTests],
+          isolate: true,
+          maxWorkers: 2,
+          sequence: { groupOrder: 3 },
+        }),
+        project('long-alone', realTimeTests, longTimeoutMs, {
           isolate: true,
           fileParallelism: false,
-          sequence: { groupOrder: 3 },
+          sequence: { groupOrder: 4 },
         }),
       ],
     },

@@ -12,7 +12,7 @@ test('three nodes that start together elect a leader and synchronise with its be
   expect(cluster.nodes.filter((node) => cluster.isSynchronized(node))).toEqual(cluster.nodes);
 });
 
-// test/long/soak.test.ts runs this for a whole day.
+// test/long/soak.test.ts runs this for hours.
 test(`20 minutes of loss, jitter, partitions and crashes violate no invariant (seed ${seed})`, {
   tags: 'slow',
 }, async () => {

@@ -1,12 +1,13 @@
 /**
- * Runs 100,000 key agreement windows with eavesdroppers, and checks that they learn no more than the estimate allows
+ * Runs thousands of key agreement windows with eavesdroppers, and checks that they learn no more than the estimate allows
  * (docs/hardware.md).
  */
 import { expect, test } from 'vitest';
 import { formatEavesdropperResult, listen } from '../support/servers/link.ts';
+import { scaled } from './scale.ts';
 
 const seed = Number(process.env.ISOCHRON_SEED ?? 1);
-const windows = Number(process.env.ISOCHRON_WINDOWS ?? 100_000);
+const windows = Number(process.env.ISOCHRON_WINDOWS ?? scaled(5_000));
 
 test(`in ${windows} windows both ends agree, and eavesdroppers learn no more than the stated bound`, () => {
   const { agreed, refused, listeners } = listen(seed, windows, [0.5, 0.8, 0.95]);

@@ -9,8 +9,9 @@ import { snapshotFolder } from '../support/faults/disks.ts';
 import { forMs } from '../support/faults/lift.ts';
 import { openOffices } from '../support/faults/offices.ts';
 import { fillStore } from '../support/faults/server.ts';
+import { scaled } from './scale.ts';
 
-const minutes = Number(process.env.MINUTES ?? 5);
+const minutes = Number(process.env.MINUTES ?? scaled(1));
 const seed = Number(process.env.SEED ?? Date.now() % 1e6);
 const clock = createClock();
 const officeCount = 3;

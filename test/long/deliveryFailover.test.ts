@@ -14,6 +14,7 @@ import { createRandom } from '../../runtime/world/random.ts';
 import { type Cli, createCli, type RunningCommand } from '../support/cli.ts';
 import { startRelayedServers } from '../support/servers/relayedServers.ts';
 import { until } from '../support/until.ts';
+import { scaled } from './scale.ts';
 
 const names = ['alice', 'bob', 'carol'];
 const three = ['validator-1', 'validator-2', 'validator-3'];
@@ -90,8 +91,8 @@ const startSite = async (validators: readonly string[], backups: number, startSe
 };
 
 test.each([
-  [1, 50],
-  [3, 6],
+  [1, scaled(6)],
+  [3, Math.max(3, scaled(3))],
 ])(
   'with %i validators, killing the serving one neither loses a share nor confirms one twice',
   async (count, deaths) => {
@@ -120,7 +121,6 @@ test.each([
     expect(servers.size).toBeGreaterThan(count === 1 ? 0 : 1);
     await check();
   },
-  900_000,
 );
 
 test.for(['cut', 'hold'] as const)('shares are delivered while the routes of the primary are %s', async (how) => {

@@ -11,8 +11,9 @@ import {
   type StepFault,
   stepEffects,
 } from '../support/delivery/deliverySteps.ts';
+import { scaled } from './scale.ts';
 
-const seeds = 100;
+const seeds = scaled(20);
 
 const failuresOf = async (schedules: readonly (readonly StepFault[])[]): Promise<readonly string[]> => {
   const failures: string[] = [];

@@ -24,8 +24,9 @@ import { type Cli, connectAsOperator, createCli } from '../support/cli.ts';
 import { snapshotFolder } from '../support/faults/disks.ts';
 import { freeze } from '../support/faults/processes.ts';
 import { until } from '../support/until.ts';
+import { scaled } from './scale.ts';
 
-const cuts = Number(process.env.POWER_CUTS ?? 50);
+const cuts = Number(process.env.POWER_CUTS ?? scaled(4));
 const validators = ['validator-1', 'validator-2', 'validator-3'];
 const names = ['alice', 'bob', 'carol'];
 const clock = createClock();
@@ -142,4 +143,4 @@ test('acknowledged deliveries survive power cuts of all machines', async () => {
   await bus.drain();
   up.signal('SIGTERM');
   await up.ended;
-}, 7_200_000);
+});

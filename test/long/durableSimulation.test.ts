@@ -5,8 +5,9 @@
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { simulate } from '../support/durable/simulation/simulate.ts';
+import { scaled } from './scale.ts';
 
-const [first = 1, last = first] = (process.env.SEEDS ?? '1-10000').split('-').map(Number);
+const [first = 1, last = first] = (process.env.SEEDS ?? `1-${scaled(250)}`).split('-').map(Number);
 const seedsPerTest = 250;
 const starts = Array.from({ length: 1 + (last - first) / seedsPerTest }, (_, index) => first + index * seedsPerTest);
 

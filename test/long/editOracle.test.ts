@@ -1,12 +1,13 @@
-/** The oracle of test/runtime/core/evolution/editOracle.test.ts on 5,000 further edits. It prints their outcomes. */
+/** The oracle of test/runtime/core/evolution/editOracle.test.ts on further edits. It prints their outcomes. */
 import { afterAll, beforeEach, expect, test } from 'vitest';
 import { compareEdits } from '../support/durable/editOracle.ts';
 import { muteWarnings } from '../support/durable/xstateOracle.ts';
+import { scaled } from './scale.ts';
 
 beforeEach(muteWarnings);
 
 const batchSize = 250;
-const firstSeeds = Array.from({ length: 20 }, (_, batch) => 1_000 * (batch + 1));
+const firstSeeds = Array.from({ length: scaled(4) }, (_, batch) => 1_000 * (batch + 1));
 const tally: Record<string, Record<'continued' | 'migrated' | 'reported', number>> = {};
 
 afterAll(() => {

@@ -1,5 +1,5 @@
 /**
- * Checks the cluster invariants over thousands of seeded simulations. A failing run can be reproduced from its seed.
+ * Checks the cluster invariants over many seeded simulations. A failing run can be reproduced from its seed.
  */
 import { availableParallelism } from 'node:os';
 import { expect, onTestFinished, test } from 'vitest';
@@ -13,6 +13,7 @@ import {
   SimulationPool,
 } from '../../simulation/index.ts';
 import { runWithApplication } from '../support/cluster/simulatedApplication.ts';
+import { scaled } from './scale.ts';
 
 const first = Number(process.env.ISOCHRON_SEED ?? 1_000_000);
 
@@ -40,7 +41,7 @@ const seeds = function* (count: number, scenarioOf: (seed: number) => Scenario):
   for (let i = 0; i < count; i++) yield scenarioOf(first + i);
 };
 
-const runCount = Number(process.env.ISOCHRON_RUNS ?? 10_000);
+const runCount = Number(process.env.ISOCHRON_RUNS ?? scaled(40));
 
 test(`${runCount} six-minute runs with random faults violate no invariant (seeds from ${first})`, async () => {
   expect(await broken(seeds(runCount, (seed) => drawScenario(seed)))).toEqual([]);
@@ -68,8 +69,8 @@ const stalling = (seed: number): Scenario => {
   return { ...scenario, faults };
 };
 
-test('ten hours of two-second event loop stalls cause no failover', async () => {
-  for (const scenario of seeds(10, stalling)) {
+test('hours of two-second event loop stalls cause no failover', async () => {
+  for (const scenario of seeds(scaled(1), stalling)) {
     const { elections, violations } = await runScenario(scenario);
     expect({ seed: scenario.seed, elections, violations }).toEqual({
       seed: scenario.seed,

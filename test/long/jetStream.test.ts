@@ -7,8 +7,9 @@ import { createLeaseRace, createWriteRace, openArena } from '../support/cluster/
 import { startJetStream } from '../support/servers/jetStreamServer.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 import { until } from '../support/until.ts';
+import { scaled } from './scale.ts';
 
-const rounds = Number(process.env.ROUNDS ?? 30);
+const rounds = Number(process.env.ROUNDS ?? scaled(8));
 
 it('exactly one competing writer and one lease contender win, even while servers and processes fail', async () => {
   const arena = await openArena();

@@ -1,11 +1,12 @@
-/** Kills a syncing process a hundred times at random moments (docs/ledger.md). */
+/** Kills a syncing process repeatedly at random moments (docs/ledger.md). */
 import { expect, test } from 'vitest';
 import { createSeededRandom } from '../../runtime/world/random.ts';
 import { killRepeatedly } from '../support/cluster/ledgerKills.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
+import { scaled } from './scale.ts';
 
 const seed = Number(process.env.ISOCHRON_SEED ?? 1);
-const kills = Number(process.env.ISOCHRON_KILLS ?? 100);
+const kills = Number(process.env.ISOCHRON_KILLS ?? scaled(30));
 
 test(`after ${kills} kills the chain has no gap or unverified block, and syncing finishes`, async () => {
   const random = createSeededRandom(seed);

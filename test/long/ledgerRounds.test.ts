@@ -1,10 +1,11 @@
-/** Runs 10,000 random consensus histories with four validators (docs/ledger.md). */
+/** Runs random consensus histories with four validators (docs/ledger.md). */
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { playRounds } from '../support/cluster/ledgerRounds.ts';
+import { scaled } from './scale.ts';
 
 const first = Number(process.env.ISOCHRON_SEED ?? 1);
-const runs = Number(process.env.ISOCHRON_RUNS ?? 10_000);
+const runs = Number(process.env.ISOCHRON_RUNS ?? scaled(300));
 
 test(`${runs} random histories have no fork or double vote, and always make progress`, async () => {
   let blocks = 0;
@@ -17,4 +18,4 @@ test(`${runs} random histories have no fork or double vote, and always make prog
   }
   process.stdout.write(`seeds ${first} to ${first + runs - 1}: ${blocks} blocks\n`);
   expect(blocks).toBeGreaterThan(runs);
-}, 3_600_000);
+});

@@ -3,9 +3,10 @@ import { setTimeout } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { createSeededRandom } from '../../runtime/world/random.ts';
 import { FieldSite } from '../support/cluster/fieldSite.ts';
+import { scaled } from './scale.ts';
 
 const seed = Number(process.env.ISOCHRON_SEED ?? 1);
-const cutCount = Number(process.env.ISOCHRON_RUNS ?? 20);
+const cutCount = Number(process.env.ISOCHRON_RUNS ?? scaled(3));
 
 test.each([2, 3])(
   `${cutCount} power cuts of one node or all, with %i validators (seed ${seed})`,

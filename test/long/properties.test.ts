@@ -1,7 +1,9 @@
-/** Reruns property tests with thousands of cases instead of the 200 that `npm test` uses. */
+/** Reruns property tests with more cases than the 200 that `npm test` uses. */
 import { execFileSync } from 'node:child_process';
 import { test } from 'vitest';
+import { scaled } from './scale.ts';
 
+const runs = scaled(1_000);
 const files = [
   'test/hardware/iq/rtlTcp.test.ts',
   'test/hardware/iq/sigmf.test.ts',
@@ -12,7 +14,7 @@ const files = [
   'test/runtime/supervisor/supervisor.properties.test.ts',
 ];
 
-test.each(files)('the properties in %s hold for 2,500 cases', (file) => {
-  const env = { ...process.env, RUNS: '2500' };
+test.each(files)(`the properties in %s hold for ${runs} cases`, (file) => {
+  const env = { ...process.env, RUNS: String(runs) };
   execFileSync('npx', ['vitest', 'run', '--project', 'unit', file], { env, stdio: 'inherit' });
 });

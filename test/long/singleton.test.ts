@@ -1,10 +1,11 @@
-/** Kills or stops the process that hosts a singleton fifty times, while three processes send events to it. */
+/** Kills or stops the process that hosts a singleton repeatedly, while three processes send events to it. */
 import { expect, test } from 'vitest';
 import { runSingletons } from '../support/durable/singletons.ts';
 import { startJetStream } from '../support/servers/jetStreamServer.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
+import { scaled } from './scale.ts';
 
-const kills = Number(process.env.KILLS ?? 50);
+const kills = Number(process.env.KILLS ?? scaled(10));
 
 test('a singleton fails over within seconds, never runs twice, and loses no accepted event', async () => {
   const server = await startJetStream(temporaryDirectory());

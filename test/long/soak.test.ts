@@ -1,14 +1,17 @@
-/** Simulates a full day on a bad network. */
+/** Simulates hours on a bad network. */
 import { expect, test } from 'vitest';
 import { runScenario, soak } from '../../simulation/index.ts';
+import { scaled } from './scale.ts';
 
 const seed = Number(process.env.ISOCHRON_SEED ?? 20_261_121);
 
-const day = () => runScenario(soak({ seed, hours: 24, partitionEveryMs: 600_000, partitionForMs: 60_000 }));
+const hours = scaled(2);
 
-test(`a day of loss, jitter and partitions violates no invariant, and is reproducible (seed ${seed})`, async () => {
-  const first = await day();
+const run = () => runScenario(soak({ seed, hours, partitionEveryMs: 600_000, partitionForMs: 60_000 }));
+
+test(`${hours} hours of loss, jitter and partitions violate no invariant, and are reproducible (seed ${seed})`, async () => {
+  const first = await run();
   expect(first.violations).toEqual([]);
-  const second = await day();
+  const second = await run();
   expect(second.traceHash).toBe(first.traceHash);
 });

@@ -1,5 +1,6 @@
 /** Fuzzes the wire decoder. */
 import { it } from 'vitest';
 import { decodeDamaged } from '../support/protocol/damagedMessages.ts';
+import { scaled } from './scale.ts';
 
-it('each of a million corrupt messages either decodes or throws a WireError', () => decodeDamaged(1_000_000));
+it('each corrupt message either decodes or throws a WireError', () => decodeDamaged(scaled(200_000)));

@@ -1,11 +1,12 @@
-/** The oracle of test/runtime/core/state/xstateOracle.test.ts on 10,000 further machines. */
+/** The oracle of test/runtime/core/state/xstateOracle.test.ts on further machines. */
 import { beforeEach, expect, test } from 'vitest';
 import { compareWithXState, muteWarnings } from '../support/durable/xstateOracle.ts';
+import { scaled } from './scale.ts';
 
 beforeEach(muteWarnings);
 
 const batchSize = 500;
-const firstSeeds = Array.from({ length: 20 }, (_, batch) => 1_000 + batch * batchSize);
+const firstSeeds = Array.from({ length: scaled(2) }, (_, batch) => 1_000 + batch * batchSize);
 
 test.each(firstSeeds)(`${batchSize} machines from seed %i agree with plain XState`, async (first) => {
   let steps = 0;

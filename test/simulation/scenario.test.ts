@@ -109,7 +109,7 @@ it('a scenario produces the same run after a round trip through JSON', async () 
 
 const firstSeed = Number(process.env.ISOCHRON_SEED ?? 1);
 
-// `npm run test:long` runs thousands more seeds, and `isochron sim` runs any number.
+// `npm run test:long` runs more seeds, and `isochron sim` runs any number.
 it.each([0, 1, 2].map((i) => firstSeed + i))(
   'six virtual minutes of random faults violate no invariant: seed %i',
   async (seed) => {

@@ -19,6 +19,8 @@ export const buildRelease = (commit: string): string => {
     renameSync(draft, folder);
   } catch (cause) {
     rmSync(draft, { recursive: true, force: true });
+    // Another test file may have finished the same build first.
+    if (existsSync(main)) return main;
     throw new Error(`version ${commit} cannot be built here: it needs the history of this repository, and npm`, {
       cause,
     });

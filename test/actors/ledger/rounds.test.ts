@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { playRounds } from '../../support/cluster/ledgerRounds.ts';
 
-/** `npm run test:long` plays ten thousand runs. */
+/** `npm run test:long` plays many more runs. */
 const runs = 25;
 
 test('despite leader changes and message loss, no height gets two blocks and no validator votes twice', async () => {

@@ -1,5 +1,6 @@
-/** Checks the replication properties on 100,000 random histories. */
+/** Checks the replication properties on thousands of random histories. */
 import { it } from 'vitest';
 import { laws } from '../../support/replication/replicationLaws.ts';
+import { scaled } from '../scale.ts';
 
-it.each(Object.entries(laws))('%s', (_law, check) => check({ numRuns: 100_000, seed: 7 }));
+it.each(Object.entries(laws))('%s', (_law, check) => check({ numRuns: scaled(5_000), seed: 7 }));

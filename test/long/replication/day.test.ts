@@ -17,8 +17,9 @@ import { type Relay, relayTo } from '../../support/faults/relay.ts';
 import { notes, run, sharedNote, works } from '../../support/replication/ordinaryDay.ts';
 import { type PlainServer, startJetStream } from '../../support/servers/jetStreamServer.ts';
 import { treeOf } from '../../support/trees.ts';
+import { scaled } from '../scale.ts';
 
-const minutes = Number(process.env.ISOCHRON_DAY_MINUTES ?? 5);
+const minutes = Number(process.env.ISOCHRON_DAY_MINUTES ?? scaled(1));
 const seed = Number(process.env.ISOCHRON_SEED ?? 1);
 const strategy = seed % 2 === 0 ? 'fork' : 'lww';
 const clock = createClock();

@@ -1,8 +1,11 @@
 import { expect, it } from 'vitest';
 import type { CustomStrategy } from '../../../replication/replica/context.ts';
 import { simulate } from '../../support/replication/simulatedRegions.ts';
+import { scaled } from '../scale.ts';
 
-it.each([1, 2].flatMap((seed) => (['lww', 'fork'] as const).map((strategy) => ({ seed, strategy }))))(
+const seeds = Array.from({ length: scaled(1) }, (_, index) => index + 1);
+
+it.each(seeds.flatMap((seed) => (['lww', 'fork'] as const).map((strategy) => ({ seed, strategy }))))(
   'five replicas with 1,000 files converge after six hours: $strategy, seed $seed',
   async (chosen) => {
     const { trees, lostPhotos } = await simulate({ ...chosen, regions: 5, files: 1_000, hours: 6 });

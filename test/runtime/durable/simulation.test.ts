@@ -1,4 +1,4 @@
-/** A few seeds of the durable-actor simulation. `test/long/durableSimulation.test.ts` runs 10,000. */
+/** A few seeds of the durable-actor simulation. `test/long/durableSimulation.test.ts` runs more. */
 import { expect, test } from 'vitest';
 import { simulate } from '../../support/durable/simulation/simulate.ts';
 

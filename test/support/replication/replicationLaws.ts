@@ -1,4 +1,4 @@
-/** Properties of clocks and versions. `npm test` checks a few hundred histories, and `npm run test:long` 100,000. */
+/** Properties of clocks and versions. `npm test` checks a few hundred histories, and `npm run test:long` thousands. */
 import fc from 'fast-check';
 import { expect } from 'vitest';
 import { type ChangeEvent, changeIdOf } from '../../../replication/messages/change.ts';

@@ -1,4 +1,4 @@
-/** An edit of a generated machine either continues like plain XState or is reported. test/long has 5,000 more. */
+/** An edit of a generated machine either continues like plain XState or is reported. test/long has more. */
 // @module-tag slow
 import { beforeEach, expect, test } from 'vitest';
 import { compareEdits } from '../../../support/durable/editOracle.ts';

@@ -1,4 +1,4 @@
-/** Generated machines behave as on plain XState, although Isochron restarts after every step. test/long has 10,000 more. */
+/** Generated machines behave as on plain XState, although Isochron restarts after every step. test/long has more. */
 // @module-tag slow
 import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
