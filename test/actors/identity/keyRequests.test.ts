@@ -228,11 +228,6 @@ test('an enrolment is audited, and its reply lists the removed devices that were
   expect(await enrol([one, removedDeviceKey])).toEqual({ enrolled: 1, unknown: [one] });
 });
 
-const channel = createChannel({ seed: 4 });
-const windows = Array.from({ length: 16 }, (_, window) =>
-  [channel.validator, channel.device].map((end) => ({ ...measure(end, 1_000 * window, window), epoch: 10 })),
-);
-
 test.each([
   [{ prefetch: true }, 'used'],
   [{}, 'ignored'],
@@ -240,7 +235,10 @@ test.each([
   const { node, request, derive, counted } = load();
   const config = node.facts.get(configFact)!;
   const histories = [links.of(node.world).historyFor(deviceMac), new LinkHistory('device')] as const;
-  for (const ends of windows) for (const [end, history] of histories.entries()) history.add(ends[end]!, 1);
+  const channel = createChannel({ seed: 4 });
+  for (let window = 0; window < 16; window++)
+    for (const [index, end] of [channel.validator, channel.device].entries())
+      histories[index]!.add({ ...measure(end, 1_000 * window, window), epoch: 10 }, 1);
   const nonce = nonceOf(1);
   const macs = { deviceMac: macOf('device-1'), validatorMac: macOf('validator-2') };
   const device = {
