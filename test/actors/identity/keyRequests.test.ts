@@ -168,6 +168,16 @@ test('a pseudonym finds keys only in the given epoch, or by default in every ret
   });
 });
 
+test.each([
+  ['device-2', wanted, deviceMac],
+  ['operator', { pseudonym: '00'.repeat(12) }, 'any device'],
+])('the refusal of %s names the device whose keys were requested', async (from, selector, device) => {
+  await expect(load().request(from, 'keys.get', selector)).rejects.toMatchObject({
+    message: `${from} is not allowed to access the keys of ${device}`,
+    details: { deviceMac: device },
+  });
+});
+
 test('nobody is authorised before the membership is known', async () => {
   const { node, request } = load();
   node.facts.state(membersFact, null);

@@ -1,24 +1,10 @@
 /** Votes, certificates and proofs survive their encoding, with more validators than fit in one byte of the bitmap. */
 import { expect, test } from 'vitest';
+import { blockHash, encodeHeader, certify, decodeProven, encodeProven, findProofFault, ValidatorSet, votedBytes, TestChain } from '../../../ledger.ts';
 import { concatBytes, fromUtf8 } from '../../../protocol/bytes.ts';
 import { createSigner } from '../../../protocol/crypto.ts';
-import { blockHash, encodeHeader } from '../../../protocol/ledger/block.ts';
-import {
-  certify,
-  decodeProven,
-  decodeSetChanges,
-  encodeCertificate,
-  encodeProven,
-  encodeSetChanges,
-  findCertificateFault,
-  findProofFault,
-  isVoteValid,
-  readCertificate,
-  ValidatorSet,
-  votedBytes,
-} from '../../../protocol/ledger/certificate.ts';
+import { decodeSetChanges, encodeCertificate, encodeSetChanges, findCertificateFault, isVoteValid, readCertificate } from '../../../protocol/ledger/certificate.ts';
 import { WireReader } from '../../../protocol/tlv.ts';
-import { TestChain } from '../../../simulation/ledger/testChain.ts';
 
 const signers = Array.from({ length: 10 }, (_, index) => createSigner(new Uint8Array(32).fill(index)));
 const set = new ValidatorSet(

@@ -1,6 +1,7 @@
 /** Every result of an application's `authorize` callback that is not a clear permission denies access. */
 import { expect, test } from 'vitest';
-import { type Access, parseAccessGrant } from '../../../runtime/gateway/access.ts';
+import type { Access } from '../../../index.ts';
+import { parseAccessGrant } from '../../../runtime/gateway/access.ts';
 
 const parse = (result: unknown) => parseAccessGrant(result, { action: 'read' } as Access);
 

@@ -1,5 +1,6 @@
 /** Both halves of the rule that evidence outlives every retry, with clocks that pause and jump. */
 import { expect, test } from 'vitest';
+import type { Clock } from '../../../../index.ts';
 import {
   EvidenceClock,
   evidenceClockOf,
@@ -7,7 +8,6 @@ import {
   RetryWindow,
 } from '../../../../runtime/durable/activation/retryWindow.ts';
 import type { Ownership } from '../../../../storage/actorStorage.ts';
-import type { Clock } from '../../../../timing/clock.ts';
 
 const createClock = () => {
   const time = { wallMs: 1_000_000, elapsedMs: 500 };
