@@ -3,7 +3,7 @@
  * rights takes a deliberate edit here. permissions.integration.test.ts checks that a real server enforces it.
  */
 
-import { describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test } from 'vitest';
 import { validatorQueueGroup } from '../../bus/discovery.ts';
 import { natsConfig } from '../../bus/nats/serverConfig.ts';
 import { type Permissions, permissionsFor } from '../../bus/permissions.ts';
@@ -160,7 +160,10 @@ const keyOf = (byte: number): string => encodeNkeyPublic(new Uint8Array(32).fill
 const compact = (config: string): string => config.replace(/\s+/g, ' ');
 
 describe.each(roles)('the role %s', (role) => {
-  const actual = permissionsFor('lab', 'me', role);
+  let actual: Permissions;
+  beforeEach(() => {
+    actual = permissionsFor('lab', 'me', role);
+  });
   const expected = withoutMethods[role];
 
   test('publishes only under its own name, and calls only its own methods', () => {
@@ -195,19 +198,22 @@ describe.each(roles)('the role %s', (role) => {
 });
 
 describe('the server configuration', () => {
-  const config = compact(
-    natsConfig({
-      cluster: 'lab',
-      storeDirectory: 'store',
-      systemKey: keyOf(4),
-      users: [
-        { name: 'validator-1', role: 'validator', natsKey: keyOf(1), storeKey: keyOf(2) },
-        { name: 'device-1', role: 'device', natsKey: keyOf(3) },
-      ],
-      routes: { server: 'validator-1', port: 6222, secret: 'route-secret', others: [] },
-      tls: { certFile: 'cert', keyFile: 'key', caFile: 'ca' },
-    }),
-  );
+  let config: string;
+  beforeEach(() => {
+    config = compact(
+      natsConfig({
+        cluster: 'lab',
+        storeDirectory: 'store',
+        systemKey: keyOf(4),
+        users: [
+          { name: 'validator-1', role: 'validator', natsKey: keyOf(1), storeKey: keyOf(2) },
+          { name: 'device-1', role: 'device', natsKey: keyOf(3) },
+        ],
+        routes: { server: 'validator-1', port: 6222, secret: 'route-secret', others: [] },
+        tls: { certFile: 'cert', keyFile: 'key', caFile: 'ca' },
+      }),
+    );
+  });
 
   test('grants JetStream only to store keys', () => {
     expect(config.match(/jetstream: enabled users: \[.*?\]/g)).toEqual([
