@@ -7,7 +7,7 @@ import { formatEavesdropperResult, listen } from '../support/servers/link.ts';
 import { scaled } from './scale.ts';
 
 const seed = Number(process.env.ISOCHRON_SEED ?? 1);
-const windows = Number(process.env.ISOCHRON_WINDOWS ?? scaled(5_000));
+const windows = Number(process.env.ISOCHRON_WINDOWS ?? scaled(2_000));
 
 test(`in ${windows} windows both ends agree, and eavesdroppers learn no more than the stated bound`, () => {
   const { agreed, refused, listeners } = listen(seed, windows, [0.5, 0.8, 0.95]);

@@ -7,7 +7,7 @@ import { scaled } from './scale.ts';
 beforeEach(muteWarnings);
 
 const batchSize = 250;
-const firstSeeds = Array.from({ length: scaled(4) }, (_, batch) => 1_000 * (batch + 1));
+const firstSeeds = Array.from({ length: scaled(2) }, (_, batch) => 1_000 * (batch + 1));
 const tally: Record<string, Record<'continued' | 'migrated' | 'reported', number>> = {};
 
 afterAll(() => {

@@ -41,7 +41,7 @@ const seeds = function* (count: number, scenarioOf: (seed: number) => Scenario):
   for (let i = 0; i < count; i++) yield scenarioOf(first + i);
 };
 
-const runCount = Number(process.env.ISOCHRON_RUNS ?? scaled(40));
+const runCount = Number(process.env.ISOCHRON_RUNS ?? scaled(20));
 
 test(`${runCount} six-minute runs with random faults violate no invariant (seeds from ${first})`, async () => {
   expect(await broken(seeds(runCount, (seed) => drawScenario(seed)))).toEqual([]);

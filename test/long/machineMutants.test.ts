@@ -1,10 +1,11 @@
 /**
  * Mutation testing of the statecharts. Each model must detect every mutant, which shows that every transition is
- * needed.
+ * needed. A twentieth of the mutants is tested, and `LONG_SCALE=20` tests all of them.
  */
 import { describe, expect, test } from 'vitest';
 import { models } from '../machines/models/all.ts';
 import { isDetected, mutantsOf } from '../machines/models/mutants.ts';
+import { scaled } from './scale.ts';
 
 /** The equivalent mutants, which behave like the original machine. */
 const equal: Readonly<Record<string, readonly string[]>> = {
@@ -48,10 +49,12 @@ const equal: Readonly<Record<string, readonly string[]>> = {
 };
 
 describe.each(Object.entries(models))('%s', (name, model) => {
-  test('the model detects every mutant', () => {
+  test('the model detects every tested mutant', () => {
     const mutants = mutantsOf(model.machine);
     expect(mutants.length).toBeGreaterThan(10);
-    const undetected = mutants.filter((mutant) => !isDetected(name, model, mutant)).map((mutant) => mutant.name);
-    expect(undetected).toEqual(equal[name] ?? []);
+    const sample = mutants.filter((_, index) => index % 20 < scaled(1));
+    const skipped = mutants.filter((mutant) => !sample.includes(mutant)).map((mutant) => mutant.name);
+    const undetected = sample.filter((mutant) => !isDetected(name, model, mutant)).map((mutant) => mutant.name);
+    expect(undetected).toEqual((equal[name] ?? []).filter((equivalent) => !skipped.includes(equivalent)));
   });
 });

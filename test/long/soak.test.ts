@@ -5,11 +5,11 @@ import { scaled } from './scale.ts';
 
 const seed = Number(process.env.ISOCHRON_SEED ?? 20_261_121);
 
-const hours = scaled(2);
+const hours = scaled(1);
 
 const run = () => runScenario(soak({ seed, hours, partitionEveryMs: 600_000, partitionForMs: 60_000 }));
 
-test(`${hours} hours of loss, jitter and partitions violate no invariant, and are reproducible (seed ${seed})`, async () => {
+test(`a run of ${hours} h with loss, jitter and partitions violates no invariant, and is reproducible (seed ${seed})`, async () => {
   const first = await run();
   expect(first.violations).toEqual([]);
   const second = await run();

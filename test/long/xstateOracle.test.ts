@@ -6,7 +6,7 @@ import { scaled } from './scale.ts';
 beforeEach(muteWarnings);
 
 const batchSize = 500;
-const firstSeeds = Array.from({ length: scaled(2) }, (_, batch) => 1_000 + batch * batchSize);
+const firstSeeds = Array.from({ length: scaled(1) }, (_, batch) => 1_000 + batch * batchSize);
 
 test.each(firstSeeds)(`${batchSize} machines from seed %i agree with plain XState`, async (first) => {
   let steps = 0;

@@ -4,6 +4,7 @@ import { utf8 } from '../../../protocol/bytes.ts';
 import { BrokerError } from '../../../storage/broker.ts';
 import { AckReceiver } from '../../../storage/distributed/acks.ts';
 import { FencedWriter, type FencedWriterOptions } from '../../../storage/distributed/writer.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { onStagedStream, type StagedStream } from '../../support/durable/stagedStream.ts';
 
 const message = { subject: 'test.a', data: utf8('state') };
@@ -63,6 +64,20 @@ test('the writer of a subject is not fenced by other subjects, but by the remova
     await expect(writer.checkNotFenced()).rejects.toMatchObject(fenced);
   }));
 
+test('a lost write is resent with a later clock, despite a failed read and a write to another subject', () =>
+  onStagedStream(async (staged) => {
+    const { writer } = openWriter(staged, { subject: message.subject });
+    await delay(staged.clock, 10_000);
+    const timeout = new BrokerError('timeout', 'timeout');
+    vi.spyOn(staged.stream, 'append').mockRejectedValueOnce(timeout);
+    vi.spyOn(staged.stream, 'last').mockRejectedValueOnce(timeout);
+    staged.put('test.other', 'unrelated');
+    const startMs = staged.clock.elapsed();
+    const seq = await writer.write({ ...message, headers: { 'Isochron-Clock': '0' } });
+    const clockMs = Number(staged.log.get(seq)?.header('Isochron-Clock'));
+    expect([clockMs > 0, clockMs <= staged.clock.elapsed() - startMs]).toEqual([true, true]);
+  }));
+
 test('a computed write sees all earlier writes, and may turn out to be unnecessary', () =>
   onStagedStream(async (staged) => {
     const { writer } = openWriter(staged);
@@ -86,8 +101,10 @@ test('a writer that was ended writes nothing', () =>
 test('a refusal does not end the writer, and a conflict ends it without being reported as a failure', () =>
   onStagedStream(async (staged) => {
     const { writer, reporter } = openWriter(staged);
-    vi.spyOn(staged.stream, 'append').mockRejectedValueOnce(new BrokerError('overflow', 'too many messages'));
-    await expect(writer.write(message)).rejects.toMatchObject({ kind: 'overflow' });
+    for (const kind of ['overflow', 'rejected'] as const) {
+      vi.spyOn(staged.stream, 'append').mockRejectedValueOnce(new BrokerError(kind, 'refused'));
+      await expect(writer.write(message)).rejects.toMatchObject({ kind });
+    }
     staged.put(message.subject, 'of the successor');
     await expect(writer.write(message)).rejects.toMatchObject(fenced);
     expect(reporter.failed).not.toHaveBeenCalled();
@@ -107,9 +124,8 @@ test('only a waiter in another process shares the acknowledgement of a write', (
     const { writer } = openWriter(staged, { sharedAcks });
     for (const processId of [undefined, 'owner', 'sender'])
       await writer.write(message, processId === undefined ? undefined : { processId, onSent });
-    await openWriter(staged, { subject: 'test.b' }).writer.write(
-      { ...message, subject: 'test.b' },
-      { processId: 'sender', onSent },
-    );
+    const unshared = openWriter(staged, { subject: 'test.b' });
+    await unshared.writer.write({ ...message, subject: 'test.b' }, { processId: 'sender', onSent });
+    expect(unshared.reporter.failed).not.toHaveBeenCalled();
     expect(onSent.mock.calls).toEqual([['owner.sender.w-3']]);
   }));
