@@ -44,7 +44,8 @@ const stepWith = async (changeOf: (name: string) => Change) => {
       throw new IsochronError('BUSY', 409, 'a failure of this request must not end the recovery');
     });
   }
-  return { step: await settled<RecoveryStep>(admin, nextRecoveryStep(admin.world.bus, firstSnapshot)), synced };
+  const step = await settled<RecoveryStep>(admin, nextRecoveryStep(admin.connect('device-2'), firstSnapshot));
+  return { step, synced };
 };
 const only = (odd: string, change: Change) => (name: string) => (name === odd ? change : {});
 const differentTips = { type: 'wait', reason: 'the validators do not have the same last block and membership' };
@@ -78,7 +79,7 @@ test.each<[Change, RegExp]>([
 });
 
 test('a programming error is not mistaken for a validator that is down', async () => {
-  const { bus } = new TestNode('device-1').world;
+  const bus = new TestNode('device-1').connect('device-2');
   vi.spyOn(bus, 'ask').mockRejectedValue(new TypeError('a bug'));
   await expect(nextRecoveryStep(bus, firstSnapshot)).rejects.toThrow('a bug');
 });
