@@ -41,7 +41,7 @@ const unpublishedPattern = /^(bench|scripts|test)\//;
 
 /**
  * zod is compiled in because it consists of nearly a hundred modules, and nats.js because it works only with a single
- * copy of its core (docs/decisions.md). All other packages stay external.
+ * copy of its core (docs/contributing/dependencies.md). All other packages stay external.
  */
 const bundledPackagePattern = /^(zod|nats|@nats-io|tweetnacl)($|\/)/;
 const isExternal = (id) =>

@@ -1,4 +1,4 @@
-/** Checks the dependency policy of docs/decisions.md. */
+/** Checks the dependency policy of docs/contributing/dependencies.md. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 

@@ -40,7 +40,7 @@ export const writtenPages = (): readonly string[] => [
   'README.md',
   'ARCHITECTURE.md',
   'CONTRIBUTING.md',
-  ...readdirSync(join(root, 'docs'))
+  ...readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.md'))
     .map((name) => `docs/${name}`)
     .filter((page) => !generatedPages.includes(page) && !isMoved(page)),

@@ -1,5 +1,5 @@
 /**
- * `npm run chaos` injects random faults into a real cluster and checks its invariants (docs/simulation.md). It exits 0
+ * `npm run chaos` injects random faults into a real cluster and checks its invariants (docs/contributing/chaos.md). It exits 0
  * if all held, 1 if one was violated, 2 for an invalid option, and 6 if the cluster could not be started.
  */
 import { parseArgs } from 'node:util';

@@ -1,6 +1,6 @@
 /**
  * `npm run chaos -- --hosts` causes a series of outages on five emulated hosts. During each one, it checks that
- * `status`, `doctor`, the probes and the alerts report it correctly (docs/simulation.md).
+ * `status`, `doctor`, the probes and the alerts report it correctly (docs/contributing/chaos.md).
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
