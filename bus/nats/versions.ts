@@ -66,7 +66,7 @@ export const serverProblems = {
     fixedIn: '2.12.0',
     setup: 'replicated',
     risk: 'an outdated read just after a network partition can lose acknowledged events',
-    note: "See [partitions between NATS servers](guarantees.md#partitions-between-nats-servers). Debian 13's package is affected.",
+    note: "See [partitions between NATS servers](failures.md#partitions-between-nats-servers). Debian 13's package is affected.",
   },
   // The server's commit fcde14f15 fixed this.
   websocketFrameCrash: {

@@ -13,11 +13,11 @@ export const storageEvents = {
   storage_recovered: info("<unit>: the storage operation '<operation>' is working again"),
   storage_lost: error('<unit> refuses the events of the affected actors: <error>', {
     fields: ['stream'],
-    help: 'A stream was [deleted or rolled back](guarantees.md#lost-storage).',
+    help: 'A stream was [deleted or rolled back](failures.md#lost-storage).',
   }),
   quorum_lost: warn(
     'JetStream cannot commit through the NATS server <server>, which may be cut off from its cluster. Trying the other servers',
-    { help: 'See [partitions between NATS servers](guarantees.md#partitions-between-nats-servers).' },
+    { help: 'See [partitions between NATS servers](failures.md#partitions-between-nats-servers).' },
   ),
   quorum_regained: info('JetStream can commit again through the NATS server <server>'),
   under_replicated: warn(
