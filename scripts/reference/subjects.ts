@@ -67,7 +67,7 @@ export const subjectsPage = (): string =>
     ...table(['Subject', 'Meaning'], topicRows),
     '## Other subjects',
     '',
-    '`<subject>` is the option that an application passes to [`keyed`](remote.md#the-nats-interface). The subjects on which processes store actors and sync folders are internal; see [Permissions](nats.md#permissions).',
+    '`<subject>` is the option that an application passes to [`keyed`](remote.md#the-nats-interface). The subjects on which processes store actors and sync folders are internal; see [Permissions](nats-reference.md#permissions).',
     '',
     ...table(['Subject', 'Purpose'], otherRows),
   ].join('\n');

@@ -53,7 +53,8 @@ const remedyFor = (error: unknown): string | undefined => {
   const violation = findPermissionViolation(error);
   if (violation?.operation === 'subscription')
     return 'allow the NATS user to subscribe to it, or set `nats.inboxPrefix` (--inbox-prefix) to a prefix that it may use';
-  if (violation !== undefined) return 'allow the NATS user to publish to it (docs/nats.md lists the permissions)';
+  if (violation !== undefined)
+    return 'allow the NATS user to publish to it (docs/nats-reference.md lists the permissions)';
   if (isStreamFull(error)) return `delete data, or raise ${maxBytesOption}`;
   if (error instanceof errors.InvalidArgumentError && error.message.includes('max_payload'))
     return 'store less data, or raise max_payload on the NATS server';

@@ -159,7 +159,7 @@ test('a full stream refuses writes and keeps its data, until a higher maxBytes e
 });
 
 test('the documented permissions are enough for actors, folders and the CLI, with an nkey and TLS', async () => {
-  const manual = readFileSync(new URL('../../../docs/nats.md', import.meta.url), 'utf8');
+  const manual = readFileSync(new URL('../../../docs/nats-reference.md', import.meta.url), 'utf8');
   const [permissions] = /^permissions \{[^}]+\}/m.exec(manual) ?? [];
   const plain = createCli();
   const { caFile, certFile, keyFile } = writeCertificate(plain.root);
