@@ -13,7 +13,7 @@ export const timeEvents = {
     fields: ['term'],
   }),
   unfit_to_lead: warn("this validator cannot do a leader's job: <reason>", {
-    help: 'See [faulty leaders](time.md#faulty-leaders).',
+    help: 'See [faulty leaders](time-reference.md#faulty-leaders).',
   }),
   fit_to_lead: info("this validator can do a leader's job again"),
   epoch_began: info("the epoch <epoch> began, triggered by a beacon or by the node's own clock", { fields: ['term'] }),
@@ -41,11 +41,11 @@ export const timeEvents = {
   epoch_gap: warn('the validator <reason> is in the epoch <epoch>, but this one is in the epoch <own>'),
   cluster_time_stepped: warn(
     'the leader moved the cluster time forward to <to>, because the clocks of <witnesses> showed that it was behind',
-    { help: 'See [after a power cut](time.md#after-a-power-cut).' },
+    { help: 'See [after a power cut](time-reference.md#after-a-power-cut).' },
   ),
   clock_behind: warn(
     "the system clock shows <now>, but the server's certificate is valid only from <certificateFrom>; <advice>",
-    { help: 'See [devices without a real-time clock](time.md#devices-without-a-real-time-clock).' },
+    { help: 'See [devices without a real-time clock](time-reference.md#devices-without-a-real-time-clock).' },
   ),
   config_rotated: info('the feature configuration <version> applies from the epoch <epoch>'),
   config_refused: warn('the feature configuration of the leader <head> was rejected: <reason>'),

@@ -88,7 +88,7 @@ export const networkEvents = {
     fields: ['server', 'advice'],
   }),
   server_left: warn('the node left the server <server>, because <reason>', {
-    help: 'It [tries another server](time.md#broken-links).',
+    help: 'It [tries another server](time-reference.md#broken-links).',
   }),
   servers_found: info('no known server was reachable, and these addresses were discovered: <servers>'),
   nats_server_started: info("this validator's NATS server is running at <url>"),
