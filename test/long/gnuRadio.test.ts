@@ -17,7 +17,7 @@ const flowgraph = fileURLToPath(new URL('../../examples/sdr.py', import.meta.url
 
 /** Returns the rest of the guide's first line that begins with this text and contains `part`. */
 const fromGuide = (start: string, part = ''): string => {
-  const line = pageText('docs/hardware.md')
+  const line = (pageText('docs/hardware.md') + pageText('docs/hardware-reference.md'))
     .split('\n')
     .find((text) => text.startsWith(start) && text.includes(part));
   if (line === undefined) throw new Error(`the guide has no line that begins with ${start}`);
