@@ -1,7 +1,7 @@
 /**
  * Syncs an existing chain, whose JSON blocks are signed by its own Ed25519 validators. The first node is loaded with
  * the existing blocks. The second starts from a trusted block, fetches the rest, and stores balances in a database.
- * See docs/ledger.md.
+ * See docs/ledger-sync.md.
  *
  *   node examples/existing-chain.mjs
  */

@@ -1,5 +1,5 @@
 /**
- * Sync for chains with their own block format and signatures (docs/ledger.md). Each block carries the signatures that
+ * Sync for chains with their own block format and signatures (docs/ledger-sync.md). Each block carries the signatures that
  * make it final, so a range can be verified independently: each block must be the parent of the next, and the last must
  * be final. The headers stored with the blocks only record their location and hash.
  *
