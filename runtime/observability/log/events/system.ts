@@ -35,7 +35,7 @@ export const storageEvents = {
     { help: 'Check the other servers with `isochron servers`.' },
   ),
   jetstream_stand_in_started: warn('this validator runs an empty server in place of the lost server <server>', {
-    help: 'That lets JetStream [take in the replacement](replace-node.md#lost-streams-with-two-validators).',
+    help: 'That lets JetStream [take in the replacement](membership-reference.md#lost-streams-with-two-validators).',
   }),
   jetstream_stream_lost: error(
     'the stream <stream> was deleted, because its only replica was on the old disk of a replaced validator. Run: isochron status',
