@@ -7,11 +7,19 @@ import { z } from 'zod';
 import { actors, agenda, booking, mail } from './actors.ts';
 
 const { PORT: port = '8081', NATS_URL: servers } = process.env;
-const children = [jobs(mail, { isolation: 'inline', keepMs: 7 * 86_400_000 }), keyed(agenda), keyed(booking)];
+// `project` chooses what callers see, and `capacity` bounds their waiting time under overload.
+const children = [
+  jobs(mail, { isolation: 'inline', keepMs: 7 * 86_400_000 }),
+  keyed(agenda, { project: ({ context: { taken } }) => ({ context: { taken } }) }),
+  keyed(booking, {
+    project: ({ context: { patient, day, time } }) => ({ context: { patient, day, time } }),
+    capacity: 1_000,
+  }),
+];
 const system = await createSystem({
   tree: defineSupervisor({ name: 'clinic', strategy: 'one_for_one', children }),
   name: `clinic-${port}`,
-  ...(servers ? { nats: { servers, whenAway: 'wait' } } : { store: 'clinic.db' }),
+  ...(servers ? { namespace: 'clinic', nats: { servers, whenAway: 'wait' } } : { store: 'clinic.db' }),
 });
 
 // Anyone may read the agenda. A booking's random key is its secret link; with user accounts, check the session here.
