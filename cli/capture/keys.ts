@@ -149,7 +149,7 @@ export interface KeyAgreementStats {
   readonly agreed: number;
   /** The mean number of bits per successful agreement. */
   readonly commonBits: number;
-  /** The number of failed agreements by error code (docs/hardware.md). */
+  /** The number of failed agreements by error code (docs/hardware-reference.md). */
   readonly refused: Readonly<Record<string, number>>;
   /** The fresh entropy per window, or null if there are too few windows to estimate it. */
   readonly freshBits: number | null;

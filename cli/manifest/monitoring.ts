@@ -363,7 +363,7 @@ export const monitoringCommands = [
     name: 'hardware',
     summary: "show each node's radio and its reception quality",
     description:
-      'Shows the source, state, frame count, frame rate, SNR, entropy and any fault of each radio. Exits 3 if no node has a working radio. docs/hardware.md explains each fault and how to fix it.',
+      'Shows the source, state, frame count, frame rate, SNR, entropy and any fault of each radio. Exits 3 if no node has a working radio. docs/hardware-reference.md explains each fault and how to fix it.',
     json: '{cluster, nodes: [{node, …} or {node, error}]}, with the fields of hardware.status or hardware.capture',
     args: [{ name: 'id', summary: 'a node (device-1)', value: text('id', 'node') }],
     options: [

@@ -87,7 +87,7 @@ export const membershipMethods = {
 
 // ── Presence ─────────────────────────────────────────────────────────────────
 
-/** The states of a peer as seen by a node. They are explained in docs/membership.md. */
+/** The states of a peer as seen by a node. They are explained in docs/health-reference.md. */
 export const peerStates = ['here', 'busy', 'hung', 'gone', 'unknown'] as const;
 export type PeerState = (typeof peerStates)[number];
 

@@ -82,7 +82,7 @@ export const timeIsNeverReused: Invariant = {
 
 // ── Devices are served ──
 
-/** Returns the time within which a device that can reach a healthy validator has valid keys again (docs/time.md). */
+/** Returns the time within which a device that can reach a healthy validator has valid keys again (docs/time-reference.md). */
 const serviceDeadlineMs = ({ beaconTimeoutMs, calibrationIntervalMs, epochDurationMs }: Parameters): number =>
   2 * beaconTimeoutMs + calibrationIntervalMs + epochDurationMs;
 

@@ -206,7 +206,7 @@ const keySourceLines = (context: unknown): readonly string[] => {
   const cause =
     context.reason === 'NO_WINDOW'
       ? 'No radio measurements are available (NO_WINDOW), which is normal for a node without a radio.'
-      : 'The reason field says why the radio measurements were not used; see docs/hardware.md.';
+      : 'The reason field says why the radio measurements were not used; see docs/hardware-reference.md.';
   return ['', "Keys are derived from the link secret only (channel: 'test'), so no entropy is estimated.", cause];
 };
 

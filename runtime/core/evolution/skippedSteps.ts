@@ -100,7 +100,7 @@ const findEnabledBranch = (
     const snapshot = machine.resolveState({ value, context: deepCopy(context) } as never);
     return branches.find(({ guard }) => !guard || evaluateBuiltInGuard(and([guard as never]), snapshot, unknownEvent));
   } catch {
-    // The guard needs the event, a live child or an unstored field. docs/changes.md lists this limit.
+    // The guard needs the event, a live child or an unstored field. docs/changes-reference.md lists this limit.
     return undefined;
   }
 };

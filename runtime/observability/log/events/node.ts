@@ -1,7 +1,7 @@
 /** The log events of a cluster node's time, membership, keys and tokens. */
 import { debug, error, info, warn } from '../../../world/logEvent.ts';
 
-const clockDriftHelp = 'See [clock drift](time.md#clock-drift).';
+const clockDriftHelp = 'See [a validator that is ahead](time-reference.md#a-validator-that-is-ahead).';
 
 export const timeEvents = {
   election_started: info('this validator started an election for the term <term>', { fields: ['rivals'] }),
