@@ -139,7 +139,7 @@ test('deleting a key that has only a dead letter reports that dead letter', asyn
 
 test('a process that lacks the method for deleting is not mistaken for a missing actor', async () => {
   const parts = { clock: createClock(), random: createRandom() };
-  const bus = await connectNats({ ...parts, servers: server.url, cluster: 'local', node: 'old' });
+  const bus = await connectNats({ ...parts, servers: server.url, cluster: 'local', node: 'old', verbs: {} });
   onTestFinished(() => bus.drain());
   // Serving any method makes the process discoverable.
   bus.answer('supervisor.stop', () => ({ done: true }));

@@ -1,7 +1,7 @@
 /** The fencing of checkpointed records. Each test places another owner's write between two steps of a checkpoint. */
 import { expect, test, vi } from 'vitest';
 import { utf8 } from '../../../protocol/bytes.ts';
-import { emptyLogHead } from '../../../storage/commitLog/logEntry.ts';
+import { emptyLogEntry } from '../../../storage/commitLog/logEntry.ts';
 import { freesSpace, RecordStream } from '../../../storage/commitLog/recordStream.ts';
 import { indexHeader } from '../../../storage/distributed/recordTime.ts';
 import { numberedTokens } from '../../support/durable/brokerScenario.ts';
@@ -18,7 +18,7 @@ const versionOf = (text: string | undefined, name = subject) => ({
 const changeAt = (index: number, data?: Uint8Array, deletedIndex = index) => ({
   data,
   dueMs: undefined,
-  entry: { ...emptyLogHead, index, deletedIndex },
+  entry: { ...emptyLogEntry, index, deletedIndex },
 });
 
 const openRecords = ({ stream, log }: StagedStream, hashSlotCount = 1) => {
