@@ -89,7 +89,7 @@ const publish = async (): Promise<void> => {
         )
       : undefined;
     const next = signEdits(membership, edits, administrator, clusterIdentity, { nowMs, tokenKey });
-    const push = { envelope: next.envelope, present: membership.snapshot, next: next.snapshot, by: auditName };
+    const push = { envelope: next.envelope, currentSnapshot: membership.snapshot, next: next.snapshot, by: auditName };
     const { isRefused, nodes } = await pushMembership(bus, push);
     if (isRefused) {
       errorMessage = `The nodes rejected this change: ${nodes.find(({ error }) => error !== null)?.error?.message}`;
