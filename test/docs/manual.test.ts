@@ -132,7 +132,7 @@ const sourceWords = (): ReadonlySet<string> => {
   words ??= new Set(
     sources
       .filter(({ path }) => !path.endsWith('.md') || generatedPages.includes(path))
-      .filter(({ path }) => !path.startsWith('test/') || path.startsWith('test/support/'))
+      .filter(({ path }) => !path.startsWith('test/') || /^test\/(support|long)\//.test(path))
       .flatMap(({ text }) => text.match(/[A-Za-z_]\w+/g) ?? []),
   );
   return words;
