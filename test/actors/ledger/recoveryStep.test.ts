@@ -1,7 +1,7 @@
 /** What an administrator is told to do, when exactly one validator reports something different from the others. */
 import { expect, test, vi } from 'vitest';
-import { IsochronError } from '../../../index.ts';
 import { nextRecoveryStep, type RecoveryStep } from '../../../actors/ledger/recoveryStep.ts';
+import { IsochronError } from '../../../index.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import type { LedgerStatus } from '../../../protocol/ledger/verbs.ts';
 import { getMemberByName } from '../../../protocol/membership/successor.ts';

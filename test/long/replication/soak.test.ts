@@ -23,7 +23,13 @@ it.each<[string, CustomStrategy['choose']]>([
   ['the largest version', (_path, versions) => versions.toSorted((a, b) => b.size - a.size)[0]],
   ['the first region', (_path, versions) => versions.toSorted((a, b) => (a.region < b.region ? -1 : 1))[0]],
 ])('replicas converge with a custom strategy that chooses %s', async (name, choose) => {
-  const { trees } = await simulate({ seed: 3, regions: 4, files: 60, hours: Math.min(hours, 3), strategy: { name, choose } });
+  const { trees } = await simulate({
+    seed: 3,
+    regions: 4,
+    files: 60,
+    hours: Math.min(hours, 3),
+    strategy: { name, choose },
+  });
   const [first, ...others] = trees;
   for (const other of others) expect(other).toEqual(first);
 });

@@ -1,9 +1,26 @@
 /** Votes, certificates and proofs survive their encoding, with more validators than fit in one byte of the bitmap. */
 import { expect, test } from 'vitest';
-import { blockHash, encodeHeader, certify, decodeProven, encodeProven, findProofFault, ValidatorSet, votedBytes, TestChain } from '../../../ledger.ts';
+import {
+  blockHash,
+  certify,
+  decodeProven,
+  encodeHeader,
+  encodeProven,
+  findProofFault,
+  TestChain,
+  ValidatorSet,
+  votedBytes,
+} from '../../../ledger.ts';
 import { concatBytes, fromUtf8 } from '../../../protocol/bytes.ts';
 import { createSigner } from '../../../protocol/crypto.ts';
-import { decodeSetChanges, encodeCertificate, encodeSetChanges, findCertificateFault, isVoteValid, readCertificate } from '../../../protocol/ledger/certificate.ts';
+import {
+  decodeSetChanges,
+  encodeCertificate,
+  encodeSetChanges,
+  findCertificateFault,
+  isVoteValid,
+  readCertificate,
+} from '../../../protocol/ledger/certificate.ts';
 import { WireReader } from '../../../protocol/tlv.ts';
 
 const signers = Array.from({ length: 10 }, (_, index) => createSigner(new Uint8Array(32).fill(index)));

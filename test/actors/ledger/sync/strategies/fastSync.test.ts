@@ -1,9 +1,9 @@
 /** The effects of fast sync, called one at a time, so that a test can cancel or restart between any two of them. */
 import { expect, test } from 'vitest';
-import { KeyValueMachine, honest, TestChain } from '../../../../../ledger.ts';
 import { createContext } from '../../../../../actors/ledger/sync/context.ts';
 import { defineFastSync } from '../../../../../actors/ledger/sync/strategies/fastSync.ts';
 import { SyncRun } from '../../../../../actors/ledger/sync/syncRun.ts';
+import { honest, KeyValueMachine, TestChain } from '../../../../../ledger.ts';
 import { createTestNetwork } from '../../../../../simulation/ledger/testChain.ts';
 import { TestNode } from '../../../../support/cluster/testNode.ts';
 import { settled } from '../../../../support/cluster/tokens.ts';

@@ -82,6 +82,14 @@ test('an exported test needs no input, real timers or invoked actors', () => {
   );
   const definition = toPlainDefinition(order.config);
   const written = generateTest('an order', { definition }, steps).replace(/^import .*\n/gm, '');
-  const run = new Function('expect', 'test', 'createActor', 'fromPromise', 'SimulatedClock', 'originalMachine', written);
+  const run = new Function(
+    'expect',
+    'test',
+    'createActor',
+    'fromPromise',
+    'SimulatedClock',
+    'originalMachine',
+    written,
+  );
   run(expect, (_: string, body: () => void) => body(), createActor, fromPromise, SimulatedClock, order);
 });
