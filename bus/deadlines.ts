@@ -18,9 +18,16 @@ interface Queue {
   readonly timer: Timeout;
 }
 
+/**
+ * The timer of an empty queue is cancelled, so that it does not wake an idle process. That happens at most once in this
+ * interval, so that a caller that sends one request after another still shares a timer between them.
+ */
+const cancelIntervalMs = 10;
+
 export class Deadlines {
   readonly #clock: Clock;
   readonly #queues = new Map<number, Queue>();
+  #nextCancelMs = Number.NEGATIVE_INFINITY;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -36,7 +43,13 @@ export class Deadlines {
   }
 
   remove(entry: Expirable): void {
-    this.#queues.get(entry.timeoutMs)?.entries.delete(entry);
+    const queue = this.#queues.get(entry.timeoutMs);
+    if (!queue?.entries.delete(entry) || queue.entries.size > 0) return;
+    const nowMs = this.#clock.elapsed();
+    if (nowMs < this.#nextCancelMs) return;
+    this.#nextCancelMs = nowMs + cancelIntervalMs;
+    queue.timer.cancel();
+    this.#queues.delete(entry.timeoutMs);
   }
 
   /** Cancels all timers, so that nothing expires. */
@@ -58,7 +71,8 @@ export class Deadlines {
     }
     const [next] = queue.entries;
     // Remove empty queues, because callers can choose any number of distinct timeouts.
-    if (next === undefined) this.#queues.delete(timeoutMs);
-    else if (!queue.timer.isPending) this.#startTimer(queue, timeoutMs, Math.max(0, next.deadline - now));
+    if (next === undefined) {
+      if (this.#queues.get(timeoutMs) === queue) this.#queues.delete(timeoutMs);
+    } else if (!queue.timer.isPending) this.#startTimer(queue, timeoutMs, Math.max(0, next.deadline - now));
   }
 }
