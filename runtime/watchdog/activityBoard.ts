@@ -226,13 +226,13 @@ export const hungAfterMsDefault = 10_000;
 /** The heartbeat interval of a thread that has work. It is short enough to detect a busy loop. */
 export const heartbeatMs = 100;
 /** The maximum heartbeat interval of an idle thread. */
-const idleHeartbeatMsMax = 1_000;
+const idleHeartbeatMsMax = 2_000;
 /** The maximum interval between heartbeats from one process to another. */
 const processHeartbeatMsMax = 1_000;
 
 /** Returns the heartbeat interval of an idle thread. It delays the detection of a hang by a fraction of the timeout. */
 export const idleHeartbeatMs = (hungAfterMs: number): number =>
-  Math.max(heartbeatMs, Math.min(idleHeartbeatMsMax, hungAfterMs / 10));
+  Math.max(heartbeatMs, Math.min(idleHeartbeatMsMax, hungAfterMs / 5));
 
 /** Returns how often to check the heartbeat of a thread that has work. */
 export const hangCheckIntervalMs = (hungAfterMs: number): number =>

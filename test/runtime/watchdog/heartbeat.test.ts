@@ -42,22 +42,22 @@ const idleThread = (phaseMs = 0) => {
   return { time, seen, block };
 };
 
-const phasesMs = [0, 150, 450, 750, 990];
+const phasesMs = [0, 150, 750, 990, 1_450, 1_990];
 
-test('an idle thread and its monitor together wake up less than twice per second', () => {
+test('an idle thread and its monitor together wake up less than once per second', () => {
   const { time, seen, block } = idleThread();
   for (let second = 0; second < 60; second++) {
     block(0, 'presence');
     time.advanceSync(1_000);
   }
-  expect(seen.wakeUps).toBeLessThan(120);
+  expect(seen.wakeUps).toBeLessThan(60);
   expect([seen.lines, seen.hungAtMs]).toEqual([[], []]);
 });
 
 test.each(phasesMs)('a short stall of an idle thread is attributed to its actor (phase %i)', (phaseMs) => {
   const { time, seen, block } = idleThread(phaseMs);
   block(250, 'hasher');
-  time.advanceSync(1_000);
+  time.advanceSync(2_000);
   expect(seen.lines).toMatchObject([{ actor: 'hasher', lateMs: 250 }]);
 });
 
@@ -76,7 +76,7 @@ test.each(phasesMs.flatMap((phaseMs) => [undefined, 'spinner'].map((actor) => ({
     block(9_900, actor);
     time.advanceSync(5_000);
     expect(seen.hungAtMs).toEqual([]);
-    block(12_400, actor);
+    block(14_400, actor);
     expect(seen.hungAtMs).toHaveLength(1);
   },
 );
