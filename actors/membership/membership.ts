@@ -142,11 +142,11 @@ const isListed = ({ identity }: NodeActorWorld, localSnapshot: SignedSnapshot | 
 /** Interval between comparisons with other nodes. */
 const comparisonIntervalMs = 30_000;
 /** How often to check whether a snapshot comparison is due. A node that is not a member compares at every check. */
-const checkIntervalMs = 1_000;
+const checkIntervalMs = 2_000;
 
 /**
  * Compares the snapshot with those of a few validators after connecting, and periodically after that. While this node
- * is not a member, it compares every second.
+ * is not a member, it compares at every check.
  */
 const syncWithMembers = (world: NodeActorWorld, signal: AbortSignal): void => {
   const { bus, clock } = world;
@@ -156,10 +156,8 @@ const syncWithMembers = (world: NodeActorWorld, signal: AbortSignal): void => {
     if (reason === null) world.self.send({ type: 'operator.verify' });
     else if (reason !== undefined) world.self.send({ type: 'name.taken', reason });
     const localSnapshot = currentSnapshot(world);
-    const isDisconnected = bus.status().type !== 'connected';
-    if (isDisconnected) nextComparisonMs = 0;
     if (
-      isDisconnected ||
+      bus.status().type !== 'connected' ||
       localSnapshot === undefined ||
       (clock.elapsed() < nextComparisonMs && isListed(world, localSnapshot))
     )
@@ -170,6 +168,11 @@ const syncWithMembers = (world: NodeActorWorld, signal: AbortSignal): void => {
       void syncSnapshotWith(world, name).catch(ignoreIsochronError);
     offerSnapshotTo(world, 'host', localSnapshot);
   };
+  // A change may have been missed during even the shortest disconnection.
+  const stopListening = bus.onStatus(({ type }) => {
+    if (type !== 'connected') nextComparisonMs = 0;
+  });
+  signal.addEventListener('abort', stopListening, { once: true });
   clock.after(0, () => signal.aborted || compareIfDue());
   everyAligned(clock, checkIntervalMs, compareIfDue, signal);
 };
