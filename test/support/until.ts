@@ -1,5 +1,6 @@
 /** Polls for a condition that has no event to wait on. */
-import { createClock } from '../../index.ts';
+// The Vitest configuration loads this file, and would have to compile the whole library for the entry point.
+import { createClock } from '../../runtime/clock/clock.ts';
 import { backoffMs } from '../../timing/backoff.ts';
 import { delay } from '../../timing/waiting.ts';
 
