@@ -106,6 +106,7 @@ class CommitDestination extends ChildDestination {
     });
   }
 
+  /** Gives the sender of an event its result, once the event has been committed or dropped. */
   settle(event: AnyEventObject, isCommitted: boolean): void {
     const receipts = this.#receipts.get(event);
     // A full mailbox rejects the event that is being sent, and keeps the earlier ones.
@@ -118,6 +119,7 @@ class CommitDestination extends ChildDestination {
   }
 }
 
+/** One `send` that awaits its result. `resolve` is unset until that call has returned a promise. */
 interface Receipt {
   isSettled?: true;
   resolve?: (isCommitted: boolean) => void;

@@ -4,6 +4,7 @@ import type { StorageObserver } from '../../storage/actorStorage.ts';
 import type { Broker } from '../../storage/broker.ts';
 import type { World } from '../world/world.ts';
 
+/** Whether durable actors use a broker (JetStream or its simulation) instead of the process's local store. */
 export const hasBroker = ({ broker, jetStream }: World): boolean => broker !== undefined || jetStream !== undefined;
 
 /**

@@ -17,7 +17,9 @@ import type { EncodedOutcomes } from './activation/outcomes.ts';
 export const keyLengthMax = 128;
 /** A longer token would not fit into the keys of a store. */
 const tokenLengthMax = 118;
+/** In a token, each UTF-8 byte of an unsafe character is escaped as `=` and two hex digits. */
 const tokenPattern = /^(?:[\w:@+~!-]|=[0-9A-F]{2})+$/;
+/** A hashed token is this prefix, followed by the key's SHA-256 in base64url. */
 export const hashPrefix = '==';
 const hashedTokenPattern = /^==[\w-]{43}$/;
 /** In an id, this marks a long key that would otherwise be read as a token. No token contains a space. */
@@ -34,6 +36,7 @@ const isTokenSafe = (key: string): boolean =>
  */
 export const tokenOf = (actor: string, key: string): string => {
   if (isTokenSafe(key)) return key;
+  // The pattern matches a lone surrogate, which UTF-8 cannot represent.
   if (typeof key !== 'string' || key.length < 1 || key.length > keyLengthMax || /[\ud800-\udfff]/u.test(key))
     throw new DefinitionError(actor, 'key', `must be a string of 1 to ${keyLengthMax} characters`);
   const token = escapeKey(key);
@@ -105,7 +108,7 @@ export interface KeyedRecord {
   /** A counter that increases with each stored state. Releases up to 0.4 drop it. */
   readonly version?: number | undefined;
   /**
-   * Marks a *remnant*: a record without an actor, which holds only undelivered events and the evidence that detects
+   * Marks a *remnant*: a record without an actor, which holds only undelivered events and the entries that detect
    * retries. `erases` says that its key must be erased from disk when it is deleted. Releases up to 0.6 drop this field.
    */
   readonly remnant?: { readonly erases: boolean } | undefined;

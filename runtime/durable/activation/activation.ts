@@ -8,7 +8,8 @@
  *
  * Terms: the *record* is everything that is stored for one actor (actorRecord.ts). An *operation* is one item in the
  * loop's queue, such as a batch of events, and a *round* is the group of operations that share one commit. *Crash
- * marks* identify events that may be killing the process (quarantine.ts).
+ * marks* identify events that may be killing the process (quarantine.ts). A *remnant* is the record of a deleted actor,
+ * which stays until its outbox is empty and no retry can arrive.
  */
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
@@ -87,7 +88,9 @@ export interface ActivationOptions<R extends Runner> {
   readonly id: string;
   /** The actor's key, escaped for use in subjects and store keys. */
   readonly token: string;
+  /** This process's right to run the actor, such as the lease of a singleton. */
   readonly ownership: Ownership;
+  /** Reads the record, and returns the runner for it. */
   readonly load: () => Awaitable<R>;
   /** @throws RecordTooLargeError synchronously, before anything is written */
   readonly write: (pending: PendingRecord<RecordSnapshot>, details: CommitDetails) => Awaitable<void>;
@@ -100,6 +103,7 @@ export interface ActivationOptions<R extends Runner> {
 export interface HandleOptions<R, T> {
   /** Computes the reply from the outcomes, before any later event can change the state. */
   readonly reply: (outcomes: readonly EventOutcome[], runner: R | undefined, error?: RecordTooLargeError) => T;
+  /** Returns the remote sender to which the server should also acknowledge the commit. */
   readonly waiter?: ((reply: T) => CommitWaiter) | undefined;
 }
 
@@ -326,6 +330,7 @@ export class Activation<R extends Runner> {
     }
   }
 
+  /** Repeats a write that the store has refused, and rejects batches meanwhile. Any other error is rethrown. */
   async #delayCommit(error: unknown, write: () => Awaitable<void>): Promise<void> {
     const round = this.#round;
     const { host, ownership, onDelayed } = this.#options;
@@ -341,6 +346,7 @@ export class Activation<R extends Runner> {
     }
   }
 
+  /** Returns the stored outcomes if the batch is a retry, and otherwise dispatches its events. */
   #handleBatch(runner: R, batch: Batch): Awaitable<readonly EventOutcome[]> {
     const { record } = runner;
     const { sender, sequence } = batch;
@@ -384,6 +390,7 @@ export class Activation<R extends Runner> {
     return tracing.within(traces[index], () => tracing.dispatch(name, event.type, run));
   }
 
+  /** Dispatches the batch's events, except duplicates from an outbox, and records their outcomes and dead letters. */
   #dispatchAll(runner: R, batch: Batch): Awaitable<readonly EventOutcome[]> {
     const { host, ownership } = this.#options;
     const { record } = runner;
@@ -597,6 +604,7 @@ export class Activation<R extends Runner> {
     for (const { reject } of this.#operations.splice(0)) reject(error);
   }
 
+  /** Marks the activation as ended. Returns false if it had already ended. */
   #end(): boolean {
     if (this.hasEnded) return false;
     this.#phase = 'ended';

@@ -4,7 +4,8 @@
  *
  * There are three kinds of deduplication: `batches` recognises retried batches, `origins` recognises events from other
  * actors' outboxes, and `requests` recognises requests with an id. The first two detect the runtime's own retries, so
- * they outlive a deleted actor in a record called its *remnant*, until no retry can arrive any more.
+ * they outlive a deleted actor in a record called its *remnant*, until no retry can arrive any more. The content of
+ * these two tables is called *evidence*, because it proves that an event was already handled.
  */
 import type { AnyEventObject } from 'xstate';
 import type { Ownership, PageChanges } from '../../../storage/actorStorage.ts';
@@ -33,6 +34,7 @@ export interface RecordOptions {
   readonly id: string;
   readonly key: string;
   readonly ownership: Ownership;
+  /** Called when the record has changed and must be committed. */
   readonly onChange: () => void;
   readonly outbox: Omit<OutboxOptions, 'onChange' | 'checkSpace'>;
   readonly letters: UnstoredLettersOptions;
@@ -67,6 +69,7 @@ export const outboxSuffix = '.outbox';
 /** The key suffix of the table that deduplicates events from other actors' outboxes. */
 export const deduplicationKeySuffix = '.heard';
 
+/** Whether the entry with this key suffix counts towards `#tableBytes`. */
 const isTable = (suffix: string): boolean =>
   suffix !== outboxSuffix && suffix !== historySuffix && suffix !== unstoredLettersSuffix;
 const remoteStatus = (): SenderStatus => 'remote';
@@ -76,6 +79,7 @@ export class ActorRecord {
   readonly store: ActorStore;
   readonly crashMarks: CrashMarks;
   readonly outbox: Outbox;
+  /** The dead letters that have not reached the dead-letter queue yet. */
   readonly letters: UnstoredLetters;
   readonly batches: RecentBatches;
   readonly requests: StoredRequests;
@@ -94,6 +98,7 @@ export class ActorRecord {
   #deduplicationTable: DeduplicationTable | undefined;
   #isChanged = false;
   #isStored: boolean;
+  /** Whether the next commit must also wipe the record's earlier versions from disk. */
   #erasesOldVersions: boolean;
   /** Whether a batch has had an effect that a retry must not repeat, although the actor may not exist. */
   #hasEvidence: boolean;
@@ -241,6 +246,7 @@ export class ActorRecord {
     this.#emittedLog?.discardDispatch();
   }
 
+  /** Remembers the outcomes of a batch, so that a retry gets them without being dispatched again. */
   recordBatch(batch: Batch, outcomes: readonly EventOutcome[], results?: readonly EventResult[]): void {
     const { sender, number, fingerprint } = batch;
     if (batch.sequence === undefined) this.batches.add(sender, number, outcomes, results);

@@ -94,6 +94,7 @@ export class ActorStore implements StagingStore {
     this.#onWrite();
   }
 
+  /** The fast path for a state of plain data. Returns false if it does not apply, and the caller must use `stage`. */
   putPlainState(entry: StateEntry): boolean {
     if (this.#hasUncommittedState || !this.#canUseFastEncoding) return false;
     // Leave a new key or a closed store to the slow path, `stage`, which validates the key and throws the right error.
@@ -108,6 +109,7 @@ export class ActorStore implements StagingStore {
     return true;
   }
 
+  /** Stores a value that will not change, and defers its encoding. `bytesMax` is an upper bound of its encoded size. */
   stage(key: string, value: StoreValue, bytesMax: number): void {
     const name = this.#toValidatedRecordKey(key);
     // A value that may be too large is serialised at once, so that the error reaches the event that caused it.
@@ -172,6 +174,7 @@ export class ActorStore implements StagingStore {
     if (excessBytes > 0) throw new RecordTooLargeError(key, bytesMax + excessBytes, bytesMax);
   }
 
+  /** Returns by how much the record would exceed its size limit. The result is 0 or less if the bytes fit. */
   #excessBytes(addedBytes: number, replacedName: string | undefined): number {
     if (this.#space === undefined) return 0;
     let bytes = addedBytes + this.#space.otherBytes();

@@ -1,6 +1,7 @@
 /**
- * The stored dead letters of one definition: events on which a keyed actor, a singleton or a durable job failed. They
- * are stored in full until they are resent or removed. `storage/README.md` describes the format.
+ * The stored dead letters of one actor definition: events on which a keyed actor, a singleton or a durable job failed.
+ * They are stored in full until they are resent or removed, under the actor's *token* (its escaped key).
+ * `storage/README.md` describes the format.
  *
  * A caller's event is stored only if it reached its actor. Otherwise the caller knows that it was not delivered and may
  * retry, so resending a dead letter would apply it twice. An event from an outbox or an inbox has no such caller, and is
@@ -44,6 +45,7 @@ const reasonsOfReceivedEvents: ReadonlySet<DeadLetterReason> = new Set([
 /** Whether an event that has a caller gets a stored dead letter. */
 export const isStoredReason = (reason: DeadLetterReason): boolean => reasonsOfReceivedEvents.has(reason);
 
+/** Matches the event types that a machine generates itself, for its timers and tasks. */
 const internalTypePattern = /^(?:xstate|invoke)\./;
 const defaultLimit = 100;
 /** The size limit for one page of listed dead letters, which must fit into one NATS message. */

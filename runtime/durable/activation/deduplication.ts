@@ -12,7 +12,7 @@ import { IsochronError } from '../../../protocol/errors.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { EventOrigin } from '../../core/messaging/recipient.ts';
 
-/** Fencing tokens, by the name of the partition or lease. */
+/** Fencing tokens, by the name of the partition or lease. A later owner has a higher token. */
 export type Fences = Readonly<Record<string, number>>;
 
 /** The batch has a stale fencing token: a newer owner has since sent events for these actors. */

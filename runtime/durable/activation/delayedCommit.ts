@@ -38,11 +38,16 @@ export class DelayedCommit {
     this.#waits = waits;
   }
 
-  /** @throws the store's error if the commit is abandoned */
+  /**
+   * Retries `write` with a backoff until it succeeds.
+   * @param round the operations that share the commit
+   * @throws the store's error if the commit is abandoned
+   */
   async run<R>(round: readonly Operation<R>[], write: () => Awaitable<void>): Promise<void> {
     const clock = this.#clock;
-    const has = (source: Operation<R>['source']): boolean => round.some((operation) => operation.source === source);
-    const endMs = has('caller') && !has('outbox') ? clock.elapsed() + eventTimeoutMs : Number.POSITIVE_INFINITY;
+    const waitsFor = (source: Operation<R>['source']): boolean => round.some((item) => item.source === source);
+    const hasOnlyCallers = waitsFor('caller') && !waitsFor('outbox');
+    const endMs = hasOnlyCallers ? clock.elapsed() + eventTimeoutMs : Number.POSITIVE_INFINITY;
     const wait = this.#waits.begin(`a state cannot be stored: ${errorText(this.error)}`);
     try {
       for (let failures = 0; ; failures++) {

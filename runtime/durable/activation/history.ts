@@ -59,6 +59,7 @@ type Fields = Readonly<Record<string, unknown>>;
 
 /** The stored form of a step. */
 interface Step extends Omit<HistoryStep, 'snapshot' | 'type' | 'taken'> {
+  /** The transitions that the event caused. */
   readonly taken: readonly TakenTransition[];
   /** The state after the event. Undefined if the event failed, which leaves the state unchanged. */
   readonly state?: { readonly value: unknown; readonly tags: readonly string[]; readonly status: string };
@@ -111,7 +112,7 @@ export class ActorHistory {
   #isWritingSegment = false;
 
   /**
-   * @param token the actor's token
+   * @param token the actor's escaped key, under which its segments are stored
    * @param stored a value that `serialize` returned
    */
   constructor(options: HistoryOptions, token: string, stored: StoreValue | undefined) {
@@ -330,6 +331,7 @@ const decrypt = (key: Uint8Array, part: Uint8Array): readonly Uint8Array[] => {
   }
 };
 
+/** Rebuilds a full step by applying a stored step's changed and removed fields to the previous context. */
 const applyStepDelta = (previous: HistoryStep | undefined, step: Step): HistoryStep => {
   const event = step.event && mergeLosslessFields(step.event, step.exactEvent);
   const fields = mergeLosslessFields(step.fields ?? {}, step.exactFields);

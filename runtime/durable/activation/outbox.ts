@@ -1,7 +1,8 @@
 /**
  * A transactional outbox for the events that a keyed actor or a singleton sends to other durable actors. The events are
  * committed with the sender's state and sent afterwards. They therefore survive a crash, and a dispatch that fails
- * sends nothing. The next owner may send an event again, so receivers deduplicate by origin (deduplication.ts).
+ * sends nothing. The next process that runs the actor may send an event again, so receivers deduplicate by its
+ * *origin*: the sender id and sequence number (deduplication.ts).
  *
  * The outbox is an entry of the record, so it needs no second stream. Removing a delivered event takes a second write,
  * which only senders pay for. Release 0.3 preserves the entry but does not send its events. A paused
@@ -39,6 +40,7 @@ export interface OutboxOptions extends Pick<World, 'clock' | 'random' | 'tracing
   readonly router: ActorRouter;
   /** Whether this process still runs the actor. */
   readonly maySend: () => boolean;
+  /** Sent with each batch, so that receivers can reject a former owner. Undefined on a local store. */
   readonly fence: FencingToken | undefined;
   /** Called when the outbox has changed and must be committed. */
   readonly onChange: () => void;
@@ -227,6 +229,7 @@ export class Outbox {
       if (phase === 'stored' && !this.#deliveries?.has(to)) void this.#deliverAll(to);
   }
 
+  /** Sends the committed entries for one receiver, and retries until each has an outcome or sending must stop. */
   async #deliverAll(to: string): Promise<void> {
     const { clock, router, waits } = this.#options;
     const [receiver] = to.split('/');
@@ -273,6 +276,7 @@ const isUndelivered = ({ phase }: OutboxEntry): boolean => phase === 'new' || ph
 
 class OutboxEntry implements StoredEvent {
   readonly to: string;
+  /** `isSettled` is set once the entry's removal is committed, after which the event is never sent again. */
   readonly origin: EventOrigin & { isSettled: boolean };
   readonly stored: StoredEntry;
   readonly outcome: Promise<boolean>;

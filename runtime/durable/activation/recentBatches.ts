@@ -1,5 +1,6 @@
 /**
- * The last batch of each sender, by which an actor recognises a retry. `retryWindow.ts` says how long it is kept.
+ * Lets a durable actor recognise a retried batch of events. It remembers the number and the outcomes of each sender's
+ * last batch, for longer than that sender may retry (retryWindow.ts).
  *
  * A request with an id is found in the request table. That table forgets old ids and is deleted with the actor, so the
  * request is also recorded here under the process that sent it (`Batch.sequence`). Releases up to 0.6 do not name that
@@ -24,14 +25,17 @@ const batchRepliesBytesMax = 4_000;
 const retainedSendersMin = 16;
 /** A living actor keeps further senders for this long, because releases up to 0.6 may retry after the retry window. */
 const senderLifetimeMs = 300_000;
-/** Owners that never live long enough to vouch for an entry's age still drop it after this time. */
+/** An entry is dropped after this time by the wall clock, even if no process has run long enough to prove its age. */
 const senderLifetimeMaxMs = 86_400_000;
 
 /** The outcomes of a group of requests, which grow in place because a group can have hundreds of them. */
 interface RequestGroup {
+  /** The number of the group's last request. */
   number: number;
   atMs: number;
+  /** Whether each request was handled. */
   readonly answer: boolean[];
+  /** The dead-letter reasons, by the request's index in the group. */
   why?: Record<string, string>;
   replies?: Record<string, Uint8Array>;
 }
@@ -111,6 +115,7 @@ export class RecentBatches {
     const lastBatch = this.senders.get(sender);
     if (lastBatch !== undefined && lastBatch.number >= number) return;
     const group = this.#reopen(lastBatch !== undefined && lastBatch.number >= first ? lastBatch : undefined);
+    // The outcome of a request that never arrived is unknown (`away`).
     while (first + group.answer.length < number) appendOutcome(group, 'away');
     appendOutcome(group, outcome);
     group.number = number;

@@ -1,5 +1,6 @@
 /**
- * The two halves of one rule: the evidence that detects a repeated call outlives every retry of that call.
+ * The time limits that keep a retried call to a durable actor from being handled twice. The receiver's deduplication
+ * entry for a call, its *evidence*, must outlive every retry of that call:
  *
  * - A sender sends a call only within `retryWindowMs` of its first attempt, even if it was paused in between.
  * - A receiver keeps the evidence until it is certainly `evidenceLifetimeMs` old, even if the actor is deleted.
@@ -45,6 +46,7 @@ const clockJumpMinMs = 1_000;
 /** Dates evidence, and tells its age without trusting the clock of an earlier owner or a clock that has jumped. */
 export class EvidenceClock {
   readonly #clock: Clock;
+  /** The wall clock minus the monotonic clock at the last reading. It starts as NaN, which counts as a jump. */
   #offsetMs = Number.NaN;
   /** The monotonic time since which this process has seen the wall clock run without a jump. */
   #steadySinceMs = 0;

@@ -2,7 +2,8 @@
  * Garbage collection for deduplication tables (deduplication.ts). A sender normally tells the receiver when an event is
  * *settled*, meaning that it will never be retried. If the sender's process stops first, its entry stays behind. Age
  * does not show whether an entry is still needed, so a *sweep* compares a large table with all stored outboxes: an
- * event that has left its outbox is never sent again. The same comparison ends the table of a deleted actor.
+ * event that has left its outbox is never sent again. A *scan* makes the same comparison for deleted actors, to find
+ * out when their tables can be dropped.
  */
 
 import { errorText } from '../../../protocol/errors.ts';
@@ -21,7 +22,7 @@ const retryMs = 60_000;
  */
 const retainedSweepsMax = 100;
 
-/** Scans for deleted actors take at most about one part in this many of the time. */
+/** The pause after a scan is this many times as long as the scan, within the following limits. */
 const scanPauseFactor = 100;
 const scanPauseMinMs = 60_000;
 const scanPauseMaxMs = 3_600_000;
@@ -29,6 +30,7 @@ const scanPollMs = 2_000;
 
 interface Scan {
   readonly startedMs: number;
+  /** The senders that still had an undelivered event in some outbox or inbox. */
   readonly pendingSenders: ReadonlySet<string>;
 }
 

@@ -83,9 +83,11 @@ const checkSingleton = (definition: NamedDefinition, id: string, data: Uint8Arra
   if (entry === undefined) return [];
   const { state, findings } = matchStoredState(definition, entry as Partial<StateEntry>);
   if (state === undefined) return findings;
-  return [...findings, ...checkStoredSchedules(definition, state, { store, id, nowMs: now() }, false)];
+  const site = { store, id, nowMs: now() };
+  return [...findings, ...checkStoredSchedules(definition, state, site, /* mayStayIdle */ false)];
 };
 
+/** Checks one keyed actor. `token` is its escaped key. */
 const checkRecord = (definition: NamedDefinition, token: string, data: Uint8Array): readonly Finding[] => {
   const record = decodeRecord(data);
   const { running, findings } = matchRecord(definition, token, record, matchStoredState);

@@ -1,4 +1,7 @@
-/** Holds the records of a backup in a temporary file, because a store may be larger than the memory. */
+/**
+ * Holds the records of a backup in a temporary file, because a store may be larger than the memory. `spool` appends a
+ * record, and returns a function that reads it back.
+ */
 import { closeSync, mkdtempSync, openSync, readSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,7 @@
-/** Moves keyed actors and durable jobs on a NATS server to the commit log, and changes their shard counts. */
+/**
+ * Implements `isochron migrate`. It converts the keyed actors and durable jobs on a NATS server from the stream layout
+ * of earlier releases to the commit log, and changes their shard counts.
+ */
 import { IsochronError } from '../../../protocol/errors.ts';
 import { findUnmigrated, type MigratedCounts, migrate } from '../../../storage/commitLog/migration.ts';
 import { readyState, registeredStates, reshardingTarget } from '../../../storage/commitLog/registry.ts';

@@ -1,4 +1,7 @@
-/** Finds the senders whose events may still be delivered, because they are in a stored outbox or in a singleton's inbox. */
+/**
+ * Finds the senders whose events may still be delivered, because they are in a stored outbox or in a singleton's inbox.
+ * Receivers may drop the deduplication entries of all other senders.
+ */
 import { decodeCbor } from '../../../bus/codec.ts';
 import type { SingletonItem, StoredItem } from '../../../storage/actorStorage.ts';
 import type { Spool } from '../../../storage/distributed/stateCopies.ts';

@@ -99,6 +99,7 @@ class Restore {
     return { backupId, namespaces: [...namespaces], replaces, shardCounts, ...(!replaces && { lostSources }) };
   }
 
+  /** Writes the items that this mode needs, and returns the number of restored actors. */
   async #writeAll(
     items: () => AsyncIterable<StoredItem>,
     marker: RestoreMarker,
@@ -143,6 +144,7 @@ class Restore {
     return count;
   }
 
+  /** Whether an item must be written. Shard counts and the entries of `world.store` are restored separately. */
   async #isNeeded(
     item: StoredItem,
     { replaces, lostSources }: RestoreMarker,

@@ -39,6 +39,7 @@ export type ServerOptions = Omit<JetStreamOptions, 'servers' | 'node'> &
     readonly cluster?: string;
   };
 
+/** Returns the cluster name that the server's stream names and subjects contain. */
 export const clusterOf = (login: ServerOptions | undefined): string => login?.cluster ?? standaloneClusterName;
 
 /** Connects to a NATS server for writing. New streams get the replica count that an application would give them. */

@@ -1,4 +1,4 @@
-/** The retry state of one batch, or of one group of requests with ids. */
+/** Decides whether a batch of events for a keyed actor, or a group of requests with ids, may be sent again. */
 import { AskTimeoutError, PayloadTooLargeError } from '../../../bus/errors.ts';
 import { isBrokerFailure } from '../../../storage/broker.ts';
 import type { Clock } from '../../../timing/clock.ts';
@@ -17,6 +17,7 @@ export const isUnsendable = (error: unknown): boolean =>
   error instanceof PayloadTooLargeError || error instanceof RecordTooLargeError || isBrokerFailure(error, 'rejected');
 
 export class BatchAttempts implements Attempts {
+  /** The time spent queued for a busy but responsive process, which does not count towards the timeout. */
   queuedMs = 0;
   failureCount = 0;
   /** Whether an attempt has timed out. It may have killed the owner, so a retry counts as a possible poison message. */
@@ -34,7 +35,10 @@ export class BatchAttempts implements Attempts {
     this.#budget = new RetryBudget(clock, startedAtMs);
   }
 
-  /** An outbox event may not leave once its actor has moved, because the new owner may have sent it and later ones. */
+  /**
+   * Returns whether an attempt may be sent now. An outbox event may not leave once its actor has moved, because the new
+   * owner may have sent it and later ones.
+   */
   admit(): boolean {
     return this.stored.length === 0 ? this.#window.admitAttempt() : this.stored.every(({ mayLeave }) => mayLeave);
   }

@@ -1,4 +1,7 @@
-/** Decodes a batch on the actor's owner, and attributes its requests to their caller. */
+/**
+ * Decodes a batch of events in the process that runs their actor, and attributes its requests to their caller. The
+ * batch's `scope` identifies that caller. It is added to the sender id, so that two callers' request ids cannot clash.
+ */
 import type { AnyEventObject } from 'xstate';
 import { withCaller } from '../../core/messaging/caller.ts';
 import { decodeValue } from '../../core/state/values.ts';

@@ -1,6 +1,7 @@
 /**
- * Makes passivated actors follow a deployment. A background pass reads the records once, and briefly activates the
- * actors that have a new schedule, or a timer or a task from a migration.
+ * Applies a newly deployed actor definition to keyed actors that are not in memory. A background pass reads the records
+ * once, and briefly activates the actors that have a new schedule, or a timer or a task from a migration. It covers the
+ * *partitions* (groups of keys) that this process owns, and identifies each actor by its *token* (its escaped key).
  *
  * A finished pass stores the deployment's signature with the partition, so that later starts read nothing. An
  * interrupted pass needs no cursor: the next one finds that the actors updated so far are current, and skips them. It
@@ -38,6 +39,7 @@ export interface DeploymentPassOptions {
 }
 
 interface Progress {
+  /** The number of records that have been read. */
   read: number;
   updated: number;
   /** The number of actors that this definition cannot run. */

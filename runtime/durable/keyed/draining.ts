@@ -1,6 +1,6 @@
 /**
- * Lets a partition's running tasks finish before the partition moves or this process stops (connection draining). The
- * partition keeps serving its other keys meanwhile.
+ * Lets the running tasks of keyed actors finish before their partition (a group of keys) moves to another process, or
+ * this process stops (connection draining). The partition keeps serving its other keys meanwhile.
  *
  * Under load, new tasks start as fast as old ones end, so draining alternates between two phases. In the open phase,
  * all events are served until the initially busy actors have finished. In the closed phase, events that could start a
@@ -89,7 +89,7 @@ export class TaskDrainer {
     }
   }
 
-  /** Shortens the time limit. */
+  /** Moves the deadline to `endMs` on the monotonic clock, if that is earlier. */
   shortenDeadline(endMs: number): void {
     this.#deadlineMs = Math.min(this.#deadlineMs, endMs);
   }

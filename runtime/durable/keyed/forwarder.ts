@@ -1,5 +1,6 @@
 /**
- * Carries requests to the owners of keyed actors in other processes, with batching and congestion control.
+ * Carries requests to keyed actors that run in other processes, with batching and congestion control. An actor is
+ * identified by its *token* (its escaped key). Keys are grouped into *partitions*, each with one *owner* process.
  *
  * The requests of one event-loop turn that have the same destination share one message, called a bundle. Each destination
  * also has a congestion window, as in TCP: the number of requests in flight shrinks when replies are slow. Further requests
@@ -107,6 +108,7 @@ export class Forwarder {
   }
 }
 
+/** A send queue with its own congestion window, for one partition or for the partitions of one owner. */
 class Destination {
   readonly #options: ForwarderOptions;
   readonly #queue = new Fifo<ForwardedRequest>();

@@ -6,7 +6,7 @@
  * - After `hungAfterMs`, the thread records which event hangs and kills the process. The next owner quarantines that
  *   event without running it.
  *
- * The `WatchdogReportSettings` holds the settings with which the thread acts on behalf of the blocked main thread.
+ * `standIn` holds the settings with which the thread acts on behalf of the blocked main thread.
  */
 import type { AnyEventObject } from 'xstate';
 import type { WatchdogReportSettings } from '../../../storage/actorStorage.ts';
@@ -40,7 +40,10 @@ export class HangWatchdog {
     this.#watch?.stop();
   }
 
-  /** Returns the hooks that an actor's instance calls around each dispatch. */
+  /**
+   * Returns the hooks that an actor's instance calls around each dispatch.
+   * @param token the actor's escaped key, which the report of a hang contains
+   */
   createDispatchHooks(
     innerHooks: DispatchHooks | undefined,
     token: string,

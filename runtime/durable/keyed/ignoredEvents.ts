@@ -1,7 +1,7 @@
 /**
- * Stores the dead letters of outbox events where their receiver does not. An event may be too large for the server, or
- * its receiver may run another version of the machine and ignore it. The receiver normally detects the second case
- * (evolution/eventHandlers.ts), but releases up to 0.5 do not, so the sender checks too.
+ * Makes the sender of an outbox event store a dead letter in two cases that would otherwise lose it: the event is too
+ * large for the server, or its receiver runs another version of the machine and ignores it. The receiver normally
+ * detects the second case (activation/eventHandlers.ts), but releases up to 0.5 do not, so the sender checks too.
  */
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';

@@ -4,7 +4,8 @@
  * is idle.
  *
  * An actor is *due* when it must be activated without an event: for a timer, a task, an undelivered outbox event or the
- * expiry of its final state.
+ * expiry of its final state. Its *token* is its escaped key. A *remnant* is the record of a deleted actor, which stays
+ * until its outbox is empty and its deduplication entries (*evidence*) are no longer needed to detect retries.
  */
 import { errorText } from '../../../protocol/errors.ts';
 import type { CommitWaiter, Partition } from '../../../storage/actorStorage.ts';
@@ -50,6 +51,7 @@ export interface KeyedHost extends MachineHost {
   /** The id of the supervised child, `<process>/<name>`. */
   readonly id: string;
   readonly senderStatusOf: (sender: string, token: string) => SenderStatus;
+  /** Logs that an actor's task was still running when the actor had to stop. */
   readonly reportInterrupted: (id: string) => void;
   /** Opens an actor's history from its stored entry. Undefined if the definition keeps no history. */
   readonly openHistory:
@@ -127,6 +129,7 @@ export class KeyedActor implements DrainableActor {
     return !this.activation.hasEnded && this.activation.runner?.isRunningTask === true;
   }
 
+  /** Remembers a stored due time until the record is loaded, so that the actor is woken again if the load fails. */
   noteDueTime(dueMs: number): void {
     if (this.activation.runner === undefined) this.#committedDueMs = Math.min(dueMs, this.#committedDueMs ?? dueMs);
   }
@@ -136,7 +139,7 @@ export class KeyedActor implements DrainableActor {
     return this.activation.isSettled ? undefined : this.activation.execute(() => undefined).catch(() => undefined);
   }
 
-  /** @param wireBatch a batch whose events are in their wire encoding */
+  /** Handles a batch whose events are in their wire encoding, and resolves once its effect is committed. */
   handle(wireBatch: Batch, waiter?: (result: BatchResult) => CommitWaiter): Promise<BatchResult> {
     this.#markUsed();
     const { fingerprint, wantsResults, traces = noTraces } = wireBatch;
@@ -279,6 +282,7 @@ export class KeyedActor implements DrainableActor {
     return existed;
   }
 
+  /** Reads the record, checks whether this process can use it, and returns a machine that has not started yet. */
   async #load(loader: RecordLoader): Promise<KeyedMachine> {
     const { activation, partition, token } = this;
     const host = this.#host;
@@ -406,6 +410,7 @@ export class KeyedActor implements DrainableActor {
     this.#idleTimer.start(Math.min(delayMs, intervalMaxMs), () => this.#checkIdle());
   }
 
+  /** Passivates the actor if it is idle and has nothing to commit or deliver. Otherwise it checks again later. */
   #checkIdle(): void {
     const { runner: machine, isSettled } = this.activation;
     const hasExpiryTime = machine?.record.finalState?.untilMs !== undefined;

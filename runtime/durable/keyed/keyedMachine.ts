@@ -59,9 +59,11 @@ export interface MachineHost extends ActivationHost {
 export interface KeyedMachineOptions {
   readonly host: MachineHost;
   readonly activation: Activation<KeyedMachine>;
+  /** The group of keys to which the actor belongs, and which this process owns. */
   readonly partition: Partition;
   /** The actor's id: `<process>/<name>/<token>`. */
   readonly id: string;
+  /** The actor's key, escaped for use in subjects and store keys. */
   readonly token: string;
   /** Asks for the machine to be started after a delay, without waiting for an event. */
   readonly scheduleStart: (delayMs: number) => void;
@@ -149,7 +151,10 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
     this.#hungAtStart = !this.record.exists && hungDispatch?.token === token && hungDispatch.eventId === '';
   }
 
-  /** @throws UnreadableRecordError if this process cannot read the stored state */
+  /**
+   * Starts the machine before a batch or a read, by way of the crash recovery if one is planned.
+   * @throws UnreadableRecordError if this process cannot read the stored state
+   */
   prepare(batch?: Batch): Awaitable<void> {
     const isResendToFinishedActor =
       batch !== undefined && isResentDeadLetter(batch.sender) && this.record.finalState !== undefined;

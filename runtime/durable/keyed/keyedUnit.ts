@@ -1,4 +1,10 @@
-/** The supervised child behind `keyed`. It opens the storage, and routes each request to the process that owns its key. */
+/**
+ * The supervised child behind `keyed`, which stands for all keyed actors of one definition. It opens the storage, and
+ * routes each request to the process that owns its key.
+ *
+ * A *token* is a key that is escaped for use in subjects and store keys. Keys are grouped into *partitions*, and the
+ * *placement* knows which partitions this process owns.
+ */
 import type { AnyEventObject } from 'xstate';
 import { randomId } from '../../../protocol/bytes.ts';
 import { errorText, IsochronError } from '../../../protocol/errors.ts';
@@ -138,6 +144,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     );
   }
 
+  /** Joins the processes that share the storage, and creates the components that depend on it. */
   async #join(storage: ActorStorage, storageId: string): Promise<OpenResources> {
     const { world, reach: router } = this.#context;
     const { definition, historyMs, sanitize, runsHere, subject } = this.#settings;
@@ -198,6 +205,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     };
   }
 
+  /** Tells an actor whether a sender may still retry its last batch. */
   #senderStatusOf(sender: string, token: string): SenderStatus {
     const router = [this.#router, this.#outboxRouter].find(({ id }) => id === sender);
     if (router !== undefined) return router.hasPendingEvents(token) ? 'pending' : 'done';
@@ -264,11 +272,13 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     return this.request(token, key, event).then((outcome) => outcome === true);
   }
 
+  /** Like `send`, but resolves with the outcome. `request` is a sender id under which repeats are deduplicated. */
   request(token: string, key: string, event: AnyEventObject, request?: string): Promise<EventOutcome> {
     const encoded = this.#encode(event);
     return encoded === undefined ? Promise.resolve('unsendable') : this.#enqueue(token, key, encoded, { request });
   }
 
+  /** Like `request`, but also resolves with the reply and the resulting state. */
   async call(token: string, key: string, event: AnyEventObject, options: CallOptions = {}): Promise<CallResult> {
     const { sender: request, scope = localScope } = options;
     const encoded = this.#encode(event);
@@ -447,6 +457,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     this.#reportExit(reason);
   }
 
+  /** Stops sending and watching, and reports the events that have no outcome. Returns `reason`. */
   #close(reason: ExitReason): ExitReason {
     const { log, metrics } = this.#context.world;
     const count = this.#exitReason === undefined ? this.#router.pendingCount : 0;

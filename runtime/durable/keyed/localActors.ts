@@ -2,7 +2,8 @@
  * The keyed actors of the partitions that this process owns: it activates them on demand and when they are due.
  *
  * A *partition* is a group of keys that has one owner at a time. An actor is *due* when a timer, a task or an expiry
- * needs it to run. The storage layer reports ownership changes through the methods of `PlacementListener`.
+ * needs it to run, and its *token* is its escaped key. The storage layer reports ownership changes through the methods
+ * of `PlacementListener`, such as `acquired`, `releasing` and `lost`.
  */
 import type { Partition, PartitionOwner, Placement, PlacementListener } from '../../../storage/actorStorage.ts';
 import { dueScanIntervalMs } from '../../../storage/actorStorage.ts';
@@ -195,7 +196,7 @@ export class LocalActors implements PlacementListener {
     this.#acquiredElapsedMs.set(partition, partition.clock.elapsed());
     this.#deploymentPass?.onOwnershipChanged(true);
     this.#retentionSweep?.scheduleScan();
-    // The clock vouches for the age of evidence only from its first use.
+    // Start the clock that ages deduplication entries now, because it counts only the time since its first use.
     evidenceClockOf(partition);
     const dueTimes = new DueTimes(partition.clock, (token) => {
       this.#wakeQueue.put({ partition, token });
@@ -255,10 +256,12 @@ export class LocalActors implements PlacementListener {
     await partitionActors.drainer.run(() => [...partitionActors.active.values()]);
   }
 
+  /** Whether the partition is being drained, and turns away events that could start a task. */
   #isClosed(partition: Partition): boolean {
     return this.#partitions.get(partition)?.drainer?.isClosed === true;
   }
 
+  /** Commits and passivates the actors of a partition that this process is handing over. */
   async releasing(partition: Partition): Promise<void> {
     const { id } = this.#host;
     const { tasksMs } = this.#host.settings;

@@ -1,4 +1,7 @@
-/** Decides which deployments concern passivated actors, and which of those actors must be activated to follow one. */
+/**
+ * Decides whether a newly deployed actor definition affects keyed actors that are not in memory (passivated), and which
+ * of them must be activated to get their new schedules or timers.
+ */
 import type { AnyStateMachine } from 'xstate';
 import { sha256Hex } from '../../../protocol/crypto.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
@@ -49,7 +52,10 @@ const sampleTimes = (machine: AnyStateMachine, time: NonNullable<EventSchedules[
 /** `incompatible` means that this definition cannot run the actor, but a corrected one with the same signature might. */
 export type ActorCurrency = 'current' | 'outdated' | 'incompatible';
 
-/** Compares a record with the definition. It starts nothing and writes nothing. */
+/**
+ * Returns whether a stored actor is up to date with the definition. It starts nothing and writes nothing.
+ * @param token the actor's escaped key
+ */
 export const findCurrency = (
   definition: AnyDefinition,
   token: string,

@@ -29,6 +29,7 @@ export class PendingReply implements DeliveryListener {
     this.#event = event;
   }
 
+  /** Called instead of `before` and `after` if the event fails validation. */
   invalid(error: unknown): void {
     this.data = encodeError(error);
   }

@@ -1,6 +1,6 @@
 /**
- * Limits how many records of one partition are read from a server at once. A burst of events to thousands of passivated
- * actors would otherwise make the reads time out, and their retries would add to the load.
+ * Limits how many actor records of one partition (a group of keys) are read from a server at once. A burst of events to
+ * thousands of passivated actors would otherwise make the reads time out, and their retries would add to the load.
  */
 import type { Partition, StoredRecord } from '../../../storage/actorStorage.ts';
 import { Fifo } from '../../base/fifo.ts';
@@ -18,7 +18,11 @@ export class RecordLoader {
     this.#partition = partition;
   }
 
-  /** @param throwIfCancelled is called after a wait, and throws if the record is no longer wanted */
+  /**
+   * Reads a record. Reads from a local store are not limited.
+   * @param token the actor's escaped key
+   * @param throwIfCancelled is called after a wait, and throws if the record is no longer wanted
+   */
   load(token: string, throwIfCancelled: () => void): Promise<StoredRecord | undefined> {
     return this.#partition.isShared ? this.#loadWithLimit(token, throwIfCancelled) : this.#partition.get(token);
   }

@@ -3,7 +3,8 @@
  * they are treated like possible poison messages (activation/quarantine.ts).
  *
  * Such a timer or task is a *suspect*. Suspects that were running during an earlier crash get a *trial*: they restart
- * in groups, so that the next crash narrows down the culprit.
+ * in groups, so that the next crash narrows down the culprit. A *crash mark* is a note in the actor's record that a
+ * process has started a suspect. It is removed if the process survives.
  */
 import type { AnyEventObject } from 'xstate';
 import type { Ownership } from '../../../storage/actorStorage.ts';
@@ -28,8 +29,10 @@ export interface RecoveryOptions<R extends Runner> {
   readonly runner: R;
   readonly stored: StoredMachine;
   readonly ownership: Ownership;
+  /** Schedules the trials of all actors in this process. */
   readonly probation: PoisonMessageIsolator;
   readonly id: string;
+  /** The actor's escaped key. */
   readonly token: string;
   readonly startMachine: () => void;
   /** Called when it is this actor's turn to rerun the timer or task that may have caused the crash. */
@@ -43,6 +46,7 @@ export interface RecoveryOptions<R extends Runner> {
 export const planRecovery = <R extends Runner>(options: RecoveryOptions<R>): Recovery<R> | undefined => {
   const { activation, runner, stored, ownership, id, token } = options;
   const { crashMarks } = runner.record;
+  // A hang without an event id was caused by the machine's start, a timer or a task.
   let isHung = ownership.hungDispatch?.token === token && ownership.hungDispatch.eventId === '';
   for (let event = stored.dueEvent; event !== undefined; event = stored.dueEvent) {
     const { crashes, wasAlone } = crashMarks.crashHistoryOf(event);

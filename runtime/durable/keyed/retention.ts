@@ -1,5 +1,7 @@
 /**
- * Applies a changed `keepMs` to actors that have already finished. Each activation corrects the expiry time in its
+ * Computes when a finished keyed actor's final state expires, which is `keepMs` after it finished.
+ *
+ * A changed `keepMs` also applies to actors that finished earlier. Each activation corrects the expiry time in its
  * record. That suffices if `keepMs` has grown, because the actor is activated at its old expiry time. If `keepMs` has
  * shrunk, a background scan finds the actors that now expire sooner. Once a scan finds none, later starts skip it.
  */
@@ -49,7 +51,7 @@ export interface SweepOptions {
    */
   readonly getRetention?: () => ScanMarker | undefined;
   readonly scan: RecordSource['scanOnce'];
-  /** Receives each finished actor that must be activated before its stored expiry. */
+  /** Receives the escaped key (token) of each finished actor that must be activated before its stored expiry. */
   readonly onDue: (token: string, dueMs: number) => void;
 }
 

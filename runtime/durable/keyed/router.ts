@@ -190,6 +190,7 @@ export class KeyedRouter {
     for (const { token, key, queue } of this.#waitingActors.takeAll()) void this.#sendAll(token, key, queue);
   }
 
+  /** Sends one actor's queued events, batch by batch, until its queue is empty. */
   async #sendAll(token: string, key: string, queue: Fifo<QueuedEvent>): Promise<void> {
     if (!this.#isClosed) this.#tokensSendingFirstBatch.add(token);
     while (queue.first !== undefined) {
@@ -234,7 +235,10 @@ export class KeyedRouter {
     this.#settle(queued, reason);
   }
 
-  /** @param first the number of the first event, which stays the same if the batch is split */
+  /**
+   * Sends events as one batch and settles them. A batch that is too large is split in half.
+   * @param first the number of the first event, which stays the same if the batch is split
+   */
   async #sendBatch(
     token: string,
     key: string,
@@ -439,6 +443,7 @@ const estimatedBytesOf = (value: unknown): number => {
   return bytes;
 };
 
+/** Returns the fencing tokens of the events' senders, by which a receiver rejects events from a former owner. */
 const fencesOf = (stored: readonly StoredEvent[]): Fences =>
   Object.fromEntries(stored.flatMap(({ fence }) => (fence === undefined ? [] : [[fence.of, fence.number]])));
 

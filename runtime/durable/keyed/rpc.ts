@@ -34,6 +34,7 @@ export interface BatchResult {
 }
 
 interface Address {
+  /** The key, escaped for use in subjects and store keys. */
   readonly token: string;
   readonly key: string;
 }
@@ -135,6 +136,7 @@ export const forwardRequest = async (
   } satisfies BatchResult;
 };
 
+/** Encodes the reply that says why this process cannot use an actor's stored state. */
 export const encodeRefusal = (errorReply: string): Uint8Array => encodePlain({ waits: errorReply } satisfies Reply);
 
 /** Serves a forwarded request. An empty reply makes the caller retry. */

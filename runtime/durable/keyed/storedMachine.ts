@@ -104,6 +104,7 @@ export class StoredMachine {
     return findBlockingFinding(matchForRestore(this.#definition, entry, this.idempotencyKeys).findings)?.why;
   }
 
+  /** Writes an entry, and tracks the due time if it is the state. With `bytesMax`, its encoding may be deferred. */
   #put(key: string, value: StoreValue, bytesMax: number | undefined): void {
     const isState = key === this.#record.stateKey;
     const dueMs = isState ? earliestDueMs((value as unknown as StateEntry).state) : undefined;

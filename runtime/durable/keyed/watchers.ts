@@ -22,6 +22,7 @@ interface Watcher {
   cursor?: EmittedEventCursor | undefined;
   /** Resolves once the cursor has skipped the events that were emitted before the listener subscribed. */
   cursorReady?: Promise<void> | undefined;
+  /** The version of the last record that this watcher has seen. */
   version?: number | undefined;
 }
 
@@ -40,6 +41,7 @@ export class Watchers {
     for (const [token, { observer, cursor }] of this.#watchers) this.set(token, observer, cursor !== undefined);
   }
 
+  /** Sets the observer of the actor with this escaped key (token). An undefined observer stops the watch. */
   set(token: string, observer: Observer | undefined, wantsEmitted: boolean): void {
     if (observer === undefined) {
       this.#watchers.get(token)?.unsubscribe?.();

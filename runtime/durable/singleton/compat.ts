@@ -1,4 +1,8 @@
-/** Converts between an activation's record and the format in which releases since 0.3 store a singleton on NATS. */
+/**
+ * Converts between the record format that all durable actors use in memory, and the one in which releases since 0.3
+ * store a singleton on NATS. It also parses the ids of the events in a singleton's inbox, which have the form
+ * `<sender>.<number>[.<signature>[.<restore generation>]]`. The sender and the number are an event's *origin*.
+ */
 
 import type { SingletonRecord } from '../../../storage/distributed/singleton/singletonRecord.ts';
 import { decodeEntry, encodeEntry } from '../../../storage/entries.ts';

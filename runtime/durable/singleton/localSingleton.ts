@@ -168,6 +168,7 @@ export class LocalSingleton implements ChildHandle {
     return true;
   }
 
+  /** Handles an outbox event. Resolves with whether it was handled, or with undefined if the outbox must retry. */
   async receive(stored: StoredEvent): Promise<boolean | undefined> {
     const { event, origin, traceparent = '' } = stored;
     if (this.#actor.hasFinished && this.#settings.context.completion !== 'repeat') {

@@ -1,6 +1,6 @@
 /**
- * A singleton on a broker. Every process appends events to the durable inbox and watches the committed state. The process
- * that holds the lease activates the actor, and feeds it the inbox one event at a time.
+ * A singleton that several processes share through NATS. Every process appends events to the durable inbox and watches
+ * the committed state. The process that holds the lease activates the actor, and feeds it the inbox event by event.
  *
  * The *origin* of an outbox event is its sender id and sequence number. A *settlement* tells the singleton that an
  * origin will never be resent, so that it can drop the deduplication entry (activation/deduplication.ts).
@@ -229,6 +229,7 @@ export class SharedSingleton implements ChildHandle {
     if (exit !== undefined) await this.#releaseAndExit(exit);
   }
 
+  /** Runs the actor on the inbox until it exits. Resolves with undefined if this process has lost ownership first. */
   async #activate({ store, letters }: OpenedStorage, claim: SingletonClaim): Promise<ExitReason | undefined> {
     const context = this.#context;
     const name = this.#name;
@@ -344,6 +345,7 @@ export class SharedSingleton implements ChildHandle {
     return this.#reportOutcome(event, await this.#enqueue(event));
   }
 
+  /** Appends an outbox event to the inbox. Resolves with whether it was stored, or undefined if it must be retried. */
   async receive({ event, origin, traceparent }: StoredEvent): Promise<boolean | undefined> {
     const settled = this.#takeSettledOrigins();
     const id = `${formatOrigin(origin)}.${handlersSignatureOf(this.#settings.definition.machine, event.type)}`;
@@ -388,6 +390,7 @@ export class SharedSingleton implements ChildHandle {
     return view;
   }
 
+  /** Like `#append`, but resolves with `true` instead of the sequence number. */
   async #enqueue(
     event: AnyEventObject,
     id?: string,
@@ -445,6 +448,7 @@ export class SharedSingleton implements ChildHandle {
     this.#observer = observer;
   }
 
+  /** Passes a state that any process has committed, and its emitted events, to the readers in this process. */
   #onCommitted(record: SingletonRecord): void {
     const { entries } = record;
     const { definition } = this.#settings;

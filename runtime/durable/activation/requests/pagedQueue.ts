@@ -47,12 +47,14 @@ export const currentSlots = (ring: PageSlotRing, { page, crcs }: StoredQueue): r
 export const everWrittenSlots = (ring: PageSlotRing, { page, crcs }: StoredQueue): readonly number[] =>
   ring.slice(0, page + crcs.length);
 
+/** Returns the number of bytes in the queue. */
 export const storedLength = ({ dropped, paged, tail }: StoredQueue): number => paged + tail.length - dropped;
 
 export class PagedQueue {
   readonly #ring: PageSlotRing;
   /** Holds the pages, then the tail, then spare capacity. Bytes that have been appended never change. */
   #buffer: Uint8Array = noBytes;
+  /** The offset of the oldest byte in `#buffer`. The next two fields are offsets into it too. */
   #start = 0;
   #tailStartOffset = 0;
   #end = 0;

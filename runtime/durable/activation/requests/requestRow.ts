@@ -1,4 +1,8 @@
-/** The layout of one request in an actor's request table. Numbers are big-endian. */
+/**
+ * The byte layout of one row in the table with which an actor recognises retried requests. A row holds the hash of the
+ * request's id, its outcome, a checksum (fingerprint) of its event, its reply's length and a tag for its caller.
+ * Numbers are big-endian.
+ */
 
 /** A row begins with the hash of the request's id. */
 export const hashBytes = 8;

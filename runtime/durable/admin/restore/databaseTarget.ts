@@ -1,4 +1,7 @@
-/** A SQLite database as the target of a restore. It holds one service, so namespaces are stripped from actor names. */
+/**
+ * Restores a backup of actors into a SQLite database. A database holds one service, so namespaces are stripped from
+ * actor names. Only a server can lose part of its data, so the methods for such losses do nothing here.
+ */
 import { compareBytes } from '../../../../protocol/bytes.ts';
 import type { ActorStorage, StoredItem } from '../../../../storage/actorStorage.ts';
 import { withoutNamespace } from '../../../../storage/distributed/layout.ts';

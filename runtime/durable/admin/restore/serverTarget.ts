@@ -1,4 +1,9 @@
-/** A NATS server as the target of a restore. Only the backup's namespaces are read and changed. */
+/**
+ * Restores a backup of actors to a NATS server. Only the backup's namespaces are read and changed.
+ *
+ * Here, `actor` is the name of an actor definition, including its namespace, and a *token* is one actor's escaped key.
+ * A *loss* is a stream or subject (its *source*) whose acknowledged writes the server no longer has.
+ */
 import type { ActorStorage, SingletonItem, StoredItem } from '../../../../storage/actorStorage.ts';
 import { type Broker, BrokerError, undefinedIfMissing } from '../../../../storage/broker.ts';
 import * as commitLogNames from '../../../../storage/commitLog/names.ts';
@@ -41,7 +46,7 @@ const history = { maxAgeMs: 365 * 86_400_000, updates: false };
 const framingBytes = 1_500;
 const noData = new Uint8Array();
 
-/** A survey needs the data of a record only to recognise a remnant. */
+/** `survey` needs a record's data only to recognise the remnant of a deleted actor, so all other data is dropped. */
 const spool: Spool = (data) => {
   const copy = isRemnant(data) ? Uint8Array.from(data) : noData;
   return () => copy;
@@ -117,7 +122,8 @@ export class ServerTarget implements RestoreTarget {
     return this.#markers.set(this.#backup.namespaces, marker);
   }
 
-  async #findLosses(accepts: boolean) {
+  /** Returns the losses that this restore covers. With `accepts`, it also makes their streams writable again. */
+  async #findLosses({ accepts }: { readonly accepts: boolean }) {
     const options = { broker: this.#broker, cluster: this.#cluster, clock: this.#settings.clock };
     const definitions = [...this.#backup.definitions.keys()];
     const isRestored = (loss: DataLoss): boolean =>
@@ -133,11 +139,11 @@ export class ServerTarget implements RestoreTarget {
   }
 
   async findLosses(): Promise<RestoreMarker['lostSources']> {
-    const losses = await this.#findLosses(false);
+    const losses = await this.#findLosses({ accepts: false });
     if (losses.length === 0) return undefined;
     const sourcesOf = async (actor: string): Promise<string[]> => {
       const sources = losses.filter((loss) => affects(loss, this.#addressOf(actor))).map(({ error }) => error.source);
-      // The streams of dead letters and history have no watermarks. One that was lost is missing, or has never been
+      // Losses of dead-letter and history streams are not tracked. One that was lost is missing, or has never been
       // written to since an application recreated it.
       for (const name of Object.values(await this.#sideStreamsOf(actor)))
         if (!(await this.#broker.stream(name).state().catch(undefinedIfMissing))?.lastSeq) sources.push(name);
@@ -148,6 +154,7 @@ export class ServerTarget implements RestoreTarget {
     return lostSources;
   }
 
+  /** Returns a definition's address with its stored shard count and stream layout. */
   async #resolve(actor: string) {
     const known = this.#addresses.get(actor);
     if (known !== undefined) return known;
@@ -162,6 +169,7 @@ export class ServerTarget implements RestoreTarget {
     return address;
   }
 
+  /** Returns the names of a definition's streams for dead letters (`letter`) and history (`past`). */
   async #sideStreamsOf(actor: string): Promise<{ readonly letter: string; readonly past: string }> {
     const address = this.#addressOf(actor);
     const state = await new LayoutRegistry(this.#broker, address, this.#settings.clock).state();
@@ -174,7 +182,7 @@ export class ServerTarget implements RestoreTarget {
   async prepare({ shardCounts }: RestoreMarker): Promise<void> {
     const { clock, random } = this.#settings;
     const broker = this.#broker;
-    await this.#findLosses(true);
+    await this.#findLosses({ accepts: true });
     for (const [actor, shardCount] of Object.entries(shardCounts)) {
       const address = this.#addressOf(actor);
       const state = await new LayoutRegistry(broker, address, clock).state();

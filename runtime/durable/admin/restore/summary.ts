@@ -1,4 +1,4 @@
-/** What a backup or the target of a restore contains, without the data. */
+/** Lists what a backup or the target of a restore contains, so that the two can be compared before any write. */
 
 import { decodeCbor } from '../../../../bus/codec.ts';
 import { toHex, utf8 } from '../../../../protocol/bytes.ts';
@@ -7,7 +7,7 @@ import type { SingletonItem, StoredItem } from '../../../../storage/actorStorage
 import { namespaceOf } from '../../../../storage/distributed/layout.ts';
 import { isActorState } from '../backup.ts';
 
-/** The items of one definition, by token. */
+/** The items of one actor definition. Those of keyed actors are indexed by token, which is the actor's escaped key. */
 export class DefinitionSummary {
   /** Whether each record holds an actor, as opposed to the remnant of a deleted one. */
   readonly records = new Map<string, boolean>();
@@ -15,6 +15,7 @@ export class DefinitionSummary {
   readonly singletons = new Map<string, SingletonItem['entries']>();
   /** The hashes of each actor's dead letters. */
   readonly letters = new Map<string, Set<string>>();
+  /** The tokens of the actors that have history segments. */
   readonly histories = new Set<string>();
   shardCount: number | undefined;
   /** The size of the largest record, dead letter or history segment. */
@@ -27,7 +28,7 @@ export class Summary {
   readonly definitions = new Map<string, DefinitionSummary>();
   /** The encoded entries of `world.store`. Undefined unless the items are from a database and list them all. */
   entries: Map<string, Uint8Array> | undefined;
-  /** Identifies the content. */
+  /** A hash of all items, by which a repeated restore recognises the same backup. */
   id = '';
 
   static async of(items: AsyncIterable<StoredItem>): Promise<Summary> {

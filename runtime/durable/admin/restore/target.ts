@@ -17,7 +17,7 @@ export interface RestoreSettings {
   /** An open broker or store to use instead of `place`. */
   readonly broker?: Broker;
   readonly store?: Store;
-  /** Whether the target returns to the backup, although it has actors. */
+  /** Whether to overwrite the target's actors with those of the backup (`--replace`). */
   readonly replaces: boolean;
   /** Whether that may delete the actors that the backup lacks. */
   readonly deletesExtra?: boolean | undefined;
@@ -33,6 +33,7 @@ export interface RestoreTarget {
   check(): Promise<void>;
   /** Returns the unfinished restores that overlap this one. */
   readMarkers(): Promise<readonly RestoreMarker[]>;
+  /** Marks this restore as unfinished, which keeps applications from starting. `undefined` removes the marker. */
   writeMarker(marker: RestoreMarker | undefined): Promise<void>;
   /** Returns the streams and subjects of each definition that have lost data, or undefined if there are none. */
   findLosses(): Promise<RestoreMarker['lostSources']>;
@@ -40,7 +41,7 @@ export interface RestoreTarget {
   prepare(marker: RestoreMarker): Promise<void>;
   /** Reads what the target has in the backup's namespaces. */
   survey(): Promise<Summary>;
-  /** Whether an item's place is one of the lost sources, and shows no trace of a later state or deletion. */
+  /** Whether an item was in a stream or subject that lost data (`sources`), and was not rewritten or deleted since. */
   wasLost(item: StoredItem, sources: readonly string[]): Promise<boolean>;
   openStorage(actor: string): ActorStorage | Promise<ActorStorage>;
   writeSingleton(item: StoredItem, restoreId: string): Promise<void>;
@@ -73,6 +74,7 @@ const pollMs = 50;
  */
 const claimTimeoutMs = 60_000;
 
+/** Polls `find` until it returns a value. @throws ActorsRunningError after the timeout */
 export const waitForOwnership = async <T>(
   { clock, place }: RestoreSettings,
   actor: string,

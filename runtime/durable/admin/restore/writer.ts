@@ -1,4 +1,10 @@
-/** Changes the target of a restore. Every step can be repeated, so an interrupted restore simply runs again. */
+/**
+ * Writes the items of a backup to a database or a server, and deletes what they replace. Every step can be repeated, so
+ * an interrupted restore simply runs again.
+ *
+ * Here, `actor` is the name of an actor definition, and a *token* is one actor's escaped key. A record can be written
+ * only by the owner of its *partition* (a group of keys), so the writer acquires partitions as an application would.
+ */
 import { randomId } from '../../../../protocol/bytes.ts';
 import type {
   ActorStorage,
@@ -45,6 +51,7 @@ const findPageDeletions = async (partition: Partition, token: string): Promise<P
 };
 
 interface RecordWrite extends Pick<StoredItem, 'actor' | 'name' | 'dueMs'> {
+  /** The encoded record, or undefined to delete it. */
   readonly data: Uint8Array | undefined;
 }
 

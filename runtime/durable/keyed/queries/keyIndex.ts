@@ -19,6 +19,7 @@ const defaultLimit = 1_000;
 export class KeyIndex implements RecordVisitor {
   readonly #definition: AnyDefinition;
   readonly #readSummary: ReturnType<typeof createListReader>;
+  /** The actors by token, which is the escaped key under which a record is stored. */
   readonly #byToken = new Map<string, KeyedActorSummary>();
   /** Removed actors that are still in the sorted list. */
   readonly #removedActors = new Set<KeyedActorSummary>();

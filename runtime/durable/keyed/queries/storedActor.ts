@@ -1,5 +1,6 @@
 /**
- * Reads the state of a keyed actor from its record, without running its machine.
+ * Reads the state of a keyed actor from its record, without running its machine. The record's entries are named after
+ * the actor's *token*, which is its escaped key.
  *
  * To *match* a state is to migrate it and compare it with the current machine (evolution/matchStored.ts). The result is
  * cached under a *shape key*, which describes the state's structure without the actor's own data.
@@ -150,6 +151,7 @@ export const createListReader = (
     const entry = done ?? entries.field(prefix, token)?.within(checksumBytes);
     const state = done ?? entry?.field('state');
     if (entry === undefined || state === undefined) return undefined;
+    // Only an escaped or hashed token contains `=`. Any other token is the key itself.
     const key = token.includes('=') ? String(record.field('key')?.decode()) : token;
     const atMs = lastEventTimeMs(record);
     const fields: Record<string, unknown> = {};
@@ -179,6 +181,7 @@ const matchListedActor = (definition: AnyDefinition, token: string, data: Uint8A
 };
 
 const shapeKeysMax = 10_000;
+/** The fields of a stored state that enter its shape key, without the nested `perActorFields`. */
 const shapeKeyFields = ['history', 'invoked', 'finished', 'timers', 'spent'];
 const perActorFields = new Set(['input', 'output', 'error', 'dueMs', 'delayMs', 'leftMs', 'retry']);
 

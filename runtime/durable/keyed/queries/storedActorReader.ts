@@ -1,4 +1,7 @@
-/** Reads the stored states and histories of keyed actors, without activating them or contacting their owners. */
+/**
+ * Reads the stored states and histories of keyed actors, without activating them or contacting the processes that run
+ * them. An actor is identified by its token, which is its escaped key.
+ */
 
 import type { HistoryStep } from '../../../../protocol/supervisor/verbs.ts';
 import type { HistoryLog, RecordSource } from '../../../../storage/actorStorage.ts';
@@ -42,6 +45,7 @@ export class StoredActorReader implements StoredActors {
     return data && storedView(this.#definition, token, decodeRecord(data));
   }
 
+  /** Like `peek`, but also returns the actor's pending work, and why it cannot continue if that is so. */
   async inspect(token: string): Promise<InspectedActor | undefined> {
     const data = await this.#records.get(token);
     const view = data && storedView(this.#definition, token, decodeRecord(data));
