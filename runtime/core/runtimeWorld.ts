@@ -1,4 +1,7 @@
-/** The World inside a running system, from which each actor's World is derived. */
+/**
+ * The World (the injected environment: clock, bus, store and log) as the runtime sees it inside a running system. Each
+ * actor's World is derived from it.
+ */
 import type { AnyEventObject } from 'xstate';
 import type { SlowDispatchMonitor } from '../watchdog/slowDispatchMonitor.ts';
 import type { MemoStore } from '../world/memory.ts';
@@ -17,7 +20,9 @@ export type Observer = (
 ) => void;
 
 export interface RuntimeWorld extends World {
+  /** The retained values that the actors of this node publish to each other. */
   readonly facts: FactBoard;
+  /** In-memory values that the actors of this node share. */
   readonly memory: MemoStore;
   /** Returns the observer of the child with this id. Called once per incarnation. */
   readonly observerOf: (id: string) => Observer | undefined;

@@ -1,4 +1,8 @@
-/** Finds the context fields that a machine has gained, lost or renamed since a state was stored. */
+/**
+ * Finds the context fields that a machine has gained, lost or renamed since a state was stored. Each stored state has
+ * a *signature* (a short checksum) of the field names that the machine then had. The current names come from calling
+ * the machine's context function with a *dummy*, a stand-in for the actor's input, which is not stored.
+ */
 import type { AnyStateMachine } from 'xstate';
 import { deepCopy } from '../machine/deepCopy.ts';
 import { isPlainObject } from '../state/values.ts';
@@ -31,11 +35,14 @@ const isEmpty = (value: unknown): boolean => !value || (typeof value === 'object
 
 export interface StoredContext {
   readonly context?: unknown;
+  /** The signature of the initial context's field names when the state was stored. */
   readonly fields?: string;
+  /** Further signatures, which include those of the fields that only `assign` sets (outline.ts). */
   readonly outline?: string;
 }
 
 export interface ContextOptions {
+  /** The context fields that are not stored (`durable.except`). */
   readonly except?: readonly string[] | undefined;
   /**
    * Whether the restore has the actor's real input, from which it can compute the new fields that depend on the input.
@@ -118,6 +125,7 @@ interface OutdatedContext {
   readonly droppedName: string | undefined;
 }
 
+/** Adds the new fields whose initial value is the same for any input, and reports those that need a migration. */
 const addNewFields = (
   machine: AnyStateMachine,
   { stored, fields, droppedName }: OutdatedContext,

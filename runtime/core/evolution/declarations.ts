@@ -1,7 +1,8 @@
 /**
- * The timers (`after`) and invokes that states declare. XState derives their ids from delays, positions and state ids,
- * all of which change when a machine is edited. Stored work therefore also has an *origin*: the signature of its delay
- * or logic, the signature of its transitions, and the path of its state.
+ * Lists the timers (`after`) and invokes that states declare, so that stored ones can be recognised after the machine
+ * was edited. XState derives their ids from delays, positions and state ids, all of which an edit can change. A stored
+ * timer or child therefore also has an *origin*: the signature (a short checksum) of its delay or logic, the signature
+ * of its transitions, and the path of its state.
  */
 import type { AnyStateMachine, AnyStateNode, AnyTransitionDefinition } from 'xstate';
 import { isMachine, stateNodesOf } from '../definition/machineNames.ts';
@@ -108,6 +109,7 @@ const doesNothing = ({ target, actions }: AnyTransitionDefinition): boolean =>
 const mentionsName = ({ target, actions }: AnyTransitionDefinition): boolean =>
   target !== undefined || actions.some(isNamedAction);
 
+/** Whether one of these transitions is certain to be taken, and each of them leaves the state. */
 export const alwaysExitsState = (node: AnyStateNode, branches: readonly AnyTransitionDefinition[]): boolean =>
   branches.some(({ guard }) => guard === undefined) &&
   branches.every(({ target = [] }) => target.some((state) => !stateNodesOf(node).includes(state)));

@@ -1,6 +1,6 @@
 /**
- * Dummy arguments for the pure functions of a definition. Calling such a function shows what it returns, whatever a
- * bundler has done to its source text.
+ * Stand-in arguments for probing an application's pure functions, such as a machine's context factory, when the real
+ * input is not available. Calling such a function shows what it returns, whatever a bundler has done to its source.
  */
 
 /** Every property of a dummy exists, so a loop over it might never end without this limit. */

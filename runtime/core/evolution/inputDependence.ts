@@ -1,5 +1,7 @@
 /**
- * Decides by evaluation whether a new context field is independent of the input, which is not stored.
+ * Decides whether a field that was added to a machine's initial context can be filled in for a stored actor. That is
+ * safe only if its value is independent of the actor's input, which is not stored. To find out, the context function is
+ * called with *dummies*: proxies on which every read and call succeeds.
  *
  * One evaluation proves nothing, because `input.plan === 'pro'` yields an ordinary boolean for any dummy. This is
  * therefore a taint analysis: the context function runs on traced dummies, and every value that it reads must be
@@ -34,7 +36,10 @@ interface TraceOptions {
   readonly conversion?: { readonly index: number; readonly value: number };
 }
 
-/** @throws if the function rejects its arguments */
+/**
+ * Runs the machine's context function on dummies, and records what it reads and converts to a number or a text.
+ * @throws if the function rejects its arguments
+ */
 const trace = (machine: AnyStateMachine, { realValues, conversion }: TraceOptions = {}): Trace => {
   const reads = new Map<unknown, Read>();
   const countRead = createReadLimit();

@@ -1,4 +1,7 @@
-/** Finds out which context fields a machine's actions set, and which children they spawn. */
+/**
+ * Finds out which context fields a machine's actions set, and which children they spawn, in order to compare stored
+ * states with an edited machine. A *check* is such a comparison before a deployment, as in `isochron check`.
+ */
 import type { AnyStateMachine } from 'xstate';
 import { stateNodesOf } from '../definition/machineNames.ts';
 import { type BuiltInAction, builtInActionOf } from '../machine/xstatePrivate.ts';

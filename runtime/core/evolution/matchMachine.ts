@@ -49,6 +49,7 @@ interface StoredMachineState
 interface MachineTreeNode {
   readonly machine: AnyStateMachine;
   readonly resolver: StateResolver;
+  /** The child ids that led from the root to this machine when the state was stored. `path` has the current ids. */
   readonly storedPath: ActorPath;
   readonly path: ActorPath;
   /** Whether this machine's state was stored by release 0.5 or earlier. */
@@ -56,6 +57,7 @@ interface MachineTreeNode {
   readonly report: ReportFinding;
 }
 
+/** Returns the state translated to the current machine, and reports what does not fit through `options.report`. */
 export const matchMachine = (machine: AnyStateMachine, state: PersistedState, options: MatchOptions): PersistedState =>
   new TreeMatcher(state, options).match(machine);
 

@@ -28,7 +28,8 @@ export const migrateState = (options: DurableOptions, version: number, state: Pe
   const keysBeforeMigration = new Set(
     [...collectTimers(state), ...collectChildren(state).values()].map(comparisonKeyOf),
   );
-  // Drop the origin of any timer or child that the migration has changed, so that it is matched by its new id instead.
+  // An `origin` identifies the `after` or `invoke` that started a timer or child. Drop it if the migration has changed
+  // the timer or child, so that it is matched by its new id instead.
   const dropOriginIfChanged = <T extends DelayedEvent | PersistedChild>(work: T): T => {
     const { origin: _, ...rest } = work;
     return keysBeforeMigration.has(comparisonKeyOf(work)) ? work : (rest as T);

@@ -2,7 +2,7 @@
  * The *outline* of a stored state records what the machine had declared when the state was stored. It tells a new
  * entry action from one whose child has been stopped since, and a renamed field from one that was always optional.
  *
- * Format: two runs of signatures (signature.ts), with a space between them. The first run names the context fields that
+ * Format: two runs of signatures (short checksums), separated by a space. The first run names the context fields that
  * only `assign` sets. The second describes the active states: their entry actions that can spawn a child, raise an
  * event or start a timer, and their transitions that need no event.
  * Releases up to 0.6 stored no outline.
@@ -77,6 +77,7 @@ export const outlineOf = (
 
 const signaturePattern = new RegExp(`.{${signatureLength}}`, 'g');
 
+/** Counts the occurrences of a signature in the outline's first run (0) or second run (1). */
 const countIn = (outline: string, run: 0 | 1, signature: string): number =>
   outline
     .split(' ')

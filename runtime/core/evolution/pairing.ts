@@ -1,11 +1,12 @@
 /**
- * Pairs the stored timers and invoked children of one machine with the declarations of its active states. Like a
- * structural diff, it applies rules from the strongest evidence to the weakest, and accepts only one-to-one matches.
+ * Finds out which `after` or `invoke` of an edited machine each stored timer and invoked child belongs to. Like a
+ * structural diff, it applies rules from the most reliable to the least, and accepts only one-to-one matches.
  *
  * Every rule needs something that the stored work and the declaration have in common. Being the only timer or invoke of
  * a state is not enough, because a replacement looks the same.
  *
- * *Work* means a timer or a child. declarations.ts defines *declarations* and *origins*.
+ * *Work* means a timer or a child, and a *declaration* is an `after` or `invoke` of an active state. Stored work has an
+ * *origin*: its state's path, and signatures (short checksums) of its delay or logic and of its transitions.
  */
 import { afterEventPrefix } from '../machine/xstatePrivate.ts';
 import { isInlineSource } from '../state/actorSources.ts';
@@ -31,7 +32,9 @@ interface Candidate {
   readonly kind: Declaration['kind'];
   /** The current path of the state that started this timer or child, if that state still exists. */
   readonly path: string | undefined;
+  /** The signature of the delay or the logic. */
   readonly name: string;
+  /** The signature of the transitions. Absent if the work has no origin. */
   readonly handlers?: string;
 }
 

@@ -1,6 +1,7 @@
 /**
- * Signatures are short checksums of parts of a machine. They cover names, targets and plain values, which survive
- * bundling and minification. They never cover a function's source text or name, so all inline functions look alike.
+ * Signatures are short checksums of parts of a machine. They are stored with an actor's state, so that a later version
+ * can tell what was edited. They cover names, targets and plain values, which survive bundling and minification. They
+ * never cover a function's source text or name, so all inline functions look alike.
  */
 import type { AnyStateMachine, AnyTransitionDefinition } from 'xstate';
 import { isPlainObject } from '../state/values.ts';

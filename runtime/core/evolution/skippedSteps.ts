@@ -1,7 +1,11 @@
 /**
- * Reports the steps that a fresh machine would have taken on its way into a stored configuration, and that a restore
- * skips: transitions that need no event, and entry actions that spawn a child, raise an event or start a timer. A
- * restore changes nothing in such a state, so the actor resumes and only `isochron check` fails.
+ * Finds stored actors that may stall after their machine was edited. A restore puts an actor straight into its stored
+ * state, and so skips steps that the edited machine would take on its way there: transitions that need no event, and
+ * entry actions that spawn a child, raise an event or start a timer. The actor still resumes, and only `isochron check`
+ * fails.
+ *
+ * A stored state's `outline` holds checksums of the steps that the machine had then, and so shows which are new. Its
+ * `spent` list holds the timers and children that have ended, or that a migration has chosen to skip.
  */
 import type { AnyEventObject, AnyStateMachine, AnyStateNode, AnyTransitionDefinition } from 'xstate';
 import type { DelayedEvent } from '../../core/machine/persistedState.ts';

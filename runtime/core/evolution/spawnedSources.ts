@@ -12,7 +12,7 @@ import type { StateResolver } from './stateNames.ts';
 /** Splits an inline source into the position in a list, the state's id, and the list. */
 const inlineSourcePattern = /^(xstate\.(?:spawn|invoke)\.\d+\.)(.+?)(\.(?:entry|exit|on\..+))?$/s;
 
-/** The evidence is, from the strongest: the child's explicit id, the signature of its machine, and its renamed state. */
+/** Identifies the logic by the child's explicit id, else by its machine's checksum, else by its renamed state. */
 export const findSpawnedSource = (machine: AnyStateMachine, resolver: StateResolver, child: PersistedChild): string => {
   if (!isInlineSource(child.source)) return child.source;
   const logics = logicByName(machine);

@@ -46,6 +46,7 @@ export const checkRenamedStates = (actor: string, root: AnyStateMachine, renamed
   }
 };
 
+/** Looks up stored state names in one current machine, applying the renames in `durable.renamed`. */
 export class StateResolver {
   readonly #machine: AnyStateMachine;
   readonly #index: StateIndex;

@@ -1,6 +1,7 @@
 /**
- * Publishes the status of a running incarnation: its state as text, its facts, and its current activity. The activity
- * is written to the thread's activity board, which the watchdog reads when the event loop hangs (activityBoard.ts).
+ * Publishes the status of a running actor: its state as text, its *facts* (values derived from its state, to which
+ * other local actors subscribe), and what it is doing now. The latter is written to shared memory, the *board*, which
+ * the watchdog thread reads when the event loop hangs (activityBoard.ts).
  */
 
 import type { AnyEventObject } from 'xstate';

@@ -1,6 +1,6 @@
 /**
- * Error attribution. Every dispatch runs inside `AsyncLocalStorage`, so an unhandled rejection or an exception in a
- * timer restarts only the actor that caused it (runtime/core/instance/strayErrors.ts).
+ * Tracks which actor the running code belongs to. All actor code runs inside `AsyncLocalStorage`, so an unhandled
+ * rejection or an exception in a timer restarts only the actor that caused it (runtime/core/instance/strayErrors.ts).
  *
  * Node 20 loses the context of an exception thrown in a bare `queueMicrotask`, so the runtime never uses one.
  *

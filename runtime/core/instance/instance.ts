@@ -609,6 +609,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     this.#environment.log.debug('event_unhandled', { event: event.type, state: this.#status.state });
   }
 
+  /** Runs the actor's code as a dispatch, so that an error crashes this instance. It is not an XState guard. */
   guard(run: () => void): void {
     this.#beginDispatch();
     try {
@@ -753,6 +754,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
       this.#reportDeadLetter(event, 'crashed', 'the timer had failed, and a later event cancelled it before its retry');
   }
 
+  /** Stops the machine and frees its resources. The promise, if any, resolves when running effects have settled. */
   #release(): Promise<unknown> | undefined {
     this.#saveBeforeExit();
     const pendingWork = this.#parts.scope.close();
@@ -771,6 +773,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     }
   }
 
+  /** Releases whatever is left and reports the exit. Further calls do nothing. */
   #finish(phase: 'ended' | 'crashed', reason: ExitReason): void {
     if (this.#hasExited) return;
     const isOpen = this.#isOpen;

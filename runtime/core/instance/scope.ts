@@ -1,7 +1,7 @@
 /**
- * A scope owns the timers, subscriptions and running effects of one incarnation, and releases them when it exits.
- * XState alone would leave children and their intervals running when an action throws. The scope also serves as the
- * incarnation's clock.
+ * A scope owns the timers, subscriptions and running effects of one incarnation (one run of an actor), and releases
+ * them when it exits. XState alone would leave children and their intervals running when an action throws. The scope
+ * also serves as the incarnation's clock.
  *
  * There may be ten thousand scopes and most own little, so each collection is created lazily.
  */

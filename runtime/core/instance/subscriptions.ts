@@ -50,6 +50,7 @@ export interface SubscriberParts {
 /** The incarnation that subscribes. */
 export interface Subscriber extends AttributionTarget {
   readonly definition: AnyDefinition;
+  /** Runs the actor's code, so that an error crashes this incarnation. */
   guard(run: () => void): void;
   /** Accepts an event from a subscription. */
   accept(event: AnyEventObject): void;
@@ -63,7 +64,7 @@ export interface Subscriber extends AttributionTarget {
 
 /**
  * Repeated rejections with the same reason are logged as one burst, which ends after this long without another one. The
- * period spans several beacon intervals.
+ * period spans several repeats of a periodic message, such as a cluster leader's time beacon.
  */
 const rejectionBurstMs = 10_000;
 

@@ -1,7 +1,7 @@
 /**
- * Connects the instance of a singleton or a keyed actor to the record in which its activation collects the next commit
- * (runtime/durable/activation/). Timers and task results start dispatches that have no caller, so the instance itself
- * says which dispatches belong in that commit.
+ * The interface through which a running singleton or keyed actor says what belongs in its next commit to storage
+ * (runtime/durable/activation/). A *dispatch* is one synchronous run of the actor's code. Timers and task results start
+ * dispatches that have no caller, so the actor's instance itself reports whether each one succeeded.
  */
 import type { AnyEventObject } from 'xstate';
 import type { MachineView } from '../machine/view.ts';

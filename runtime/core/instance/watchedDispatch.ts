@@ -1,6 +1,6 @@
 /**
- * Tracks whether a keyed actor's dispatch is running under the watchdog (durable/keyed/hangWatch.ts). Schedulers and pools
- * postpone the code of other actors until it has finished, so that their time is not charged to that actor's event.
+ * Tracks whether a keyed actor is handling an event that the hang watchdog is timing (durable/keyed/hangWatch.ts).
+ * Schedulers and pools postpone the code of other actors meanwhile, so that their time is not charged to that event.
  */
 let depth = 0;
 

@@ -62,15 +62,15 @@ const isolateInitialContexts = (
   unstoredFields: readonly string[],
   bindEffects?: EffectBinder,
 ): void => {
-  const guard = (logic: unknown): unknown => wrapSpawnedMachine(logic, bindEffects);
+  const addSafetyChecks = (logic: unknown): unknown => wrapSpawnedMachine(logic, bindEffects);
   const { getInitialSnapshot, restoreSnapshot } = copy;
   copy.config = { ...copy.config, context: createContextFactory(machine, unstoredFields) };
   copy.getInitialSnapshot = (scope, input) => {
-    mapLogicOfChildren(scope.self, guard);
+    mapLogicOfChildren(scope.self, addSafetyChecks);
     return getInitialSnapshot(scope, input);
   };
   copy.restoreSnapshot = (snapshot, scope) => {
-    mapLogicOfChildren(scope.self, guard);
+    mapLogicOfChildren(scope.self, addSafetyChecks);
     return restoreSnapshot(snapshot, scope);
   };
 };
@@ -116,6 +116,7 @@ const withCheckedDelay = <T>(machine: AnyStateMachine, action: T): T => {
   return Object.assign(action.bind(undefined), action, { delay: checkedDelayFunction });
 };
 
+/** Returns a delay function that yields the same value as `delay`, and warns if that is not a finite number. */
 const checkedDelay =
   ({ id }: AnyStateMachine, label: string, delay: unknown) =>
   (...args: readonly unknown[]): unknown => {

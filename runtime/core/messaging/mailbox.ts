@@ -1,7 +1,7 @@
 /**
- * A mailbox queues the messages for one supervised child. It belongs to the child rather than to an incarnation, so
- * messages sent during a restart are delivered to the next incarnation. A message is dequeued before it is handled,
- * which gives at-most-once delivery.
+ * A mailbox queues the messages for one supervised child. It belongs to the child rather than to an incarnation (one
+ * run of that child), so messages sent during a restart are delivered to the next incarnation. A message is dequeued
+ * before it is handled, which gives at-most-once delivery.
  *
  * Dispatch is run-to-completion: a system handles one message at a time, and messages sent meanwhile are queued, so
  * long chains need no recursion. When the system is idle, a message is handled synchronously.
@@ -127,6 +127,7 @@ export class Mailbox {
     return oldest === undefined ? 0 : this.#host.clock.elapsed() - oldest.atMs;
   }
 
+  /** Handles a message at once if the system is idle and the child is up, and otherwise queues it. */
   post(event: AnyEventObject): SendResult {
     const { scheduler } = this.#host;
     this.#meters?.recordEnqueue(this.depth);
@@ -335,6 +336,7 @@ export class Scheduler {
     return this.#isDispatching || isInWatchedDispatch();
   }
 
+  /** `begin` and `end` enclose a message that a mailbox handles directly, without the run queue. */
   begin(): void {
     this.#isDispatching = true;
   }

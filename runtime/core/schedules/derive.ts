@@ -54,10 +54,10 @@ const deriveForEvent = (
     const sinceMs = isComputedDate ? 0 : (deployedAtMs ?? nowMs);
     const schedule = { type, ...zonedTime, sinceMs, ...(!isComputedDate && { startedMs: sinceMs }) };
     const removed = stored.find((candidate) => isSameTime(candidate, zonedTime));
-    if (removed !== undefined) return succeed(removed, schedule, deployedAtMs ?? nowMs, { inheritsMissed: true });
+    if (removed !== undefined) return inheritFrom(removed, schedule, deployedAtMs ?? nowMs, { inheritsMissed: true });
     const predecessor = replaced[addedCount++] ?? replaced.at(-1);
     if (deployedAtMs === undefined || predecessor === undefined) return schedule;
-    return succeed(predecessor, schedule, deployedAtMs, { inheritsMissed: addedCount <= replaced.length });
+    return inheritFrom(predecessor, schedule, deployedAtMs, { inheritsMissed: addedCount <= replaced.length });
   };
   return zonedTimes.map((zonedTime) => {
     const kept = stored.find((candidate) => isSameTime(candidate, zonedTime) && candidate.removedMs === undefined);
@@ -68,7 +68,8 @@ const deriveForEvent = (
   });
 };
 
-const succeed = (
+/** Returns `schedule` with the missed and skipped occurrences that follow from the schedule that it replaces. */
+const inheritFrom = (
   predecessor: PendingSchedule,
   schedule: PendingSchedule,
   deployedAtMs: number,

@@ -1,5 +1,6 @@
 /**
- * The schedules that an actor is waiting for, and their stored form.
+ * The schedules (cron patterns or dates) that an actor is waiting for, and their stored form. A *fixed* schedule is
+ * written in the actor's definition, and a *computed* one comes from a function of its state.
  *
  * Format: the entry `actor.<id>.every` maps the event type of each fixed schedule to its `sinceMs`, and its field
  * `$patterns` holds the rest of each `PendingSchedule`. Releases up to 0.6 drop that field, and a schedule without it is
@@ -43,6 +44,7 @@ const clockAheadMaxMs = 600_000;
 
 const isFromWrongClock = ({ sinceMs }: PendingSchedule, nowMs: number): boolean => sinceMs > nowMs + clockAheadMaxMs;
 
+/** Resets last-sent times that lie far in the future. Returns the same array if there are none. */
 export const withoutFutureTimes = (schedules: readonly PendingSchedule[], nowMs: number): readonly PendingSchedule[] =>
   schedules.some((schedule) => isFromWrongClock(schedule, nowMs))
     ? schedules.map((schedule) => (isFromWrongClock(schedule, nowMs) ? { ...schedule, sinceMs: nowMs } : schedule))

@@ -20,6 +20,7 @@ interface ScheduledDefinition extends MatchedDefinition {
   readonly every?: object | undefined;
 }
 
+/** Where an actor's schedules are stored, and the time at which to evaluate them. */
 interface StoredActorSite {
   readonly store: Pick<Store, 'get'>;
   readonly id: string;
@@ -56,7 +57,10 @@ export const previewSchedules = (
   }
 };
 
-/** @param mayStayIdle whether nothing is certain to activate the actor after the deployment */
+/**
+ * Reports the schedules that would fail, repeat an event or take effect unexpectedly after a deployment.
+ * @param mayStayIdle whether nothing is certain to activate the actor after the deployment
+ */
 export const checkStoredSchedules = (
   definition: ScheduledDefinition,
   state: VisibleState,

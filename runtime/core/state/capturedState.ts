@@ -1,4 +1,7 @@
-/** The captured state of a running machine, and the pure functions over it. */
+/**
+ * An in-memory snapshot of a running machine with its timers and children, which is taken after each event. The
+ * functions compare two snapshots, so that an unchanged state is not stored again.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import type { AnyActorRef, AnyMachineSnapshot, Snapshot } from 'xstate';
 import { type DelayedSend, isInvokedChild, isObservableSnapshot } from '../machine/xstatePrivate.ts';

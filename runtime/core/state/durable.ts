@@ -108,9 +108,9 @@ export class DurableState {
     this.#key = `${keyPrefix}${id}`;
     this.#options = options;
     // An id is `<process>/<child name>`, and has a third part for a keyed actor, whose child name is its definition's.
-    const [, childName, token] = id.split('/');
+    const [, childName, keyPart] = id.split('/');
     this.#nameField =
-      childName === definition.name || token !== undefined ? undefined : { definition: definition.name };
+      childName === definition.name || keyPart !== undefined ? undefined : { definition: definition.name };
     this.#world = world;
   }
 

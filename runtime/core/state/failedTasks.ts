@@ -43,6 +43,7 @@ export const applyRepair = (repair: Repair, onRerun: RerunListener): boolean => 
   return true;
 };
 
+/** Splits the event type of a child's result into `done` or `error`, and the child's id. */
 const resultPattern = /^xstate\.(done|error)\.actor\.(.+)$/s;
 
 /** Returns undefined if the machine is no longer waiting for this event. */
@@ -93,6 +94,7 @@ const planDelivery = (event: AnyEventObject, captured: CapturedState, root: AnyA
   return target === root || (target !== undefined && secondTarget === undefined) ? { target, event } : undefined;
 };
 
+/** Plans to start at most `limit` of the failed tasks again. Returns undefined if none may run. */
 const planRerun = (
   failedTasks: readonly CapturedChild[],
   captured: CapturedState,

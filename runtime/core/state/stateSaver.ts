@@ -182,6 +182,7 @@ export class StateSaver {
   }
 }
 
+/** The child snapshots that each attempt of `#save` includes: all, then the storable ones, then no optional one. */
 const snapshotFilterFallbacks: readonly PersistOptions['canStore'][] = [
   undefined,
   (snapshot: object, path: ActorPath) => isStorable(snapshot, nestingDepthPerChild * path.length),

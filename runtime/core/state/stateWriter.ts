@@ -1,6 +1,6 @@
 /**
- * Converts a captured state (capturedState.ts) to the stored form, `PersistedState`. It serialises the timers and the
- * tree of children, and replaces live actor refs with their paths.
+ * Converts an in-memory snapshot of a running machine (`CapturedState`) to the stored form, `PersistedState`. It
+ * serialises the timers and the tree of children, and replaces live actor refs with their paths.
  */
 import type { AnyActor, AnyActorRef, AnyEventObject, AnyMachineSnapshot } from 'xstate';
 import type { Clock } from '../../../timing/clock.ts';
@@ -47,9 +47,11 @@ export interface PersistOptions {
 }
 
 interface WriterOptions extends PersistOptions {
+  /** What to store for the children whose live snapshot is unusable, such as failed tasks. */
   readonly records: WeakMap<AnyActorRef, PersistedChild> | undefined;
   readonly failures: WeakMap<AnyActorRef, TaskFailure> | undefined;
   readonly retries: WeakMap<AnyActorRef | AnyEventObject, RetryState> | undefined;
+  /** Whether values must be searched for actor refs. */
   readonly hasRefs: boolean;
 }
 
@@ -143,6 +145,7 @@ export class StateWriter {
     };
   }
 
+  /** Whether a finished child must be stored, because a ref points to it or an active state invoked it. */
   #isNeeded(child: CapturedChild): boolean {
     return this.#referencedChildren.has(child) || isInvokedChild(this.#parentSnapshotOf(child), child.actor.id);
   }
@@ -256,6 +259,7 @@ export class StateWriter {
   }
 }
 
+/** Builds the root machine's stored state, with the signatures by which a later version recognises edits. */
 export const rootStateOf = (
   snapshot: AnyMachineSnapshot,
   { context, delayed, invoked, finished }: Pick<PersistedState, 'context' | 'delayed' | 'invoked' | 'finished'>,
