@@ -1,6 +1,6 @@
 /**
- * Opens the storage for one definition's keyed actors: shared storage if the World has a broker, and otherwise the
- * local store.
+ * Opens the storage for one definition's keyed actors: shared storage if the application is connected to NATS
+ * (a broker), and otherwise the process's local store.
  */
 import type { ActorStorage } from '../../../storage/actorStorage.ts';
 import { type Broker, isBrokerFailure } from '../../../storage/broker.ts';

@@ -1,5 +1,6 @@
 /**
- * Limits how many failed reads of one partition are being retried at once. The other reads wait for a slot, in order.
+ * Limits how many failed reads of keyed actors are being retried at once in one partition (a group of keys). The other
+ * reads wait for a slot, in order.
  *
  * Without this limit, the cost of retrying would grow with the number of waiting callers, and callers of durable jobs
  * wait indefinitely. After an outage, their retries could delay the heartbeats so much that no process could keep the
