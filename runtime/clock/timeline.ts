@@ -206,6 +206,7 @@ export class Timeline {
     this.elapsedMs = Math.max(this.elapsedMs, ms);
   }
 
+  /** Advances to the next timer and runs it. Returns false if no timer is due by `untilMs`. */
   #fireNext(untilMs: number): boolean {
     const timer = this.timers.peek();
     if (timer === undefined || timer.dueMs > untilMs) return false;
@@ -215,6 +216,7 @@ export class Timeline {
     return true;
   }
 
+  /** Runs `soon` callbacks and lets promises settle, until no callback is left. */
   async #settle(): Promise<void> {
     do {
       this.#runImmediateCallbacks();

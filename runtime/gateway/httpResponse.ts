@@ -1,4 +1,4 @@
-/** The statuses and headers of the HTTP handler's responses. */
+/** Builds the responses of `httpHandler`, the HTTP interface of keyed actors, with their statuses and headers. */
 import { errorReply } from '../../bus/errors.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { WireOutcome } from '../../protocol/keyed/messages.ts';
@@ -15,6 +15,7 @@ export const jsonResponse = (status: number, body: unknown, headers: Readonly<Re
 export const streamResponse = (stream: EventStream): Response =>
   new Response(new ReadableStream(stream, { highWaterMark: 0 }), { headers: streamHeaders });
 
+/** Maps an event's outcome to a status. A refusal gets 409, unless its error has a 4xx status of its own. */
 export const httpStatusOf = ({ outcome, error }: WireOutcome): number => {
   if (outcome !== 'refused') return { handled: 200, failed: 500, unknown: 504 }[outcome];
   const status = error?.status ?? 0;

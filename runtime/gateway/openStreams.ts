@@ -1,6 +1,6 @@
 /**
- * Counts and limits open event streams. The counts are per system rather than per HTTP handler, because the limits
- * protect the memory of the whole process.
+ * Counts and limits the open server-sent event streams of `httpHandler`. The counts are per system rather than per HTTP
+ * handler, because the limits protect the memory of the whole process.
  */
 import { setMaxListeners } from 'node:events';
 import { IsochronError } from '../../protocol/errors.ts';

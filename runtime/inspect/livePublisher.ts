@@ -1,4 +1,7 @@
-/** Publishes a watched actor's steps over the bus, with batching and rate limits. */
+/**
+ * Publishes a watched actor's steps (each event and the resulting state) over the bus, for viewers such as the web UI.
+ * It batches messages and limits their rate. In a message, `cut` marks truncated or omitted data.
+ */
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import { Timeout } from '../../timing/timeout.ts';

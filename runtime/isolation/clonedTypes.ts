@@ -1,5 +1,7 @@
 /**
- * Structured clone turns a `Buffer` into a `Uint8Array`, and drops the name and the fields of an error. It preserves the
+ * Preserves the types of values that are sent between an isolated actor's thread or process and its supervisor.
+ *
+ * Structured clone turns a `Buffer` into a `Uint8Array`, and drops an error's name and fields. It preserves the
  * identity of the objects in one message, so the sender lists such objects next to the message, and the receiver repairs
  * them in place.
  */

@@ -259,6 +259,7 @@ class Guest {
     this.#instance?.watch(this.#isObserved ? this.#guestWorld.observer : undefined);
   }
 
+  /** Replies to the host with the machine's current state, or with a preview of an event. */
   #inspect({ call: callId, preview }: Extract<MessageToGuest, { readonly type: 'inspect' }>): void {
     const inspect = () => {
       if (this.#instance === undefined) throw new UnitStateError(this.#spec.id, 'is still being started');

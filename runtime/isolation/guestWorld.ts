@@ -1,10 +1,10 @@
 /**
- * The World of an isolated actor. The clock (aligned with the host's) and randomness are local. The log, metrics, bus
- * and facts are proxied by asynchronous messages. The store and the identity use blocking calls, because the store's
- * file allows only one writer and secret keys stay in the host (except for the share of the group key).
+ * Builds the World (the injected environment) of an actor that runs in its own thread or process, the *guest*. The
+ * *host* is the thread that runs its supervisor. *Facts* are retained values that local actors publish to each other.
  *
- * The World is the actor's injected environment. The guest is the actor's thread or process, and the host is the thread
- * that runs its supervisor.
+ * The clock (aligned with the host's) and randomness are local. The log, metrics, bus and facts are proxied by
+ * asynchronous messages. The store and the identity use blocking calls, because the store's file allows only one writer
+ * and secret keys stay in the host (except for a validator's share of the cluster's signing key).
  */
 
 import type { Bus, BusStatus, Unsubscribe } from '../../bus/bus.ts';
@@ -160,6 +160,7 @@ export class HostCalls {
     };
   }
 
+  /** Settles a call (`answered`), or passes a payload to a listener (`heard`) and returns its reply if one is due. */
   receive(message: Extract<MessageToGuest, { readonly type: 'heard' | 'answered' }>): void {
     if (message.type === 'answered') {
       this.#pendingCalls.settle(message.call, message.outcome);

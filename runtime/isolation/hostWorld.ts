@@ -1,6 +1,7 @@
 /**
  * Serves the calls that an isolated actor's thread or process (the guest) makes to its World, the injected environment.
- * The real log, metrics, facts, bus, store and identity live here, in the supervisor's thread (the host).
+ * The real log, metrics, bus, store and identity live here, in the supervisor's thread (the host). So do the facts,
+ * which are retained values that local actors publish to each other.
  */
 
 import type { AskOptions, Unsubscribe } from '../../bus/bus.ts';
@@ -30,6 +31,7 @@ export class HostWorld {
   readonly #cancelByCallId = new Map<number, Unsubscribe>();
   /** The incoming requests that the guest is handling. */
   readonly #requests = new PendingCalls();
+  /** Set while a fact from the guest is being published. */
   #isFromGuest = false;
 
   constructor(id: string, world: RuntimeWorld, send: (message: MessageToGuest) => void) {
@@ -130,6 +132,7 @@ export class HostWorld {
     });
   }
 
+  /** Subscribes on the guest's behalf, and forwards each payload to it. For `answer`, it awaits the guest's reply. */
   #subscribe(listenerId: number, target: Methods, { method, args }: RemoteCall): void {
     const forward = (payload: unknown): unknown =>
       method === 'answer'

@@ -1,7 +1,10 @@
 /**
- * The host's side of one incarnation that runs in its own thread or process. Supervisors treat it like an inline
- * `Instance`, and it has the same exit reasons. The differences are that facts, logs and metrics arrive slightly later,
- * errors from `say` and `tell` are only logged, and errors from `ask` keep their code but not their class.
+ * Starts and controls one incarnation (one run) of an actor in its own thread or process, the *guest*. This file runs
+ * in the *host*, which is the thread of the actor's supervisor.
+ *
+ * Supervisors treat an isolated actor like an inline `Instance`, and it has the same exit reasons. The differences are
+ * that its published values (facts), logs and metrics arrive slightly later, errors from the bus's `say` and `tell` are
+ * only logged, and errors from `ask` keep their code but not their class.
  *
  * The guest loads its definition by module and name, because functions cannot be sent, source text would lose its
  * closure, and a registry would load every actor everywhere. Trade-off: each restart loads the module and XState.
@@ -11,8 +14,6 @@
  *
  * Calls to `store` and `identity` block until the host replies, because writes must be durable when they return, a
  * SQLite file has one writer, and keys should not be copied.
- *
- * The guest is the actor's thread or process, and the host is the thread that runs its supervisor.
  */
 
 import { writeSync } from 'node:fs';
@@ -254,7 +255,7 @@ export class IsolatedChild implements ChildHandle {
   #linkHooks(): LinkHooks {
     return {
       message: (message) => this.#receive(message),
-      call: (callId) => this.#serveBlockingCall(callId),
+      call: (syncCall) => this.#serveBlockingCall(syncCall),
       onHung: (activity, blockedMs) => this.#onHung(activity, blockedMs),
       onEventUnsent: () => this.#inFlightEvents.recordUnsent(),
       onExited: () => this.#options.hooks.ending?.(),
@@ -445,6 +446,7 @@ export class IsolatedChild implements ChildHandle {
     }
   }
 
+  /** Performs a blocking call. If it has stored a singleton's state, the events attached to it join that commit. */
   #serveBlockingCall(syncCall: SyncCall): CallResult {
     const { router = nullRouter, transaction } = this.#options;
     const send = (...sends: readonly OutboxSend[]): void => {
@@ -460,6 +462,7 @@ export class IsolatedChild implements ChildHandle {
     return result;
   }
 
+  /** Routes an event from the guest to another actor, and reports whether it was accepted if the guest has asked. */
   #forward({ call: callId, id, event }: Extract<MessageToHost, { readonly type: 'send' }>): void {
     const sendResult = (this.#options.router ?? nullRouter).send(id, event);
     if (callId === undefined) return;

@@ -52,7 +52,7 @@ export interface GuestSpec {
   /** The World's data fields, such as a node's configuration. */
   readonly data: Readonly<Record<string, unknown>>;
   readonly bus: { readonly node: string; readonly cluster: string; readonly status: BusStatus };
-  /** The current values of all facts. */
+  /** The current values of all facts, which the actors of a node publish to each other. */
   readonly facts: readonly (readonly [name: string, value: unknown])[];
   /** Whether the host has an observer, to which the guest must report every dispatch. */
   readonly watched: boolean;
@@ -62,7 +62,9 @@ export interface GuestSpec {
   readonly input: { readonly value: unknown } | undefined;
   /** Whether to send the state after every successful dispatch. */
   readonly keep: boolean;
+  /** Whether a durable actor stores its final state. */
   readonly storesResult: boolean;
+  /** Whether the actor is a singleton, whose outgoing events are committed together with its state. */
   readonly isTransactional: boolean;
 }
 
@@ -180,6 +182,7 @@ export interface SerializedView {
  * A blocking call from the guest. It is needed because the store, the identity and actor lookup have synchronous APIs.
  */
 export interface SyncCall {
+  /** The object in the host whose method is called. */
   readonly port: 'store' | 'identity' | 'router' | 'outbox';
   readonly method: string;
   readonly args: readonly unknown[];

@@ -1,7 +1,7 @@
 /**
- * Serialises errors, calls and values between host and guest. Parts that structured clone cannot copy, such as
- * functions, promises and symbols, are omitted. The rest arrives, and reading an omitted part throws an error that
- * identifies it.
+ * Serialises errors, calls and values between an isolated actor's thread or process (the guest) and its supervisor's
+ * thread (the host). Parts that structured clone cannot copy, such as functions, promises and symbols, are omitted. The
+ * rest arrives, and reading an omitted part throws an error that identifies it.
  */
 import { serialize } from 'node:v8';
 import type { Transferable } from 'node:worker_threads';

@@ -69,6 +69,7 @@ export class RunningJobs {
 interface JobAttemptsOptions extends Pick<ActorWorld, 'clock' | 'store'> {
   /** The id of the job. */
   readonly key: string;
+  /** Returns the keyed actors that store the pool's jobs, one per job, or undefined while they are unavailable. */
   readonly actors: () => KeyedActors | undefined;
   readonly runningJobs: RunningJobs;
 }
@@ -191,6 +192,7 @@ export class JobAttempts {
     return (await actors()?.send(this.#token, key, event)) ?? false;
   }
 
+  /** The job's id, escaped for use in subjects and store keys. */
   get #token(): string {
     return tokenOf('job', this.#options.key);
   }

@@ -41,6 +41,10 @@ type JobEvent =
   | AttemptEvent
   | { readonly type: 'cancel' };
 
+/**
+ * One job, which is `unknown` until it is submitted. The actions `isFirst`, `begin` and `release` count its attempts,
+ * in order to detect a job that kills its process (attempts.ts).
+ */
 const jobMachine = setup({
   types: { context: {} as JobContext, events: {} as JobEvent },
   actors: { work: task<unknown, unknown>() },

@@ -60,6 +60,7 @@ class OpenTelemetryTracing implements Tracing {
     return this.#api.context.active();
   }
 
+  /** Runs an actor's handling of one event in a span. */
   dispatch<T>(actor: string, event: string, run: () => T, trace?: TraceContext): T {
     const attributes = { 'isochron.actor': actor, 'isochron.event': event };
     const parent = (trace as Context | undefined) ?? this.#api.context.active();
@@ -74,6 +75,7 @@ class OpenTelemetryTracing implements Tracing {
     if (span?.isRecording() && this.#dispatchSpans.delete(span)) this.#markFailed(span, error);
   }
 
+  /** Runs the sending or receiving of one bus message in a span. */
   message<T>({ kind, name, peer, traceparent }: TracedMessage, run: (traceparent: string) => T): T {
     const options: SpanOptions = {
       kind: this.#spanKinds[kind],
@@ -93,6 +95,7 @@ class OpenTelemetryTracing implements Tracing {
     return span && this.#api.isSpanContextValid(span.spanContext()) ? formatTraceparent(span) : undefined;
   }
 
+  /** Returns the active trace context, including `tracestate` and baggage, as one string for `within`. */
   carrier(): string | undefined {
     const { context, propagation, trace } = this.#api;
     const entries = propagation.getBaggage(context.active())?.getAllEntries() ?? [];

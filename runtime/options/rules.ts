@@ -45,6 +45,7 @@ export const schema = rule('must be a Standard Schema, such as one from Zod', (v
 /** Accepts every value. It is used for application data, and for options that are validated where they are used. */
 export const anything = rule('may be any value', () => true);
 
+/** Returns the rule for an option that is an object with these fields. Any other value but `null` only warns. */
 export const group = <Fields extends OptionRules>(fields: Fields): OptionRule & { readonly fields: Fields } => ({
   ...lenient(object, (value) => value !== null),
   fields,

@@ -86,6 +86,7 @@ export class Child implements MailboxHost, DirectoryEntry {
   baseDefinition: ChildDefinition;
   /** Set if the child was created from a template. */
   readonly dynamicOptions: DynamicChildOptions | undefined;
+  /** The incarnation that is starting, running or stopping. Undefined while the child is down. */
   current: Incarnation | undefined;
   /** The state after the last successful dispatch. It is saved only if a failure rule may resume from it. */
   lastState: PersistedState | undefined;
@@ -221,6 +222,7 @@ export class Child implements MailboxHost, DirectoryEntry {
     if (this.finalView !== undefined) this.completionPolicy = 'reset';
   }
 
+  /** Returns whether this start reruns a finished durable actor. A `reset` applies to one start only. */
   #takeCompletionPolicy(): CompletionPolicy {
     const { completionPolicy } = this;
     this.finalView = undefined;

@@ -82,6 +82,7 @@ export class ChildDestination implements Destination {
     this.child = child;
   }
 
+  /** The handle of the running child, if it is running. */
   protected get unit(): ChildHandle | undefined {
     return this.child.current?.unit;
   }

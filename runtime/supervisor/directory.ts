@@ -86,6 +86,7 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
     }
   }
 
+  /** Returns the id of a keyed actor if the definition is keyed, and otherwise of the child with this custom name. */
   idOfOwn(definition: string, nameOrKey: string): string {
     const id = this.idOf(definition);
     const keySegment =
@@ -93,6 +94,7 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
     return keySegment === undefined ? this.idOf(nameOrKey) : `${id}/${keySegment}`;
   }
 
+  /** Like `idOfOwn`. A definition that this system lacks is taken for a keyed actor, or a singleton without a key. */
   idOfDurable(definition: string, nameOrKey?: string): string {
     const id = this.idOf(definition);
     if (this.durable === undefined || this.#defines(definition))
@@ -135,6 +137,7 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
     return child?.hasKeys === true ? child : undefined;
   }
 
+  /** Returns the address of a keyed actor or singleton that is valid in every process. Undefined for other actors. */
   lastingPlace(id: string): string | undefined {
     const { name, key } = parseActorId(id);
     if (key !== undefined)
@@ -143,6 +146,7 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
     return this.#durableKinds.get(id) === 'singleton' || isUndefined ? name : undefined;
   }
 
+  /** Delivers outbox events to an address from `lastingPlace`. An event without a result must be retried. */
   async bring(address: string, events: readonly StoredEvent[]): Promise<readonly (boolean | undefined)[]> {
     const id = this.idOf(address);
     const destination = this.resolve(id) ?? this.#findKeyedHost(id)?.destination;

@@ -1,7 +1,7 @@
 /**
- * Manages the observers of each child's dispatches, across restarts. Local code subscribes with `watch`, and remote
- * viewers hold a renewable lease (`live.watch`). A failing observer is removed without affecting the child or other
- * observers.
+ * Manages the observers of each supervised child, across restarts. An observer sees every *dispatch*: an event and the
+ * resulting state. Local code subscribes with `watch`, and remote viewers hold a renewable lease (`live.watch`). A
+ * failing observer is removed without affecting the child or other observers.
  */
 
 import { errorText } from '../../protocol/errors.ts';

@@ -8,9 +8,9 @@ import { decodeNkeySeed } from '../../protocol/nkeys.ts';
 import type { Identity } from './world.ts';
 
 export interface IdentityKeys extends Pick<Identity, 'name' | 'cluster'> {
-  /** The member's nkey seed (`SU…`). */
+  /** The node's Ed25519 signing key, as a NATS nkey seed (`SU…`). */
   readonly memberSeed: string;
-  /** The X25519 secret key, in hex. */
+  /** The X25519 secret key for key exchange (kex), in hex. */
   readonly kexSecret: string;
 }
 

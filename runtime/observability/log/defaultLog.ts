@@ -39,6 +39,7 @@ class RateLimitedWriter {
   readonly #clock: Pick<Clock, 'elapsed'>;
   readonly #write: (line: string) => void;
   readonly #advice: string;
+  /** When each line of an event that repeats was last written. */
   readonly #writtenAtMs = new Map<string, number>();
   /** The events that have been written in this period. */
   readonly #actions = new Set<string>();

@@ -29,8 +29,8 @@ export const formatMetrics = (families: readonly MetricFamily[]): string =>
   `${families.map(formatFamily).join('\n\n')}\n`;
 
 const formatFamily = (family: MetricFamily): string => {
-  const isBare = family.kind !== 'histogram' && family.isBare === true;
-  const name = isBare ? family.name : metricPrefix + family.name;
+  const isUnprefixed = family.kind !== 'histogram' && family.isBare === true;
+  const name = isUnprefixed ? family.name : metricPrefix + family.name;
   const samples =
     family.kind !== 'histogram'
       ? family.series.map(({ labels, value }) => formatSample(name, labels, value))
