@@ -68,6 +68,7 @@ export interface Ownership extends Liveness {
  */
 export const crashWindowMs = 30_000;
 
+/** The interval at which `Partition.dueTimes` is called again while `hasUnreadDueTimes` is set. */
 export const dueScanIntervalMs = 30_000;
 
 export interface StoredRecord {
@@ -214,6 +215,7 @@ export interface ScanMarker {
 /** Decides which process owns which partition, and carries requests to the owner. */
 export interface Placement extends Liveness, PartitionOwner {
   readonly records: RecordSource;
+  /** The settings for this process's watchdog thread, or undefined if it has nowhere to report. */
   readonly standIn: WatchdogReportSettings | undefined;
   /** Whether no finished actor is retained for longer than `JoinOptions.keepMs`. */
   readonly retention?: ScanMarker;

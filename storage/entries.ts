@@ -81,7 +81,11 @@ const checksum = (key: string, body: Uint8Array): number => crc32(body, keyCheck
 const invalidValueError = (file: string, key: string, problem: string): StoreError =>
   new StoreError('STORE_INVALID', file, `${key}: ${problem}`, undefined, { problem });
 
-/** @throws StoreError `STORE_INVALID` for a value that the store cannot hold */
+/**
+ * Validates a key and a value, and encodes them as an entry.
+ * @param file the store's name in error messages
+ * @throws StoreError `STORE_INVALID` for a value that the store cannot hold
+ */
 export const encodeEntry = (
   file: string,
   key: string,

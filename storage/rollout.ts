@@ -1,7 +1,10 @@
 /**
- * What a partition stores about deployments. A *rollout* lasts from the first claim under a new signature
- * (`JoinOptions.deployment`) until all actors follow it. Its start time is stored before any actor is updated, so that
- * an owner that resumes an interrupted rollout gives the remaining actors the same deployment time.
+ * Tracks whether stored actors have been updated after a deployment changed their schedules or their migration. A
+ * *signature* identifies those two (`JoinOptions.deployment`), and each partition of actors stores it in a marker.
+ *
+ * A *rollout* lasts from the first owner with a new signature until all actors follow it. Its start time is stored
+ * before any actor is updated, so that an owner that resumes an interrupted rollout gives the remaining actors the same
+ * deployment time.
  */
 
 // These are type aliases, because an interface is not assignable to `StoreValue`.
@@ -22,6 +25,7 @@ interface StoredMarker {
 /** The signature of a definition that has neither schedules nor a migration. */
 export const noSignature = '';
 
+/** Returns the marker which says that all actors follow this signature. */
 export const appliedMarker = (signature: string): DeploymentMarker =>
   signature === noSignature ? {} : { deployment: signature };
 

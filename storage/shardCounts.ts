@@ -1,4 +1,6 @@
-/** The shard counts that a definition on NATS can have. */
+/**
+ * The numbers of shards over which one kind of keyed actor can be spread on NATS. Each key hashes to one of 32 slots.
+ */
 
 /**
  * The allowed shard counts. Each divides the 32 hash slots evenly. Each is also even, because a shard's parity selects

@@ -5,6 +5,7 @@
 import type { StoredEntry } from './logEntry.ts';
 import { type LoggedChange, messageOverheadBytes } from './logTail.ts';
 
+/** An actor's encoded key, and the newest change of its record in the log. */
 export type RecordChange = readonly [token: string, change: LoggedChange];
 
 export interface CheckpointRound {

@@ -1,6 +1,6 @@
 /**
- * Limits the commits that one definition has in flight to one stream. The server flushes them one at a time anyway, and
- * a shard that waits for its turn gathers more changes into its entry.
+ * Limits the commits that the shards of one kind of actor have in flight to one stream. The server flushes them one at
+ * a time anyway, and a shard that waits for its turn gathers more changes into its next log entry.
  */
 
 import type { Clock } from '../../timing/clock.ts';

@@ -1,5 +1,6 @@
 /**
- * Assembles the commit-log layout, in which all definitions of a namespace share a few streams.
+ * Assembles the commit-log layout for one definition (a named kind of actor). In this layout, all definitions of a
+ * namespace store their actors in a few shared streams.
  *
  * Each shard uses one pair of streams: commits are appended to a log stream, and checkpoints copy them to a record
  * stream. `storage/README.md` describes the design.
@@ -19,7 +20,11 @@ import type { StreamPair } from './streamPair.ts';
 import { createStreamPair } from './streamPair.ts';
 import { createStreams } from './streams.ts';
 
-/** @param historyMs the retention of history segments, or undefined if this process leaves their expiry to others */
+/**
+ * @param historyMs the retention of history segments, or undefined if this process leaves their expiry to others
+ * @param keepMs how long finished actors are retained
+ * @param deployment a signature of the definition's schedules and state migration
+ */
 export const commitLog = (
   context: LayoutContext,
   historyMs: number | undefined,

@@ -1,8 +1,11 @@
 /**
- * An index of the due times (next activations) of a shard's checkpointed records, so that a new owner finds its timers
- * without reading every record. The index is a heap file: a token stays in its page until it has no due time, and each
- * checkpoint rewrites the pages that it has touched, with the same fencing as records. The changes of an interrupted
- * checkpoint are still in the log.
+ * An index of when each actor of a shard must next be activated (its due time), so that a new owner finds the timers
+ * without reading every record. It maps tokens (encoded actor keys) to times, and is stored in pages of one message
+ * each.
+ *
+ * The index is a heap file: a token stays in its page until it has no due time. Each checkpoint, which copies changes
+ * from the shard's log to the record stream, rewrites the pages that it has touched, with the same fencing as records.
+ * The changes of an interrupted checkpoint are still in the log.
  *
  * An entry may be too early or superfluous, which only activates an actor in vain. The index is never the only copy: it
  * is rebuilt from the records if a page is damaged, or if the newest log entry has no stamp that matches the pages. The
@@ -116,6 +119,7 @@ export class DueIndex {
     return this.#state === 'valid';
   });
 
+  /** Fills the index from a scan of all records. */
   rebuild({ dueTimes, pageCount }: ShardScan): void {
     this.#state = 'valid';
     // Old pages are overwritten even if they stay empty, because they may hold the keys of deleted actors.

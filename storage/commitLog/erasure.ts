@@ -1,7 +1,8 @@
 /**
- * Secure erasure in the commit-log layout, by the method of `distributed/space/secureErasure.ts`. It covers one log
- * stream and its record stream. Their files also hold other definitions' messages, so an erasure checkpoints all logs
- * in the old files, and copies all records to new files.
+ * Removes the bytes of deleted actors from the server's disk, for one log stream and its record stream. The server
+ * deletes a file only when all of its messages are gone (`distributed/space/secureErasure.ts`), and the files also hold
+ * other actors' messages. An erasure therefore checkpoints all logs in the old files, which moves their changes to the
+ * record stream, and then copies all records to new files.
  *
  * A marker is a stored message which says that a shard needs an erasure. Filler is padding that makes the server start
  * a new file.
@@ -189,6 +190,7 @@ export class StreamPairEraser implements ShardErasure {
     this.tombstones.resetThreshold();
   }
 
+  /** Has the log that holds this entry checkpointed: by its owner, or by this process if it has none. */
   async #checkpointLog({ subject, seq }: StoredMessage): Promise<void> {
     const { broker, address, clock } = this.#context;
     this.#throwIfAborted();

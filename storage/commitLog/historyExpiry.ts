@@ -1,6 +1,6 @@
 /**
- * Periodically deletes the expired segments of actors' histories. The stream's maximum age cannot do that, because the
- * definitions that share the stream have different retention periods.
+ * Periodically deletes the expired segments (batches of past steps) of actors' histories. The stream's maximum age
+ * cannot do that, because the kinds of actors that share the stream have different retention periods.
  */
 
 import { Timeout } from '../../timing/timeout.ts';

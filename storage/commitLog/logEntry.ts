@@ -42,7 +42,7 @@ const entrySchema = z.object({
   dueIndex: z.object({ generation: z.number(), pageCount: z.number(), versionSum: z.number() }).optional(),
   /** No finished actor in the shard is retained for longer than this. */
   keepMs: z.number().optional(),
-  /** The `JoinOptions.deployment` that all actors in the shard follow. Release 0.6 drops it too. */
+  /** The signature of the schedules and state migration that all actors follow. Release 0.6 drops it too. */
   deployment: z.string().optional(),
   /** The deployment that some actors do not follow yet (`rollout.ts`). Releases up to 0.6 drop it. */
   rollout: z.object({ signature: z.string(), startedMs: z.number() }).optional(),
@@ -50,7 +50,7 @@ const entrySchema = z.object({
   tombstones: z.object({ compactionSeq: z.number(), count: z.number() }).optional(),
   /** Set in a log that release 0.5 can write to, once that release's deletions are compacted or marked for it. */
   usesTombstones: z.literal(true).optional(),
-  /** Each change is the token, the record (null if it is deleted) and its due time. */
+  /** Each change is the actor's encoded key (token), its record (null if deleted) and its next activation time. */
   changes: z.array(z.tuple([z.string(), recordSchema, dueTimeSchema])),
 });
 /** A special shard count that marks a log as sealed: resharding has retired the log, and no process may claim it. */

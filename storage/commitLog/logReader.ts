@@ -2,8 +2,9 @@
  * Reads committed records directly from the broker, so it also works while no process owns them. It reads a shard's log
  * first and its records second: a change that has left the log by then has reached the record stream.
  *
- * A log's tail is the entries that are not checkpointed yet. A proof shows that a read is not stale
- * (`distributed/provenRead.ts`). Watermarks and their generations detect lost data (`distributed/watermarks.ts`).
+ * A record is one actor's state, addressed by its token (its encoded key). A log's tail is the entries that no
+ * checkpoint has copied to the record stream yet. A watermark is the highest sequence number that the server has
+ * acknowledged, so a stream that ends before it has lost data. Its generation changes when an operator accepts that.
  */
 import { coalesced } from '../../timing/promises.ts';
 import type { RecordSource, RecordVisitor } from '../actorStorage.ts';
@@ -58,11 +59,13 @@ interface ShardReadState {
 
 interface ScanPosition {
   readonly lastSeq: number;
+  /** The watermark generations of the scanned shards, joined for comparison. */
   readonly generations: string;
   /** Whether the scan has left a record for the next one. A compaction may have moved it past the last checkpoint. */
   readonly hasDeferredRecord: boolean;
 }
 
+/** Reports a record to the visitor, or its removal if the data is missing or empty (a tombstone). */
 const reportRecord = (
   visitor: RecordVisitor,
   shard: ShardReadState,
@@ -160,6 +163,9 @@ export class LogReader implements RecordSource {
     }
   }
 
+  /**
+   * Returns a shard's read state, and creates it on first use. Its `refresh` updates the tail and detects lost data.
+   */
   #shard(number: number): ShardReadState {
     const existing = this.#shards.get(number);
     if (existing !== undefined) return existing;

@@ -3,7 +3,8 @@
  * copy the logged records to the record stream and trim the log, so a new owner replays only a short tail.
  *
  * The tail is the entries that are not checkpointed yet. A claim is the write with which a process takes over the
- * shard. Hints are fields of the newest entry that save the next owner a scan (`logEntry.ts`).
+ * shard. Hints are fields of the newest entry that save the next owner a scan (`logEntry.ts`). A watermark is the
+ * highest sequence number that the server has acknowledged, so a stream that ends before it has lost data.
  */
 
 import { utf8 } from '../../protocol/bytes.ts';
@@ -61,7 +62,9 @@ interface LogShardOptions extends ShardStoreOptions {
   readonly pair: StreamPair;
   /** How long this owner retains finished actors. */
   readonly keepMs: number;
-  /** The signature of this owner's definition. It is omitted if the shard is opened for maintenance. */
+  /**
+   * A signature of this owner's schedules and state migration. It is omitted if the shard is opened for maintenance.
+   */
   readonly deployment?: string | undefined;
   /** `erasure` and `onLoaded` are omitted if the shard is opened only to checkpoint its log. */
   readonly erasure?: ShardErasure;
@@ -86,7 +89,10 @@ const hintsForClaim = (
 
 const noMarker = { deployment: undefined, rollout: undefined };
 
-/** Maintenance may add actors that follow no deployment, but it must not change when a rollout started. */
+/**
+ * Returns the fields of a claim that tell which deployment (schedules and state migration) the actors follow.
+ * Maintenance may add actors that follow none, but it must not change when a rollout started.
+ */
 const markerBeforeLoad = (newestEntry: LogEntry, signature: string | undefined, isEmpty: boolean) => {
   if (signature === undefined) return { deployment: undefined, rollout: newestEntry.rollout };
   return isEmpty ? { ...noMarker, ...appliedMarker(signature) } : {};
@@ -188,7 +194,11 @@ export class LogShard implements ShardStore {
     this.#purgedIndex = newestEntry.savedIndex - (newestEntry.savedIndex % purgeBatchSizes.unlimited);
   }
 
-  /** @throws StorageLostError */
+  /**
+   * Checks the shard's streams for lost data, creates missing ones, and reads the log's newest entry. The caller then
+   * claims the shard with `setOwner`.
+   * @throws StorageLostError
+   */
   static async open(context: LayoutContext, options: LogShardOptions): Promise<LogShard> {
     const { broker, address, watermarks } = context;
     const names = shardNames(address, options.number);
@@ -270,7 +280,10 @@ export class LogShard implements ShardStore {
     this.#observer = this.#options.onLoaded?.();
   }
 
-  /** This needs a write of its own, because only the claim has measured the server's clock. */
+  /**
+   * Records when this owner began to apply its deployment to the actors. This needs a write of its own, because only
+   * the claim has measured the server's clock.
+   */
   async #startRollout(): Promise<void> {
     const { deployment: signature, clock } = this.#options;
     if (signature === undefined || this.isDeploymentApplied) return;
@@ -309,6 +322,7 @@ export class LogShard implements ShardStore {
     return this.#records.dueTimes();
   });
 
+  /** Rebuilds the index of activation times and the tombstone count from a scan of all records. */
   async #rebuildHints(): Promise<void> {
     const { pair, number } = this.#options;
     const expectedSeq = this.#context.watermarks.acknowledgedSeq(this.#names.checkpointSource);

@@ -50,7 +50,7 @@ const singleFetchesMax = 4;
 export const messageOverheadBytes = 250;
 
 export class LogTail {
-  /** The newest change of each record, oldest first. */
+  /** The newest change of each record by its token (the encoded actor key), oldest first. */
   readonly changes = new Map<string, LoggedChange>();
   newestEntry = emptyLogEntry;
   /** The space that the entries of the tail take on the server. */

@@ -24,7 +24,9 @@ export interface LogWriterOptions {
   readonly time: ClockSkewCorrector;
   readonly maxPayload: number;
   readonly limiter: CommitLimiter;
+  /** How many of the 32 hash slots of actor keys the shard holds. The tail's size limit grows with it. */
   readonly hashSlotCount: number;
+  /** Returns the position of the last checkpoint in the record stream, which each entry repeats. */
   readonly lastCheckpoint: () => Watermark;
   readonly onAppended: (entry: StoredEntry) => void;
 }
@@ -55,7 +57,7 @@ const entrySizeFractionMax = 1 / 4;
 const assumedLogCountMin = 32;
 /** The part of the server's maximum payload that is reserved for message headers. */
 const headerBytes = 1_000;
-/** Maximum encoded size of a change, excluding its record and its token, which is in both the body and a header. */
+/** Maximum encoded size of a change, excluding its record and its key (token), which is also in a header. */
 const changeOverheadBytes = 20;
 /**
  * Maximum number of changes per entry. A header lists their tokens, and must stay below the server's limit of 64 kB.
@@ -185,6 +187,7 @@ export class LogWriter {
     this.#schedule();
   }
 
+  /** Removes as many changes from the queue as fit into the next entry. */
   #takeChanges(): readonly QueuedWrite<RecordChange>[] {
     const isFull = this.#isFull;
     let bytesLeft = Math.min(this.#tailBytesMax * entrySizeFractionMax, this.#options.maxPayload - headerBytes);

@@ -1,4 +1,7 @@
-/** Checkpoints the log of a shard that no process owns, for a secure erasure or a migration. */
+/**
+ * Moves the logged changes of a shard that no process owns to the record stream (a checkpoint), for a secure erasure or
+ * a change of the shard count.
+ */
 
 import { randomId } from '../../protocol/bytes.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
@@ -9,6 +12,7 @@ import { streamPairNumber } from './names.ts';
 import { createStreamPair } from './streamPair.ts';
 
 interface MaintenanceOptions {
+  /** The shard's number. */
   readonly number: number;
   readonly timeoutMs: number;
   /** Whether to seal the log after the checkpoint, so that no process can claim it with the current shard count. */

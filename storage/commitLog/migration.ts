@@ -1,10 +1,11 @@
 /**
- * Moves a definition from the stream-per-shard layout to the commit log. Every step can be repeated, so a migration
- * that was killed continues when it is run again.
+ * Moves the stored actors of one definition (a named kind of actor) from the older layout, which has one stream per
+ * shard, to the commit log. Every step can be repeated, so a migration that was killed continues when it is run again.
+ * The registry is a key that records each definition's layout.
  *
  * 1. The registry says `migrating`, so this version refuses to open the definition.
- * 2. The old streams stop listening on their subjects and the guard subject (`registry.ts`) is added, so no release can
- *   write to them.
+ * 2. The old streams stop listening on their subjects and the log stream takes an overlapping subject (the guard), so
+ *   no release can write to them or recreate them.
  * 3. Every message is copied, and then compared with its copy.
  * 4. The registry says `ready`, and the old streams are deleted.
  */
@@ -50,6 +51,7 @@ const concurrentCopies = 32;
 /** How long each step is retried. Electing a stream leader takes less time. */
 const stepTimeoutMs = 30_000;
 
+/** Runs a repeatable step, and retries it while the server is unavailable. */
 export const retryStep = <T>(clock: Clock, run: () => Promise<T>): Promise<T> =>
   retry(run, {
     clock,
@@ -134,6 +136,7 @@ const prepare = async (options: MigrationOptions, streams: readonly LegacyStream
     );
   }
 };
+/** The estimated growth of a message when it is copied. */
 const copyOverheadBytes = 200;
 
 const makeReadOnly = async ({ broker, address }: MigrationOptions, { name }: LegacyStream): Promise<void> => {

@@ -2,8 +2,8 @@
  * The streams and subjects of the commit-log layout. They are a stored format, which `storage/README.md` describes.
  *
  * Each shard's log is one subject of a log stream, and checkpoints copy its records to the paired record stream. A
- * token is an actor's encoded key. A source names the stream or subject that a watermark tracks
- * (`distributed/watermarks.ts`).
+ * definition is a named kind of actor, and a token is an actor's encoded key. A source names a stream or subject whose
+ * highest acknowledged sequence number is tracked, to detect lost data (`distributed/watermarks.ts`).
  */
 import type { StreamConfig } from '../broker.ts';
 import {
@@ -81,6 +81,7 @@ export const recordFilter = (address: ActorAddress, pair: number): string =>
 export const isRecordSubject = (subject: string): boolean => splitKeepingTokenIntact(subject).at(-2) === 'of';
 export const tokenFromSubject = (subject: string): string => splitKeepingTokenIntact(subject).at(-1) ?? '';
 
+/** Returns the streams and subjects of one shard. `log` is the subject of its log. */
 export const shardNames = (address: ActorAddress, shard: number) => {
   const logs = describeLogStream(address, streamPairNumber(shard));
   const records = describeRecordStream(address, streamPairNumber(shard));

@@ -1,6 +1,8 @@
 /**
- * Reads a record from the record stream without accepting stale data. Each checkpoint ends with a marker message, and
- * the newest log entry holds that marker's sequence number. A replica that has the marker also has the current records.
+ * Reads an actor's record from the record stream without accepting stale data. A checkpoint copies changes from a
+ * shard's log to that stream and ends with a marker message, so a replica that has the marker also has the current
+ * records. The checkpoint watermark is the sequence number of the newest known marker, which the newest log entry
+ * holds.
  */
 import { type StoredMessage, undefinedIfMissing } from '../broker.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';

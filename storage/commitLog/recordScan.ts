@@ -1,4 +1,7 @@
-/** Reads the headers of all checkpointed records, for shards whose due index has to be rebuilt. */
+/**
+ * Reads the headers of all records in a record stream, to rebuild a shard's index of due times, at which its actors
+ * must next be activated.
+ */
 
 import { readDueMs, shardCountOf } from '../distributed/layout.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
@@ -10,6 +13,7 @@ import { splitKeepingTokenIntact } from '../tokens.ts';
 import { describeRecordStream, recordFilter } from './names.ts';
 
 export interface ShardScan {
+  /** The due time of each record that has one, by its encoded actor key. */
   readonly dueTimes: Map<string, { readonly dueMs: number; readonly timestamp: Timestamp }>;
   tombstoneCount: number;
   /** The number of pages that an earlier due index has left behind. */
@@ -18,9 +22,11 @@ export interface ShardScan {
 
 export interface RecordScan {
   readonly shard: (number: number) => ShardScan;
+  /** The last sequence number that the scan has read. A stale replica may have ended the scan early. */
   readonly reachedSeq: number;
 }
 
+/** @param pair the number of the record stream, which is paired with a log stream */
 export const scanRecords = async ({ broker, address, clock }: LayoutContext, pair: number): Promise<RecordScan> => {
   const scans = new Map<number, ShardScan>();
   const shard = (number: number): ShardScan => {

@@ -1,5 +1,6 @@
 /**
- * The checkpointed records of one shard, with one subject for each record.
+ * Reads and writes one shard's records (actor states) in the record stream, which has one subject for each record. The
+ * writes come from checkpoints, which copy committed changes out of the shard's log.
  *
  * The log's fence does not cover these subjects, and a former owner's checkpoint may arrive at any time. Each write is
  * therefore a compare-and-set on a message that existed before the writer last proved its ownership. A later owner
@@ -32,6 +33,7 @@ const cachedSeqsPerSlot = 1_024;
 const attemptsMax = 4;
 const emptyPayload = new Uint8Array();
 
+/** The assumed maximum size of a remnant: the small record that a deleted actor may leave behind. */
 const remnantBytesMax = 4_000;
 
 /**

@@ -1,6 +1,10 @@
 /**
- * Decides which layout a definition uses. A key in the actors bucket lists the definitions of a namespace that use the
- * commit log. A new definition joins that list, unless its namespace already has data in the stream-per-shard layout.
+ * Records how each definition (a named kind of actor) is stored on JetStream, so that all processes open it in the same
+ * way. There are two layouts: the commit log, whose streams a whole namespace shares, and the older one with a stream
+ * per shard. A new definition uses the commit log, unless its namespace already has data in the older layout.
+ *
+ * The registry has one key per namespace in a key-value bucket. It maps each definition in the commit log to a state:
+ * `shards-<count>` or `ready` (usable), or `migrating` or `resharding-<count>` (a change is unfinished).
  *
  * Each listed definition has a guard: an unused subject of the log stream that overlaps the subjects of its old
  * streams. The server allows no overlap, so it refuses the guard subject of a definition that has streams of the old
@@ -53,6 +57,7 @@ export const readyState = (shardCount: number | undefined): string =>
   shardCount === undefined ? 'ready' : `shards-${shardCount}`;
 export const reshardingState = (shardCount: number): string => `resharding-${shardCount}`;
 
+/** Returns the shard count in a state of the form `<prefix><count>`, or undefined for any other state. */
 const parseCount = (prefix: string, state = ''): number | undefined => {
   const count = state.startsWith(prefix) ? Number(state.slice(prefix.length)) : 0;
   return Number.isInteger(count) && count >= 1 && count <= hashSlotCount ? count : undefined;
@@ -120,6 +125,7 @@ export class LayoutRegistry {
     this.#key = keyPrefix + namespaceOf(address.name);
   }
 
+  /** Returns the definition's state, or undefined if it is not registered. */
   async state(): Promise<string | undefined> {
     return (await this.#read()).get(this.#address.name);
   }
@@ -155,6 +161,7 @@ export class LayoutRegistry {
     return { layout: 'commit-log', storedShardCount };
   }
 
+  /** Registers the definition and returns its state, or undefined if it has to use the older layout. */
   async #register(shardCount: number): Promise<string | undefined> {
     if (!(await this.#tryAddGuard())) return undefined;
     const recoveredState = await recoverState(this.#broker, this.#address, this.#clock);
@@ -177,7 +184,10 @@ export class LayoutRegistry {
     return retry(attempt, { clock: this.#clock, withinMs: conflictRetryTimeoutMs, isTransient });
   }
 
-  /** @throws BrokerError `conflict` if a stream of the old layout still listens on the definition's subjects */
+  /**
+   * Adds this definition's guard subject to the log stream.
+   * @throws BrokerError `conflict` if a stream of the old layout still listens on the definition's subjects
+   */
   async addGuard(): Promise<void> {
     await this.#addGuards([this.#address.name]);
   }
@@ -193,6 +203,7 @@ export class LayoutRegistry {
     while (hasAddedGuards) hasAddedGuards = await this.#addGuards(await listCommitLogDefinitions());
   }
 
+  /** Adds the guard subjects of these definitions to the first log stream, and returns whether any was missing. */
   #addGuards(names: readonly string[]): Promise<boolean> {
     const guards = names.map((name) => guardSubject({ ...this.#address, name }));
     return this.#broker.editSubjects(describeLogStream(this.#address, 0).config.name, (subjects) => [
@@ -216,8 +227,8 @@ export class LayoutRegistry {
         const parsed = parseStreamName(address.cluster, stream);
         return parsed?.kind === 'record' ? [parsed.actor] : [];
       });
-    // Include streams that are known only from their watermarks, so that a definition whose streams were deleted is not
-    // mistaken for a new one.
+    // Include streams that are known only from their watermarks (the saved sequence numbers of acknowledged writes), so
+    // that a definition whose streams were deleted is not mistaken for a new one.
     const oldDefinitions = definitionsWithShardStreams([...streams, ...watermarks.sources]);
     const isOldNamespace =
       !streams.includes(describeLogStream(address, 0).config.name) &&
@@ -257,6 +268,7 @@ export const commitLogDefinitions = async (
   for (const stream of (await broker.streamNames()).filter((name) => isLogStream(cluster, name))) {
     const { subjects } = await currentState(broker.stream(stream), clock, `iso.v1.${cluster}.store.*.*.*`);
     for (const subject of Object.keys(subjects)) {
+      // A log's subject ends with `<definition>.<shard>`.
       const name = subject.split('.').at(-2) ?? '';
       if (!shardCounts.has(name))
         shardCounts.set(name, await new LayoutRegistry(broker, { cluster, name }, clock).storedShardCount());

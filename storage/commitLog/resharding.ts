@@ -1,9 +1,11 @@
 /**
- * Changes the shard count of a definition in the commit log. No record is copied, because its subject depends only on
- * its hash slot. Every step can be repeated, so a change that was killed continues when it is run again.
+ * Changes the shard count of a definition (a named kind of actor) by replacing its shards' commit logs. No record is
+ * copied, because its subject depends only on a hash of the actor's key. Every step can be repeated, so a change that
+ * was killed continues when it is run again. The registry is a key that records each definition's shard count.
  *
  * 1. The registry says `resharding-<count>`, so no release opens the definition.
- * 2. Each log is checkpointed and sealed (marked as retired), which also fences any process that is still running.
+ * 2. Each log's changes are moved to the record stream (checkpointed), and the log is sealed (marked as retired). This
+ *   also fences any process that is still running.
  * 3. Each new shard's log gets an entry with the new count, and its first owner will rebuild the due index.
  * 4. The registry says `shards-<count>`.
  */
@@ -89,6 +91,7 @@ const readCurrentEntry = async ({ broker, address, clock }: ReshardOptions, shar
   return readNewestEntry(stream, log, await currentView(stream, clock));
 };
 
+/** Seals the old logs, and starts one log for each new shard (steps 2 and 3). */
 const replaceLogs = async (options: ReshardOptions, shardCount: number): Promise<void> => {
   const registry = new LayoutRegistry(options.broker, options.address, options.clock);
   let highestIndex = 0;
@@ -145,6 +148,7 @@ interface NewLog {
   readonly highestIndex: number;
 }
 
+/** Writes the first entry of a new shard's log, unless an earlier run has. */
 const startLog = async (
   options: ReshardOptions,
   watermarks: Watermarks,

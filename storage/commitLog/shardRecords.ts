@@ -2,6 +2,9 @@
  * Reads and checkpoints the records of a shard that this process owns. A record's current version is in the tail (the
  * log entries since the last checkpoint), or else in the record stream. A checkpoint copies the tail to the record
  * stream in batches called rounds. In a full store, it borrows reserved space from `distributed/space/ballast.ts`.
+ *
+ * A record is one actor's state, addressed by its token (its encoded key). Its due time is when the actor must next be
+ * activated.
  */
 
 import { coalesced } from '../../timing/promises.ts';
@@ -183,6 +186,7 @@ export class ShardRecords {
     await (hasOnlyDeletions ? ballast.writeUsingReserve(save) : ballast.runWithHalfReserve(fullError, save));
   }
 
+  /** Writes a round's records to the record stream, notes that in the log, and purges the entries that it covers. */
   async #saveRound({ changes, upTo }: CheckpointRound): Promise<void> {
     const { names, log, isStopped, onSaved, onTombstones, purgeLog } = this.#options;
     for (const [token, change] of changes) this.dueIndex.set(token, this.#correctedDueMs(change));

@@ -1,4 +1,7 @@
-/** The resources shared by all shards of a definition that use the same log stream and record stream. */
+/**
+ * The resources that shards share if they use the same pair of streams: a log stream for commits, and a record stream
+ * to which checkpoints copy them.
+ */
 
 import { coalesced } from '../../timing/promises.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';

@@ -1,4 +1,4 @@
-/** Creates the streams that the definitions of a namespace share. */
+/** Creates the commit-log streams that all actors of a namespace share, without hiding the loss of a deleted one. */
 import type { StreamConfig } from '../broker.ts';
 import { actorsBucket } from '../distributed/layout.ts';
 import {
@@ -9,8 +9,9 @@ import {
 } from '../distributed/watermarks.ts';
 
 /**
- * Decides whether a stream may be created. If a watermark shows that the stream once held data, it is not recreated, so
- * that an operator can restore it. Returns `skip` if the server does not say whether such a stream exists.
+ * Decides whether a stream may be created. If a watermark (the saved sequence number of an acknowledged write) shows
+ * that the stream once held data, it is not recreated, so that an operator can restore it. Returns `skip` if the server
+ * does not say whether such a stream exists.
  */
 const planCreation = async (
   options: WatermarksOptions,

@@ -1,4 +1,7 @@
-/** Assembles the storage ports of one definition on a broker, in the layout that its namespace uses. */
+/**
+ * Opens the storage of one definition (a named kind of actor) that many processes share through a broker. It assembles
+ * the records, dead letters and history in the layout that the definition uses: a commit log, or one stream per shard.
+ */
 
 import type { BusRandom } from '../../bus/bus.ts';
 import type { Clock } from '../../timing/clock.ts';
@@ -34,7 +37,7 @@ export interface SharedStorageOptions {
   readonly history?: Retention | undefined;
   /** The shard count of a new definition. */
   readonly shards?: number | undefined;
-  /** The result of `checkIsRestored`. */
+  /** A number that changes with every restore of a backup, as returned by `checkIsRestored`. */
   readonly restoreGeneration?: number;
 }
 

@@ -1,5 +1,5 @@
 /**
- * Lets a backup briefly pause the commits of a definition, in order to get a consistent snapshot. The backup
+ * Lets a backup briefly pause the commits of one kind of actor, to get a consistent snapshot. The backup
  * checks the snapshot's consistency itself, so a lost request or an expired pause only makes it retry.
  */
 import type { Clock } from '../../timing/clock.ts';
@@ -35,6 +35,7 @@ export class CommitPause {
     });
   }
 
+  /** Runs a commit now, or when the pause has ended. */
   run<T>(commit: () => Promise<T>): Promise<T> {
     if (!this.#timeout.isPending) return commit();
     return new Promise<void>((resolve) => this.#waitingCommits.push(resolve)).then(commit);

@@ -1,4 +1,10 @@
-/** The dead letters of one definition, in a stream that all of its processes read and write. */
+/**
+ * Stores dead letters (events that could not be delivered or handled) in a JetStream stream, for one definition (a
+ * named kind of actor). All processes that run those actors read and write the stream.
+ *
+ * Each actor has one subject: a prefix followed by its token, which is the actor's key encoded as a subject token. A
+ * dead letter's `number` is its sequence number in the stream.
+ */
 
 import type { Clock } from '../../timing/clock.ts';
 import { type DeadLetterLog, deadLetterLimits, type NewDeadLetter } from '../actorStorage.ts';
@@ -19,7 +25,10 @@ const shrinkFactor = 4;
 const bytesMin = 1_000_000;
 /** Eviction begins at this fraction of the stream's limits, which leaves space for concurrent writers. */
 const evictionThreshold = 0.99;
+/** A removed dead letter is also overwritten on the server's disk. */
+const overwriteOnDisk = true;
 
+/** Creates the stream, with a lower size limit if the server has too little space for `maxBytes`. */
 export const createDeadLetterStream = async (
   broker: Broker,
   config: StreamConfig,
@@ -39,20 +48,23 @@ export class SharedDeadLetterLog implements DeadLetterLog {
   readonly #clock: Clock;
   readonly #config: StreamConfig;
   /** Whether the stream also holds the dead letters of other definitions. */
-  readonly #isShared: boolean;
+  readonly #hasOtherDefinitions: boolean;
   readonly #prefix: string;
   readonly #idSuffix: string;
   readonly #stream: Stream;
   /** The stream is created with the first dead letter, because most definitions never have one. */
   #streamCreation: Promise<void> | undefined;
 
-  /** @param restoreGeneration see `restoreMarkers.ts` */
+  /**
+   * @param restoreGeneration a number that changes with every restore of a backup. It is part of each message id, so
+   * that the server does not drop a dead letter as the duplicate of one that the restore has undone.
+   */
   constructor(broker: Broker, { config, prefix }: MessageLocation, clock: Clock, restoreGeneration = 0) {
     this.#idSuffix = restoreGeneration === 0 ? '' : ` ${restoreGeneration}`;
     this.#clock = clock;
     this.#broker = broker;
     this.#config = config;
-    this.#isShared = config.subject !== `${prefix}>`;
+    this.#hasOtherDefinitions = config.subject !== `${prefix}>`;
     this.#prefix = prefix;
     this.#stream = broker.stream(config.name);
   }
@@ -67,7 +79,7 @@ export class SharedDeadLetterLog implements DeadLetterLog {
         await this.#evictOldest(subject, data.length);
         await this.#stream.append(
           { subject, data },
-          { id: `${this.#isShared ? subject : token} ${id}${this.#idSuffix}` },
+          { id: `${this.#hasOtherDefinitions ? subject : token} ${id}${this.#idSuffix}` },
         );
       }
     } catch (error) {
@@ -91,7 +103,7 @@ export class SharedDeadLetterLog implements DeadLetterLog {
       if (!isActorFull && !isStreamFull) return;
       const oldest = await this.#stream.next(0, isActorFull ? subject : '>');
       if (oldest === undefined) return;
-      await this.#stream.remove(oldest.seq, true);
+      await this.#stream.remove(oldest.seq, overwriteOnDisk);
     }
   }
 
@@ -108,18 +120,20 @@ export class SharedDeadLetterLog implements DeadLetterLog {
     return readUntilCurrent(clock, () => stream.next(after, filter), isCurrent);
   }
 
+  /** Returns the first dead letter whose number is above `after`. The default token is a wildcard for all actors. */
   async next(after: number, token = '>') {
     const message = await this.#readNext(after, this.#prefix + token).catch(undefinedIfMissing);
     return message && { number: message.seq, data: message.data };
   }
 
   async remove(number: number): Promise<boolean> {
-    if (this.#isShared && (await this.next(number - 1))?.number !== number) return false;
-    return (await this.#stream.remove(number, true).catch(undefinedIfMissing)) ?? false;
+    // In a stream with several definitions, the number may belong to another definition's dead letter.
+    if (this.#hasOtherDefinitions && (await this.next(number - 1))?.number !== number) return false;
+    return (await this.#stream.remove(number, overwriteOnDisk).catch(undefinedIfMissing)) ?? false;
   }
 
   async count(token?: string): Promise<number> {
-    const filter = token === undefined && !this.#isShared ? undefined : this.#prefix + (token ?? '>');
+    const filter = token === undefined && !this.#hasOtherDefinitions ? undefined : this.#prefix + (token ?? '>');
     const { messages = 0, subjects = {} } =
       (await currentState(this.#stream, this.#clock, filter).catch(undefinedIfMissing)) ?? {};
     return filter === undefined ? messages : Object.values(subjects).reduce((sum, count) => sum + count, 0);

@@ -1,6 +1,6 @@
 /**
- * Stores the histories of one definition's actors in a stream, with one subject per actor and one message per segment
- * of steps.
+ * Stores the histories (past steps) of one kind of actor in a stream. Each message is a segment, which is a batch of
+ * steps. Each actor has one subject, which ends with its token: the actor's encoded key.
  */
 import type { Clock } from '../../timing/clock.ts';
 import type { HistoryLog } from '../actorStorage.ts';

@@ -127,6 +127,7 @@ export interface LegacyStream {
 
 export const parseStreamName = (cluster: string, name: string): LegacyStream | undefined => {
   const prefix = `isochron-${cluster}-`;
+  // After the prefix, the name is `past-<actor>`, `keyed-<actor>-<shard>` or `keyed-<actor>-letters`.
   const pattern = /^(?:past-(\S+)|keyed-(\S+)-(\d+|letters))$/;
   const [, historyActorName, actor, part] = (name.startsWith(prefix) && pattern.exec(name.slice(prefix.length))) || [];
   if (historyActorName !== undefined) return { name, kind: 'past', actor: historyActorName, shard: Number.NaN };

@@ -1,4 +1,4 @@
-/** The dependencies of a storage layout (commit log or stream per shard) for one actor definition. */
+/** The dependencies of a storage layout (commit log or stream per shard) for one named kind of actor. */
 
 import type { BusRandom } from '../../bus/bus.ts';
 import type { Clock } from '../../timing/clock.ts';
@@ -13,5 +13,6 @@ export interface LayoutContext {
   readonly clock: Clock;
   readonly random: Pick<BusRandom, 'bytes'>;
   readonly reporter: FailureReporter;
+  /** The highest acknowledged sequence number of each stream, which reveals a deleted or rolled-back stream. */
   readonly watermarks: Watermarks;
 }

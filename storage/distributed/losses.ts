@@ -1,6 +1,9 @@
 /**
- * Lets CLI commands find deleted or rolled-back streams (`watermarks.ts`). Accepting such a loss resets the watermarks,
- * after which the applications continue without the lost data.
+ * Lets CLI commands find the streams of durable actors that were deleted or rolled back, and accept such a loss.
+ *
+ * Each definition (a named kind of actor) saves watermarks: the highest acknowledged sequence number of each stream or
+ * subject, called a source. A source that ends before its watermark has lost data. Accepting the loss resets the
+ * watermark, after which the applications continue without that data.
  */
 import { type Broker, undefinedIfMissing } from '../broker.ts';
 import { readNewestEntry } from '../commitLog/logTail.ts';
@@ -35,6 +38,7 @@ export const affects = ({ actor, error }: DataLoss, address: ActorAddress): bool
   actor === address.name ||
   (actor === sharedStreamsOwner && shardStreamConfigs(address).some(({ name }) => name === error.source));
 
+/** Returns the current losses. With `accepts`, it also resets their watermarks. */
 export const findDataLosses = async (options: DataLossOptions): Promise<readonly DataLoss[]> => {
   const { broker, cluster, clock, actors, accepts } = options;
   const watermarksByActor = new Map(await loadAllWatermarks(broker, cluster, clock));

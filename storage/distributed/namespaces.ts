@@ -1,6 +1,6 @@
 /**
- * Resolves the namespace of a definition's data, so that two services on one server can both have an actor named
- * `cart`.
+ * Resolves the namespace in which a definition (a named kind of actor) stores its data, so that two services on one
+ * server can both have an actor named `cart`.
  *
  * An explicit `namespace` option always decides. Without one, keyed actors and durable jobs belong to the service with
  * the same tree name. A registry in the actors bucket maps tree names to namespaces. The first service has the empty
@@ -39,6 +39,7 @@ export interface KeyedIdentity extends DefinitionIdentity {
 
 const serviceSchema = z.object({
   namespace: z.string(),
+  /** The names of the supervision trees that belong to the service. */
   trees: z.array(z.string()),
   /** The state and event names of the machine. */
   words: z.array(z.string()),

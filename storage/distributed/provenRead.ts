@@ -2,6 +2,8 @@
  * Consistent reads, also called proven reads, which cannot return stale data. A lagging follower or a deposed leader
  * may answer a read, so a reply is accepted only with a proof: the same replica must show that it has reached a
  * sequence number that the reader knows to be recent.
+ *
+ * A deposed leader is a stream leader that was replaced during a network partition and has not noticed yet.
  */
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';

@@ -41,6 +41,7 @@ export const withAdvancedClock = (headers: MessageHeaders, delayMs: number): Mes
     ? headers
     : { ...headers, [clockHeader]: String(Math.round(Number(headers[clockHeader]) + delayMs)) };
 
+/** Writes and interprets the clock headers for one period of a shard's ownership, which `claimId` identifies. */
 export class ClockSkewCorrector {
   readonly #clock: Clock;
   readonly #claimId: string;
@@ -58,7 +59,10 @@ export class ClockSkewCorrector {
     };
   }
 
-  /** The headers of a record that is written to the stream whose leader the shard's clock follows. */
+  /**
+   * The headers of a record that is written to the stream whose leader the shard's clock follows.
+   * @param dueMs when the actor must next be activated. Without it, the record needs no headers.
+   */
   recordHeaders(dueMs: number | undefined): MessageHeaders | undefined {
     return dueMs === undefined ? undefined : { [dueHeader]: String(Math.ceil(dueMs)), ...this.clockHeaders() };
   }

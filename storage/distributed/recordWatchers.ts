@@ -2,6 +2,8 @@
  * Reports the committed versions of watched records, whichever process writes them. A subscriber sees a write before
  * the server has accepted it, so the write only triggers a read. Triggers are coalesced: a busy record has at most one
  * read in flight, and only the newest write is remembered.
+ *
+ * A record is one actor's stored state, addressed by its token (its encoded key).
  */
 
 import { compareBytes } from '../../protocol/bytes.ts';
@@ -124,10 +126,10 @@ export class RecordWatchers {
    */
   async #read({ token, reportedVersion = 0 }: Watcher): Promise<RecordVersion | undefined> {
     const { read } = this.#options;
-    const storedVersion = await read(token, reportedVersion, false);
+    const storedVersion = await read(token, reportedVersion, /* needsProof */ false);
     if (storedVersion === undefined || storedVersion.version >= reportedVersion) return storedVersion;
     await waitForLeaderStepDown(this.#options);
-    return read(token, reportedVersion, true);
+    return read(token, reportedVersion, /* needsProof */ true);
   }
 
   async #poll(watcher: Watcher, polls: number): Promise<void> {

@@ -1,4 +1,7 @@
-/** The unfinished restores on a broker (`../restoreMarker.ts`). One key of the actors bucket lists them as JSON. */
+/**
+ * Tracks the backups that are being restored on a broker. A restore stores a marker first and removes it last, so that
+ * no actor starts from half-restored data. One key of the actors bucket lists the markers as JSON.
+ */
 import { z } from 'zod';
 import { fromUtf8, utf8 } from '../../protocol/bytes.ts';
 import { type Broker, undefinedIfMissing } from '../broker.ts';

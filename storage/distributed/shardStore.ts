@@ -11,7 +11,7 @@ import type { CommitPause } from './commitPause.ts';
 import type { SpaceReserve } from './space/spaceReserve.ts';
 import type { FencedWriter, FencedWriterOptions } from './writer.ts';
 
-/** The stored data of one definition, as one process uses it. */
+/** The stored data of one definition (a named kind of actor), as one process uses it. */
 export interface Layout {
   readonly commitPause: CommitPause;
   readonly records: RecordSource;
@@ -29,6 +29,7 @@ export interface Layout {
 }
 
 export interface ShardStoreOptions extends Pick<FencedWriterOptions, 'mayWrite' | 'sharedAcks'> {
+  /** The shard's number. */
   readonly number: number;
   /** A unique id, which differs even between two claims by the same process. */
   readonly claimId: string;
@@ -38,7 +39,7 @@ export interface ShardStoreOptions extends Pick<FencedWriterOptions, 'mayWrite' 
   readonly onLost: () => void;
 }
 
-/** The stored data of one shard, for the duration of one claim. */
+/** The stored data of one shard, for the duration of one claim (one period of ownership). */
 export interface ShardStore {
   /** The stream that `setOwner` writes to. */
   readonly stream: Stream;
@@ -67,17 +68,20 @@ export interface ShardStore {
    * @throws StorageLostError
    */
   verifyWatermark(): Promise<unknown>;
+  /** Reads an actor's record by its token, which is its encoded key. */
   get(token: string): Promise<StoredRecord | undefined>;
   commit(change: RecordChange): Promise<void>;
+  /** Returns the time of each actor's next activation, by token. */
   dueTimes(): Promise<ReadonlyMap<string, number>>;
-  /** See `Placement.retention`. */
+  /** Whether this process's retention period has been applied to all finished actors in the shard. */
   readonly isRetentionApplied?: boolean;
   markRetentionApplied?(): Promise<void>;
-  /** See `Placement.deployment`. */
+  /** Whether all actors in the shard follow this process's deployment: its schedules and migration. */
   readonly isDeploymentApplied?: boolean;
   markDeploymentApplied?(): Promise<void>;
-  /** See `Partition.resumedRolloutMs`. */
+  /** When an earlier owner began to apply this deployment, if it did not finish. */
   readonly resumedRolloutMs?: number | undefined;
+  /** Resolves when a requested secure erasure has finished, or is certain to finish later. */
   erased(): Promise<void>;
   /** Ends the background work before a graceful release. */
   finish(): Promise<void>;

@@ -1,6 +1,6 @@
 /**
- * Incremental copies of one definition's stored states. A backup keeps updating them until they form a point-in-time
- * snapshot.
+ * Incremental copies of the stored states of one kind of keyed actor, or of one singleton. A backup keeps updating them
+ * until they form a point-in-time snapshot.
  */
 
 import { encodeCbor } from '../../bus/codec.ts';
@@ -43,6 +43,7 @@ export interface StateCopy {
 /** Discards failure reports. Readers report only the failures of watchers, which a backup does not use. */
 const reporter = { failed: () => {}, succeeded: () => {} };
 
+/** Creates the copy of keyed actors' records. They are indexed by token, which is an actor's encoded key. */
 export const createKeyedCopy = (context: CopyContext, layout: LayoutName, spool: Spool): StateCopy => {
   const { broker, address, clock } = context;
   const watermarks = new Watermarks(context);

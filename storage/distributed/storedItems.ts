@@ -1,5 +1,6 @@
 /**
- * Reads everything that durable actors have stored on a broker.
+ * Reads everything that durable actors have stored on a broker, for example to back it up. The data is grouped by
+ * definition, which is a named kind of actor.
  *
  * A point-in-time snapshot (consistent cut) uses the double-collect algorithm: it rereads all states until two
  * consecutive passes are identical. The states include outboxes and deduplication tables. Most data is copied while the
@@ -138,10 +139,10 @@ const copyStates = async (
         return copies;
       }
       pausedCopies = copies;
-      for (const { address } of pausedCopies) setCommitsPaused(broker, address, true);
+      for (const { address } of pausedCopies) setCommitsPaused(broker, address, /* isPaused */ true);
     }
   } finally {
-    for (const { address } of pausedCopies) setCommitsPaused(broker, address, false);
+    for (const { address } of pausedCopies) setCommitsPaused(broker, address, /* isPaused */ false);
   }
 };
 

@@ -77,7 +77,10 @@ export const streamExists = ({ broker, clock }: WatermarksOptions, name: string)
     () => undefined,
   );
 
-/** The high-water marks of one definition. Each tracks a source, written as `<stream>` or `<stream> <subject>`. */
+/**
+ * The high-water marks of one definition (a named kind of actor). Each tracks a source, written as `<stream>` or
+ * `<stream> <subject>`.
+ */
 export class Watermarks {
   readonly #options: WatermarksOptions;
   readonly #bucket: Bucket;

@@ -1,4 +1,6 @@
-/** Assembles the storage ports of one definition on a local store. */
+/**
+ * Assembles the records, dead letters and history of one named kind of actor, on a store that a single process owns.
+ */
 
 import type { BusRandom } from '../../bus/bus.ts';
 import { randomId } from '../../protocol/bytes.ts';
@@ -17,6 +19,7 @@ export interface LocalStorageOptions {
   readonly clock: Clock;
   readonly random: Pick<BusRandom, 'bytes'>;
   readonly reporter: FailureReporter;
+  /** How long the actors' past steps are retained. */
   readonly historyMs?: number | undefined;
 }
 

@@ -1,4 +1,8 @@
-/** The dead letters of one definition in a local store. */
+/**
+ * Stores the dead letters (events that could not be delivered or handled) of one named kind of actor in a local store.
+ * Each is an entry `letter.<name>.<number>.<token>`, where the token is the actor's encoded key. The oldest are deleted
+ * when a limit is exceeded.
+ */
 import { type DeadLetterLog, deadLetterLimits, type NewDeadLetter } from '../actorStorage.ts';
 import type { Store, StoreValue } from '../store.ts';
 import { deleteAll } from './storeAccess.ts';

@@ -1,6 +1,9 @@
 /**
  * The store entries that hold each actor's due time, at which it must be activated for a timer or a task. If the store
  * indexes these entries, each scan reads only the times in the near future.
+ *
+ * An entry's key ends with the actor's token (its encoded key). A further entry, the clock mark, reveals that the clock
+ * has been set back since a due time was written.
  */
 import { dueScanIntervalMs } from '../actorStorage.ts';
 import { isStoreError } from '../errors.ts';
@@ -67,6 +70,7 @@ export class DueEntries {
     this.#scannedUntilMs = undefined;
   }
 
+  /** Returns due times by token. With an index, it returns only those that have come into range since the last scan. */
   scan(nowMs: number): ReadonlyMap<string, number> {
     this.#wakeAllIfClockWasAhead(nowMs);
     const dueTimes = new Map<string, number>();

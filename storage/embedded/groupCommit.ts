@@ -1,4 +1,7 @@
-/** Group commit: the records and history segments of one definition share one transaction per event-loop turn. */
+/**
+ * Group commit for one kind of actor in a local store: all records (actor states) and history segments (batches of past
+ * steps) that are written in one event-loop turn share one transaction.
+ */
 
 import type { Clock } from '../../timing/clock.ts';
 import { atEndOfTurn } from '../../timing/waiting.ts';
@@ -12,7 +15,7 @@ type Entries = Readonly<Record<string, StoreValue>>;
 type WriteRecords = (changes: readonly RecordChange[], otherEntries: Entries) => void;
 
 interface Transaction {
-  /** The last change of each record, by its token. */
+  /** The last change of each record, by its token (the encoded actor key). */
   readonly changes: Map<string, RecordChange>;
   readonly committed: Promise<void>;
   writeRecords?: WriteRecords;

@@ -1,5 +1,6 @@
 /**
- * The history segments of one definition in a local store. Each key ends with the time at which it was written.
+ * Stores the histories of one named kind of actor in a local store. Each segment is an entry
+ * `past.<name>.<token>.<time><counter>`, where the token is the actor's encoded key.
  *
  * A segment is a batch of an actor's past steps. An hourly sweep deletes the segments that have expired.
  */

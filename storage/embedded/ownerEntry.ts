@@ -1,7 +1,10 @@
 /**
- * The store entry `holder.keyed.<actor>`, which the next process reads at its start. If it still contains a process id,
- * that process crashed. Its other fields each save a scan: `keepMs` is the retention period that has been applied to all
- * finished actors, and `deployment` or `rollout` tells which deployment the actors follow (rollout.ts).
+ * Records which process runs one kind of keyed actor on a local store, in the entry `holder.keyed.<actor>`. If the
+ * entry still contains a process id at the next start, that process crashed.
+ *
+ * Its other fields each save a scan of all actors: `keepMs` is the retention period that has been applied to all
+ * finished actors, `deployment` is the signature of the schedules and migration that all actors follow, and `rollout`
+ * replaces it until they all do.
  *
  * A restore, or an earlier release, may add actors to which neither applies. Each of them also overwrites this entry,
  * which invalidates the fields that it does not know.
@@ -22,7 +25,7 @@ type StoredOwner = string | (AppliedOptions & { readonly processId?: string });
 export interface OwnerOptions {
   readonly store: Store;
   readonly clock: Clock;
-  /** The name of the definition. */
+  /** The name of the kind of actor. */
   readonly name: string;
   readonly processId: string;
   readonly keepMs?: number | undefined;
@@ -32,7 +35,7 @@ export interface OwnerOptions {
 
 export class OwnerEntry {
   readonly hasPreviousOwnerCrashed: boolean;
-  /** See `Partition.resumedRolloutMs`. */
+  /** When an earlier process began to apply this deployment, if it did not finish. */
   readonly resumedRolloutMs: number | undefined;
   /** The owner entry, if writing it failed. The next commit must include it, because the stored one may be outdated. */
   unsavedEntries: Readonly<Record<string, StoreValue>> | undefined;
@@ -83,6 +86,7 @@ export class OwnerEntry {
     return Object.keys(this.#applied).length > 0;
   }
 
+  /** Removes the process id from the entry, which tells the next process that this one stopped gracefully. */
   release(): void {
     const { store } = this.#options;
     this.#tryWrite(() => (this.#hasAppliedOptions ? store.put(this.#key, this.#applied) : store.delete(this.#key)));

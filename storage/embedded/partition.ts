@@ -1,6 +1,10 @@
 /**
- * The partition and placement ports for a single process. The store's file lock makes this process the only owner, so
- * there is one partition, and it never moves.
+ * Reads and commits the records (states) of one kind of keyed actor in a local store. A partition is a set of records
+ * that one process owns. The store's file lock makes this process the only owner, so there is one partition, and it
+ * never moves.
+ *
+ * A record is addressed by its token, which is the actor's encoded key. Pages hold its rarely changing parts, and its
+ * due time is when the actor must next be activated.
  */
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { LeaseLostError } from '../../bus/errors.ts';
@@ -67,6 +71,7 @@ export class LocalPartition implements Partition, Placement {
     const [firstKeys] = readKeyBatches(store, `${recordPrefix}${name}.`, 1);
     this.#ownerEntry = new OwnerEntry(options, firstKeys !== undefined);
     this.#crashSeenMs = this.#ownerEntry.hasPreviousOwnerCrashed ? clock.elapsed() : Number.NEGATIVE_INFINITY;
+    // A watchdog writes the event that hangs to this file before it kills the process.
     const verdictFile = store.path && `${store.path}-hung-${toFileName(name)}`;
     this.standIn = verdictFile ? { kind: 'local', verdictFile } : undefined;
     this.hungDispatch = verdictFile ? takeHungDispatch(verdictFile) : undefined;
@@ -126,6 +131,7 @@ export class LocalPartition implements Partition, Placement {
       deletions.flatMap((change) => this.#storeKeysOf(change)),
     );
     this.#onCommitted(deletions);
+    // A remnant is the small record that a deleted actor leaves behind, so writing it frees space too.
     const remnants = changes.filter(({ data, erases }) => data !== undefined && erases);
     if (remnants.length > 0) this.#writeUpdates(remnants, {});
     this.#onCommitted(remnants);
@@ -192,6 +198,7 @@ export class LocalPartition implements Partition, Placement {
     return Promise.reject(new LeaseLostError(this.#options.name));
   }
 
+  /** Does nothing, because there are no writes of other processes to wait for. */
   async committed(): Promise<void> {}
 
   async close(): Promise<void> {

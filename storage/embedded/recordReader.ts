@@ -1,4 +1,7 @@
-/** Reads and watches the records of one definition in a local store. */
+/**
+ * Reads and watches the records (states) of one kind of keyed actor in a local store. A record's key is a prefix
+ * followed by its token, which is the actor's encoded key.
+ */
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
 import type { RecordSource, RecordVisitor } from '../actorStorage.ts';

@@ -18,6 +18,7 @@ export const damagedState = { damaged: null };
 /** @param id `<process>/<name>` */
 export const singletonNameOf = (id: string): string => id.slice(id.indexOf('/') + 1);
 
+/** Whether a store key is the singleton's state, or one of the entries that accompany it. */
 export const isOwnKey = (id: string, key: string): boolean => key === `actor.${id}` || key.startsWith(`actor.${id}.`);
 
 export class LocalSingletonStore {
@@ -48,6 +49,7 @@ export class LocalSingletonStore {
     if (otherNames.length === 0) return [];
     const holder = this.#store.get(holderKey);
     const formerName = names.length === 1 ? names[0] : names.find((name) => name === holder);
+    // The record to continue from: a restored one, or else this process's own, or else that of its former name.
     const sourceName = [unknownProcessName, ownName, formerName].find((name) => names.some((other) => other === name));
     const entries: Record<string, StoreValue> = names.length > 1 && holder !== ownName ? { [holderKey]: ownName } : {};
     const obsoleteKeys: string[] = [];

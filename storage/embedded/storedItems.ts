@@ -1,4 +1,7 @@
-/** Reads everything that durable actors have stored in a local store. */
+/**
+ * Reads everything that durable actors have stored in a local store, for example to back it up. In the items, `actor`
+ * is the kind of actor, and `name` is the encoded key of a keyed actor or the process name of a singleton.
+ */
 import { encodeCbor } from '../../bus/codec.ts';
 import type { SingletonItem, StoredItem } from '../actorStorage.ts';
 import { unreadableRecord } from '../distributed/layout.ts';
@@ -15,6 +18,7 @@ import { getOr } from './storeAccess.ts';
 
 type ReadableStore = Pick<Store, 'get' | 'getOr' | 'keys'>;
 
+/** Yields the history segments (`past`), the dead letters (`letter`) and then the states of all actors. */
 export async function* readLocalItems(store: ReadableStore): AsyncGenerator<StoredItem> {
   for (const key of store.keys(historyPrefix)) {
     const [actor = '', name = ''] = splitKeepingTokenIntact(key.slice(historyPrefix.length, key.lastIndexOf('.')));
@@ -58,6 +62,7 @@ export const listApplicationKeys = (store: ReadableStore): readonly string[] =>
 export const isNodeStore = (store: ReadableStore): boolean =>
   ['epoch.record', 'election.term'].some((key) => store.keys(key).includes(key));
 
+/** Yields a `store` item that marks the source as a local store, and then the entries of `listApplicationKeys`. */
 export function* readApplicationEntries(store: ReadableStore): Generator<StoredItem> {
   if (isNodeStore(store)) return;
   yield { kind: 'store', actor: '', name: '', data: new Uint8Array() };
@@ -74,6 +79,7 @@ function* readSingletonItems(store: ReadableStore): Generator<StoredItem> {
   const damagedIds = new Set<string>();
   const entriesById = new Map<string, Record<string, Uint8Array>>();
   for (const key of store.keys('actor.')) {
+    // The key is `actor.<process>/<name>`, with a suffix for any entry other than the state.
     const [, processName, name, suffix] = /^actor\.([^/]*)\/([^.]+)(.*)$/s.exec(key) ?? [];
     // A damaged state stays present but unreadable, as it is for the running actor.
     const value = suffix === '' ? getOr(store, key, damagedState) : store.get(key);

@@ -1,5 +1,6 @@
 /**
- * The connection to the JetStream account. This module does not load the JetStream client, which most nodes never need.
+ * Opens and shares a process's NATS connection for JetStream, and defines the settings of its streams. This module does
+ * not load the JetStream client, which most nodes never need.
  *
  * JetStream runs in a separate account, `STORE`, which has no imports or exports. nats-server 2.9 does not check where
  * a reply or a delivery goes, so in the nodes' account any JetStream user could make the server publish stored data on

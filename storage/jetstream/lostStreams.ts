@@ -1,6 +1,7 @@
 /**
- * Handles the streams whose only replica was on a server that is lost. If that peer were simply removed, JetStream
- * would recreate them empty, and the watermarks that reveal such a loss may have been on the same server.
+ * Handles the streams whose only replica was on a server that is lost. If that server were simply removed from the
+ * cluster, JetStream would recreate them empty. The loss could then go unnoticed, because the saved sequence numbers
+ * that reveal it (watermarks) may have been on the same server.
  */
 import { JetStreamApiError, jetstreamManager } from '@nats-io/jetstream';
 import { type NatsConnection, TimeoutError } from 'nats';

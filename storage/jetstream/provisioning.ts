@@ -191,7 +191,8 @@ export class Provisioner {
     const { onServerRisk, replicas } = this.#settings;
     const { version = '', cluster } = this.#connection.info ?? {};
     const isClustered = Boolean(cluster) && replicas > 1;
-    if (onServerRisk === undefined || listServerRisks(version, isClustered, true).length === 0) return;
+    if (onServerRisk === undefined || listServerRisks(version, isClustered, /* hasSizeLimit */ true).length === 0)
+      return;
     // Without a meta leader the limits are unknown, but existing streams still work, so the next `ensure` asks again.
     const account = await (await this.#createManager(this.#lookupTimeoutMs)).getAccountInfo().catch(() => undefined);
     if (account === undefined) this.#riskCheck = undefined;

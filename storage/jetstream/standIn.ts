@@ -10,7 +10,7 @@ import { connectJetStream, type JetStreamOptions } from './connection.ts';
 
 export interface WatchdogConnection {
   sendHeartbeat(standIn: BrokerWatchdogSettings): void;
-  /** Records the dispatch that hangs, so that the next owner quarantines its event instead of running it. */
+  /** Records the hung event and the encoded key (token) of its actor, so that the next owner quarantines it. */
   reportHang(standIn: BrokerWatchdogSettings, dispatch: HungDispatch): Promise<void>;
   /** Resolves when the connection has closed and will not reconnect. */
   closed(): Promise<unknown>;

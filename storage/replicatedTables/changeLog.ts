@@ -1,7 +1,7 @@
 /**
- * A single-writer log on a stream of the broker, for tables that every validator replicates. Such tables need all changes
- * in one order, whereas a shard (storage/distributed/ownership/shard.ts) keeps only the last version of each record. A
- * lease decides which node writes (actors/delivery/storage/primary.ts).
+ * A single-writer log on a stream of the broker, through which SQLite tables are replicated to every validator (a node
+ * that can lead the cluster). It stores the changes in one order, and splits large entries and snapshots into several
+ * messages. A lease decides which node writes (actors/delivery/storage/primary.ts).
  *
  * Each append is a compare-and-set on the last sequence number of the whole stream. A condition on one subject is not
  * enough, because nats-server 2.9.10 to 2.9.20 check it too early and may accept two writers. The writer periodically

@@ -1,6 +1,6 @@
 /**
- * The allow-list of commands in the replicated log, with their parameter types. The SQL is in each node's code, not in
- * the log, so a forged entry can only run these commands.
+ * Validates the commands in the log that replicates SQLite tables, against an allow-list of names and parameter types.
+ * The SQL is in each node's code, not in the log, so a forged entry can only run these commands.
  */
 
 import { StoreError } from '../errors.ts';

@@ -1,7 +1,8 @@
 /**
- * A replica's position in the log. Entry numbers alone are ambiguous, because the log may lose its newest entries and
- * reuse their numbers. As in Raft, each writer therefore starts a term with a unique id, and a position includes the
- * terms. Comparing two positions then shows whether one replica has everything that the other has.
+ * A replica's position in the log that replicates SQLite tables. Entry numbers alone are ambiguous, because the log may
+ * lose its newest entries and reuse their numbers. As in Raft, each writer therefore starts a term with a unique id,
+ * and a position includes the terms. Comparing two positions then shows whether one replica has everything that the
+ * other has.
  */
 
 import type { BusRandom } from '../../bus/bus.ts';

@@ -1,7 +1,9 @@
 /**
- * A partial index of the entries `keyed-due.<actor>.<token>` by definition and time, so that a start reads only what is
- * due soon. SQLite maintains it, even while release 0.5 or earlier writes the file. It relies on the CBOR of positive
- * numbers: 32-bit integers sort before floats, and each kind sorts by value.
+ * A SQLite index of the times at which keyed actors must next be activated, so that a start reads only what is due
+ * soon. It covers the entries `keyed-due.<kind of actor>.<encoded key>`, and sorts them by kind and time.
+ *
+ * SQLite maintains it, even while release 0.5 or earlier writes the file. It relies on the CBOR of positive numbers:
+ * 32-bit integers sort before floats, and each type sorts by value.
  */
 import type Database from 'libsql';
 import { checksumBytes } from '../entries.ts';

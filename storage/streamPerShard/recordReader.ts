@@ -1,6 +1,7 @@
 /**
- * Reads the records of all shards directly from the broker, so it also works while no process owns them. After the
- * first scan, it reads only what has changed.
+ * Reads the records (actor states) of the layout with one stream per shard. It reads directly from the broker, so it
+ * also works while no process owns them. After the first scan, it reads only what has changed. A record is addressed by
+ * its token, which is the actor's encoded key.
  *
  * A compaction removes tombstones, so a scan can miss a deletion. If the stream has fewer subjects than the reader has
  * seen, the reader lists the subjects to find the deleted records.
@@ -34,6 +35,7 @@ interface ScannedShard {
   readonly stream: Stream;
   readonly subjects: Set<string>;
   lastSeq: number;
+  /** Changes when an operator accepts a loss of the stream's data, after which the scan starts again. */
   generation: number;
 }
 

@@ -1,9 +1,10 @@
 /**
- * The layout of versions 0.3 and 0.4: each shard is one stream, which holds one message for each record and has one
- * fenced writer. Namespaces keep this layout until they are migrated.
+ * Stores keyed actors in the layout of versions 0.3 and 0.4: each shard is one stream with one fenced writer. It holds
+ * one message for each record (an actor's state), on a subject that ends with the token (the actor's encoded key).
+ * Namespaces keep this layout until they are migrated.
  *
- * `distributed/space/secureErasure.ts` explains erasure and its filler, and `distributed/space/tombstones.ts`
- * compaction.
+ * A deleted record leaves a tombstone. A compaction removes tombstones and erased data from the disk: it writes padding
+ * (filler) until the server starts a new file, and then copies the live messages (`distributed/space/tombstones.ts`).
  */
 import { utf8 } from '../../protocol/bytes.ts';
 import type { CommitWaiter, RecordChange, StoredRecord } from '../actorStorage.ts';
@@ -190,7 +191,10 @@ class StreamShard implements ShardStore {
     if (erases) this.#eraser.schedule();
   }
 
-  /** Raises the watermark after a record was written. Claims do not raise it, because losing a claim loses no data. */
+  /**
+   * Raises the watermark, the saved sequence number that reveals a later rollback, after a record was written. Claims
+   * do not raise it, because losing a claim loses no data.
+   */
   #raiseWatermark(seq: number): void {
     const { watermarks, address } = this.#context;
     if (!this.writer.hasEnded) watermarks.raise(shardStream(address, this.#number), seq);

@@ -1,6 +1,7 @@
 /**
- * A heartbeat failure detector, which tells `ownership/shardAssignment.ts` the live processes of one definition. Two
- * processes may briefly both assume that they own a shard, but fencing lets only one of them write.
+ * A heartbeat failure detector for the processes that run one definition (a named kind of actor). From the live
+ * processes, it derives which shards this process should own. Two processes may briefly both assume that they own a
+ * shard, but fencing lets only one of them write.
  *
  * During a rolling upgrade, an older version of a definition may be unable to read a newer version's records. Each
  * heartbeat therefore carries the sender's version and the version that each shard requires.

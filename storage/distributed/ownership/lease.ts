@@ -65,6 +65,7 @@ interface ObservedClaim {
   readonly freeAtMs: number;
 }
 
+/** One uninterrupted period in which this process holds the lease. `untilMs` is on the monotonic clock. */
 interface Term {
   readonly fence: number;
   readonly untilMs: number;

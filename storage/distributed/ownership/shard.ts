@@ -1,7 +1,7 @@
 /**
  * Implements `Partition` for one shard that this process has claimed. A claim is a compare-and-set write of the owner's
  * id, which fences all earlier owners. Repeating that write confirms the ownership. Reads and commits of records are
- * delegated to the layout's `ShardStore`.
+ * delegated to the layout's `ShardStore`. A record is one actor's state, addressed by its token (its encoded key).
  */
 import { LeaseLostError } from '../../../bus/errors.ts';
 import {
@@ -114,6 +114,7 @@ export class Shard implements Partition {
     return shard;
   }
 
+  /** Finds out whether the silent previous owner is still connected, and which event hung it, if any. */
   async #inspectCrash(previousOwner: string): Promise<void> {
     const { broker, address, number } = this.#options;
     // The server closes the connection of a dead process, so a timeout means that the process is paused or cut off.
@@ -186,6 +187,7 @@ export class Shard implements Partition {
     await retry(async () => this.#store.verify?.(), options);
   }
 
+  /** Confirms the ownership before a read from memory. Returns undefined if the read lease makes that unnecessary. */
   confirmed(): Promise<void> | undefined {
     if (this.clock.elapsed() < this.confirmedMs + readLeaseMs) return undefined;
     this.#pendingOwnershipCheck ??= this.probe()

@@ -4,7 +4,7 @@ import { sha256 } from '../../../protocol/crypto.ts';
 
 export interface AssignmentInputs {
   readonly shards: readonly number[];
-  /** The definition's version in each live process. Release 0.3 announces none. */
+  /** The version of the actors' code in each live process, by process id. Release 0.3 announces none. */
   readonly versions: ReadonlyMap<string, number | undefined>;
   /** The version that the records of a shard require, if it is above 1. */
   readonly requiredVersions: ReadonlyMap<number, number>;

@@ -1,6 +1,7 @@
 /**
- * The placement port for many processes: the records of a definition are spread over its shards, and heartbeats decide
- * which process should own each shard.
+ * Spreads the actors of one definition (a named kind of actor) over the processes that run it. Each actor's token (its
+ * encoded key) hashes to a shard, and heartbeats decide which process should own each shard. This class claims and
+ * releases this process's shards, and forwards requests to the owners of the others.
  *
  * Ownership is in doubt when the server stops echoing heartbeats, or when a replicated write does not complete, as
  * happens on the minority side of a network partition. The shards are then paused: running tasks continue, but nothing
@@ -130,6 +131,7 @@ export class Shards implements Placement {
     return new Shards(options, watermarks, layout);
   }
 
+  /** The settings with which a watchdog thread sends heartbeats while this process's event loop is blocked. */
   get standIn(): WatchdogReportSettings | undefined {
     const { broker, address, version } = this.#options;
     const { credentials } = broker;
@@ -137,6 +139,7 @@ export class Shards implements Placement {
     return credentials && { kind: 'shared', credentials, ...address, processId: this.processId, version, hungSubjects };
   }
 
+  /** Whether all actors in the owned shards follow this process's schedules and migration. */
   get deployment(): ScanMarker {
     const shards = Array.from(this.#ownedShards.values(), ({ shard }) => shard);
     return {
@@ -149,6 +152,7 @@ export class Shards implements Placement {
     };
   }
 
+  /** Whether this process's retention period has been applied to the finished actors in the owned shards. */
   get retention(): ScanMarker {
     const shards = Array.from(this.#ownedShards.values(), ({ shard }) => shard);
     return {
@@ -222,6 +226,7 @@ export class Shards implements Placement {
     for (const ownedShard of this.#ownedShards.values()) this.#dropLostShard(ownedShard);
   }
 
+  /** Claims, resumes, hands over or pauses shards according to the heartbeats. */
   #rebalance(): void {
     if (!this.#heartbeats.isValid) {
       this.#pauseAll();
@@ -415,6 +420,7 @@ export class Shards implements Placement {
     }
   }
 
+  /** Answers the requests for a shard that has lost data with an error, so that their senders stop retrying. */
   #rejectRequests(number: number, { message }: StorageLostError): void {
     const { broker, address, listener } = this.#options;
     if (this.#isClosed || this.#lostShardSubscriptions.has(number)) return;

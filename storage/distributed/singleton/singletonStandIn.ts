@@ -3,8 +3,8 @@
  * process, its watchdog thread sends heartbeats (jetstream/standIn.ts). The other processes then leave the lease alone.
  * Otherwise each of them would take over in turn, and run the same event again.
  *
- * Format: the key `<name>.hung` of the actors bucket holds `<lease id> <token> <event id>` of the last handler that
- * hung.
+ * Format: the key `<name>.hung` of the actors bucket holds `<lease id> <encoded actor key> <event id>` of the last
+ * handler that hung.
  */
 import { fromUtf8 } from '../../../protocol/bytes.ts';
 import type { HungDispatch, WatchdogReportSettings } from '../../actorStorage.ts';

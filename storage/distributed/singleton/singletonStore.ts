@@ -1,10 +1,10 @@
 /**
- * The storage of a singleton on a broker: an inbox to which any process appends, and a record that the lease holder
- * writes.
+ * The storage of a singleton (an actor that runs in one process at a time) on a broker: an inbox to which any process
+ * appends, and a record that the lease holder writes.
  *
  * The record holds the actor's state and `handled`, the sequence number of the last inbox event that the state
- * reflects. Watermarks detect a deleted or rolled-back inbox or record (`distributed/watermarks.ts`). The singleton
- * then stops until an operator restores the data or accepts the loss.
+ * reflects. Watermarks, the highest acknowledged sequence numbers, reveal a deleted or rolled-back inbox or record. The
+ * singleton then stops until an operator restores the data or accepts the loss.
  */
 import type { BusRandom } from '../../../bus/bus.ts';
 import { encodeCbor } from '../../../bus/codec.ts';
@@ -92,7 +92,7 @@ const openTimeoutMs = 20_000;
 
 const createInbox = ({ broker, address, capacity }: SingletonStoreOptions): Promise<void> => {
   const config = { name: inboxStream(address), subject: inboxSubject(address), maxMessages: capacity + trimBatchSize };
-  return broker.createStream({ ...config, rejectsOverflow: true }, true);
+  return broker.createStream({ ...config, rejectsOverflow: true }, /* update */ true);
 };
 
 export class SingletonStore {
@@ -251,6 +251,9 @@ export class SingletonStore {
     return retry(append, { clock, withinMs, reporter: observer, operation: 'enqueue' }).catch(() => 'unknown');
   }
 
+  /**
+   * Checks the inbox and the record against their watermarks, and repairs them after an operator has accepted a loss.
+   */
   async #isDataComplete(): Promise<boolean> {
     const { inbox, record } = this.#watermarkSources;
     try {

@@ -11,6 +11,7 @@ import { readDueMs, unreadableRecord } from '../layout.ts';
 import { type BallastContext, getBallast } from './ballast.ts';
 import { tombstoneHeader } from './tombstones.ts';
 
+/** Returns where an actor's record is stored, given its token (its encoded key). */
 type LocateRecord = (token: string) => { readonly stream: string; readonly subject: string };
 
 /**
@@ -29,6 +30,9 @@ const storePlaceholder = async (stream: Stream, subject: string): Promise<void> 
   await stream.append({ subject, data: unreadableRecord }, { lastSubjectSeq });
 };
 
+/**
+ * Returns a function that runs one attempt of a deletion. If that fails in a full store, it frees space for the next.
+ */
 export const forcedDeletion = (
   context: BallastContext & { readonly observer: FailureReporter },
   locate: LocateRecord,
