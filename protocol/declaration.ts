@@ -1,4 +1,7 @@
-/** Types and shared fields for declaring RPC methods (verbs), one-way messages (topics) and JSON events. */
+/**
+ * Types and shared fields for declaring RPC methods (verbs), one-way messages (topics) and JSON events. A member is a
+ * node of the cluster: either a validator, which can become the leader, or a device, which only follows.
+ */
 import { z } from 'zod';
 import type { Role } from './roles.ts';
 
@@ -56,6 +59,7 @@ export type EventTable = Readonly<Record<string, EventSpec>>;
 
 // ── Common fields and role groups ──
 
+/** An unsigned 32-bit number, such as an epoch (a numbered interval of cluster time). */
 export const epochSchema = z.int().min(0).max(0xffff_ffff);
 export const nodeName = z.string().regex(/^[a-z0-9-]{1,32}$/, 'expected a node name that matches [a-z0-9-]{1,32}');
 export const hex = (bytes: number) =>

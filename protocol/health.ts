@@ -60,6 +60,7 @@ const healthReportSchema = z.object({
   leadsMs: z.number().nullable().describe('Time since the current leader was elected.'),
   epoch: z.int().nullable(),
   phase: z.number().nullable().describe('The elapsed fraction of the epoch, 0 to 1.'),
+  /** The number of nodes, of which `answering` have replied and `synchronized` follow the cluster's clock. */
   nodes: z.int(),
   answering: z.int(),
   synchronized: z.int(),

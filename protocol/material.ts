@@ -1,6 +1,10 @@
 /**
  * Generates the key material of a new cluster: all keys, the signed membership and the group key shares. It does no
  * I/O: `init` writes the result to files, and a simulation keeps it in memory.
+ *
+ * The system key is the root of trust, which authorises the administrator's key. The group key signs admission tokens,
+ * and each validator (a node that can become the leader) holds a share of it. In a node's keys, `member` signs its
+ * messages, `nats` logs in to the server, and `kex` is its X25519 key for key exchange.
  */
 
 import { fromHex, toHex } from './bytes.ts';
@@ -21,6 +25,7 @@ export interface ClusterPlan {
   readonly threshold?: number | undefined;
   /** When epoch 0 starts and the first membership is issued, in Unix milliseconds. */
   readonly genesisMs: number;
+  /** The length of an epoch, which is a numbered interval of cluster time. */
   readonly deltaTMs: number;
   /** Radio MAC addresses by node name. Other nodes get locally administered addresses. */
   readonly macs?: ReadonlyMap<string, Uint8Array> | undefined;

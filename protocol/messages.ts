@@ -1,9 +1,14 @@
 /**
- * The types, limits and field layouts of the binary messages (docs/wire.md). Byte fields of a decoded message are views
+ * The types, limits and field layouts of the signed binary messages between nodes (docs/wire.md): time beacons, leader
+ * election, token revocations (gossip), clock synchronisation and presence. Byte fields of a decoded message are views
  * of the input, so the caller must not modify that buffer afterwards.
  *
  * Each message is a type-length-value (TLV) record. A layout lists its fields in wire order, and drives both encoding
  * and decoding. In this file, `macField` is a MAC address and `mat` is an admission token.
+ *
+ * An epoch is a numbered interval of cluster time, and `deltaTMs` is its length. The cluster head is the leader. A
+ * feature configuration tells nodes how to measure the radio channel, and its pilot plan when to send reference
+ * signals.
  */
 import { fromUtf8, sortsAfter, utf8 } from './bytes.ts';
 import { IsochronError } from './errors.ts';

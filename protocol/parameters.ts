@@ -1,6 +1,10 @@
 /**
  * The cluster parameters and their presets. Each description explains the effect of changing the value.
  * `parseParameters` also checks the constraints between parameters.
+ *
+ * An epoch is a numbered interval of cluster time, which the leader broadcasts in beacons. A node that receives none is
+ * in holdover, and advances epochs on its own clock. `mat` stands for an admission token. Pilots are reference signals
+ * with which nodes measure the radio channel, and a feature configuration holds the settings of that measurement.
  */
 import { z } from 'zod';
 import { IsochronError } from './errors.ts';

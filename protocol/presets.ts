@@ -1,6 +1,7 @@
 /**
- * The preset values. They are separate from `parameters.ts` so that applications without a cluster need not load its
- * schema.
+ * The preset values of the cluster parameters, which `parameters.ts` describes one by one. They are separate so that
+ * applications without a cluster need not load its schema. An epoch is a numbered interval of cluster time, a beacon is
+ * the leader's broadcast of that time, and `mat` stands for an admission token.
  */
 import { ledgerParametersSchema } from './ledger/config.ts';
 

@@ -74,7 +74,10 @@ const directNames = [
 
 export type ReservedMethod = (typeof loadBalancedNames)[number] | (typeof directNames)[number];
 
-const reserve = (names: readonly ReservedMethod[], isLoadBalanced: boolean): Record<string, RpcMethodSpec> => {
+const reserve = (
+  names: readonly ReservedMethod[],
+  { isLoadBalanced }: { isLoadBalanced: boolean },
+): Record<string, RpcMethodSpec> => {
   const spec = {
     summary: 'A method of a cluster node.',
     request: z.unknown(),
@@ -86,4 +89,7 @@ const reserve = (names: readonly ReservedMethod[], isLoadBalanced: boolean): Rec
   return Object.fromEntries(names.map((name) => [name, spec]));
 };
 
-export const reservedMethods = { ...reserve(loadBalancedNames, true), ...reserve(directNames, false) };
+export const reservedMethods = {
+  ...reserve(loadBalancedNames, { isLoadBalanced: true }),
+  ...reserve(directNames, { isLoadBalanced: false }),
+};

@@ -1,4 +1,7 @@
-/** The roles on the bus. `host` is the `isochron up` process, and `operator` and `viewer` are human users. */
+/**
+ * The roles on the bus. A validator is a node that can become the leader, and a device is one that only follows. `host`
+ * is the `isochron up` process. `operator` and `viewer` are human users, who may control or only observe the cluster.
+ */
 export const roles = ['validator', 'device', 'client', 'host', 'operator', 'viewer'] as const;
 export type Role = (typeof roles)[number];
 

@@ -1,6 +1,9 @@
 /**
  * All one-way messages. They are declared separately from the RPC methods because actors in worker threads load this
  * table, and the RPC schemas would slow their startup.
+ *
+ * `say` is a broadcast, and `tell` goes to one node. `radio` names the signed binary message that the topic carries. A
+ * validator is a node that can become the leader, and the tokens are those that admit devices to the cluster.
  */
 import type { Topics } from './declaration.ts';
 

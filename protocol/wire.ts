@@ -1,6 +1,9 @@
 /**
- * Encodes, signs, decodes and verifies the binary messages (docs/wire.md). Every message has exactly one encoding.
- * Receivers must check freshness, terms and membership themselves.
+ * Encodes, signs, decodes and verifies the binary messages between nodes, such as the leader's time beacons
+ * (docs/wire.md). They are called radio messages, although they travel over NATS or UDP. Every message has exactly one
+ * encoding. Receivers must check freshness, election terms and membership themselves.
+ *
+ * A feature configuration is the part of a beacon that tells nodes how to measure the radio channel.
  */
 import { concatBytes, utf8 } from './bytes.ts';
 import { ed25519Verify, equalBytes } from './crypto.ts';
@@ -188,7 +191,7 @@ export const enableVerificationCache = (): void => {
 export const withTrustedSignatures = (publicKey: Uint8Array, sign: (bytes: Uint8Array) => Uint8Array) => {
   return (signedData: Uint8Array): Uint8Array => {
     const signature = sign(signedData);
-    cacheVerification(verificationCacheKey(publicKey, signature), signedData.slice(), true);
+    cacheVerification(verificationCacheKey(publicKey, signature), signedData.slice(), /* isValid */ true);
     return signature;
   };
 };

@@ -1,6 +1,6 @@
 /**
- * The secp256k1 operations used by share delivery. They use libsecp256k1 if it is available, and otherwise Node's
- * OpenSSL, which gives the same results but is ten times slower.
+ * The secp256k1 operations (ECDH and ECDSA) with which the shares of a secret are delivered to their holders. They use
+ * libsecp256k1 if it is available, and otherwise Node's OpenSSL, which gives the same results but is ten times slower.
  */
 import { createECDH, createPrivateKey, createPublicKey, ECDH, type KeyObject, sign, verify } from 'node:crypto';
 import { createRequire } from 'node:module';
@@ -91,7 +91,7 @@ export const openNativeCurve = (): Curve | undefined => {
   };
   return {
     name: 'native',
-    publicKey: (secret) => withKeyErrors('secret', () => binding.publicKeyCreate(secret, true)),
+    publicKey: (secret) => withKeyErrors('secret', () => binding.publicKeyCreate(secret, /* compressed */ true)),
     agree: (secret, publicKey) => {
       if (secret.length !== keyBytes) throw new CurveKeyError('secret');
       checkPublicKey(publicKey);

@@ -1,6 +1,10 @@
 /**
  * RPC methods for the dealer, who splits a secret into shares for its holders: reading holders' keys, depositing sealed
  * shares and upgrading shares stored by older versions.
+ *
+ * A holder is also called a client, and a backup is one secret with its shares. Sealed means encrypted for one holder.
+ * Validators are the nodes that store the sealed shares and deliver them. Resharing gives new holders their own shares
+ * without reconstructing the secret.
  */
 import { z } from 'zod';
 import { base64, callerSchema, hex, operatorRoles, type RpcMethodTable } from '../declaration.ts';

@@ -1,4 +1,7 @@
-/** Fields and role settings shared by the delivery RPC methods. */
+/**
+ * Fields and role settings shared by the RPC methods that deliver a secret's shares. A backup is one secret with its
+ * shares, a client holds one share, and a delivery is the transfer of that share.
+ */
 import { z } from 'zod';
 import { base64, hex, operatorRoles } from '../declaration.ts';
 

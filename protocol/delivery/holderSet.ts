@@ -171,7 +171,7 @@ export const systemKeyMacBytes = 16;
 export const systemKeyMac = (value: Uint8Array, systemKey: string): Uint8Array =>
   hmacSha256(value, utf8('isochron/delivery.mark/v1'), utf8(systemKey)).subarray(0, systemKeyMacBytes);
 
-// ── Evidence ────────────────────────────────────────────────────────────────
+// ── Evidence: a holder's proof that it has a valid share ──
 
 const evidenceMessage = (deliveryId: string): Uint8Array => utf8(`isochron/delivery.evidence/v1 ${deliveryId}`);
 

@@ -1,7 +1,9 @@
 /**
- * The share type, size limits and errors of share delivery. They are in their own file because nodes that deliver no
- * shares also load them. Error codes are the same over NATS, REST and gRPC. Clients may retry after status 429 or 5xx;
- * all other errors are permanent.
+ * The share type, size limits and errors for splitting a secret into shares (Shamir) and delivering them to their
+ * holders. A backup is one secret with its shares. Resharing gives new holders their own shares of the same secret.
+ *
+ * These definitions are in their own file because nodes that deliver no shares also load them. Error codes are the same
+ * over NATS, REST and gRPC. Clients may retry after status 429 or 5xx; all other errors are permanent.
  */
 import { type ErrorDetails, IsochronError } from '../errors.ts';
 

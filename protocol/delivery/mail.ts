@@ -1,4 +1,7 @@
-/** Decodes the MIME parts of a saved email (`.eml`), whose transfer encoding would otherwise corrupt a pasted share. */
+/**
+ * Decodes the MIME parts of a saved email (`.eml`), whose transfer encoding would otherwise corrupt a secret's share
+ * that was sent in it.
+ */
 import { fromBase64 } from '../bytes.ts';
 
 /** Matches the transfer encoding header of a part or of the whole message (RFC 2045 §6). */

@@ -1,6 +1,7 @@
 /**
- * The delivery interfaces for clients outside the cluster: REST paths, and gRPC messages and methods. Both carry the
- * messages defined in `verbs.ts`. docs/delivery.proto is generated from the tables below.
+ * The REST paths and the gRPC service through which holders outside the cluster fetch their shares of a secret. Both
+ * carry the messages defined in `verbs.ts`, which describes each field. docs/delivery.proto is generated from the
+ * tables below.
  */
 
 /** The common prefix of the REST paths. */

@@ -1,6 +1,7 @@
 /**
- * Protects a share in transit (docs/wire.md). It is sealed for its holder, signed by the server, and confirmed with a
- * proof that the holder has read it.
+ * Protects a share of a secret on its way to its holder, who is also called the client (docs/wire.md). The share is
+ * sealed (encrypted) for its holder, signed by the server, and confirmed with a proof that the holder has read it. A
+ * backup is one secret with its shares, and a delivery is the transfer of one share.
  *
  * Sealing is ECIES with an ephemeral secp256k1 key, HKDF-SHA256, AES-256-GCM and HMAC-SHA256. Both derived keys depend
  * on the whole context, so a sealed share opens only for its delivery, client, backup, index and time. AES-GCM is not

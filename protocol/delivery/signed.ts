@@ -1,6 +1,9 @@
 /**
  * Signs and verifies administrators' documents about secrets: a holder's key, the recipients of a new secret, and the
  * new holders for a resharing. The chain of trust ends at the cluster's system key (docs/wire.md).
+ *
+ * A backup is one secret with its shares, and each holder (client) keeps one share. Resharing gives new holders their
+ * own shares without reconstructing the secret. Sealed means encrypted. The document kind `circle` is the holder set.
  */
 import { z } from 'zod';
 import { fromBase64, fromUtf8, utf8 } from '../bytes.ts';

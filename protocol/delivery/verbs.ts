@@ -192,6 +192,7 @@ const deliveryEventSchema = z.object({
   who: z
     .string()
     .describe('The client or user who performed the action. User names are self-declared and not verified.'),
+  /** Details of the action, such as the name of the restored backup. */
   more: z.string(),
 });
 export type DeliveryEvent = z.infer<typeof deliveryEventSchema>;

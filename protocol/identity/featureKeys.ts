@@ -4,7 +4,8 @@
  * per window.
  *
  * The link secret is the X25519 shared secret of the two ends. Features are the bits that both ends extract from their
- * measurements of the radio channel. The symbols S, L, K, Ks and Ci are those of docs/wire.md.
+ * measurements of the radio channel. An epoch is a numbered interval of cluster time, and a pseudonym is the device's
+ * identifier for one epoch. The symbols S, L, K, Ks and Ci are those of docs/wire.md.
  */
 import { BytesTextError, concatBytes, fromBase64, lengthPrefixed, u32Bytes, utf8 } from '../bytes.ts';
 import { hmacSha256, sha256 } from '../crypto.ts';
@@ -119,6 +120,6 @@ export const deriveFeatureKeys: DeriveKeys = (linkSecret, bits, context) => {
 export const pseudonymOf = (featureKey: Uint8Array, epoch: number, counter: number): Uint8Array =>
   hmacSha256(featureKey, labels.pseudonym, u32Bytes(epoch), u32Bytes(counter)).slice(0, pseudonymBytes);
 
-/** Computes the proof for `mat.issue` that a device holds the key behind its pseudonym. */
+/** Computes the proof that a device holds the key behind its pseudonym, for requesting an admission token. */
 export const computeTokenRequestProof = (featureKey: Uint8Array, epoch: number, pseudonym: Uint8Array): Uint8Array =>
   hmacSha256(featureKey, labels.proof, u32Bytes(epoch), pseudonym);

@@ -1,4 +1,7 @@
-/** Generates a node's keys and MAC address from random bytes. */
+/**
+ * Generates a node's keys and MAC address from random bytes. An nkey is an Ed25519 key in the text format of NATS, and
+ * a kex key is an X25519 key for key exchange.
+ */
 import { fromHex, toHex } from '../bytes.ts';
 import { createSigner, x25519Public } from '../crypto.ts';
 import { IsochronError } from '../errors.ts';

@@ -1,6 +1,9 @@
 /**
- * Key engines let an application replace the derivation in `featureKeys.ts` with its own. Both ends of a link call the
- * engine with the same channel bits and must get the same keys.
+ * A key engine is an application's own function for deriving a device's keys, in place of the default one
+ * (`featureKeys.ts`). This file declares its interface and validates its results.
+ *
+ * A device and a validator each call the engine with the same features (bits extracted from their radio channel), and
+ * must get the same keys. They do so for each epoch, which is a numbered interval of cluster time.
  */
 import { unpackBits } from '../bytes.ts';
 import { equalBytes } from '../crypto.ts';

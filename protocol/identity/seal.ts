@@ -109,7 +109,7 @@ const computeDhSecret = (agree: SealRecipient['agree'], ephemeralKey: Uint8Array
 
 // ── Device keys ──
 
-/** The keys that are transmitted. The receiver derives the remaining keys from them. */
+/** The two keys of a device that are transmitted between nodes. The receiver derives the remaining keys from them. */
 export type TransferredKeys = Pick<FeatureKeys, 'featureKey' | 'sessionKey'>;
 
 const context = { info: utf8('isochron/keys/v1') };

@@ -1,9 +1,11 @@
 /**
- * The RPC methods that derive and fetch a device's keys for an epoch (docs/identity.md).
+ * The RPC methods that derive and fetch a device's keys for an epoch, which is a numbered interval of cluster time
+ * (docs/identity.md). Validators, the nodes that can become the leader, serve them.
  *
  * Keys are derived from a link secret, which the device and a validator share, and from channel bits, which both
  * extract from radio measurements (`featureKeys.ts`). A pseudonym identifies a device's keys without revealing the
- * device.
+ * device. K is the feature key, and Ks the session key. Sealed means encrypted for one recipient. A validator's fleet
+ * is the devices that are enrolled with it without being members of the cluster.
  */
 import { z } from 'zod';
 import {

@@ -1,5 +1,7 @@
 /**
- * The public messages of keyed actors, as HTTP and NATS clients see them. The AsyncAPI document is generated from them.
+ * The public messages of keyed (virtual) actors, as HTTP and NATS clients see them. The AsyncAPI document is generated
+ * from them. A view is the part of an actor's state that clients can read. An event is operable if the actor's
+ * definition lets external clients send it.
  */
 import { z } from 'zod';
 import { subscriptionsPerStreamMax } from './sharedStream.ts';

@@ -1,4 +1,7 @@
-/** Settings for ledger synchronisation (docs/ledger.md). Each description explains the effect of changing the value. */
+/**
+ * Settings for ledger synchronisation, in which a lagging node downloads missing blocks from its peers
+ * (docs/ledger.md). Each description explains the effect of changing the value.
+ */
 import { z } from 'zod';
 import { IsochronError } from '../errors.ts';
 

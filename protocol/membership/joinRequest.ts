@@ -1,6 +1,9 @@
 /**
  * Encodes and decodes join requests. A new node generates its own keys and signs their public parts, and an
  * administrator pastes the resulting line into `isochron membership add`.
+ *
+ * A request carries three public keys: `peer_id` verifies the node's messages, `nats_key` logs in to NATS, and
+ * `kex_key` is for X25519 key exchange.
  */
 import { z } from 'zod';
 import { fromBase64, fromHex, fromUtf8, toBase64, toHex, utf8 } from '../bytes.ts';

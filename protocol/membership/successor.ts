@@ -1,6 +1,10 @@
 /**
  * Builds the next membership snapshot, and decides which of two snapshots wins. The order is total, so nodes that have
  * seen the same snapshots agree regardless of the order in which they received them.
+ *
+ * A snapshot is one version of the member list, signed by an administrator. A validator is a member that can become the
+ * leader, and its rank is a number that no other validator ever gets. The group key, or token key, signs the tokens
+ * that admit devices.
  */
 
 import { compareBytes, toHex } from '../bytes.ts';

@@ -1,6 +1,9 @@
 /**
  * Decides which keys a membership change revokes. Validators, devices and offline verifiers all compare memberships in
  * this way, so the result does not depend on the command or the release that signed the change.
+ *
+ * The token key (`groupKey`) signs the tokens that admit devices, and each validator holds a share of it. A hand-over
+ * replaces the administrators, and raises `adminGeneration`.
  */
 import { toHex } from '../bytes.ts';
 import { encodeNkeyPublic } from '../nkeys.ts';

@@ -2,7 +2,10 @@
  * Membership types, and the schemas of the signed JSON, whose field names are in snake_case.
  *
  * A snapshot is one version of the member list, signed by an administrator. An admin proof is the certificate in which
- * the cluster's system key authorises that administrator.
+ * the cluster's system key authorises that administrator. A validator is a member that can become the leader.
+ *
+ * Epochs are numbered intervals of cluster time: epoch 0 starts at `genesisMs`, and each lasts `deltaTMs`. The group
+ * key, or token key, signs the tokens that admit devices. Sealed means encrypted for one validator.
  */
 import { z } from 'zod';
 import { toHex } from '../bytes.ts';

@@ -1,4 +1,7 @@
-/** The RPC methods for membership and for failure detection between members. */
+/**
+ * The RPC methods for the membership (the signed list of a cluster's nodes) and for failure detection between members.
+ * A snapshot is one version of that list, and an envelope holds a snapshot with its signatures.
+ */
 import { z } from 'zod';
 import {
   allRoles,

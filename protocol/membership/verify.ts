@@ -1,6 +1,8 @@
 /**
  * Verifies a membership envelope along its chain of trust: system key → admin proof → administrator → snapshot.
- * Signatures are checked before the payload is parsed. The functions are pure and take the time as an argument.
+ * A snapshot is one version of the cluster's member list, and an envelope holds it with its signatures. The system key
+ * is the cluster's root key, and an admin proof is its certificate for an administrator's key. Signatures are checked
+ * before the payload is parsed. The functions are pure and take the time as an argument.
  *
  * A snapshot may be dated in the future if the current one is. Otherwise, one change signed with a fast clock would
  * block all later changes until that time.

@@ -1,5 +1,6 @@
 /**
- * The protocol with which a device and a validator agree on channel bits, in two requests (docs/hardware.md):
+ * The protocol with which a device and a validator turn their measurements of the radio channel between them into the
+ * same bits, which are an input to the device's keys. It takes two requests (docs/hardware.md):
  *
  * 1. The device offers its measured windows and subcarriers. The validator answers with the common ones and its mask.
  * 2. The device sends its mask, a secure sketch and a proof of the common bits. The validator derives the keys.
@@ -7,8 +8,8 @@
  * A window is a short period in which both ends measure the radio channel. Subcarriers are counted per antenna
  * pair. A mask marks the subcarriers that an end keeps, because their amplitude gives a clear bit (`quantise.ts`). The
  * sketch is error-correction data (`bch.ts`). Everything except the bits is public. Each message is authenticated with
- * the link secret, the epoch, a nonce, both MAC addresses and the feature configuration, so it cannot be modified,
- * replayed or reflected.
+ * the link secret (the ends' long-term shared secret), the epoch, a nonce, both MAC addresses and the measurement
+ * settings, so it cannot be modified, replayed or reflected. The field `mac` holds that authentication code.
  */
 import { z } from 'zod';
 import { fromBase64, lengthPrefixed, packBits, toBase64, u32Bytes, unpackBits, utf8 } from '../bytes.ts';

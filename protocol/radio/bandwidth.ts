@@ -1,7 +1,7 @@
 /**
- * Recognises a link with too little bandwidth. Key bits come from the differences between the amplitudes of tones. If
- * the band is too narrow to resolve the room's echoes, all tones fade together, and only noise and the radios' own
- * filters distinguish them.
+ * Recognises a radio link with too little bandwidth to derive keys from. Key bits come from the differences between the
+ * amplitudes of tones (subcarriers). If the band is too narrow to resolve the room's echoes, all tones fade together,
+ * and only noise and the radios' own filters distinguish them.
  */
 
 /** At this bandwidth, one sample lasts about as long as the echoes of a room (50 ns), so bandwidth is not the limit. */

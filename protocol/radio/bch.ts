@@ -1,8 +1,10 @@
 /**
- * Corrects a single-bit difference between the two ends of a link. It is a code-offset sketch (Juels & Wattenberg;
- * Dodis et al., Fuzzy Extractors, §5) over single-error binary BCH codes, which are Hamming codes (Lin & Costello,
- * Error Control Coding, ch. 4 and 6). A word has up to 2ᵐ − 1 bits, one per element, highest power first. Shorter words
- * are treated as having leading zeros.
+ * Corrects a single-bit difference between the key bits that the two ends of a radio link have measured. One end sends
+ * a sketch (its bits XOR a random code word), with which the other corrects its own.
+ *
+ * It is a code-offset sketch (Juels & Wattenberg; Dodis et al., Fuzzy Extractors, §5) over single-error binary BCH
+ * codes, which are Hamming codes (Lin & Costello, Error Control Coding, ch. 4 and 6). A word has up to 2ᵐ − 1 bits, one
+ * per element, highest power first. Shorter words are treated as having leading zeros.
  *
  * A window is one measurement of the radio channel, and a mask marks the subcarriers at which an end has extracted a
  * bit (`quantise.ts`). With both ends' masks applied, measured links have no bit errors (docs/hardware.md), so a weak

@@ -1,5 +1,6 @@
 /**
- * Estimates the min-entropy of a link's bits from measured windows rather than from a channel model.
+ * Estimates how hard it is to guess the key bits that are extracted from a radio link (their min-entropy). The estimate
+ * comes from measured windows rather than from a channel model.
  *
  * A window is one measurement of the radio channel on the subcarriers of all antenna pairs. A window's mask
  * is public, and marks the subcarriers that yielded a bit (`quantise.ts`).

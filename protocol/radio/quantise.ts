@@ -1,8 +1,8 @@
 /**
- * Quantises amplitudes into bits (Mathur et al., MobiCom 2008): 1 above mean + α·σ and 0 below mean − α·σ. Each
- * amplitude belongs to one subcarrier of one antenna pair. Amplitudes between the thresholds yield no
- * bit. A mask records which subcarriers have a bit, and only subcarriers in the masks of both ends of the link are
- * used.
+ * Turns the measured amplitudes of a radio channel into key bits (Mathur et al., MobiCom 2008): 1 above mean + α·σ and
+ * 0 below mean − α·σ. Each amplitude belongs to one subcarrier of one antenna pair, and a window is one measurement of
+ * them all. Amplitudes between the thresholds yield no bit. A mask records which subcarriers have a bit, and only
+ * subcarriers in the masks of both ends of the link are used.
  *
  * With α = 0.8, the bits of simulated links were identical in all of 3,000 windows at 20 dB, and differed by at most
  * one bit in 99% of windows at 10 dB. With only one end's mask, 17% of the bits of real capture pairs differ.

@@ -1,6 +1,10 @@
 /**
  * The methods that a node serves to applications on its own machine (docs/client.md). Most wrap one of the node's RPC
  * methods. Request validation and docs/openapi.yaml are derived from this table.
+ *
+ * An epoch is a numbered interval of cluster time. A device has new keys for each epoch, and a pseudonym that
+ * identifies them. `mat` stands for a token that admits a device to the cluster. It is unrelated to the bearer token
+ * with which applications call these methods.
  */
 import { z } from 'zod';
 import { base64, emptySchema, epochSchema, hex } from '../declaration.ts';

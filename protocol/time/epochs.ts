@@ -1,4 +1,7 @@
-/** Converts between cluster time and epochs. */
+/**
+ * Converts between cluster time and epochs, which are numbered intervals of equal length. Epoch 0 starts at
+ * `genesisMs`.
+ */
 
 /** The two values that determine when every epoch starts. */
 interface EpochSchedule {

@@ -1,4 +1,10 @@
-/** The RPC methods for cluster time and leader election (docs/time.md). */
+/**
+ * The RPC methods for cluster time and leader election (docs/time.md).
+ *
+ * An epoch is a numbered interval of cluster time, which the leader (`clusterHead`, or `head`) broadcasts in beacons. A
+ * validator is a node that can become the leader. The feature configuration tells nodes how to measure the radio
+ * channel.
+ */
 import { z } from 'zod';
 import { emptySchema, epochSchema, hex, nodeName, publicQueryOptions, type RpcMethodTable } from '../declaration.ts';
 

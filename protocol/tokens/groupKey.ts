@@ -1,12 +1,12 @@
 /**
- * The group key, with which a cluster signs admission tokens. `init` deals one share to each validator. With threshold
- * 1, every validator has the seed and signs alone with plain Ed25519. With a higher threshold, validators hold
- * FROST(Ed25519, SHA-512) shares (RFC 9591, with the trusted dealer of Appendix C), and their joint signature is a
- * plain Ed25519 signature under the group key.
+ * Creates, encodes and encrypts the shares of the group key (or token key), with which a cluster signs the tokens that
+ * admit devices. `init` deals one share to each validator. With threshold 1, every validator has the seed and signs
+ * alone with plain Ed25519. With a higher threshold, validators hold FROST(Ed25519, SHA-512) shares (RFC 9591, with the
+ * trusted dealer of Appendix C), and their joint signature is a plain Ed25519 signature under the group key.
  *
  * The membership carries the shares, each encrypted for its validator. Replacing the key therefore needs no manual file
  * copies or restarts. If an operator forgot such a step, a removed validator could keep signing. Trade-off: anyone who
- * steals a validator's `kex.key` can read its share in any snapshot.
+ * steals a validator's key-exchange key (`kex.key`) can read its share in any version of the membership.
  */
 import type { FROST, FrostPublic, FrostSecret } from '@noble/curves/abstract/frost.js';
 import { concatBytes, utf8 } from '../bytes.ts';

@@ -1,5 +1,7 @@
 /**
- * Admission tokens (MATs): their IDs, their validation and the revocation set.
+ * Admission tokens (MATs): their IDs, their validation and the revocation set. A token is a short-lived proof, signed
+ * by validators with the cluster's group key, that a device is admitted. It belongs to one epoch (a numbered interval
+ * of cluster time), and names the device by a pseudonym that changes with each epoch.
  *
  * The first four bytes of `mat_id` identify the cluster. Without this prefix, a device that contacts the wrong cluster
  * would look like an attacker with a forged token. The other twelve bytes are random, which is enough for an ID that

@@ -1,4 +1,7 @@
-/** The encoding of a revocation list for its hash: entries in GOSSIP encoding (ID, epoch), sorted by ID. */
+/**
+ * Encodes a list of revoked admission tokens, so that validators can compare its hash. Each entry is a 16-byte token ID
+ * (`matId`) and the token's epoch as a u32, as in a gossip message. Entries are sorted by ID.
+ */
 import { compareBytes, fromHex, u32Bytes } from '../bytes.ts';
 
 export type RevocationEntry = readonly [matId: string, epoch: number];

@@ -1,6 +1,7 @@
 /**
- * Authenticates the state that an offline verifier receives (`verifierState.ts`), along the chain of trust: system key →
- * administrator → membership → validator → reply.
+ * Authenticates the keys and revocations that a client fetches from validators in order to verify admission tokens
+ * offline. The chain of trust is: system key (the cluster's root key) → administrator → membership (the signed list of
+ * nodes) → validator → reply. A group key is a key that signs the tokens.
  *
  * The verifier holds the membership itself, so it applies the same rule as a validator: once it knows of a revocation,
  * it accepts no reply from the revoked validator, or from one that has missed the revocation. Validators up to version
@@ -39,7 +40,7 @@ export interface StateTrustOptions {
   readonly fetchMembership: (validator: string) => Promise<unknown>;
 }
 
-/** @throws MembershipError */
+/** Returns the key that a membership names as its system key, without verifying anything. @throws MembershipError */
 const readClaimedSystemKey = (envelope: unknown): string => {
   try {
     const payload: unknown = JSON.parse(fromUtf8(fromBase64(envelopeSchema.parse(envelope).payload)));
@@ -108,6 +109,7 @@ export class StateTrust {
     return this.#members;
   }
 
+  /** Verifies a membership and keeps it if it is newer, noting whether it has revoked the previous group key. */
   #adopt(envelope: unknown): void {
     const systemKey = this.#systemKey ?? readClaimedSystemKey(envelope);
     const snapshot = verifySnapshot(envelope, { systemKey, clusterId: this.#options.cluster });

@@ -1,8 +1,9 @@
 /**
  * The RPC methods that issue, verify, revoke and sign admission tokens (docs/identity.md).
  *
- * `mat` stands for such a token. A token names its device by a pseudonym, which is derived from the device's keys for
- * one epoch. Several validators may have to sign it together (`groupKey.ts`).
+ * `mat` stands for such a token, a short-lived proof that a device is admitted. It names the device by a pseudonym,
+ * which is derived from the device's keys for one epoch (a numbered interval of cluster time). Several validators may
+ * have to sign it together, each with its share of the group key (`groupKey.ts`).
  */
 import { z } from 'zod';
 import {

@@ -1,6 +1,7 @@
 /**
- * A copy of the state with which validators verify tokens, and the RPC method that fetches it. The copy applies the
- * validators' own rules (`validateToken`), so a token can be verified without a request.
+ * Lets a client verify admission tokens (`mat`) without a request for each one. It keeps a copy of the validators'
+ * time, revocations and group keys, which sign the tokens, and applies the validators' own rules (`validateToken`).
+ * This file also declares the RPC method that fetches that state.
  *
  * Successive replies can come from different validators, one of which may lag. Revocations are therefore merged instead
  * of replaced. Group keys are tracked per validator, because a new validator lacks the previous key.
@@ -208,6 +209,7 @@ export class VerifierStateReplica {
     return this.#options.maxAgeMs ?? (this.#latestReply?.reply.ttlMs ?? 0) / 2;
   }
 
+  /** Whether revocations may have been missed for longer than `maxAgeMs`, in which case all tokens are rejected. */
   get isStale(): boolean {
     const complete = this.#latestCompleteReply;
     if (complete === undefined) return true;
