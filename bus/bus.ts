@@ -4,7 +4,8 @@
  * actors on the same node do not use it.
  *
  * Terms: a *verb* is an RPC method, and a *topic* is the name of a one-way message. Both begin with the feature that
- * they belong to, as in `epoch.get`. The address `any` stands for any one validator that is ready.
+ * they belong to, as in `epoch.get`. The address `any` stands for any one validator (a node that can become the
+ * cluster's leader) that is ready.
  */
 
 /** The encoding of a payload. Beacons and other signed radio messages use the binary type-length-value format (TLV). */

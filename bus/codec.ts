@@ -1,5 +1,6 @@
 /**
- * Encodes and decodes payloads and headers. Payloads are JSON, CBOR or, for `say` and `tell`, raw TLV.
+ * Encodes and decodes the payloads and headers of bus messages. Payloads are JSON or CBOR. One-way messages (`say` and
+ * `tell`) may also be raw bytes in the type-length-value format (TLV).
  *
  * Without a `Content-Type`, an empty payload means `{}`, a first byte of `{` or `[` means JSON, and anything else means
  * CBOR. Such JSON is sent without the header, so common messages need no header parsing. In JSON, bytes are lower-case
@@ -255,7 +256,7 @@ export const encodeCborArray = (values: readonly Uint8Array[]): Uint8Array => {
  * @throws `PAYLOAD_MALFORMED` with the offset of the first invalid byte
  */
 export const decodeCbor = (bytes: Uint8Array): unknown => {
-  const value = validateAndDecodeCbor(bytes, false);
+  const value = validateAndDecodeCbor(bytes, /* allowsBignums */ false);
   return has64BitIntegers ? bigintsToNumbers(value) : value;
 };
 
@@ -263,7 +264,8 @@ export const decodeCbor = (bytes: Uint8Array): unknown => {
  * Like `decodeCbor`, but does not convert small bigints to numbers. Use it for data that Isochron encoded itself, where
  * an 8-byte integer or a bignum always represents a bigint.
  */
-export const decodeCborKeepingBigints = (bytes: Uint8Array): unknown => validateAndDecodeCbor(bytes, true);
+export const decodeCborKeepingBigints = (bytes: Uint8Array): unknown =>
+  validateAndDecodeCbor(bytes, /* allowsBignums */ true);
 
 const validateAndDecodeCbor = (bytes: Uint8Array, allowsBignums: boolean): unknown => {
   // Use a plain view, because cbor-x returns byte strings in its input's class, and a Buffer does not equal a

@@ -1,4 +1,11 @@
-/** Implements the bus on top of any `Transport`. `NatsBus` and `MemoryBus` are this class with different transports. */
+/**
+ * Implements the message bus on top of any `Transport`. `NatsBus` and `MemoryBus` are this class with different
+ * transports.
+ *
+ * The methods come in pairs: `say` and `hear` for broadcasts, `tell` and `receive` for messages to one node, `ask` and
+ * `answer` for RPC methods (verbs), and `live` and `watch` for inspecting actors. The address `any` stands for any
+ * ready validator, which is a node that can become the cluster's leader.
+ */
 import type { RpcMethodTable } from '../protocol/declaration.ts';
 import { libraryMethods } from '../protocol/libraryMethods.ts';
 import type { Role } from '../protocol/roles.ts';

@@ -1,6 +1,8 @@
 /**
  * The error classes of the bus. An error gets a class if callers handle it differently or several files throw it; other
  * errors are a plain `IsochronError` with their own code. A remote error keeps its code and status.
+ *
+ * A verb is an RPC method. A request to `any` goes to any ready validator, which is a node that can become the leader.
  */
 import { type ErrorDetails, IsochronError } from '../protocol/errors.ts';
 import type { FrameHeaders } from './bus.ts';

@@ -1,6 +1,7 @@
 /**
- * Failover for requests to `any` that are safe but expensive to repeat, such as signing a token. Hedging them would
- * multiply the load exactly when the validators are busy.
+ * Failover for load-balanced requests that are safe but expensive to repeat, such as signing an admission token. They
+ * are addressed to `any`, which stands for any validator (a node that can become the leader). Sending copies to several
+ * validators (hedging) would multiply the load exactly when they are busy.
  *
  * The requester chooses a validator itself, in round-robin order, so that it knows which one has the request. While it
  * waits, it probes that validator with a cheap request. It moves on only if the validator fails, refuses or goes

@@ -1,10 +1,11 @@
 /**
- * Hedged requests: if a request to `any` gets no reply within 250 ms, it is sent to each validator in turn, with a
- * header that marks it as a request to `any`. A nats-server takes 9 s to notice a hung or disconnected client and keeps
- * routing requests to it until then, so a plain retry could reach the same validator again.
+ * Hedged requests: if a load-balanced request gets no reply within 250 ms, it is sent to each validator in turn. Such a
+ * request is addressed to `any`, which stands for any validator (a node that can become the leader), and a header marks
+ * each copy as such. A nats-server takes 9 s to notice a hung or disconnected client and keeps routing requests to it
+ * until then, so a plain retry could reach the same validator again.
  *
- * Only verbs that declare `reads` are hedged, because they are safe and cheap to run twice. Trade-off: on a link that
- * is slower than 250 ms, some requests are handled twice.
+ * Only read-only RPC methods are hedged, because they are safe and cheap to run twice. Trade-off: on a link that is
+ * slower than 250 ms, some requests are handled twice.
  *
  * A "no responders" status also triggers one round, because nats-server before 2.9.17 may keep choosing a closed route
  * after a member has left, and then returns that status wrongly for every second request.

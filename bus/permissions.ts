@@ -12,6 +12,9 @@
  * bus/nats/serverConfig.ts).
  *
  * test/bus/permissions.integration.test.ts checks each rule against a real server.
+ *
+ * Subjects contain a mode: `say` (broadcast), `tell` (unicast), `ask` (request) or `live` (inspection of actors). The
+ * role `host` is the process that supervises a machine's nodes and nats-servers.
  */
 
 import type { EventSpec, RpcMethodTable } from '../protocol/declaration.ts';

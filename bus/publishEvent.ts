@@ -1,4 +1,4 @@
-/** Publishes the JSON events of protocol/events.ts. Delivery is at most once. */
+/** Broadcasts a JSON event, such as a change of leader, for external clients. Delivery is at most once. */
 import type { z } from 'zod';
 import type { EventSpec } from '../protocol/declaration.ts';
 import type { Clock } from '../timing/clock.ts';

@@ -1,6 +1,10 @@
 /**
  * The client side of request/reply. It uses plain publish and subscribe with one reply inbox per connection,
  * `_INBOX.<from>.<random>.<n>`, because the client library's `request()` takes four times as long under load.
+ *
+ * A verb is an RPC method. A request to `any` goes to one ready validator, which is a node that can become the leader.
+ * If the method is read-only (`reads`), a late reply triggers hedges, which are copies sent to other validators. If it
+ * is safe but expensive to repeat (`repeats`), the request moves to another validator only after a failure.
  */
 import type { RpcMethodTable } from '../protocol/declaration.ts';
 import type { Clock } from '../timing/clock.ts';

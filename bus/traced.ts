@@ -7,6 +7,9 @@ import { decorateBus } from './decorate.ts';
 
 /** Describes a message for its span. */
 export interface TracedMessage {
+  /**
+   * The bus method: `say` and `hear` for a broadcast, `tell` and `receive` for a unicast, `ask` and `answer` for RPC.
+   */
   readonly kind: 'say' | 'tell' | 'ask' | 'hear' | 'receive' | 'answer';
   /** The topic or verb, such as `beacon.beacon` or `epoch.get`. */
   readonly name: string;

@@ -1,6 +1,6 @@
 /**
- * The UDP transport (`DatagramTransport`): unacknowledged datagrams to every node in range. A node without a NATS server receives its
- * beacons this way. `MemoryUdpNetwork` is the in-memory equivalent.
+ * The UDP transport (`DatagramTransport`): unacknowledged datagrams to every node in range. A node without a NATS
+ * server receives the leader's time broadcasts (beacons) this way. `MemoryUdpNetwork` is the in-memory equivalent.
  */
 import { createSocket, type Socket } from 'node:dgram';
 import { isIPv4 } from 'node:net';

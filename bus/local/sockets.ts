@@ -1,6 +1,7 @@
 /**
- * The Unix sockets of inspectable applications, which run without NATS. As with tmux, a user's sockets are in a
- * directory that only this user can enter. Both ends check that, because another user could have created it first.
+ * The Unix sockets through which tools inspect an application that runs without NATS. Each connection is linked to the
+ * application's hub, its in-memory substitute for a nats-server. As with tmux, a user's sockets are in a directory that
+ * only this user can enter. Both ends check that, because another user could have created it first.
  */
 import { once } from 'node:events';
 import { lstatSync, mkdirSync, readdirSync, rmSync } from 'node:fs';

@@ -128,6 +128,7 @@ const isPort = (text: string | undefined): boolean =>
 
 const parseServer = (text: string, _index: number, allUrls: readonly string[]): ServerUrl => {
   const url = toAsciiDomains(withoutCredentials(text));
+  // The groups are the optional scheme, the host (an IPv6 address is in brackets) and the optional port.
   const match = /^(?:(nats|tls):\/\/)?(\[[0-9a-fA-F:.]+\]|[^/:@\s[\]]+)(?::(\d{1,5}))?\/?$/.exec(url);
   const [, scheme, hostname, port] = match ?? [];
   const login = parseCredentials(/^(?:\w+:\/\/)?(.*)@/s.exec(text)?.[1]);

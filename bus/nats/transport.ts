@@ -73,6 +73,7 @@ export const connectNats = async (options: NatsOptions): Promise<NatsBus> => {
   return bus;
 };
 
+/** A subscription that the bus wants, and that is created again on every new connection. */
 interface DesiredSubscription {
   readonly subject: string;
   readonly queue: string | undefined;
