@@ -154,7 +154,7 @@ export const runtimeMetrics = {
     outcome: '`done`, `failed`, `died` with their worker, `refused`, `given up`, `stopped`',
   }),
   job_seconds: histogram('Job duration, including time in the queue.', { pool: poolLabelHelp }, jobBuckets),
-  job_retries_total: counter('Retries of jobs whose worker died.', { pool: poolLabelHelp }),
+  job_retries_total: counter('Retries of jobs after an error or a lost worker.', { pool: poolLabelHelp }),
   job_workers_lost_total: counter('Pool workers that were replaced.', {
     pool: poolLabelHelp,
     reason: 'exit reason, as in `unit_exits_total`',
