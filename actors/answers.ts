@@ -1,4 +1,4 @@
-/** The types of an actor's `answers` on a node, with the requests and replies of protocol/verbs.ts. */
+/** Types for a node actor's RPC handlers (`answers`). Each built-in method (`Verb`) has a typed request and reply. */
 import type { GivenReply, Verb, VerbRequest } from '../protocol/verbs.ts';
 import type { AnyDefinition } from '../runtime/core/definition/define.ts';
 import type { EventBasedMethodHandler, MethodHandler } from '../runtime/core/messaging/userVerbs.ts';

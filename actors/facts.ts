@@ -44,8 +44,9 @@ export interface ClockFact {
   /** The highest epoch that has begun or was accepted. */
   readonly epoch: number;
   readonly synchronized: boolean;
-  /** The term and the sender of the last accepted beacon. */
+  /** The election term of the last accepted beacon, which is the leader's signed broadcast of the time. */
   readonly term: number;
+  /** The name of the leader that sent that beacon, or null before the first one. */
   readonly head: string | null;
   /** The shortest recent round trip to the leader, or 0 before the first measurement. */
   readonly rttMs: number;
@@ -62,7 +63,7 @@ export const receivesBeaconsFact = fact<boolean>('epoch.receivesBeacons');
 export const isBeaconActorUpFact = fact<boolean>('beacon.isUp', { orphaned: () => false });
 export const isKeyActorUpFact = fact<boolean>('keyRotation.isUp', { orphaned: () => false });
 
-/** Number of epochs spent in holdover, or null if the node is not in holdover. */
+/** Number of epochs spent in holdover (running on the node's own clock), or null if the node is not in holdover. */
 export const holdoverEpochsFact = fact<number | null>('epoch.alone');
 
 /** How far this node's clock was ahead of the leader's at the last measurement, in ms. Null before the first one. */
@@ -74,7 +75,7 @@ export const isResyncForcedFact = fact<boolean>('resync.isForced');
 /** Sequence number of the current time request during a forced resync, or 0 at other times. */
 export const timeRequestFact = fact<number>('resync.question');
 
-/** The current feature configuration, or null before the first one is known. */
+/** The current feature configuration (the leader's radio measurement settings), or null before the first is known. */
 export const configFact = fact<FeatureConfig | null>('epoch.config');
 
 /** The last beacon that this node broadcast as leader. It survives a restart of the actor. */

@@ -1,4 +1,4 @@
-/** Creates a node's system from the children in nodeChildren.ts, and attaches the services that are not actors. */
+/** Creates the actor system of one cluster node: its supervision tree, and the services that are not actors. */
 
 import type { BusCore } from '../bus/core.ts';
 import { defineSupervisor } from '../runtime/supervisor/defineSupervisor.ts';
@@ -25,8 +25,8 @@ export interface NodeOptions extends Omit<SystemOptions, 'tree' | 'world'>, Node
 }
 
 /**
- * Creates a member's node without starting it. A validator serves `ask.any` requests only while it is synchronised, so
- * that the reply comes from a node that knows the time.
+ * Creates a member's node without starting it. A validator serves requests that are addressed to any validator only
+ * while it is synchronised, so that the reply comes from a node that knows the time.
  */
 export const createNode = (options: NodeOptions): System => {
   const { application, role, world } = options;

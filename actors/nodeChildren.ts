@@ -83,8 +83,8 @@ const nodeChildren = {
   election: { parent: 'time', definition: anyDefinition(election), runsOn: isValidator },
   beacon: { parent: 'time', definition: anyDefinition(beacon), runsOn: isValidator },
 
-  // `mat` depends on the keys, so it restarts with `keyRotation`. The sampler handles a lost radio as a state instead
-  // of crashing, so that fault does not restart the later actors.
+  // `mat` issues admission tokens. It depends on the keys, so it restarts with `keyRotation`. The sampler handles a
+  // lost radio as a state instead of crashing, so that fault does not restart the later actors.
   identity: { strategy: 'rest_for_one' },
   sampler: { parent: 'identity', supply: supplySampler },
   keyRotation: { parent: 'identity', definition: anyDefinition(keyRotation) },
@@ -101,10 +101,12 @@ const nodeChildren = {
   parallelSync: { parent: 'chain' },
   fastSync: { parent: 'chain' },
 
+  // `air` carries the leader's time beacons over UDP.
   air: { definition: anyDefinition(air), runsOn: ({ world }) => world.air !== undefined },
   app: { supply: ({ application }) => application && [application.supervisor] },
 
-  // actors/delivery/liveDeliveries.ts and replication/process/nodeFolder.ts add these while the node is running.
+  // These are added while the node is running: the actors that show share deliveries (liveDeliveries.ts), and `region`,
+  // which syncs a folder (replication/process/nodeFolder.ts).
   recentDeliveries: {},
   region: {},
   conflictResolver: { parent: 'region' },

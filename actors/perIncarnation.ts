@@ -1,4 +1,7 @@
-/** State that the effects and the request handlers of an actor share. Unlike a `memo`, it is lost in a restart. */
+/**
+ * State that an actor's effects and request handlers share for one incarnation, which is one run of the actor. Unlike a
+ * `memo`, it is lost in a restart.
+ */
 import type { NodeActorWorld } from './world.ts';
 
 /** Returns a getter that creates its value once per incarnation. Each incarnation has its own World object. */

@@ -15,7 +15,7 @@ import { memo } from '../runtime/world/memory.ts';
 import { clockFact, membersFact } from './facts.ts';
 import type { NodeActorWorld } from './world.ts';
 
-/** Messages signed by a single member. Tokens are excluded, because they are signed with the group key. */
+/** Messages signed by a single member. Admission tokens (`Mat`) are excluded, because the group key signs them. */
 type MemberMessage = Exclude<RadioMessage, Mat>;
 
 /** A message with a valid signature, and the member that signed it. */
@@ -26,6 +26,7 @@ export interface VerifiedMessage<M extends MemberMessage> {
 
 type HasSender = { readonly from: Uint8Array } | { readonly clusterHead: Uint8Array };
 
+/** Returns the sender's MAC address. In some messages from the leader, its field is `clusterHead`. */
 const senderMac = (message: HasSender): Uint8Array => ('from' in message ? message.from : message.clusterHead);
 
 const decodePayload = (payload: unknown): RadioMessage | Refusal => {

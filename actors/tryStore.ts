@@ -1,6 +1,6 @@
 /**
- * Best-effort writes. A full disk must not stop a follower, and the next write retries. State that an outgoing message
- * depends on is written directly instead.
+ * Best-effort writes to a node's store. A full disk must not stop a node that only follows the leader, and the next
+ * write retries. State that an outgoing message depends on is written directly instead.
  */
 
 import { memo } from '../runtime/world/memory.ts';

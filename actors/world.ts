@@ -41,7 +41,7 @@ export const createNodeIdentity = ({ role, mac, rank, groupShare, ...keys }: Nod
 export interface HardwareConfig {
   /** A file, a byte stream, an ES module, `rtl_tcp://host:port` or `sim:`. */
   readonly source: string;
-  /** The byte stream to which the node writes its pilots. */
+  /** The byte stream to which the node writes its pilots, the reference frames that its peers measure. */
   readonly sink?: string | undefined;
   /** Name of the node that sent the frames, for sources that do not report it. */
   readonly peer?: string | undefined;

@@ -1,6 +1,7 @@
 /**
- * The bus of a node that runs an application. It handles `askNode` and the application's requests to its own node,
- * which NATS would not deliver. Isolated actors reach the same bus through their proxy.
+ * Wraps the message bus of a node that runs a user's actors. It handles `askNode` and the application's RPC requests
+ * (`ask`) to its own node, which NATS would not deliver. It also rejects method names (`verb`) and subjects that a node
+ * may not use. Isolated actors reach the same bus through their proxy.
  */
 import type { AskOptions, Bus } from '../../bus/bus.ts';
 import { decodeFrame, encodePayload } from '../../bus/codec.ts';

@@ -22,11 +22,11 @@ type PublishingNode = NodeWorld & ServedNode & { readonly facts: FactBoard };
 export const publishNodeFacts = (node: PublishingNode): (() => void) => {
   const { facts, identity } = node;
   const isDevice = identity.role === 'device';
-  facts.hear(clockFact, ({ epoch, synchronized, head, term }) => {
-    if (head !== null) facts.state(nodeFacts.epoch, { epoch, synchronized });
+  facts.hear(clockFact, ({ epoch, synchronized, head: leader, term }) => {
+    if (leader !== null) facts.state(nodeFacts.epoch, { epoch, synchronized });
     // A device takes no part in elections, so it knows the leader only from the beacons.
     if (isDevice)
-      facts.state(nodeFacts.leader, synchronized && head !== null ? { name: head, term, self: false } : null);
+      facts.state(nodeFacts.leader, synchronized && leader !== null ? { name: leader, term, self: false } : null);
   });
   facts.hear(leaderFact, (leader) => facts.state(nodeFacts.leader, leader));
   facts.hear(currentKeysFact, (keys) => {
@@ -36,6 +36,7 @@ export const publishNodeFacts = (node: PublishingNode): (() => void) => {
   return publishRevocations(node);
 };
 
+/** Returns the identifier, in hex, that this device uses in an epoch with the validator that derived its keys. */
 const findOwnPseudonym = (
   node: PublishingNode,
   epoch: number,

@@ -27,7 +27,7 @@ export const recordEvent = (
 
 const eventDetailCharsMax = 1_000;
 
-/** Lists events, oldest first. */
+/** Lists the events after the cursor `after`, oldest first. An empty client or backup ID matches every event. */
 export const listEvents = (
   tables: Pick<Tables, 'rows'>,
   { after, client_id = '', backup_id = '', limit = deliveriesPerReplyMax }: VerbRequest<'delivery.log'>,

@@ -1,6 +1,6 @@
 /**
  * The client registry of a delivery server: who may hold secret shares, with which key, and who has been removed. A
- * client that has received a share is called a holder.
+ * client that has received a share is called a holder, and a secret that was split into shares is called a backup.
  *
  * An administrator signs which key a holder has. The signature covers a challenge from the server, so it cannot be
  * replayed and does not depend on clocks. Trade-off: operators can still register new clients without that signature,
@@ -204,6 +204,10 @@ const toHolderState = (
 
 const pageSize = 500;
 
+/**
+ * Selects one page of clients. The last four columns are the numbers of confirmed shares, of shares still stored here
+ * and of overdue proofs, and the time of the client's latest activity.
+ */
 const holdersSql = `
   SELECT client.client_id, registered_at, length(client.public_key), admin,
     coalesce(generation, (SELECT value FROM meta WHERE name = 'generation'), 0),

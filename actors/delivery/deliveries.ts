@@ -1,6 +1,7 @@
 /**
- * Effects of `machines/deliveries.ts`: delivers the secret shares of backups to their holders (docs/delivery.md). Every
- * validator runs this actor. The implementation is loaded lazily, on the first request.
+ * The `deliveries` actor (effects of `machines/deliveries.ts`), which hands the shares of split secrets to their
+ * holders (docs/delivery.md). Every validator runs it, but only one at a time, the primary, serves the `delivery.*`
+ * requests. The implementation is loaded lazily, on the first request.
  */
 import type { BusRequest } from '../../bus/bus.ts';
 import { deliveriesMachine } from '../../machines/deliveries.ts';
@@ -190,7 +191,7 @@ const instrumentedHandler =
 
 /**
  * Recognises errors that merely redirect the client to another validator, an existing delivery or its registered name.
- * They are not counted as rejections.
+ * They are not counted as rejections. The detail `keeper` names the primary.
  */
 const isRedirect = (error: unknown): boolean =>
   error instanceof IsochronError &&

@@ -1,6 +1,7 @@
 /**
- * Deposits: secrets that a client has split and encrypted (sealed) for their holders. The validators know only who gets
- * which share, and how to check that the holder has read it. Nothing in this file decrypts a share.
+ * Receives and stores deposits: secrets that their owner has split into shares and encrypted (sealed) for the holders.
+ * The validators know only who gets which share, and how to check that the holder has read it. Nothing in this file
+ * decrypts a share.
  *
  * A shared secret is called a backup. Its dealing is the result of the split: the shares, the commitments that verify
  * them (`points`) and the encrypted secret (`sealed`). The manifest is the client's signed description of the dealing.
@@ -199,9 +200,11 @@ const checkRecipients = (server: ServerContext, { admin_proof, shares, threshold
     );
 };
 
+/** Returns the parts of an incomplete upload, as pairs of share index and bytes. */
 const readUploadedParts = (tables: Tables, backupId: string): readonly (readonly [number, Uint8Array])[] =>
   tables.rows('SELECT place, share FROM arriving WHERE backup_id = ?', backupId) as never;
 
+/** Turns a complete upload into a stored secret with one delivery per share, and deletes the uploaded parts. */
 const completeDeposit = (
   server: ServerContext,
   manifest: Manifest,
@@ -228,6 +231,7 @@ export const deleteAbandonedUploads = ({ now, tables }: ServerContext): void => 
 
 // ── Keys ────────────────────────────────────────────────────────────────────
 
+/** Returns the registered public keys of the named clients, for which the secret's owner seals the shares. */
 export const listClientKeys = ({ records, tables }: ServerContext, { clients }: VerbRequest<'delivery.keys'>) => {
   const keys = clients.flatMap((clientId): ClientKey[] => {
     const client = records.findClient(clientId);
@@ -305,7 +309,7 @@ export const preserveResealedShares = ({ tables }: ServerContext, restoredTables
 };
 
 /**
- * Returns the sealed share to send for a request.
+ * Returns the sealed share to send for a request, or undefined if the share was not stored sealed.
  * @throws DeliveryError if the holder's key has changed since it was sealed
  */
 export const readSealedShare = ({ tables }: ServerContext, delivery: Delivery, publicKey: Uint8Array) => {

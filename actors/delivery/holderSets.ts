@@ -1,6 +1,7 @@
 /**
- * Holder sets (`circle` on the wire). A holder set is the administrator-signed list of the names and keys that receive
- * new shares. Each holder also verifies the signature.
+ * Verifies and reads holder sets (`circle` on the wire). When a secret (backup) is reshared, that is, split again for
+ * new holders, its holder set is the administrator-signed list of their names and keys. Each holder also verifies the
+ * signature.
  */
 import { fromBase64 } from '../../protocol/bytes.ts';
 import { equalBytes, sha256 } from '../../protocol/crypto.ts';
@@ -66,6 +67,7 @@ export const checkHolderSet = (
     );
 };
 
+/** Returns a signed holder set as JSON, by the ID of its resharing or of the backup that resulted (`next_id`). */
 export const readHolderSet = (tables: Tables, column: 'reshare_id' | 'next_id', id: string): string | undefined => {
   const sqlByColumn = {
     reshare_id: 'SELECT envelope FROM circle WHERE reshare_id = ?',

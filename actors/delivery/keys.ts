@@ -1,8 +1,9 @@
 /**
- * The two keys of a delivery server. The disk key encrypts stored data. Each validator decrypts the disk key with its
- * key-exchange key (`kex.key`), and the disk key is replaced when a validator leaves. The signing key signs replies and
- * is rotated monthly. The validator's long-term member key certifies the signing key, so clients need to know only the
- * member key.
+ * Creates, stores and rotates the two keys of the server that delivers secret shares.
+ *
+ * The disk key encrypts stored data. Each validator has a copy that is sealed (encrypted) for its key-exchange key
+ * (`kex.key`), and the disk key is replaced when a validator leaves. The signing key signs replies and is rotated
+ * monthly. The validator's long-term member key certifies the signing key, so clients need to know only the member key.
  */
 import { concatBytes, fromHex, fromUtf8, toHex, utf8 } from '../../protocol/bytes.ts';
 import { aesGcmOpen, aesGcmSeal, createKeyAgreement, createSigner, hkdfSha256 } from '../../protocol/crypto.ts';
@@ -123,9 +124,9 @@ export class ServerKeys {
         if (newCiphertext !== undefined) runCommand(this.#tables, 'serverKey.keep', newCiphertext, publicKey ?? null);
       }
     });
-    await records.rewriteStoredShares(({ number, deliveryId, ciphertext }) => {
+    await records.rewriteStoredShares(({ number: rowId, deliveryId, ciphertext }) => {
       const newCiphertext = reencrypt(ciphertext, deliveryId);
-      if (newCiphertext !== undefined) records.updateStoredShare(number, newCiphertext);
+      if (newCiphertext !== undefined) records.updateStoredShare(rowId, newCiphertext);
     });
     if (reencryptedCount > 0) return;
     await this.#tables.write(() => runCommand(this.#tables, 'meta.remove', previousDiskKeyEntry));

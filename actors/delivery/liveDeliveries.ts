@@ -1,8 +1,8 @@
 /**
- * Runs the statechart of each recent delivery as a supervised actor, so that `ps`, `inspect`, `tail` and the web UI can
- * show it. The database remains the source of truth: an actor receives an event only after its transaction has
- * committed, and a restarted actor replays the stored history. Stopping or killing one therefore never affects the
- * delivery.
+ * Runs the statechart of each recent delivery of a secret share as a supervised actor, so that `ps`, `inspect`, `tail`
+ * and the web UI can show it. The database remains the source of truth: an actor receives an event only after its
+ * transaction has committed, and a restarted actor replays the stored history. Stopping or killing one therefore never
+ * affects the delivery.
  *
  * A validator handles over 1,000 requests per second and a share may be pending for weeks, so the number of actors is
  * limited, and so is the rate at which they are replaced.

@@ -1,4 +1,7 @@
-/** Passes the stored progress of deliveries to their live actors (`liveDeliveries.ts`). */
+/**
+ * Keeps the live actors of deliveries in step with the database. A delivery tracks one secret share on its way to its
+ * holder, and its live actor (`liveDeliveries.ts`) only mirrors that state, so that operators can watch it.
+ */
 import { applyDeliveryEvent, type ShareEvent, timerForStatus } from '../../machines/delivery.ts';
 import type { DeliveryStep } from '../../protocol/delivery/verbs.ts';
 import type { NodeActorWorld } from '../world.ts';

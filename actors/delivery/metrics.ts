@@ -1,4 +1,4 @@
-/** The metrics of a delivery server. */
+/** The metrics of the delivery server, which hands the shares of split secrets to their holders. */
 import type { MetricTable } from '../../runtime/observability/metrics/metricsTable.ts';
 
 /** Bucket bounds in seconds. Replies take milliseconds, or up to a second when the disk is under load. */

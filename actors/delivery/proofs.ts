@@ -30,6 +30,7 @@ export const requestProofs = async (
   const { now, records, tables } = server;
   if (backupId !== '' && !records.hasBackup(backupId))
     throw new DeliveryError('BACKUP_UNKNOWN', `there is no backup ${backupId}`);
+  // An empty backup ID selects all secrets. Retired secrets and removed holders, whose key is empty, are left out.
   const activeDeliveryCondition = `? IN ('', backup_id) AND backup_id NOT IN (SELECT backup_id FROM retired)
     AND client_id IN (SELECT client_id FROM client WHERE public_key <> x'')`;
   const countDeliveries = (statusCondition: string): number =>
@@ -47,7 +48,7 @@ export const requestProofs = async (
 };
 
 /**
- * Records a proof. Call it inside `tables.write`.
+ * Records that a holder has just proved that it still has its share. Call it inside `tables.write`.
  * @throws DeliveryError if the share is no longer needed
  */
 export const recordProof = (server: ServerContext, { backupId, clientId, number }: Delivery): void => {

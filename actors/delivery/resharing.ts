@@ -42,6 +42,7 @@ export interface Reshare {
   readonly nextId: string | null;
 }
 
+/** Returns the resharings in progress. `ids` are the values for the placeholders in `whereClause`. */
 export const queryReshares = (tables: Tables, whereClause = '', ...ids: readonly string[]): readonly Reshare[] =>
   tables
     .rows(`SELECT backup_id, reshare_id, threshold, clients, next_id FROM reshare ${whereClause}`, ...ids)
@@ -144,6 +145,7 @@ const listEligibleHolders = (tables: Tables, backupId: string): string[] =>
     )
     .map(([name]) => String(name));
 
+/** Returns the number of shares that are needed to recover a secret. */
 export const readThreshold = (tables: Tables, backupId: string): number =>
   Number(tables.row('SELECT threshold FROM backup WHERE backup_id = ?', backupId)?.[0]);
 
@@ -205,6 +207,7 @@ const beginReshare = async (
   });
 };
 
+/** Returns a secret's commitments and ciphertext, or undefined if it is retired or too old to be reshared. */
 export const readResharableSecret = (tables: Tables, backupId: string): ResharableSecret | undefined => {
   const row = tables.row('SELECT points, sealed FROM dealing WHERE backup_id = ?', backupId);
   return row && { points: row[0] as Uint8Array, sealed: row[1] as Uint8Array };
@@ -296,7 +299,10 @@ const requireContributorShare = (
   return { heldDelivery, points: readResharableSecret(tables, backupId)?.points ?? new Uint8Array() };
 };
 
-/** @throws DeliveryError if the parts were not derived from this client's share */
+/**
+ * Verifies and stores an old holder's contribution, and replies with how many are accepted and how many are needed.
+ * @throws DeliveryError if the parts were not derived from this client's share
+ */
 export const contribute = async (server: ServerContext, request: Contribution): Promise<ContributionReply> => {
   const { requestVerifier, tables, world } = server;
   const { reshare_id: reshareId } = request;
@@ -358,6 +364,7 @@ export const advanceReshares = async (server: ServerContext): Promise<void> => {
     else await retireIfConfirmed(server, resharing, resharing.nextId);
 };
 
+/** Once enough old holders have contributed, bundles their parts into one delivery for each new holder. */
 const createNewShares = async (server: ServerContext, resharing: Reshare): Promise<void> => {
   const { keys, now, records, tables, world } = server;
   const parts = readValidContributions(tables, resharing);

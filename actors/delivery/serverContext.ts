@@ -1,7 +1,7 @@
 /**
- * The server context that all parts of a delivery server share (its tables, keys and signature checks), and the single
- * function that moves a delivery to its next state. It is loaded on the first request, because most nodes never deliver
- * anything.
+ * What all request handlers of the delivery server have in common: its tables, keys and checks, and the single function
+ * that moves a delivery to its next state. A delivery tracks one share of a split secret until its holder (`client`)
+ * has confirmed it. This file is loaded on the first request, because most nodes never deliver anything.
  */
 import { applyDeliveryEvent, type DeliveryStatus, type ShareEvent, timerForStatus } from '../../machines/delivery.ts';
 import { toHex } from '../../protocol/bytes.ts';
@@ -129,7 +129,8 @@ export const assertNotSignedByFormerAdmin = (server: ServerContext, client: Regi
 };
 
 /**
- * Applies an event to a delivery. Call it inside `tables.write`.
+ * Applies an event to a delivery, and records it in the audit log. Call it inside `tables.write`.
+ * @param sent the encrypted share, if this event sends it to its holder
  * @throws DeliveryError if its state does not accept the event
  */
 export const transitionDelivery = (

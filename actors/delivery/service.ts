@@ -1,6 +1,7 @@
 /**
- * The entry point of the delivery server, loaded on first use. It has the handler for each RPC method, the operator's
- * queries, and the maintenance that runs every minute.
+ * The entry point of the delivery server, which hands the shares of split secrets (backups) to their holders (clients).
+ * It has the handler for each RPC method, the operator's queries, and the maintenance that runs every minute. It is
+ * loaded on first use.
  */
 
 import { timerForStatus } from '../../machines/delivery.ts';
@@ -127,6 +128,10 @@ const nameBackup = async (server: ServerContext, { backup_id, by: operator, name
 
 // ── Profile ─────────────────────────────────────────────────────────────────
 
+/**
+ * Reports the database size and request latencies. `seen` lists the secrets that a validator has seen in plaintext, and
+ * `kept` counts the shares that are encrypted with the validators' own key.
+ */
 const buildProfile = ({ curve, records, tables, world }: ServerContext): VerbReply<'delivery.profile'> => {
   const pageCount = Number(tables.rows('PRAGMA page_count')[0]?.[0]);
   const pageBytes = Number(tables.rows('PRAGMA page_size')[0]?.[0]);
@@ -183,6 +188,7 @@ export const clearGauges = ({ metrics }: ServerContext['world']): void => {
   metrics.gauges('delivery_proofs_overdue', []);
 };
 
+/** Fails one batch of deliveries whose deadline has passed, and returns the size of the batch. */
 const expireBatch = async (server: ServerContext): Promise<number> => {
   const { records, now, tables } = server;
   const failedDeliveries: Delivery[] = [];

@@ -1,7 +1,10 @@
 /**
- * The transfer of a share to its holder: the client requests the share and then proves that it has read it. Shares are
- * sealed (encrypted) for their holders before they are stored. Shares stored by 0.2 and 0.3 are sealed when they are
- * sent. A shared secret is called a backup.
+ * A validator's request handlers for handing out the shares of a split secret, which the code calls a backup. Each
+ * share belongs to one holder (`client`), who fetches it (`sendShare`) and then proves that it could decrypt it
+ * (`handleConfirmation`). A delivery is the database row that tracks one share through these steps.
+ *
+ * Shares are normally sealed (encrypted) for their holders before they are stored. Two kinds are sealed only when they
+ * are sent: those stored by releases 0.2 and 0.3, and those from a resharing, which gives a secret to new holders.
  */
 import { fromBase64, toBase64 } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
@@ -33,6 +36,7 @@ import {
   readSealedShare,
   readSealMetadata,
   reportSecretShared,
+  type SealMetadata,
   storeSplitSecret,
   systemKeyFields,
 } from './deposits.ts';
@@ -56,7 +60,7 @@ import { runCommand } from './storage/commands.ts';
 import { type Delivery, type RegisteredClient, toDeliveryRecord } from './storage/records.ts';
 
 /**
- * Handles the RPC method of 0.2 and 0.3 clients, which send the secret itself. Each share is sealed for its holder
+ * Splits a secret for a 0.2 or 0.3 client, which sends the secret itself. Each share is sealed for its holder
  * immediately, so this node stores nothing that it can decrypt. However, the node does see the secret.
  * @throws DecryptionError, ShareError, DeliveryError
  */
@@ -80,9 +84,9 @@ export const createBackup = async (
   const plaintext = decryptSecret(server, fromBase64(secret));
   const random = (length: number): Uint8Array => world.random.bytes(length);
   const options = { systemKey: world.config.systemKey, now: now(), random };
-  const dealing = await dealSecret(plaintext, threshold, recipients, options).finally(() => plaintext.fill(0));
-  const { backupId, deliveries } = dealing;
-  await tables.write(() => storeSplitSecret(server, dealing, { by: operator, manifest: '' }));
+  const splitSecret = await dealSecret(plaintext, threshold, recipients, options).finally(() => plaintext.fill(0));
+  const { backupId, deliveries } = splitSecret;
+  await tables.write(() => storeSplitSecret(server, splitSecret, { by: operator, manifest: '' }));
   world.log.info('audit', { verb: 'delivery.create', by: operator, about: backupId, did: 'new backup' });
   reportSecretShared(server, backupId, threshold, holderNames);
   return {
@@ -92,7 +96,7 @@ export const createBackup = async (
   };
 };
 
-/** Decrypts the secret. The client seals it for this node because the bus may be unencrypted. */
+/** Decrypts the secret. The client seals it for this node's key-exchange key, because the bus may be unencrypted. */
 const decryptSecret = ({ world }: ServerContext, ciphertext: Uint8Array): Uint8Array => {
   const { facts, identity } = world;
   const publicKey = facts.get(membersFact)?.byName(identity.name)?.kexKey ?? new Uint8Array();
@@ -193,7 +197,7 @@ const sealAndSign = (server: ServerContext, client: RegisteredClient, backupId: 
 
 /**
  * Seals a client's share. A client that missed the reply gets the same bytes again. If the delivery has failed, the
- * request starts a new attempt.
+ * request starts a new attempt. `isNew` is true if the delivery changed its state.
  */
 const prepareShareForClient = (
   server: ServerContext,
@@ -202,6 +206,7 @@ const prepareShareForClient = (
 ): { delivery: Delivery; isNew: boolean } => {
   const storedDelivery = server.records.findDeliveryForClient(client.clientId, backupId);
   if (storedDelivery === undefined) {
+    // The ID may be that of a resharing, whose invitation a holder fetches in the same way as a share.
     const delivery = createReshareInvitation(server, client, backupId);
     if (delivery === undefined) throw unknownDeliveryError(server, client, backupId);
     return { delivery, isNew: false };
@@ -238,23 +243,25 @@ const unknownDeliveryError = (
     : new DeliveryError('BACKUP_UNKNOWN', `there is no backup ${backupId}`);
 };
 
+/** Returns the share encrypted for its holder. If this node can read the share, it also returns the expected proof. */
 const sealForClient = (server: ServerContext, delivery: Delivery, { publicKey }: RegisteredClient) => {
   const { curve, keys, world } = server;
   const presealedShare = readSealedShare(server, delivery, publicKey);
   if (presealedShare !== undefined) return presealedShare;
   const { deliveryId, shareUnderDiskKey } = delivery;
-  const share = keys.decrypt(shareUnderDiskKey ?? new Uint8Array(), deliveryId);
+  const plaintext = keys.decrypt(shareUnderDiskKey ?? new Uint8Array(), deliveryId);
   const sealedAt = server.now();
   const context = toShareContext({ ...delivery, sealedAt });
-  const encryptedShare = sealShare(curve, publicKey, share, context, (length) => world.random.bytes(length));
+  const encryptedShare = sealShare(curve, publicKey, plaintext, context, (length) => world.random.bytes(length));
   // The server cannot compute the confirmation proof after a resharing, because only the holder can decrypt the
   // sub-shares that make up the new share.
-  return { encryptedShare, sealedAt, proof: isSubShareBundle(share) ? null : confirmationProof(share, deliveryId) };
+  const proof = isSubShareBundle(plaintext) ? null : confirmationProof(plaintext, deliveryId);
+  return { encryptedShare, sealedAt, proof };
 };
 
 const signReply = async (server: ServerContext, delivery: Delivery, nonce: string): Promise<ShareReply> => {
   const { keys, world } = server;
-  const { encryptedShare, deliveryId, share } = delivery;
+  const { encryptedShare, deliveryId, share: shareIndex } = delivery;
   const ciphertext = encryptedShare ?? new Uint8Array();
   const context = toShareContext(delivery);
   const { publicKey, untilMs, proof, signAside } = keys.signingKey;
@@ -264,7 +271,7 @@ const signReply = async (server: ServerContext, delivery: Delivery, nonce: strin
     encrypted_share: toBase64(ciphertext),
     signature: toBase64(signature),
     timestamp: context.timestamp,
-    share,
+    share: shareIndex,
     server_key: toBase64(publicKey),
     server_key_until: untilMs,
     server_key_proof: toBase64(proof),
@@ -292,30 +299,9 @@ export const handleConfirmation = async (
   const proof = fromBase64(confirmation.proof ?? '');
   const signedValues = [deliveryId, Uint8Array.of(isReceived ? 1 : 0), proof, reason];
   const client = server.requestVerifier.authenticate('confirm', confirmation, signedValues);
-  const { delivery, isNew } = await server.tables.write(() => {
-    const storedDelivery = requireClientDelivery(server, client, deliveryId);
-    const sealMetadata = readSealMetadata(server.tables, deliveryId);
-    const isEvidenceValid =
-      sealMetadata === undefined && confirmation.evidence !== undefined
-        ? isValidEvidence(server, storedDelivery, confirmation.evidence)
-        : undefined;
-    const isProven =
-      isEvidenceValid ??
-      (sealMetadata === undefined ? isExpectedProof(storedDelivery, proof) : isValidProof(sealMetadata.digest, proof));
-    if (isEvidenceValid === true) runCommand(server.tables, 'evidence.put', storedDelivery.number, server.now());
-    // A repeated confirmation only refreshes the proof. The client lost the first reply, or was asked for a new proof.
-    if (storedDelivery.status === 'CONFIRMED' && isProven) {
-      recordProof(server, storedDelivery);
-      return { delivery: storedDelivery, isNew: false };
-    }
-    if (storedDelivery.status === 'CONFIRMED' && isReceived)
-      throw new DeliveryError('WRONG_STATE', `this share differs from the one that '${client.clientId}' confirmed`);
-    const delivery = transitionDelivery(server, storedDelivery, toConfirmationEvent(isReceived, isProven, reason));
-    if (sealMetadata === undefined && storedDelivery.proof === null && isProven)
-      server.records.setProof(storedDelivery, proof);
-    return { delivery, isNew: true };
-  });
+  const { delivery, isNew } = await server.tables.write(() => applyConfirmation(server, client, confirmation, proof));
   if (isNew) reportDelivery(server, delivery);
+  // A share without a stored proof may come from a resharing, which ends once all new holders have confirmed.
   if (isNew && delivery.proof === null) await advanceReshares(server);
   if (delivery.status === 'CONFIRMED') return { confirmed: true, message: isNew ? 'confirmed' : 'confirmed before' };
   if (isReceived)
@@ -323,14 +309,56 @@ export const handleConfirmation = async (
   return { confirmed: false, message: 'the delivery has failed; request the share again' };
 };
 
-/** Verifies a holder's cryptographic proof that it knows the share that it received in a resharing. */
+/** Stores the outcome of a confirmation. `isNew` is true if the delivery changed its state. */
+const applyConfirmation = (
+  server: ServerContext,
+  client: RegisteredClient,
+  { delivery_id: deliveryId, received_successfully: isReceived, reason = '', evidence }: Confirmation,
+  proof: Uint8Array,
+): { delivery: Delivery; isNew: boolean } => {
+  const storedDelivery = requireClientDelivery(server, client, deliveryId);
+  const sealMetadata = readSealMetadata(server.tables, deliveryId);
+  const isProven = verifyPossession(server, storedDelivery, sealMetadata, { proof, evidence });
+  // A repeated confirmation only refreshes the proof. The client lost the first reply, or was asked for a new proof.
+  if (storedDelivery.status === 'CONFIRMED' && isProven) {
+    recordProof(server, storedDelivery);
+    return { delivery: storedDelivery, isNew: false };
+  }
+  if (storedDelivery.status === 'CONFIRMED' && isReceived)
+    throw new DeliveryError('WRONG_STATE', `this share differs from the one that '${client.clientId}' confirmed`);
+  const delivery = transitionDelivery(server, storedDelivery, toConfirmationEvent(isReceived, isProven, reason));
+  if (sealMetadata === undefined && storedDelivery.proof === null && isProven)
+    server.records.setProof(storedDelivery, proof);
+  return { delivery, isNew: true };
+};
+
+/**
+ * Checks that the holder has the share. For a share that was stored sealed, the proof is checked against the digest in
+ * `sealMetadata`. The holder of a reshared share sends `evidence` instead, a proof that it knows the share's value.
+ * Valid evidence is recorded.
+ */
+const verifyPossession = (
+  server: ServerContext,
+  delivery: Delivery,
+  sealMetadata: SealMetadata | undefined,
+  { proof, evidence }: { readonly proof: Uint8Array; readonly evidence: string | undefined },
+): boolean => {
+  if (sealMetadata !== undefined) return isValidProof(sealMetadata.digest, proof);
+  if (evidence === undefined) return isExpectedProof(delivery, proof);
+  const isValid = isValidEvidence(server, delivery, evidence);
+  if (isValid) runCommand(server.tables, 'evidence.put', delivery.number, server.now());
+  return isValid;
+};
+
+/** Verifies the evidence against the secret's public commitments, from which each share's public value follows. */
 const isValidEvidence = (
   { tables }: ServerContext,
-  { backupId, deliveryId, share }: Delivery,
+  { backupId, deliveryId, share: shareIndex }: Delivery,
   evidence: string,
 ): boolean => {
-  const points = readResharableSecret(tables, backupId)?.points;
-  return points !== undefined && verifyShareEvidence(commitmentAt(points, share), deliveryId, fromBase64(evidence));
+  const commitments = readResharableSecret(tables, backupId)?.points;
+  if (commitments === undefined) return false;
+  return verifyShareEvidence(commitmentAt(commitments, shareIndex), deliveryId, fromBase64(evidence));
 };
 
 /**

@@ -1,4 +1,4 @@
-/** Authenticates the signed requests of clients, rejects replays and enforces their rate limit. */
+/** Authenticates the signed requests of share holders (clients), rejects replays and enforces their rate limit. */
 import { fromBase64 } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import type { Curve } from '../../protocol/delivery/curve.ts';

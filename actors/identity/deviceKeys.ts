@@ -1,7 +1,8 @@
 /**
- * Key derivation on a device. Its home validator (the leader) derives the keys and sends the inputs. The device derives
- * the same keys and compares them. If both have measured their radio channel, they first agree on bits from it
- * (docs/hardware.md).
+ * Obtains a device's keys for an epoch, on the device. Its home validator (the leader) derives the keys from the link
+ * secret, a long-term secret of the two, and sends the other inputs. The device derives the same keys and compares
+ * them. If both have measured their radio channel, they first agree on channel bits from that measurement, which also
+ * go into the keys (docs/hardware.md). A pseudonym is the device's identifier for one set of keys.
  *
  * A device has different keys, and a different pseudonym, with each validator. Cluster-wide keys would need a secret
  * that all validators share, so one stolen validator would compromise every link. As it is, a stolen validator exposes
@@ -177,6 +178,10 @@ const buildAgreementInput = (
   };
 };
 
+/**
+ * Runs the two requests of a key agreement. `keys.agree` settles which measurement windows and subcarriers both ends
+ * use. `keys.confirm` sends the error-correction data (`sketch`) with which the validator reconstructs the same bits.
+ */
 const runAgreement = async (
   world: NodeActorWorld,
   homeValidator: Member,

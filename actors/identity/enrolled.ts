@@ -1,7 +1,7 @@
 /**
- * Storage of the devices enrolled with a validator (the fleet). Each record has the link secret, the public key it was
- * derived from, and the enrolment time. Other validators compute their own secrets from the public key
- * (`sharedFleet.ts`).
+ * Stores a validator's fleet: the enrolled devices, which can get keys without being cluster members. Each record has
+ * the device's key-exchange public key (`kexKey`), the link secret that this validator computed from it, and the
+ * enrolment time. Other validators compute their own secrets from the public key (`sharedFleet.ts`).
  *
  * Stored format: the entries `fleet.<shard>` and `fleetKeys.<shard>` hold the records of up to 1,024 devices. The first
  * entry holds each MAC and link secret. The second is `{of, keys}`, with each enrolment time and public key, where `of`
@@ -41,6 +41,7 @@ const secretsPrefix = 'fleet.';
 const keysPrefix = 'fleetKeys.';
 
 interface Fleet {
+  /** The records of MAC address and link secret, as one byte array per store entry. */
   readonly shards: Uint8Array[];
   /** Enrolment times and public keys, at the same positions as in `shards`. */
   readonly keys: Uint8Array[];

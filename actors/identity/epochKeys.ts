@@ -1,8 +1,10 @@
 /**
- * The keys that a validator has derived for one epoch, as the fixed-size binary records that `keyring.ts` stores.
+ * The device keys that a validator has derived for one epoch, as fixed-size binary records that can be looked up by a
+ * device's MAC address or pseudonym.
  *
- * Records are grouped into shards, each of which is one store entry. A slot is a record's index across all shards. Seeded
- * keys (`seededKeys.ts`) can be derived again, so their records are never stored, and have negative slots.
+ * Records are grouped into shards, each of which is one store entry. A slot is a record's index across all shards.
+ * Seeded keys can be derived again from the epoch's stored random seed (`seededKeys.ts`), so their records are never
+ * stored. They have negative slots (`~index`).
  */
 import { concatBytes, u32Bytes } from '../../protocol/bytes.ts';
 import type { FeatureKeys } from '../../protocol/identity/featureKeys.ts';
@@ -20,8 +22,9 @@ export interface KeyMaterial extends Pick<FeatureKeys, 'featureKey' | 'sessionKe
   readonly counter: number;
   /** The 12-byte identifier that stands in for the device's MAC while these keys are valid. */
   readonly pseudonym: Uint8Array;
+  /** The source of the channel bits in the keys: the radio (`sampler`), an application (`request`) or none (`test`). */
   readonly channel: ChannelName;
-  /** The 32-byte digest of the feature configuration that was current. */
+  /** The 32-byte digest of the radio measurement settings (feature configuration) that were current. */
   readonly planDigest: Uint8Array;
 }
 
@@ -168,6 +171,7 @@ export class EpochKeys {
     if (slot !== undefined) this.#slotsInUse.add(slot);
   }
 
+  /** Whether a device has keys that were not erased. */
   has(mac: string): boolean {
     return (this.#record(this.#slotsByMac.get(mac))?.[offsets.channel] ?? 0) !== 0;
   }
@@ -244,7 +248,7 @@ export class EpochKeys {
     this.#slotsByPseudonym.set(toHexFast(keys.pseudonym), slot);
   }
 
-  /** Erases the keys but keeps their counters, so that no counter is reused. The seed has that of seeded keys. */
+  /** Erases the keys but keeps their counters, so that none is reused. For seeded keys, the seed holds the counter. */
   erase(): void {
     for (const [mac, slot] of this.#slotsByMac) if (slot < 0) this.#slotsByMac.delete(mac);
     for (const { bytes } of this.#seededShards) bytes.fill(0);

@@ -1,6 +1,7 @@
 /**
  * The devices for which a validator derives keys: those in the membership, and those enrolled with the validator (the
- * fleet). Each link secret is cached, because computing it takes longer than deriving all keys of an epoch.
+ * fleet). A link secret is the long-term secret that two nodes compute from their key-exchange keys (`kexKey`). Each
+ * one is cached, because computing it takes longer than deriving all keys of an epoch.
  */
 import { fromHex, toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';

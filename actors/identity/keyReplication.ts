@@ -1,6 +1,7 @@
 /**
- * Copies the keys that are in use to the other validators, in batches with one HPKE seal per validator. Replication is
- * best-effort, because a validator that misses a batch fetches the keys when it first needs them.
+ * Copies the device keys that applications are using to the other validators. Each batch is encrypted once per
+ * validator (HPKE), for its key-exchange key (`kexKey`). Replication is best-effort, because a validator that misses a
+ * batch fetches the keys when it first needs them.
  */
 import { askVerb } from '../../bus/askVerb.ts';
 import { fromBase64, toBase64, toHex } from '../../protocol/bytes.ts';
@@ -18,7 +19,7 @@ import { findDeviceKey } from './fleet.ts';
 import { type KeyMaterial, keyring, ownRecipient } from './keyring.ts';
 import { announceKeysTo, optionalRequestTimeoutMs } from './peerKeys.ts';
 
-/** The errors of a validator, or of a NATS server's permissions, up to version 0.6. */
+/** The errors with which a validator, or a NATS server's permissions, reject batches up to version 0.6. */
 const unsupportedCodes: ReadonlySet<string> = new Set(['UNKNOWN_VERB', 'BUS_DENIED']);
 /** After such an error, keys are announced one by one for this long, because a server logs every denied request. */
 const unsupportedRetryMs = 600_000;
@@ -55,6 +56,7 @@ export const describeKeys = (world: NodeActorWorld, keys: KeyMaterial): KeyDescr
   };
 };
 
+/** Sends a batch to one validator. If that validator does not support batches, the keys are announced one by one. */
 const sendTo = async (
   world: NodeActorWorld,
   { kexKey, name }: Member,

@@ -1,7 +1,10 @@
 /**
- * A validator's handlers for the `keys.*` requests. Keys are persisted before they are sent, and are encrypted for the
- * member that requested them. `keyUse.ts` decides when keys may be replaced, and `peerKeys.ts` gets them from other
- * validators.
+ * A validator's handlers for the `keys.*` requests, with which nodes get a device's keys for an epoch and operators
+ * enrol devices. Keys are persisted before they are sent, and are encrypted for the member that requested them.
+ *
+ * A pseudonym is a device's identifier for one set of keys. Channel bits come from a radio measurement and are mixed
+ * into the keys, and the `test` channel means that there was no measurement. A request with `prefetch` comes from the
+ * device's node rather than an application, so the keys do not count as in use and may still be replaced.
  */
 import type { BusRequest } from '../../bus/bus.ts';
 import type { keyRotationMachine } from '../../machines/keyRotation.ts';
@@ -118,7 +121,7 @@ const isAwaitingCommit = (world: NodeActorWorld, { deviceMac, epoch }: KeyReques
   return nodeKeyring.findDerivedKeys(epoch, deviceMac) !== undefined && !nodeKeyring.isStored(epoch, deviceMac);
 };
 
-/** Returns the current keys that this validator has derived for a device. */
+/** Returns the current keys that this validator has derived for a device, after making sure that they are stored. */
 const requireOwnKeys = (world: NodeActorWorld, { deviceMac, epoch }: KeyRequest): KeyMaterial => {
   const keys = keyring.of(world).findDerivedKeys(epoch, deviceMac);
   if (keys === undefined) {

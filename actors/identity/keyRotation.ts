@@ -1,6 +1,7 @@
 /**
- * Effects of `machines/keyRotation.ts`. A validator derives the keys of its devices and serves requests for them. A
- * device derives its own keys with its home validator.
+ * The `keyRotation` actor (effects of `machines/keyRotation.ts`), which derives new keys in every epoch and deletes
+ * expired ones. A validator derives the keys of its devices and serves requests for them. A device derives its own keys
+ * with its home validator (`home`), which is the leader.
  */
 import { keyRotationMachine } from '../../machines/keyRotation.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
@@ -31,9 +32,9 @@ const logSuppressionMs = 60_000;
 /** Maps clock updates to events. Only a change of epoch, leader or synchronisation matters, not a clock correction. */
 const createClockEventMapper = ({ facts, identity }: NodeActorWorld) => {
   let lastFingerprint = '';
-  return ({ epoch, head, synchronized }: ClockFact) => {
-    const home = identity.role === 'validator' ? null : head;
-    const knowsTime = synchronized || (head !== null && facts.get(isResyncForcedFact) !== true);
+  return ({ epoch, head: leader, synchronized }: ClockFact) => {
+    const home = identity.role === 'validator' ? null : leader;
+    const knowsTime = synchronized || (leader !== null && facts.get(isResyncForcedFact) !== true);
     const fingerprint = `${epoch} ${home} ${synchronized}`;
     if (fingerprint === lastFingerprint) return undefined;
     lastFingerprint = fingerprint;

@@ -4,6 +4,8 @@
  * binary records. Memory holds them for up to 100,000 devices over two or three epochs, and objects would take ten
  * times the space.
  *
+ * Keys are looked up by the device's MAC address, or by their pseudonym, the device's identifier for one set of keys.
+ *
  * Stored format: the entries `keys.<slot>.<shard>` hold the records of one epoch. Version 0.1 used the slot `epoch %
  * 3`; later versions use any free slot. A device has several records if its keys were replaced, and the one with the
  * highest counter is current. Most keys of enrolled devices have no record, and are restored from the epoch's seed when
@@ -120,6 +122,7 @@ export class Keyring {
       if (this.#deriveSeeded(epoch, mac)) this.keysForEpoch(epoch).markInUse(mac);
   }
 
+  /** Derives a device's keys from the epoch's seed, unless it has had other keys. Returns whether it did. */
   #deriveSeeded(epoch: number, mac: string): boolean {
     const seed = this.#seeds.get(epoch);
     const epochKeys = this.keysForEpoch(epoch);
@@ -349,6 +352,7 @@ export const loadKeyring = (world: LoadingWorld & SeedingWorld): Keyring => {
 
 type RecipientWorld = Pick<NodeActorWorld, 'facts' | 'identity'>;
 
+/** Returns this node's key-exchange key, in the form that decrypts data that was sealed (encrypted) for it. */
 export const ownRecipient = ({ facts, identity }: RecipientWorld): SealRecipient => ({
   publicKey: facts.get(membersFact)?.byName(identity.name)?.kexKey ?? new Uint8Array(),
   agree: (key) => identity.agree(key),

@@ -1,9 +1,10 @@
 /**
- * Ends the keys of devices that are no longer trusted (actors/membership/enforcement.ts).
+ * Locks out devices that were removed or given a new key, by revoking their admission tokens and erasing their keys.
  *
- * A token names only a pseudonym, so a validator bans every pseudonym of the device that it knows before it erases the
- * keys. Gossip spreads the bans, like any other revocation, to the other validators and to offline verifiers. Each
- * validator does this when it learns of the change, so together they cover every pseudonym.
+ * A token (`mat`) names only a pseudonym, the device's identifier for one set of keys. A validator therefore bans every
+ * pseudonym of the device that it knows before it erases the keys. Gossip spreads the bans, like any other revocation,
+ * to the other validators and to offline verifiers. Each validator does this when it learns of the change, so together
+ * they cover every pseudonym.
  */
 import type { EventBus } from '../../bus/publishEvent.ts';
 import { fromHex, toHex } from '../../protocol/bytes.ts';

@@ -1,7 +1,11 @@
 /**
- * The exchange of device keys between validators. A request to `any` gets the leader's keys, so that the reply does not
- * depend on which validator received it. Every validator caches the keys that are in use, so that they outlive the
- * validator that derived them.
+ * Fetches a device's keys from other validators, and announces new keys to them. A device would derive different keys
+ * with each validator, and normally has those of the leader (`head`). A request that is addressed to `any` validator
+ * therefore gets the leader's keys, from a cache while the leader is unreachable. A validator falls back to its own
+ * keys only if it has no usable ones from the leader.
+ *
+ * Every validator caches the keys that are in use, so that they outlive the validator that derived them. A pseudonym is
+ * the device's identifier for one set of keys.
  */
 
 import { askVerb } from '../../bus/askVerb.ts';

@@ -1,7 +1,10 @@
 /**
- * An enrolled device's first keys of an epoch follow from its link secret and one random *seed* for the whole fleet. A
- * validator derives them on request and stores only the seed, so a silent device costs nothing, and an active one costs
- * no write. The seed is stored before the first reply that depends on it, so the keys are the same after a power cut.
+ * Derives the keys of enrolled devices (the fleet), which are not cluster members, without storing them per device.
+ *
+ * Such a device's first keys of an epoch follow from its long-term link secret and one random *seed* for the whole
+ * fleet. A validator derives them on request and stores only the seed, so a silent device costs nothing, and an active
+ * one costs no write. The seed is stored before the first reply that depends on it, so the keys are the same after a
+ * power cut.
  *
  * Stored format: the entry `keySeeds` lists the `EpochSeed` of each retained epoch. Versions up to 0.6 ignore it.
  */
@@ -35,7 +38,8 @@ export type EpochSeed = z.infer<typeof seedsSchema>[number];
 export type SeedingWorld = Pick<NodeActorWorld, 'deriveKeys' | 'facts' | 'identity' | 'memory' | 'store'>;
 
 /**
- * Derives keys between this validator and a device, by default from the test channel.
+ * Derives keys between this validator and a device. Without measured radio bits (`features`), it uses the public bits
+ * of the test channel.
  * @throws KeyEngineError
  */
 export const deriveKeyMaterial = (

@@ -1,5 +1,6 @@
 /**
- * Replicates the fleet, the list of enrolled devices, between validators (anti-entropy).
+ * Replicates the fleet, the list of enrolled devices, between validators (anti-entropy). Only each device's
+ * key-exchange public key (`kexKey`) is copied. Every validator computes its own link secret from that key.
  *
  * Each validator compares its fleet with the others' after connecting and then periodically, and copies the devices it
  * lacks. This covers a replaced disk, a new validator, and enrolments made while it was down. Until the first

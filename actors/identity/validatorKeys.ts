@@ -1,4 +1,8 @@
-/** Key derivation on a validator: for all member devices when an epoch begins, and for a single device on request. */
+/**
+ * Derives device keys on a validator: for all member devices when an epoch begins, and for a single device on request.
+ * Enrolled devices, which are not members, usually get seeded keys, which follow from one stored seed per epoch.
+ * Channel bits (`features`) come from a radio measurement and are mixed into the keys.
+ */
 import { toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { deriveFeatureKeys, type MeasuredBits, parseFeatureBits } from '../../protocol/identity/featureKeys.ts';
@@ -49,7 +53,10 @@ export const rotateKeys = async (world: NodeActorWorld, epoch: number, signal: A
   return countDevices(world);
 };
 
-/** @throws NotConfiguredError */
+/**
+ * Returns the digest of the current radio measurement settings, which is an input of every derivation.
+ * @throws NotConfiguredError
+ */
 const requirePlanDigest = ({ facts }: Pick<NodeActorWorld, 'facts'>): Uint8Array => {
   const config = facts.get(configFact);
   if (!config) throw new NotConfiguredError();

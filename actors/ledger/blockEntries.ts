@@ -1,8 +1,10 @@
 /**
- * The on-disk layout of blocks. Consecutive blocks share a store entry, because each entry costs a page of the file.
- * Large ranges are written to the bulk file next to the store, and their entries point into it.
+ * Writes and reads the ledger's blocks as entries of a key-value store. Consecutive blocks (a segment) share an entry,
+ * because each entry costs a page of the file. Large ranges are written to the bulk file next to the store, and their
+ * entries point into it.
  *
- * The format is described at the top of `blockStore.ts`.
+ * The entry `<prefix>.blocks.<first height>` holds a segment or a `BulkLocation`, and `<prefix>.bulk` holds the used
+ * length of the bulk file.
  */
 import { blockHeaderBytes } from '../../protocol/ledger/block.ts';
 import { crcOf } from '../../storage/entries.ts';

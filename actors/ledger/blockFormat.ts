@@ -26,7 +26,8 @@ const describeValue = (value: unknown): string => {
 };
 
 /**
- * Parses blocks that must be consecutive, starting at a height.
+ * Parses blocks that must be consecutive, starting at a height, into Isochron's headers. `payloadRoot` holds the
+ * chain's own block hash, and the consensus fields are placeholders.
  * @throws PeerFaultError
  */
 export const parseConsecutiveBlocks = (

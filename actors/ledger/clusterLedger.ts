@@ -1,5 +1,7 @@
 /**
- * Connects consensus and sync to a validator's membership, leader, bus and store.
+ * Assembles a validator's copy of the cluster's ledger, a blockchain of its leaders, memberships and revocations. It
+ * connects consensus (proposing and voting) and sync (fetching missed blocks) to the node's membership, leader, bus and
+ * store. A view is a numbered attempt to decide a block, and each election term has a fixed range of views.
  *
  * The origin is the cluster's first membership. Its validators are the first validator set, from which all later sets
  * and blocks are verified.
@@ -193,6 +195,7 @@ export class ClusterLedger {
     return facts.get(membersFact)?.byName(identity.name)?.peerKey ?? new Uint8Array();
   }
 
+  /** Returns every validator of the membership, with its index in the set and a function that sends it a request. */
   #electors(set: ValidatorSet): readonly Elector[] {
     const { facts, identity, bus } = this.#world;
     const ask = async (name: string, request: RoundRequest): Promise<RoundReply> => {

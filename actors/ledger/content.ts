@@ -1,7 +1,7 @@
 /**
- * The contents of the cluster's own ledger: which leader took over in which epoch, the feature configuration, the
- * membership and the revoked tokens. The leader writes a block only if one of them has changed, and at most one per
- * epoch.
+ * Drafts and validates the blocks of the cluster's own ledger. A block is a set of changes to a key-value state, which
+ * records the leader (`head`), the radio settings (`config`), the membership and the revoked admission tokens
+ * (`revoked.<token ID>`). The leader writes a block only if one of them has changed, and at most one per epoch.
  */
 import { z } from 'zod';
 import { fromUtf8, toHex, utf8 } from '../../protocol/bytes.ts';

@@ -176,7 +176,8 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
 
   /** Returns how many blocks to request at once. Block sizes are not known in advance, so a reply may contain fewer. */
   blocksPerReply(_from: number, countMax: number): number {
-    return Math.ceil(countMax * this.#context.downloads.share);
+    const { share: requestSizeFactor } = this.#context.downloads;
+    return Math.ceil(countMax * requestSizeFactor);
   }
 
   createRequest({ from, to }: BlockRange, { mustBeFinal = false } = {}): FetchRequest<ReceivedBlocks> {

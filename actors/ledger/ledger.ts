@@ -1,4 +1,7 @@
-/** Effects of `machines/ledger.ts`, the `ledger.*` RPC methods, and the supervision tree of a validator's ledger. */
+/**
+ * The `ledger` actor (effects of `machines/ledger.ts`), with which validators agree on a blockchain of the cluster's
+ * changes. This file also has the `ledger.*` RPC methods, and the supervision tree that adds the sync actors.
+ */
 import { ledgerMachine } from '../../machines/ledger.ts';
 import { fromUtf8, toHex } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
@@ -109,8 +112,8 @@ const summarizeBlock = (
 };
 
 /**
- * Asks the election to claim a term above `term`, which gives this leader a new range of views. A healthy leader would
- * otherwise keep its term indefinitely, and could never propose again.
+ * Asks the election to claim a term above `term`, which gives this leader a new range of views (numbered voting
+ * attempts). A healthy leader would otherwise keep its term indefinitely, and could never propose again.
  */
 const requestTermAbove = (world: NodeActorWorld, term: number): void => {
   if (canClaimNextTerm(world, term)) world.actor('election').send({ type: 'term.seen', term });

@@ -47,7 +47,7 @@ export class LossGuard {
     };
   }
 
-  /** Call it after the blocks up to this height are on disk. */
+  /** Records the height of the last committed block. Call it after the blocks up to that height are on disk. */
   noteCommitted(height: number): void {
     if (height <= this.#recordedHeight) return;
     this.#record?.write(height);

@@ -1,4 +1,7 @@
-/** Persists that a validator's ledger is stopped or halted, because only `ledger start` may end either state. */
+/**
+ * Persists that a validator's ledger was stopped by an operator, or has halted on conflicting blocks. Only
+ * `ledger start` may end either state, so a restart must not.
+ */
 import type { SyncPause } from '../../machines/sync.ts';
 import { memo } from '../../runtime/world/memory.ts';
 import { tryStore } from '../tryStore.ts';

@@ -1,4 +1,7 @@
-/** The administrator's side of a ledger recovery, which `isochron ledger recover` and the simulator share. */
+/**
+ * Decides an administrator's next step in a ledger recovery, which lets the current validators continue a ledger whose
+ * validator set has lost its quorum. `isochron ledger recover` and the simulator both use it.
+ */
 
 import { askVerb } from '../../bus/askVerb.ts';
 import type { Bus } from '../../bus/bus.ts';

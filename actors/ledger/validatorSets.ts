@@ -1,6 +1,7 @@
 /**
- * The validator sets of a chain. The validators may change with any block, and each change is proved by the previous
- * set.
+ * Verifies and stores the numbered validator sets of a blockchain, which say whose votes make a block final. The
+ * validators may change with any block, and each change is proved by the previous set. In a recovery, an administrator
+ * authorises other voters to replace a set that has lost its quorum.
  */
 import { equalBytes } from '../../protocol/crypto.ts';
 import { type BlockHeader, blockHash } from '../../protocol/ledger/block.ts';

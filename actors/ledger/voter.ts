@@ -1,4 +1,11 @@
-/** The voting rules of HotStuff-2. `rounds.ts` describes the protocol and explains why it is safe. */
+/**
+ * A validator's side of ledger consensus (HotStuff-2): it decides whether to vote for the leader's block.
+ *
+ * A view is a numbered attempt to decide a block, and a certificate is a quorum of votes from one view. In each view,
+ * the leader asks for the validator's `lock`, then for a `prepare` vote on a block, and then for a `commit` vote on
+ * the prepare certificate, which locks the validator on that block. Finally it announces the block as `decided`. A
+ * block that is proposed again comes with its earlier certificate (`justify`). `rounds.ts` explains why this is safe.
+ */
 import { equalBytes } from '../../protocol/crypto.ts';
 import { type Block, type BlockHeader, blockHash, decodeBlock, headerAt } from '../../protocol/ledger/block.ts';
 import {
@@ -117,6 +124,7 @@ export class Voter {
     return { height: this.#options.blocks.height, refused: reason };
   }
 
+  /** Promises not to vote in any earlier view, and reports the current lock. */
   #promiseView(from: string, view: number): RoundReply {
     if (!this.#options.isLeader(from, view)) return this.#reject('not_the_head');
     if (view <= Math.max(this.#votingState.view, this.#votingState.voted)) return this.#reject('old_view');

@@ -1,6 +1,6 @@
 /**
- * The current membership snapshot of this node. A newer snapshot is persisted before anything acts on it, so that a
- * crash cannot bring back an older one.
+ * Loads, verifies and stores this node's membership snapshot: one version of the signed list of the cluster's nodes.
+ * A newer snapshot is persisted before anything acts on it, so that a crash cannot bring back an older one.
  *
  * Stored format: the entry `membership.snapshot` holds the signed envelope, which version 0.1 did not store. If it is
  * missing or older than `membership.json`, that file is used. Version 0.1 ignores the fields `revoked`, `rank_max`,

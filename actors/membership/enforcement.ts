@@ -1,7 +1,7 @@
 /**
- * The home of one rule: once a node knows that a member is revoked, it accepts nothing that derives from that member's
- * keys. Signed messages and connections are checked against the current membership anyway. This file ends what would
- * otherwise outlive a membership change.
+ * Enforces one rule: once a node knows that a member is revoked, it accepts nothing that derives from that member's
+ * keys. Signed messages and connections are checked against the current membership anyway. This file invalidates the
+ * keys and admission tokens that would otherwise outlive a membership change.
  *
  * - A device that left or has a new key loses its epoch keys, pseudonyms and tokens (actors/identity/lockOut.ts).
  * - A revoked validator has copies of all device keys that are in use, so every node erases its device keys and derives
@@ -34,6 +34,7 @@ const storeKey = 'membership.trusted';
 
 type EnforcementWorld = LockOutWorld & { readonly facts: FactBoard };
 
+/** The member keys for which the rule was last applied, and whether that record is on disk. */
 const enforced = memo(storeKey, ({ store }: Pick<LockOutWorld, 'store'>) => ({
   keys: store.get(storeKey) as TrustedKeys | undefined,
   isStored: true,

@@ -1,4 +1,7 @@
-/** The ping side of the presence actor's failure detector. `presence.ts` sends and receives the heartbeats. */
+/**
+ * Pings the other members to detect those that are down or hung, and those whose name two machines are using. It is one
+ * half of the `presence` actor's failure detector. `presence.ts` has the other half, the heartbeats.
+ */
 import { askVerb } from '../../bus/askVerb.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { duplicateMachinesMax } from '../../protocol/membership/verbs.ts';

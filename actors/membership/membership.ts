@@ -1,11 +1,14 @@
 /**
- * Effects of `machines/membership.ts`. The actor publishes the members as a fact and serves the `membership.*`
- * requests. Snapshots spread by gossip: a node that adopts a new one offers it to a few others, which fetch it and do
- * the same. Every node also compares its snapshot with some validators periodically, to catch up after downtime.
+ * The `membership` actor (effects of `machines/membership.ts`). It keeps this node's snapshot, the signed list of the
+ * cluster's members, up to date. It publishes the members to the other actors and serves the `membership.*` requests.
+ *
+ * Snapshots spread by gossip: a node that adopts a new one offers it to a few others, which fetch it and do the same.
+ * Every node also compares its snapshot with some validators periodically, to catch up after downtime. `host` is the
+ * process that runs local nodes and servers, and is offered every snapshot too.
  *
  * A removed member loses the following:
- * - Its NATS credentials. The servers reload without them: those of `up` (cluster/host/servers/clusterServers.ts), those next
- * to other validators (cluster/host/servers/ownServer.ts), and one run manually with `nats.conf`
+ * - Its NATS credentials. The servers reload without them: those of `up` (cluster/host/servers/clusterServers.ts),
+ * those next to other validators (cluster/host/servers/ownServer.ts), and one run manually with `nats.conf`
  * (cluster/status/singleServer.ts).
  * - The routes between servers, if it was a validator. The others get a new route secret with the membership, or from
  * `mat redeal` if JetStream still needs its server (cli/commands/membership/membershipChange.ts). That server is then
@@ -152,6 +155,7 @@ const syncWithMembers = (world: NodeActorWorld, signal: AbortSignal): void => {
   const { bus, clock } = world;
   let nextComparisonMs = 0;
   const compareIfDue = (): void => {
+    // A reason means that another machine has just taken this node's name, and null that this machine has resumed.
     const reason = takeStopReasonChange(world);
     if (reason === null) world.self.send({ type: 'operator.verify' });
     else if (reason !== undefined) world.self.send({ type: 'name.taken', reason });

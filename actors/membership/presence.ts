@@ -92,6 +92,7 @@ const presenceEffects = (world: NodeActorWorld): EffectsOf<typeof presenceMachin
   };
 };
 
+/** Sets the gauge that lists the machines that are running under the same node name. */
 const reportDuplicates = (world: NodeActorWorld): void => {
   const series = duplicateDetector
     .of(world)
@@ -142,6 +143,7 @@ export const presence = defineNodeActor({
     'presence.ping': async (_, { from, payload }) => {
       resolveDuplicate(world, from, payload.machines ?? []);
       const machine = describeLocalMachine(world);
+      // With `back`, the caller asks to be pinged in return, to find out whether it is reachable.
       const isCallerReachable = payload.back === true ? await isReachable(world, from) : undefined;
       return {
         lateMs: peerTable.of(world).lateMs,

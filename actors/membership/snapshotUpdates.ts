@@ -1,6 +1,6 @@
 /**
- * Receives membership updates on a node or on `host`. Either an administrator pushes a snapshot, or a node offers one
- * and it is fetched from that node.
+ * Receives new snapshots, the signed versions of the member list, on a node or in the host process. Either an
+ * administrator pushes a snapshot, or a node offers one and it is fetched from that node.
  */
 
 import { askVerb, type RequestSender } from '../../bus/askVerb.ts';

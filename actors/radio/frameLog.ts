@@ -1,5 +1,6 @@
 /**
- * The frames of the last few seconds, with the times at which the radio received them.
+ * Buffers the last few seconds of radio frames, with the times at which the radio received them, so that the frames of
+ * a measurement window can be picked out afterwards.
  *
  * Radios deliver frames late and in bursts, so two ends that went by arrival time would average different moments. The
  * source's own clock is therefore mapped to this node's monotonic clock by the smallest recent delay, as in NTP's clock

@@ -1,7 +1,8 @@
 /**
- * The channel bits of each link, which are combined with the link secret to derive keys. Measured bits need a radio and
- * a key agreement between both ends (docs/hardware.md). Nodes without a radio use the test channel, and every reply
- * states which channel was used.
+ * Turns radio measurements into channel bits: secret bits that both ends of a link combine with their long-term link
+ * secret to derive keys. This file holds each link's measurements and the validator's side of the key agreement on
+ * those bits (docs/hardware.md). Nodes without a radio use the public bits of the test channel, and every reply states
+ * which channel was used.
  *
  * A link is a pair of a device and a validator. A window is one period of channel measurement, and is spent once an
  * agreement has used it.

@@ -1,6 +1,8 @@
 /**
- * Effects of `machines/sampler.ts`, using the radio in the node's configuration (docs/hardware.md). Processing frames
- * is CPU-intensive, so a node runs this actor in its own thread.
+ * The `sampler` actor (effects of `machines/sampler.ts`), which measures the radio channel to this node's peers, so
+ * that keys can be derived from it (docs/hardware.md). The leader's pilot plan says when nodes transmit reference
+ * frames (pilots) and in which windows they measure them. Processing frames is CPU-intensive, so a node runs this actor
+ * in its own thread.
  */
 import type { BusRequest } from '../../bus/bus.ts';
 import { amplitudesOf } from '../../hardware/csi/amplitudes.ts';

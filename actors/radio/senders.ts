@@ -1,4 +1,8 @@
-/** Decides which node has sent a frame, and explains a window in which none came from a peer. */
+/**
+ * Decides which node has sent a radio frame, and explains a measurement window in which no frame came from a peer. A
+ * frame identifies its sender by a MAC address or, in raw samples (`iq`), by the signature in its pilot, which is the
+ * reference signal that the cluster's nodes transmit.
+ */
 import { isOwnPilot } from '../../hardware/iq/iqCsi.ts';
 import { findSigner, isSigned, pilotSignature } from '../../hardware/iq/signature.ts';
 import type { CsiFrame } from '../../hardware/ports.ts';

@@ -13,7 +13,7 @@ interface SimulatedPeer {
   readonly isDevice: boolean;
 }
 
-/** Pilots that all nodes send at the same times. */
+/** The reference frames from which a channel is measured. All simulated nodes send them at the same times. */
 export interface Pilots {
   /** The cluster time of each pilot, in ms since genesis. */
   readonly timesMs: readonly number[];

@@ -1,6 +1,8 @@
 /**
- * Writes a node's pilots to `hardware.sink` in its turns of the pilot plan. It transmits in every round rather than
- * only in measurement windows, so that the unknown delay of a transmitter cannot move the pilots out of a window.
+ * Transmits a node's pilots, the reference frames from which its peers measure the radio channel. It writes them to the
+ * sink, the transmitter's byte stream (`hardware.sink`), at the times that the leader's pilot plan gives this node. It
+ * transmits all the time rather than only in measurement windows, so that the unknown delay of a transmitter cannot
+ * move the pilots out of a window.
  *
  * A full-duplex radio gets a continuous stream with silence between the pilots, so the radio's sample clock spaces
  * them. A half-duplex radio gets only the pilots, each at its time, and receives while it has nothing to transmit.

@@ -1,6 +1,7 @@
 /**
- * Shares the pilot times of the plan among the members (TDMA). A *round* is the smallest number of frames that has a
- * pilot slot for every member, and each member transmits once per round.
+ * Decides when each member transmits its pilot, the radio signal from which its peers measure the channel (TDMA). The
+ * leader's pilot plan divides time into frames with a few pilot slots each. A *round* is the smallest number of frames
+ * that has a slot for every member, and each member transmits once per round.
  *
  * The order is shuffled in every round, in the same way on all nodes. Transmitters delay their samples by unknown
  * amounts, so with a fixed order, two pilots that overlap once would overlap in every round.

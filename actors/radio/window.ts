@@ -1,4 +1,8 @@
-/** Pure functions for one measurement window: its schedule, the frames received in it, and the channel estimate. */
+/**
+ * Pure functions for one measurement window, the interval in which all nodes measure their radio channels: its
+ * schedule, the frames received in it, and the channel estimate. A frame's `csi` is its complex gain at each subcarrier
+ * (tone), and a pilot is a reference frame that a node transmits to be measured.
+ */
 import { type Amplitudes, amplitudesOf, frameShapeKey } from '../../hardware/csi/amplitudes.ts';
 import { isSigned } from '../../hardware/iq/signature.ts';
 import type { CsiFrame } from '../../hardware/ports.ts';
@@ -201,6 +205,7 @@ export const estimateChannel = (
   };
 };
 
+/** Whether the receiver was overdriven in more than half of the frames. */
 export const isClipped = ({ frames }: FrameGroup): boolean =>
   2 * frames.filter(({ details }) => details.clipped !== undefined).length > frames.length;
 

@@ -1,11 +1,13 @@
 /**
- * The RPC methods of the local service that a node offers to applications (docs/client.md). A node replies from its own
- * actors and memory, and asks other nodes only for what it lacks.
+ * Implements the local API through which applications ask their node for the time, keys and admission tokens
+ * (docs/client.md). `createServiceMethods` lists the methods. Most of them forward the request to one of this node's
+ * actors, or to a validator (a node that can lead the cluster) if this node cannot serve it.
  *
- * A validator replies with the leader's keys, because those are the keys that the device has. It fetches them from the
- * leader and caches them. While the leader is unreachable it serves the cached keys, since its own keys with the device
- * would differ. It uses its own keys only for epochs for which it has nothing from the leader. A device asks for
- * its keys every time too, because the leader must know that they are in use, and may have replaced them.
+ * In every epoch, a numbered interval of cluster time, a device shares new keys with the leader. It also gets a new
+ * pseudonym, which identifies those keys. An admission token (`mat`) is signed proof that a pseudonym is admitted.
+ *
+ * A device asks a validator for its current keys on every request, because the leader must know that they are in use,
+ * and may have replaced them. Its cached keys are only a fallback.
  */
 
 import { askVerb } from '../../bus/askVerb.ts';
@@ -44,6 +46,7 @@ type ServiceMethods = {
   readonly [M in Exclude<ServiceMethodName, 'get_health'>]: (request: ServiceRequest<M>) => Promise<ServiceReply<M>>;
 };
 
+/** Sends an RPC request (`verb`) to this node's own actors if its role serves that method, or else to a validator. */
 const askSelfOrValidator = async <V extends Verb>(
   node: ServedNode,
   verb: V,
@@ -71,6 +74,7 @@ const askSelfOrValidator = async <V extends Verb>(
 
 // ── Keys ────────────────────────────────────────────────────────────────────
 
+/** Converts keys to the form that applications receive, with bytes in hex. */
 const toServiceKeys = (node: ServedNode, material: KeyMaterial): ServiceKeys => {
   const { epoch, counter, deviceMac, validatorMac, nonce, pseudonym, digest, featureKey, sessionKey } = material;
   return {
@@ -93,7 +97,10 @@ type KeyRequest = ServiceRequest<'get_key_material'> & Pick<DeriveRequest, 'feat
 /** Key request timeout on a device that has cached keys to fall back on. It leaves time to skip one hung validator. */
 const cacheFallbackTimeoutMs = 1_500;
 
-/** Returns a device's cached keys, preferably those that it shares with the leader. */
+/**
+ * Returns this device's cached keys, preferably those that it shares with the leader. Returns undefined if there are
+ * none, if this node is not a device, or if the request is for another device.
+ */
 const findCachedKeys = (node: ServedNode, { deviceMac, epoch, pseudonym }: KeyRequest): KeyMaterial | undefined => {
   const { facts, identity } = node;
   const mac = toHex(identity.mac);
@@ -102,7 +109,8 @@ const findCachedKeys = (node: ServedNode, { deviceMac, epoch, pseudonym }: KeyRe
   if (pseudonym !== undefined)
     return nodeKeyring.findInEpochs(epoch === undefined ? nodeKeyring.epochs() : [epoch], pseudonym);
   if (epoch === undefined) return undefined;
-  const leader = facts.get(membersFact)?.byName(facts.get(clockFact)?.head ?? '');
+  const leaderName = facts.get(clockFact)?.head ?? '';
+  const leader = facts.get(membersFact)?.byName(leaderName);
   return nodeKeyring.findReceivedKeys(epoch, mac, leader?.mac) ?? nodeKeyring.findReceivedKeys(epoch, mac);
 };
 
@@ -119,7 +127,7 @@ const fetchServiceKeys = async (
   request: KeyRequest,
   fetchKeys: (options: AskOptions) => Promise<VerbReply<'keys.get'>>,
 ): Promise<ServiceKeys> => {
-  // Validate the request here too, so that it is rejected just as a validator would reject it.
+  // This throws for a malformed radio measurement, so that the request is rejected just as a validator would reject it.
   parseChannelBits(node, request);
   const cachedKeys = findCachedKeys(node, request);
   const fromCache = (keys: KeyMaterial): ServiceKeys => {
@@ -148,7 +156,10 @@ const fetchServiceKeys = async (
 
 // ── Tokens ──────────────────────────────────────────────────────────────────
 
-/** @throws UnknownPseudonymError, BadRequestError */
+/**
+ * Requests an admission token for a pseudonym. The caller must present the pseudonym's session key.
+ * @throws UnknownPseudonymError, BadRequestError
+ */
 const issueToken = async (node: ServedNode, request: ServiceRequest<'issue_mat_token'>) => {
   const { pseudonym, epoch, sessionKey } = request;
   let material = await keyring.of(node).findOrRestore(node.clock, [epoch], pseudonym);
@@ -167,8 +178,8 @@ const issueToken = async (node: ServedNode, request: ServiceRequest<'issue_mat_t
 };
 
 /**
- * Returns the current server addresses. The node tracks membership changes, whereas an application's configuration
- * files may be outdated.
+ * Returns the addresses of the NATS servers, without a scheme such as `nats://`. The node tracks membership changes,
+ * whereas an application's configuration files may be outdated.
  */
 const currentServers = ({ bus, facts }: ServedNode): string[] => {
   const status = bus.status();

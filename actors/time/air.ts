@@ -1,7 +1,9 @@
 /**
- * Effects of `machines/air.ts`: sends and receives beacons as UDP datagrams. Received beacons pass the same checks as
- * those from the bus. Datagrams are ignored while beacons are arriving over the bus, because a reply to a nonce is
- * stronger proof of the time than two datagrams.
+ * The `air` actor (effects of `machines/air.ts`), which sends and receives the leader's signed time beacons as UDP
+ * datagrams, for nodes that cannot reach NATS (the bus). `world.air` is the UDP transport.
+ *
+ * Received beacons pass the same checks as those from the bus. Datagrams are ignored while beacons are arriving over
+ * the bus, because a reply to a nonce is stronger proof of the time than two datagrams.
  */
 import { airMachine, estimateClockOffset, type ReceivedBeacon, type UdpContext } from '../../machines/air.ts';
 import { equalBytes } from '../../protocol/crypto.ts';

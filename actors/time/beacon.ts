@@ -1,4 +1,7 @@
-/** Effects of `machines/beacon.ts`: reads the cluster clock, and signs and broadcasts the leader's beacons. */
+/**
+ * The `beacon` actor (effects of `machines/beacon.ts`). On the leader (`clusterHead`), it signs and broadcasts beacons,
+ * which carry the cluster time, the epoch and the radio measurement settings (feature configuration).
+ */
 import { type BeaconEvent, type BeaconParams, beaconMachine } from '../../machines/beacon.ts';
 import { type Beacon, signatureBytes } from '../../protocol/messages.ts';
 import { epochStart } from '../../protocol/time/epochs.ts';

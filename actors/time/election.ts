@@ -1,5 +1,7 @@
 /**
- * Effects of `machines/election.ts`, and validation of the election messages that it receives.
+ * The `election` actor (effects of `machines/election.ts`), which sends and validates the messages with which the
+ * validators elect a leader by the bully algorithm. A term numbers an election, and the highest term wins. Wire fields
+ * and log events call the leader `head`, and a coordinator message announces a new leader.
  *
  * Term discovery. After a network partition, the side with the later term may lose its leader. Every node that has seen
  * that term then rejects the other leader's beacons, so that leader has to find out. Candidates, and leaders every

@@ -1,4 +1,7 @@
-/** The polls with which a validator asks other members about their leader and the terms that they have seen. */
+/**
+ * The polls with which a validator asks other members about their leader and the election terms that they have seen.
+ * Replies call the leader `head`.
+ */
 
 import { askVerb } from '../../bus/askVerb.ts';
 import { NoRespondersError } from '../../bus/errors.ts';
@@ -27,6 +30,7 @@ export const askElection = ({ bus, config }: NodeActorWorld, name: string) =>
 
 const replyOf = (outcome: ElectionReply | 'absent' | undefined) => (outcome === 'absent' ? undefined : outcome);
 
+/** Asks validators about their elections. The result is undefined for each one that does not reply. */
 export const pollElections = (world: NodeActorWorld, names: readonly string[]) =>
   Promise.all(names.map((name) => askElection(world, name).then(replyOf)));
 
@@ -49,6 +53,7 @@ export const pollPeerTerms = async (world: NodeActorWorld): Promise<readonly (Ep
   return results.map((result) => result?.reply);
 };
 
+/** Returns the highest term that this validator knows or the replies report, ignoring implausibly high ones. */
 export const highestTerm = (
   world: NodeActorWorld,
   replies: readonly ({ readonly term: number } | undefined)[],

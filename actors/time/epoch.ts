@@ -1,9 +1,10 @@
 /**
- * Effects of `machines/epoch.ts`: epoch ticks, clock calibration and the persistent record. Beacons are validated here
- * before the statechart sees them.
+ * The `epoch` actor (effects of `machines/epoch.ts`), which keeps a node's clock in step with the leader's and counts
+ * epochs, the numbered intervals of cluster time. The leader (`head`) broadcasts the time in signed beacons, which are
+ * validated here before the statechart sees them.
  *
- * Cluster time is the monotonic clock plus an offset, because a wall clock that is stepped by NTP or an operator would
- * move epochs. The offset starts from the wall clock and is corrected by round-trip measurements (Cristian's
+ * Cluster time is the monotonic clock plus an offset (`baseMs`), because a wall clock that NTP or an operator steps
+ * would move epochs. The offset starts from the wall clock and is corrected by round-trip measurements (Cristian's
  * algorithm): the leader is assumed to have read its clock half a round trip before its reply arrives. Of the last
  * eight measurements, the one with the smallest error is used, where the error is half the round trip plus 100 ppm of
  * its age. Measurements against a previous leader are discarded.

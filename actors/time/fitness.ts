@@ -1,6 +1,7 @@
 /**
  * Decides whether this validator can do a leader's job, which is to send beacons and to derive and store the devices'
  * keys. A leader that cannot do so steps down for a fitter validator, and the fittest validator leads if none can.
+ * The fitness is `full`, `time` if the validator can only broadcast the time, or `none`.
  */
 import type { Fitness } from '../../protocol/time/verbs.ts';
 import { every } from '../../timing/waiting.ts';

@@ -33,6 +33,7 @@ export class LeaderProbe {
   async run({ name, term, leaderSeenAtMs }: ProbeParams): Promise<LeaderGoneEvent | undefined> {
     const world = this.#world;
     const outcome = await askElection(world, name);
+    // A process that has never known a leader (`hadHead`) cannot be the one that was leading.
     const hasRestarted = typeof outcome === 'object' && !outcome.hadHead;
     if (!hasRestarted && !(outcome === 'absent' && this.#trustsAbsenceOf(name, leaderSeenAtMs))) return undefined;
     const poll = await pollLeaderAndTerms(world, term, world.config.parameters.heartbeatIntervalMs);

@@ -40,8 +40,11 @@ const followedDevices = memo('epoch.followedDevices', () => new Set<string>());
 /** The clocks of a node at this moment. Releases up to 0.6 report only their epoch. */
 interface NodeClocks extends Pick<Member, 'name' | 'role'> {
   readonly epoch: number;
+  /** Whether the node has known the cluster time since it started. */
   readonly isRunning: boolean;
+  /** The node's system clock. */
   readonly wallMs: number | undefined;
+  /** The earliest cluster time with which the node could safely lead. */
   readonly earliestMs: number | undefined;
 }
 
@@ -71,7 +74,7 @@ const isValidator = ({ role }: NodeClocks): boolean => role === 'validator';
 const agreeingWith = (nodes: readonly NodeClocks[], timeMs: number, toleranceMs: number): readonly NodeClocks[] =>
   nodes.filter(({ wallMs }) => wallMs !== undefined && Math.abs(wallMs - timeMs) <= toleranceMs);
 
-/** Applies the first rule. */
+/** Applies the first rule: continues a running cluster clock, or resumes at a safe time after a cold start. */
 const continuedTime = (world: NodeActorWorld, validators: readonly NodeClocks[]): number => {
   const ownMs = earliestTime(world);
   if (isClockRunning(world)) return ownMs;
@@ -89,7 +92,7 @@ const continuedTime = (world: NodeActorWorld, validators: readonly NodeClocks[])
   return Math.max(floorMs, plausibleMs ?? floorMs);
 };
 
-/** Applies the second rule. */
+/** Applies the second rule: returns a much later time if enough system clocks agree on it. */
 const findAgreedTime = (world: NodeActorWorld, nodes: readonly NodeClocks[], nowMs: number): LeaderTime | undefined => {
   const opponentCount = agreeingWith(nodes, nowMs, allowedClockStepMs(world, nowMs)).length;
   for (const { wallMs } of nodes.filter(isValidator)) {
@@ -100,7 +103,7 @@ const findAgreedTime = (world: NodeActorWorld, nodes: readonly NodeClocks[], now
   return undefined;
 };
 
-/** Applies the third rule. */
+/** Applies the third rule: returns the time of a device that is ahead, unless a validator confirms the current time. */
 const findDeviceTime = (world: NodeActorWorld, nodes: readonly NodeClocks[], nowMs: number): LeaderTime | undefined => {
   const { parameters } = world.config;
   if (agreeingWith(nodes.filter(isValidator), nowMs, parameters.beaconFreshnessMs).length > 0) return undefined;

@@ -1,6 +1,7 @@
 /**
- * Effects of `machines/resync.ts`. It turns the facts of the `epoch` actor into events, and tells other actors
- * when to delete their keys and request the time.
+ * The `resync` actor (effects of `machines/resync.ts`), which limits holdover: the time for which a node runs on its
+ * own clock because the leader's beacons have stopped. When holdover expires, it tells the other actors to delete their
+ * keys and request the time.
  */
 import { resyncMachine } from '../../machines/resync.ts';
 import { hears } from '../../runtime/core/definition/define.ts';

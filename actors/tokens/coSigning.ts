@@ -1,6 +1,9 @@
 /**
- * Serves the `signer.*` requests of a validator that coordinates a threshold signature. A co-signer validates each
- * token independently. Only an operator's grant, which has no device proof, is accepted on the coordinator's word.
+ * The co-signer's side of a threshold signature (FROST) on admission tokens (`mat`). The coordinating validator first
+ * requests nonce commitments (`signer.prepare`), and then this validator's signature shares (`signer.sign`).
+ *
+ * A co-signer validates each token independently. Only an operator's grant, which has no device proof, is accepted on
+ * the coordinator's word.
  */
 import type { SigningItem } from '../../machines/signer.ts';
 import { toHex } from '../../protocol/bytes.ts';
@@ -25,9 +28,9 @@ export const prepareCommitments = async (
   world: NodeActorWorld,
   count: number,
 ): Promise<VerbReply<'signer.prepare'>> => {
-  const share = world.identity.groupShare();
-  if (share === undefined) throw new NoShareError();
-  const { groupKey, threshold } = readShareHeader(share);
+  const keyShare = world.identity.groupShare();
+  if (keyShare === undefined) throw new NoShareError();
+  const { groupKey, threshold } = readShareHeader(keyShare);
   if (threshold === 1) throw new UnsignableError('threshold');
   const commitments = await prepareOwnCommitments(world, count);
   return { groupKey: toHex(groupKey), commitments: commitments.map(commitmentToJson), batches: true };
@@ -49,7 +52,10 @@ const toRefusal = (error: unknown): IsochronError => {
   throw error;
 };
 
-/** Signs the acceptable tokens of a request. If the request has only one token, a refusal is an error reply. */
+/**
+ * Signs the acceptable tokens of a request: its first token, and any further ones in `more`. The reply has a signature
+ * share (`part`) or a refusal for each. If the request has only one token, a refusal is an error reply.
+ */
 export const createSignatureShares = async (
   world: NodeActorWorld,
   from: string,

@@ -1,5 +1,5 @@
 /**
- * Tracks how long this validator may have been missing revocations: the time since its list last matched those of
+ * Tracks how long this validator may have been missing token revocations: the time since its list last matched those of
  * enough validators to make a majority with it. Offline verifiers add this time to the age of their state.
  */
 import { memo } from '../../runtime/world/memory.ts';

@@ -1,7 +1,8 @@
 /**
- * Coordinates threshold signatures with FROST (RFC 9591 §5), for a batch of tokens at a time. The validator that
- * received the requests collects commitments in advance, has each chosen co-signer check and sign the tokens, and adds
- * its own signature shares. Co-signers up to version 0.6 get one request per token.
+ * Has several validators sign a batch of admission tokens together, with FROST threshold signatures (RFC 9591 §5). The
+ * validator that received the requests collects single-use nonce commitments in advance, has each chosen co-signer
+ * check and sign the tokens, and adds its own signature shares (`part`). Co-signers up to version 0.6 get one request
+ * per token.
  */
 import { askVerb } from '../../bus/askVerb.ts';
 import type { ChosenSigner, CommitmentPool, RoundResult, SigningRound } from '../../machines/mat.ts';
@@ -54,18 +55,18 @@ const reportExclusion = (
  */
 export const collectCommitments = async (world: NodeActorWorld, signal: AbortSignal): Promise<CommitmentPool> => {
   const { bus, clock, identity } = world;
-  const share = readShareHeader(identity.groupShare() ?? new Uint8Array());
+  const keyShare = readShareHeader(identity.groupShare() ?? new Uint8Array());
   // The work for a token grows with the number of signers, so larger groups sign smaller batches.
-  const batchSize = Math.ceil(tokensPerBatchMax / Math.max(1, share.threshold - 1));
+  const batchSize = Math.ceil(tokensPerBatchMax / Math.max(1, keyShare.threshold - 1));
   const requestCommitments = async (name: string): Promise<readonly Commitment[]> => {
     const count = batchSigners(world).has(name) ? batchSize : Math.min(batchSize, commitmentsPerOlderSigner);
     const reply = await askVerb(bus, name, 'signer.prepare', { count }, { timeoutMs: commitmentsTimeoutMs });
     if (reply.batches) batchSigners(world).add(name);
     else batchSigners(world).delete(name);
-    if (reply.groupKey !== toHex(share.groupKey)) return [];
+    if (reply.groupKey !== toHex(keyShare.groupKey)) return [];
     return reply.commitments
       .slice(0, count)
-      .filter(({ index }) => index <= share.validators && index !== share.index)
+      .filter(({ index }) => index <= keyShare.validators && index !== keyShare.index)
       .map(commitmentFromJson);
   };
   const commitmentPool: Record<string, readonly Commitment[]> = {};
@@ -75,7 +76,7 @@ export const collectCommitments = async (world: NodeActorWorld, signal: AbortSig
     const newCommitments = await requestCommitments(name).catch(() => []);
     if (newCommitments.length === 0) return;
     commitmentPool[name] = newCommitments;
-    if (Object.keys(commitmentPool).length === share.threshold - 1) thresholdReached.resolve();
+    if (Object.keys(commitmentPool).length === keyShare.threshold - 1) thresholdReached.resolve();
   });
   // Once enough validators have replied, wait only briefly for the rest, so that a hung one does not delay tokens.
   await Promise.race([

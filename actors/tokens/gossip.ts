@@ -1,5 +1,6 @@
 /**
- * Effects of `machines/gossip.ts`, and the RPC methods that list and revoke tokens. Validators compare a hash of their
+ * The `gossip` actor (effects of `machines/gossip.ts`), which spreads the list of revoked admission tokens (`mat`)
+ * between validators, and serves the RPC methods that list and revoke tokens. Validators compare a hash of their
  * revocations, so those that agree send only the same small signed digest until something changes.
  */
 import type { BusMessage } from '../../bus/bus.ts';
@@ -110,7 +111,9 @@ const createRoundFilter = (world: NodeActorWorld): ((tick: number) => boolean) =
   };
 };
 
+/** `gossip.digest` starts a comparison, and `gossip.known` is the digest that is sent in reply. */
 type DigestTopic = 'gossip.digest' | 'gossip.known';
+/** `gossip.entries` repairs one validator's list, and `gossip.revoked` broadcasts new revocations. */
 type EntriesTopic = 'gossip.entries' | 'gossip.revoked';
 
 const gossipEffects = (world: NodeActorWorld): EffectsOf<typeof gossipMachine> => {

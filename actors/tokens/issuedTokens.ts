@@ -1,6 +1,7 @@
 /**
- * An in-memory index of the valid admission tokens that validators have issued, shared by the actors of a node. `mat`
- * adds this validator's tokens, and each validator polls the others for theirs. Operators list and revoke them.
+ * An in-memory index of the valid admission tokens (`mat`) that validators have issued, shared by the actors of a node.
+ * A validator adds its own tokens, and polls the others for theirs. Operators list and revoke them. A token names its
+ * device only by a pseudonym, which changes in every epoch, so the index adds the device's name where it is known.
  *
  * Validators fetch the tokens without their signatures. If each pushed its full tokens to the others, every validator
  * would hold credentials that admit a device. Polling also needs no new radio message, and version 0.1 simply

@@ -1,5 +1,6 @@
 /**
- * Verifies that a device holds the keys of its pseudonym. Keys that are unknown here are fetched from other validators.
+ * Verifies that a device that requests an admission token holds the keys of its pseudonym, which is its identifier for
+ * one set of keys. Keys that are unknown here are fetched from other validators, and checked against the revocations.
  */
 
 import { askVerb } from '../../bus/askVerb.ts';
@@ -65,7 +66,10 @@ export const requireDevicePseudonym = (world: NodeActorWorld, device: string, ep
   throw new IsochronError('KEYS_NOT_FOUND', 404, message, { details: { epoch, device } });
 };
 
-/** @throws UnknownPseudonymError, BAD_PROOF, MEASUREMENT_REQUIRED */
+/**
+ * Checks that the proof in a token request was computed from the pseudonym's keys.
+ * @throws UnknownPseudonymError, BAD_PROOF, MEASUREMENT_REQUIRED
+ */
 export const checkProof = async (world: NodeActorWorld, claim: KeyClaim): Promise<void> => {
   const { epoch, devicePseudonym, proof } = claim;
   const localKeys = await keyring.of(world).findOrRestore(world.clock, [epoch], devicePseudonym, claim.deviceMac);
@@ -94,6 +98,7 @@ export const fetchKeysFromPeers = async (
   const peers =
     facts.get(membersFact)?.validators.filter(({ name }) => name !== identity.name && shouldAsk(name)) ?? [];
   const requests = peers.map(async ({ name }) => {
+    // `own` tells the peer to reply from its own keys, without forwarding the request.
     const request = { deviceMac, epoch, pseudonym: devicePseudonym, own: true } as const;
     const reply = await askVerb(bus, name, 'keys.get', request, { timeoutMs: peerTimeoutMs(world) });
     return decryptKeyReply(world, { epoch: epoch ?? reply.epoch, devicePseudonym }, reply);

@@ -1,6 +1,10 @@
 /**
- * Effects of `machines/mat.ts`: issues admission tokens to devices that prove possession of their pseudonym's keys, and
- * serves requests to verify and co-sign tokens.
+ * The `mat` actor (effects of `machines/mat.ts`), which issues, verifies and co-signs admission tokens (MATs). A token
+ * is short-lived signed proof that a device is admitted. It names only a pseudonym, the device's identifier for one
+ * epoch, and the device must prove that it has that pseudonym's keys.
+ *
+ * Tokens are signed with the cluster's group key. Each validator has a share of it, and the threshold is the number of
+ * validators that must sign together.
  */
 
 import { type MatEvent, matMachine } from '../../machines/mat.ts';
@@ -139,8 +143,8 @@ export const mat = defineNodeActor({
   hears: () => {
     let lastClockKey = '';
     return [
-      hears(clockFact, ({ epoch, head }) => {
-        const clockKey = `${epoch} ${head === null}`;
+      hears(clockFact, ({ epoch, head: leader }) => {
+        const clockKey = `${epoch} ${leader === null}`;
         if (clockKey === lastClockKey) return undefined;
         lastClockKey = clockKey;
         return { type: 'epoch.began', epoch };

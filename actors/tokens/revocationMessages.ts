@@ -1,4 +1,4 @@
-/** Encodes and broadcasts the gossip messages that carry revocations. */
+/** Encodes and broadcasts the signed messages that tell validators which admission tokens (`mat`) are revoked. */
 import { type EventPublisher, publishEvent } from '../../bus/publishEvent.ts';
 import { events } from '../../protocol/events.ts';
 import { gossipEntriesMax, type Revocation } from '../../protocol/messages.ts';

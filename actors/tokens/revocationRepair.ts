@@ -1,7 +1,10 @@
 /**
- * Chooses the revocations for a validator whose digest differs from the local one. Digests differ whenever a revocation
- * is in flight, so the usual reply is only what changed since the last one. If the mismatch persists, the reply grows:
- * first to everything since the last match, and then to the whole list. Only a matching hash ever confirms a list.
+ * Chooses which token revocations to send to a validator whose list differs from the local one. Validators compare
+ * their lists by a digest, which holds a list's size and hash.
+ *
+ * Digests differ whenever a revocation is in flight, so the usual reply is only what changed since the last one. If the
+ * mismatch persists, the reply grows: first to everything since the last match, and then to the whole list. Only a
+ * matching hash ever confirms a list.
  */
 import { toHex } from '../../protocol/bytes.ts';
 import type { GossipDigest } from '../../protocol/messages.ts';
@@ -20,6 +23,7 @@ const wholeListIntervalMs = 1_000;
 class PeerProgress {
   /** The local version at the last match. The peer had every entry up to it. */
   confirmedVersion = 0;
+  /** The local version at the last reply or match. The version of a list grows with every change. */
   sentVersion = 0;
   /** The size and hash of the peer's list, according to its last digest. */
   digest = { count: 0, hash: '' };

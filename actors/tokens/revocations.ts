@@ -1,6 +1,6 @@
 /**
- * The revocations known to a node, in memory and in its store. They are shared by its actors: `gossip` exchanges them
- * with other validators, and `mat` adds to them and checks tokens against them.
+ * The revocations of admission tokens (`mat`) that a node knows, in memory and in its store. Its actors share them:
+ * `gossip` adds to them and exchanges them with other validators, and `mat` checks tokens against them.
  */
 
 import { fromHex, toHex } from '../../protocol/bytes.ts';

@@ -1,5 +1,7 @@
 /**
- * Effects of `machines/revocation.ts`: finds the affected tokens, and stores and broadcasts their revocations.
+ * Revokes an admission token (`mat`), or all tokens of a device or of one pseudonym, which is a device's identifier for
+ * one epoch. It finds the affected tokens, and stores and broadcasts their revocations, as the effects of
+ * `machines/revocation.ts`.
  *
  * The record of a token is lost if its issuer stops or restarts. Revoking a device therefore also adds a cutoff for
  * each of its pseudonyms: an entry that revokes every token issued to that pseudonym so far, including those that no

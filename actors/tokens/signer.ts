@@ -1,5 +1,7 @@
 /**
- * Effects of `machines/signer.ts`: signs with this validator's key share. `mat` decides what is signed.
+ * The `signer` actor (effects of `machines/signer.ts`), which computes this validator's part of the threshold
+ * signatures (FROST) on admission tokens. It first publishes a commitment to a pair of nonces, and later signs one
+ * token with them. The token service (`mat`) decides what is signed.
  *
  * The actor holds the key share and its prepared single-use nonces. The nonces exist only in this incarnation's memory,
  * so no restart, store or backup can bring a used one back. A validator that signs on its own needs no `signer`.

@@ -1,4 +1,7 @@
-/** Runs operations on the `signer` actor and waits for their results, which arrive as events of the `mat` statechart. */
+/**
+ * Lets the token service (`mat`) call the `signer` actor, which holds this validator's share of the threshold signing
+ * key. Each call returns a promise, which is settled when the result arrives as an event of the `mat` statechart.
+ */
 import type { SignerOperation, SigningItem } from '../../machines/signer.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Commitment } from '../../protocol/tokens/thresholdSigner.ts';
@@ -7,9 +10,7 @@ import type { NodeActorWorld } from '../world.ts';
 import { PendingRequests } from './pendingRequests.ts';
 import { type SignerResult, type SigningResult, signer } from './signer.ts';
 
-/**
- * Timeout for a signer operation. Loading the key share and preparing commitments can take a second on a slow, busy machine.
- */
+/** Timeout for an operation. Loading the key share and preparing commitments can take a second on a slow machine. */
 const operationTimeoutMs = 5_000;
 
 /** The signer failed, for example because it was restarted. */

@@ -1,4 +1,7 @@
-/** Token requests, and the encoding and checks that the coordinator of a signature and its co-signers share. */
+/**
+ * Builds, checks and encodes admission tokens (`mat`), both for the validator that coordinates a threshold signature
+ * and for its co-signers. A token names its device only by a pseudonym, the device's identifier for one epoch.
+ */
 
 import type { BusRequest } from '../../bus/bus.ts';
 import { fromBase64, fromHex, toBase64, toHex } from '../../protocol/bytes.ts';
@@ -43,6 +46,7 @@ export interface TokenRequest {
 
 export type TokenCaller = Pick<BusRequest, 'from' | 'timeoutMs'>;
 
+/** The token requests that are waiting for a threshold signature. Each resolves with the signed token. */
 export const pendingTokens = perIncarnation(
   (world) => new PendingRequests<TokenRequest, Uint8Array>(world, 'the validators'),
 );

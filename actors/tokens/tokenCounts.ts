@@ -1,4 +1,7 @@
-/** Reports token counts to the `mat` statechart in batches, so that a verification does not cost a transition. */
+/**
+ * Counts the admission tokens that were issued, verified or rejected. The counts reach the statechart of the token
+ * service (`mat`) in batches, so that a verification does not cost a transition.
+ */
 import { type MatEvent, type TokenCounts, zeroTokenCounts } from '../../machines/mat.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import { perIncarnation } from '../perIncarnation.ts';

@@ -1,4 +1,7 @@
-/** Serves the state that offline token verifiers copy (protocol/tokens/verifierState.ts). */
+/**
+ * Serves what a client needs to verify admission tokens (`mat`) without asking a validator each time: the public keys,
+ * the timing parameters and the revoked token IDs.
+ */
 import { toHex } from '../../protocol/bytes.ts';
 import { signedStateBytes } from '../../protocol/tokens/stateTrust.ts';
 import {

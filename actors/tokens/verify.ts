@@ -1,4 +1,4 @@
-/** Verifies admission tokens against the accepted group keys, the epoch and the revocations. */
+/** Verifies admission tokens (`mat`) against the validators' public signing (group) keys, the epoch and revocations. */
 
 import { askVerb } from '../../bus/askVerb.ts';
 import type { BusRequest } from '../../bus/bus.ts';
@@ -11,7 +11,7 @@ import { revocations } from './revocations.ts';
 
 type VerifyWorld = Pick<NodeActorWorld, 'clock' | 'config' | 'facts' | 'identity' | 'memory' | 'store'>;
 
-/** Returns `ok` if a token is currently valid, or else the reason why it is not. */
+/** Returns `ok` if a token is valid, or else the reason. `stale_view` means that this node's data may be outdated. */
 export const verifyToken = (world: VerifyWorld, token: Uint8Array): MatReason => {
   const members = world.facts.get(membersFact);
   if (!members) return 'stale_view';

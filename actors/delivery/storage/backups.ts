@@ -1,5 +1,7 @@
 /**
- * Backups of the delivery database on the primary's disk: one per day, and one before each restore.
+ * Writes and restores backup files of the database that tracks secret shares: one per day, and one before each restore.
+ * They are on the disk of the primary, the validator that serves the deliveries. Inside the database, the table
+ * `backup` and every `backup_id` mean something else: a secret that was split into shares.
  *
  * A restore replaces only the deliveries. Holder, server and disk keys keep their current values. The backup is
  * modified in a copy, which then replaces the database atomically. Trade-off: it needs disk space for three copies.
@@ -28,7 +30,7 @@ export const unreplicatedSuffix = '-lost-elsewhere';
 /** After a boot in 1970, the system clock would make a new backup the oldest one, which is deleted first. */
 const backupTime = (world: NodeActorWorld): number => Math.max(world.clock.now(), clusterNow(world));
 
-/** Builds a backup name. Names sort chronologically. */
+/** Builds a backup name such as `delivery-20260131T120000Z.sqlite`. Names sort chronologically. */
 const backupNameAt = (ms: number, suffix = ''): string =>
   `${deliveryTablesName}-${new Date(ms).toISOString().replace(/[-:]|\.\d+/g, '')}${suffix}.sqlite`;
 
@@ -72,7 +74,7 @@ export const saveBackup = async (
   return name;
 };
 
-/** Removes old copies of `kex.key` (cluster/files/newNode.ts) once no backup needs them. */
+/** Removes this validator's previous key-exchange keys (`former-<time>.key`) once they are older than every backup. */
 const removeFormerKeys = (backups: Backups): void => {
   const parseTimestamp = (name: string): string => /\d{8}T\d{6}Z/.exec(name)?.[0] ?? '';
   const oldestTimestamp =
@@ -167,9 +169,9 @@ const reencryptShares = async (
   decrypt: ShareDecryptor,
 ): Promise<void> => {
   const records = new DeliveryRecords(stagedTables);
-  await records.rewriteStoredShares(({ number, deliveryId, ciphertext }) => {
+  await records.rewriteStoredShares(({ number: rowId, deliveryId, ciphertext }) => {
     const plaintext = tryDecryptShare(decrypt, ciphertext, deliveryId);
-    if (plaintext !== undefined) records.updateStoredShare(number, keys.encrypt(plaintext, deliveryId));
+    if (plaintext !== undefined) records.updateStoredShare(rowId, keys.encrypt(plaintext, deliveryId));
   });
 };
 

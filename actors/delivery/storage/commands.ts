@@ -1,6 +1,7 @@
 /**
- * The commands that are allowed in the replicated log of the deliveries. Validators log command names and values, never
- * SQL. A change that needs an administrator carries their signature, which every validator verifies again.
+ * The named SQL statements that change the database of secret shares, in which a `backup` is a split secret and a
+ * `client` is the holder of a share. Validators replicate a change by logging the command's name and values, never SQL.
+ * A change that needs an administrator carries their signature, which every validator verifies again.
  */
 
 import { toBase64 } from '../../../protocol/bytes.ts';
@@ -35,6 +36,7 @@ const commands = {
     'tttiiibi',
     "INSERT INTO delivery (delivery_id, client_id, backup_id, share, status, created_at, retry_count, last_error, due_at, encrypted_share, sealed_at) VALUES (?, ?, ?, ?, 'PENDING', ?, 0, '', ?, ?, ?)",
   ],
+  // Writes the first row of a delivery's history. `delivery.step` writes the later ones.
   'delivery.begin': [
     'it',
     "INSERT INTO history SELECT number, ?, 'PENDING', 0, '' FROM delivery WHERE delivery_id = ?",
@@ -55,6 +57,7 @@ const commands = {
   'delivery.setProof': ['bi', 'UPDATE delivery SET proof = ? WHERE number = ?'],
   // Extends the expiry of a delivery's current state.
   'delivery.keep': ['ii', 'UPDATE delivery SET due_at = ? WHERE number = ?'],
+  // Replaces the copy of a share that is encrypted with the validators' own key.
   'delivery.keepShare': ['bi', 'UPDATE delivery SET kept_share = ? WHERE number = ?'],
   'delivery.reseal': [
     'bii',
@@ -62,6 +65,7 @@ const commands = {
   ],
   'delivery.forget': ['t', "DELETE FROM delivery WHERE backup_id = ? AND status <> 'CONFIRMED'"],
   'delivery.delete': ['i', 'DELETE FROM delivery WHERE number = ?'],
+  // The `sealing` table holds the key for which a share was encrypted, and the data that verifies its confirmation.
   'sealing.put': ['tbbb', 'REPLACE INTO sealing VALUES (?, ?, ?, ?)'],
   'manifest.add': ['tt', 'INSERT INTO manifest VALUES (?, ?)'],
   // The `dealing` table holds each encrypted secret and the commitments that verify its shares.
@@ -71,12 +75,14 @@ const commands = {
   'arriving.put': ['tibi', 'REPLACE INTO arriving VALUES (?, ?, ?, ?)'],
   'arriving.end': ['t', 'DELETE FROM arriving WHERE backup_id = ?'],
   'arriving.trim': ['i', 'DELETE FROM arriving WHERE backup_id IN (SELECT backup_id FROM arriving WHERE at < ?)'],
+  // A resharing gives a secret new shares for new holders. `next_id` is the backup ID of those shares.
   'reshare.begin': ['ttit', 'INSERT INTO reshare VALUES (?, ?, ?, ?, NULL)'],
   'reshare.deliver': ['tt', 'UPDATE reshare SET next_id = ? WHERE reshare_id = ?'],
   'reshare.end': ['t', 'DELETE FROM reshare WHERE reshare_id = ?'],
   // The `circle` table holds the signed list of new holders for each resharing.
   'circle.put': ['tt', 'REPLACE INTO circle VALUES (?, NULL, ?)'],
   'circle.deliver': ['tt', 'UPDATE circle SET next_id = ? WHERE reshare_id = ?'],
+  // The `part` table holds the old holders' contributions to a resharing. A null `sealed` marks a rejected one.
   'part.put': [
     'titbb?',
     'INSERT INTO part VALUES (?, ?, ?, ?, ?) ON CONFLICT DO UPDATE SET points = excluded.points, sealed = excluded.sealed WHERE sealed IS NULL',
@@ -87,6 +93,7 @@ const commands = {
   // The `mark` table holds the MACs that tell new holders which system key to trust.
   'mark.put': ['tib', 'REPLACE INTO mark VALUES (?, ?, ?)'],
   'mark.end': ['t', 'DELETE FROM mark WHERE reshare_id = ?'],
+  // Asks the holders of one secret, or of all, to prove that they still have their shares.
   'proof.ask': [
     'it',
     "INSERT INTO proof (delivery, asked_at) SELECT number, ? FROM delivery WHERE status = 'CONFIRMED' AND ? IN ('', backup_id) AND backup_id NOT IN (SELECT backup_id FROM retired) AND client_id IN (SELECT client_id FROM client WHERE public_key <> x'') ON CONFLICT DO UPDATE SET asked_at = excluded.asked_at WHERE asked_at IS NULL OR proven_at >= asked_at",
@@ -102,7 +109,9 @@ const commands = {
     'UPDATE proof SET asked_at = NULL WHERE delivery IN (SELECT number FROM delivery WHERE client_id = ?)',
   ],
   'proof.forget': ['t', 'DELETE FROM proof WHERE delivery IN (SELECT number FROM delivery WHERE backup_id = ?)'],
+  // Records that a holder has proved that it knows the value of a reshared share.
   'evidence.put': ['ii', 'REPLACE INTO evidence VALUES (?, ?)'],
+  // The `event` table is the audit log. `did` is the action, and `more` has its details.
   'event.add': [
     'ittttt',
     'INSERT OR REPLACE INTO event (at, did, client_id, backup_id, who, more) VALUES (?, ?, ?, ?, ?, ?)',
@@ -124,6 +133,7 @@ const commands = {
 
 export type CommandName = keyof typeof commands;
 
+/** One command `table.<name>` for each `CREATE TABLE IF NOT EXISTS <name>` statement. */
 const createTableCommands: Commands['commands'] = Object.fromEntries(
   additionalTables.map((sql) => [`table.${/EXISTS (\w+)/.exec(sql)?.[1]}`, ['', sql]]),
 );

@@ -1,7 +1,8 @@
 /**
- * Selects the primary (`keeper` on the wire): the validator that serves the deliveries. With fewer than three servers,
- * it is always the validator with the lowest rank. With three or more, any validator can hold the lease. Every change
- * is appended to a replicated log before it is acknowledged, so the next primary continues where the last one stopped.
+ * Selects the primary (`keeper` on the wire): the one validator that delivers secret shares to their holders. With
+ * fewer than three NATS servers, it is always the validator with the lowest rank. With three or more, the validators
+ * compete for a lease. Every change to the delivery database is then appended to a replicated log before it is
+ * acknowledged, so the next primary continues where the last one stopped.
  */
 
 import { DeliveryError } from '../../../protocol/delivery/limits.ts';
@@ -371,7 +372,7 @@ class LeasedPrimary implements DeliveryPrimary {
     return tables.position && formatPosition(tables.position);
   }
 
-  /** Shares the disk key with the current validators, because some may have joined or left. */
+  /** Gives the key that encrypts stored data to the current validators, because some may have joined or left. */
   async #shareDiskKey(server: ServerContext): Promise<ServerContext> {
     await server.keys.shareDiskKey(this.#world.facts.get(membersFact)?.validators ?? []);
     return server;

@@ -1,4 +1,8 @@
-/** Data access for deliveries: who holds a share of which backup, the state of each delivery, and its history. */
+/**
+ * Reads and writes the tables of secret sharing. A secret (backup) is split into shares, each share goes to one holder
+ * (client), and a delivery tracks that share until its holder has confirmed it. The disk key is the validators' own key
+ * for stored data, and a sealed share is one that is encrypted for its holder.
+ */
 import type { DeliveryContext, DeliveryStatus } from '../../../machines/delivery.ts';
 import type { DeliveryCounts, DeliveryRecord, DeliveryStep } from '../../../protocol/delivery/verbs.ts';
 import type { Row, Tables } from '../../../storage/store.ts';
@@ -252,6 +256,7 @@ export class DeliveryRecords {
     runCommand(this.#tables, 'backup.add', backupId, threshold, total, now);
   }
 
+  /** Adds a pending delivery whose share is encrypted with the disk key. It expires at `dueAt`. */
   add({ deliveryId, clientId, backupId, share, shareUnderDiskKey }: NewDelivery, now: number, dueAt: number): void {
     runCommand(this.#tables, 'delivery.add', deliveryId, clientId, backupId, share, now, dueAt, shareUnderDiskKey);
     runCommand(this.#tables, 'delivery.begin', now, deliveryId);
@@ -373,6 +378,7 @@ export class DeliveryRecords {
       .map(([at, status, retry_count, error]) => ({ at, status, retry_count, error }) as DeliveryStep);
   }
 
+  /** Returns the number of deliveries in each status. */
   counts(): DeliveryCounts {
     return Object.fromEntries(this.#tables.rows('SELECT status, count FROM tally')) as DeliveryCounts;
   }

@@ -114,7 +114,7 @@ export class Replicas {
     return names.filter((_, index) => results[index]?.status !== 'fulfilled' || !results[index].value);
   }
 
-  /** Makes all validators delete their backups. Returns those that did not reply. */
+  /** Makes all other validators delete their backup files of the database. Returns those that did not reply. */
   async deleteBackups(): Promise<readonly string[]> {
     const names = this.#peerNames();
     const results = await Promise.allSettled(names.map((name) => this.catchUp(name, { forget: true })));

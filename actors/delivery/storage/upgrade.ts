@@ -1,6 +1,7 @@
 /**
- * Upgrades secrets stored by 0.2 and 0.3, whose shares the validators could decrypt. The shares are sealed for their
- * holders, and the remaining copies are deleted. `primary.ts` deals with the stream and the other validators.
+ * Upgrades the split secrets stored by releases 0.2 and 0.3, whose shares the validators could decrypt. The shares are
+ * sealed (encrypted) for their holders, and the remaining copies are deleted: those in the replicated log, and those in
+ * backup files of the database. In the SQL, a `backup` is a secret, not such a file.
  */
 import { sealForHolder } from '../../../protocol/delivery/dealing.ts';
 import { isSubShareBundle } from '../../../protocol/delivery/reshare.ts';

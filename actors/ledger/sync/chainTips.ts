@@ -1,7 +1,7 @@
 /**
- * Determines the chain tip and the validator sets that lead to it. Only proven blocks count, which are those with a
- * valid finality proof, so no peer can invent a height. Trade-off: the headers must be fetched before the first
- * payload.
+ * Asks peers for the chain tip (`head`), the newest block, and for the validator sets that lead to it. Only proven
+ * blocks count, which are those with a valid finality proof, so no peer can invent a height. Trade-off: the headers
+ * must be fetched before the first payload.
  */
 import { equalBytes } from '../../../protocol/crypto.ts';
 import { blockHash, encodeHeader } from '../../../protocol/ledger/block.ts';
@@ -189,12 +189,14 @@ export const checkForConflicts = (
     haltOnConflict(context, height, encodeEvidence(provenTip), encodeEvidence(conflictingTip));
 };
 
+/** Encodes a block's header, with its proof if there is one, to be stored as evidence of a conflict. */
 export const encodeEvidence = ({ header, proof }: ChainTip): Uint8Array =>
   proof === undefined ? encodeHeader(header) : encodeProven({ header, proof });
 
 /** The store key for the proofs of two final blocks at one height. They identify the validators that signed both. */
 export const conflictEvidenceKey = 'ledger.conflict';
 
+/** Stores the evidence for two conflicting final blocks, and throws the `ConflictError` that halts the sync. */
 export const haltOnConflict = (
   { store, log }: SyncContext,
   height: number,

@@ -1,6 +1,7 @@
 /**
- * The sync context that all stages share. An application provides its own peer link, state and consensus. For the
- * cluster's own ledger, `../clusterLedger.ts` provides them.
+ * Builds the context that all stages of ledger sync share while they fetch missing blocks from peers, and detects and
+ * drops a corrupt ledger. An application provides its own peer link, state and consensus. For the cluster's own ledger,
+ * `../clusterLedger.ts` provides them.
  */
 import { equalBytes } from '../../../protocol/crypto.ts';
 import { errorText } from '../../../protocol/errors.ts';

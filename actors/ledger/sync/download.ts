@@ -46,7 +46,8 @@ export class HeadersFirstTransfer implements BlockTransfer<DownloadedSegment> {
   }
 
   blocksPerReply(from: number, countMax: number): number {
-    return countBlocksThatFit(this.#headers.from(from), countMax, replyBytesMax * this.#context.downloads.share);
+    const { share: requestSizeFactor } = this.#context.downloads;
+    return countBlocksThatFit(this.#headers.from(from), countMax, replyBytesMax * requestSizeFactor);
   }
 
   createRequest({ from, to }: BlockRange): FetchRequest<DownloadedSegment> {

@@ -1,6 +1,6 @@
 /**
- * Sends a request to the best peer, and fails over to the next one. Every reply is verified, and a bad reply counts
- * against its sender.
+ * Requests ledger data, such as headers or blocks, from the best peer, and fails over to the next one. Every reply is
+ * verified, and a bad reply counts against its sender. A request's `want` names the data, and `head` is the chain tip.
  */
 import { replyBytesMax, type SyncPeerRequest } from '../../../protocol/ledger/verbs.ts';
 import { WireError } from '../../../protocol/tlv.ts';

@@ -19,7 +19,7 @@ const stagedPrefix = 'ledger.staged.';
 /** Maximum size of the values in one staged entry. A store entry holds about a megabyte. */
 const stagedBytesMax = 393_216;
 
-/** Matches the key of the first entry of a part. */
+/** Matches the key of a part's first entry. It captures the part's key prefix, first bucket and number of buckets. */
 const partPattern = /^(ledger\.staged\.\d+\.(\d+)\.(\d+)\.)0$/;
 
 type SnapshotPart = Omit<StateChunk, 'siblings'>;
@@ -49,11 +49,13 @@ export class StagedSnapshot {
     return this.#store.keys(stagedPrefix).some(this.#isFromOtherSnapshot);
   }
 
+  /** Returns the first bucket at or after this one that is not staged, or `totalBuckets` if there is none. */
   nextMissing(bucket: number): number {
     const missingBucket = this.#isStaged.indexOf(false, bucket);
     return missingBucket < 0 ? totalBuckets : missingBucket;
   }
 
+  /** Counts the consecutive missing buckets from this one up to `end`. */
   countMissing(bucket: number, end: number): number {
     const stagedBucket = this.#isStaged.indexOf(true, bucket);
     return Math.min(stagedBucket < 0 ? totalBuckets : stagedBucket, end) - bucket;

@@ -1,6 +1,9 @@
 /**
- * Serves the requests of other nodes that are syncing. Each peer has a bandwidth budget, so that one that is far behind
- * cannot starve the others. Snapshots are copy-on-write, and cost only a few references until the state changes.
+ * Serves blocks and state snapshots to other nodes that are syncing their ledger. A request's `want` names the data:
+ * `head` is the chain tip, `sets` are validator sets, a `chunk` is part of a snapshot, and `leaves` are its hashes.
+ *
+ * Each peer has a bandwidth budget, so that one that is far behind cannot starve the others. Snapshots are
+ * copy-on-write, and cost only a few references until the state changes.
  */
 import { encodeBlocks } from '../../../protocol/ledger/block.ts';
 import { encodeProven, type ProvenHeader } from '../../../protocol/ledger/certificate.ts';

@@ -1,4 +1,7 @@
-/** Effects of `machines/sync.ts`, which finds the chain tip and chooses a strategy. */
+/**
+ * The `sync` actor (effects of `machines/sync.ts`), which keeps a node's ledger up to date. It asks the peers for the
+ * chain tip, and starts one of three strategy actors to fetch the missing blocks.
+ */
 import { type StrategyParams, type SyncInput, type SyncPause, syncMachine } from '../../../machines/sync.ts';
 import {
   type ActorWorld,

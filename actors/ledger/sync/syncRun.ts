@@ -1,4 +1,7 @@
-/** The state that the `sync` actor shares with its three strategies: the proven target, headers and errors. */
+/**
+ * The state and the steps of catching up with a blockchain, shared by the `sync` actor and its three download
+ * strategies. The goal is the highest proven block, which is one that a peer has sent with a valid finality proof.
+ */
 import type { ChainTipPollResult } from '../../../machines/sync.ts';
 import type { ApplyResult, Heights, LocalHeight } from '../../../machines/syncStrategy.ts';
 import { equalBytes } from '../../../protocol/crypto.ts';

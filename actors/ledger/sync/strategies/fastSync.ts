@@ -1,4 +1,7 @@
-/** Effects of `machines/fastSync.ts`. They hold the proofs of the offers, and the download of the chosen one. */
+/**
+ * The `fastSync` actor (effects of `machines/fastSync.ts`), which catches up with a ledger by installing a state
+ * snapshot. It holds the offers, which are the snapshots that peers can supply, and the download of the chosen one.
+ */
 import { fastSyncMachine } from '../../../../machines/fastSync.ts';
 import { defineActor } from '../../../../runtime/core/definition/define.ts';
 import { findOffers, SnapshotDownload, type SnapshotOffer } from '../snapshots.ts';

@@ -1,4 +1,7 @@
-/** Effects of `machines/incrementalSync.ts`. They hold the block that is being processed. */
+/**
+ * The `incrementalSync` actor (effects of `machines/incrementalSync.ts`), which catches up with a ledger by requesting,
+ * validating and applying one block at a time.
+ */
 import { type BlockEvent, incrementalSyncMachine } from '../../../../machines/incrementalSync.ts';
 import { defineActor } from '../../../../runtime/core/definition/define.ts';
 import type { DownloadedRange } from '../download.ts';

@@ -1,4 +1,7 @@
-/** Effects of `machines/parallelSync.ts`. They hold the blocks of the ranges that are waiting to be applied. */
+/**
+ * The `parallelSync` actor (effects of `machines/parallelSync.ts`), which catches up with a ledger by downloading
+ * ranges of blocks from several peers at once. It buffers the ranges until they can be applied in order.
+ */
 import {
   type PlanRequest,
   parallelSyncMachine,

@@ -1,4 +1,7 @@
-/** The effects with which every sync strategy starts and ends. */
+/**
+ * The steps that the three strategies for catching up with a ledger have in common: fetching the block headers,
+ * verifying the new chain tip, and reporting the result to the `sync` actor.
+ */
 import type { StrategyResult } from '../../../../machines/syncStrategy.ts';
 import { errorText } from '../../../../protocol/errors.ts';
 import type { StrategyName } from '../../../../protocol/ledger/config.ts';
