@@ -1,5 +1,6 @@
 /**
- * Statechart of the UDP beacon transport (`air`), for nodes that cannot reach a NATS server.
+ * Statechart of the UDP transport (`air`) for beacons, the leader's signed broadcasts of the time. It serves nodes that
+ * cannot reach a NATS server.
  *
  * A single beacon could be a replay, and a receiver cannot challenge the sender over this one-way link. A beacon is
  * therefore accepted as fresh only if it follows another beacon of the same term, and the gap between their arrivals

@@ -1,5 +1,7 @@
 /**
  * Statechart of the beacon sender. While this node is the leader, it broadcasts the cluster time in signed beacons.
+ * They also carry the epoch, a numbered interval of that time, and the feature configuration, which tells the radios
+ * what to measure and is rotated periodically.
  *
  * The effects are synchronous actions that report back with an event. Invoked tasks would yield between reading the
  * clock and sending the beacon, which would make its timestamp stale, and they would start child actors for every

@@ -1,8 +1,8 @@
 /**
- * Statechart of the share delivery service, which stores the secret shares of backups on a validator and delivers them
+ * Statechart of the share delivery service, which stores the shares of split secrets on a validator and delivers them
  * to their holders.
  *
- * If the cluster has never shared a backup, the validator stays in `idle` and does not load the delivery code.
+ * If the cluster has never shared a secret, the validator stays in `idle` and does not load the delivery code.
  */
 import { assign, setup } from 'xstate';
 import { action, task } from '../runtime/core/definition/placeholder.ts';

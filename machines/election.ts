@@ -75,7 +75,7 @@ export type ElectionContext = ElectionInput & {
   readonly synchronized: boolean;
   /** How many times this validator has recently lost leadership without a handover. */
   readonly flaps: number;
-  /** How much of a leader's job this validator can do. */
+  /** How much of a leader's job this validator can do: all of it (`full`), only beacons (`time`), or `none`. */
   readonly fitness: Fitness;
   /** Whether this validator has left an election to the others since it last knew a leader. */
   readonly hasAbstained: boolean;

@@ -3,10 +3,12 @@
  * is trusted, `counter` advances the epoch, `calibration` measures the offset from the leader's clock, and
  * `configuration` keeps the feature configuration current.
  *
- * Cluster time is the monotonic clock plus `baseMs`. Epochs are counted from genesis, keep advancing without beacons
- * (holdover), and never decrease. To prevent replay, an unsynchronised node accepts a beacon only inside a reply to its
- * own nonce. A beacon with a corrupt configuration still provides the time. A node that cannot reach the leader asks
- * the other validators, whose replies relay the leader's latest beacon.
+ * Cluster time is the monotonic clock plus `baseMs`, and the leader broadcasts it in signed beacons. Epochs are fixed
+ * intervals of that time. They are counted from genesis, keep advancing without beacons (holdover), and never decrease.
+ *
+ * To prevent replay, an unsynchronised node accepts a beacon only inside a reply to its own nonce. A beacon with a
+ * corrupt configuration still provides the time. A node that cannot reach the leader asks the other validators, whose
+ * replies relay the leader's latest beacon.
  *
  * The feature configuration, which each beacon carries, tells the radios which subcarriers to measure for the keys.
  */

@@ -1,5 +1,6 @@
 /**
- * Statechart of fast sync, which skips old blocks by installing a state snapshot at a proven block.
+ * Statechart of fast sync, which catches up with a ledger by installing a state snapshot at a proven block instead of
+ * fetching the older blocks.
  *
  * A block is proven if it comes with a finality proof, and an offer is a snapshot that at least one peer can supply.
  * Each snapshot is tried once per run. The offers are listed again after every failure, because the peers may have

@@ -1,5 +1,5 @@
 /**
- * Statechart of incremental sync, which holds only one block in memory at a time.
+ * Statechart of incremental sync, which catches up with a ledger by fetching and applying one block at a time.
  *
  * A failure is either the peer's or this node's. If a peer fails, another peer is asked for the same block. If a valid
  * block cannot be applied, no other peer would help, so the strategy ends. The rollback is part of the failed

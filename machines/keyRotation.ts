@@ -2,8 +2,10 @@
  * Statechart of key rotation. It derives new keys for every epoch and deletes them once their epoch is no longer
  * accepted.
  *
- * A validator derives the keys of all member devices, and those of enrolled devices on request. A device derives its own keys with its home validator, which is the
- * leader. Keys come from the link secret, a long-term secret of the two ends, and optionally from channel bits, which
+ * A validator derives the keys of all member devices, and those of enrolled devices on request. A device derives its
+ * own keys with its home validator, which is the leader.
+ *
+ * Keys come from the link secret, a long-term secret of the two ends, and optionally from channel bits, which
  * both ends measure on their radio channel and reconcile in a key agreement. A device with a radio tries an agreement
  * first, so that applications get measured keys from the start. If that fails, it derives keys from the link secret
  * alone, and retries the agreement until an application has received those keys. Operators can inspect the machine's

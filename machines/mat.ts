@@ -1,5 +1,6 @@
 /**
- * Statechart of the admission token service (`mat`), which issues and verifies tokens.
+ * Statechart of the token service (`mat`), which issues admission tokens: short-lived signed proof that a device is
+ * admitted to the cluster.
  *
  * It coordinates FROST threshold signatures (RFC 9591). Each round signs a batch: as many queued tokens as the chosen
  * co-signers have unused nonce commitments. Commitments are collected in advance, so a batch takes one round trip. A
@@ -46,7 +47,7 @@ export type MatContext = MatInput & {
   /** The totals since this actor started. */
   readonly tokens: TokenCounts;
   readonly epoch: number;
-  /** Whether an epoch has begun since the last rotation. */
+  /** Whether an epoch has begun since the last rotation, which drops expired tokens and readmits excluded signers. */
   readonly isRotationDue: boolean;
   /** Request IDs of the queued tokens, including those that are being signed. */
   readonly queue: readonly number[];

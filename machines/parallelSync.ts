@@ -1,6 +1,7 @@
 /**
- * Statechart of parallel sync: a sliding window of block ranges, which are downloaded in any order and applied in
- * order. The context holds only the status of each range, never its blocks.
+ * Statechart of parallel sync, which catches up with a ledger from several peers at once. A sliding window of block
+ * ranges is downloaded in any order and applied in order. The context holds only the status of each range, never its
+ * blocks.
  *
  * A range that no peer delivers does not end the strategy at once. The ranges below it are applied first, so that every
  * attempt makes as much progress as the peers allow.

@@ -17,6 +17,7 @@ export type PresenceHeartbeatParams = {
   readonly from: string;
   /** The heartbeat's sequence number. */
   readonly count: number;
+  /** The sender's longest event loop lag since its previous heartbeat. */
   readonly lateMs: number;
   /** Members from which the sender no longer receives heartbeats. */
   readonly missing: readonly string[];

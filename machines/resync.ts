@@ -1,5 +1,5 @@
 /**
- * Statechart that limits holdover, the time for which a node keeps working without beacons.
+ * Statechart that limits holdover, the time for which a node keeps working without the leader's time beacons.
  *
  * In holdover (`progressing`), a node advances up to `maxLocalEpochs` epochs on its own clock and keeps its keys. After
  * that it discards the keys and requests the time with exponential backoff (`resyncing`). The epoch machine sends those

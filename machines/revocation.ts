@@ -1,6 +1,7 @@
 /**
- * Statechart of one revocation request. `gossip` runs it once per request, so that a revocation neither waits for a
- * signing round nor depends on the `mat` actor, which an operator may have stopped.
+ * Statechart of one request to revoke admission tokens: a single token, or all tokens of a device or of one pseudonym,
+ * which is a device's identifier for one epoch. The `gossip` actor runs it once per request, so that a revocation
+ * neither waits for a signing round nor depends on the token service (`mat`), which an operator may have stopped.
  */
 import { assign, setup } from 'xstate';
 import { task } from '../runtime/core/definition/placeholder.ts';

@@ -1,7 +1,7 @@
 /**
- * Statechart of the channel sampler, which measures the radio channel to every other node. The leader's pilot plan
- * specifies the tones (subcarriers) to measure and the time windows in which to do so. Each window yields one channel
- * vector per peer.
+ * Statechart of the channel sampler, which measures the radio channel to every other node, so that keys can be derived
+ * from it. Nodes transmit reference frames (pilots), and the leader's pilot plan specifies the tones (subcarriers) to
+ * measure and the time windows in which to do so. Each window yields one channel vector per peer.
  *
  * Each radio fault is a state with a reason, and is retried with exponential backoff. Only a bug terminates the actor.
  * The measurements stay in the effects, because operators can inspect the context.

@@ -1,9 +1,9 @@
 /**
- * Statechart of the FROST signer (RFC 9591), which signs with this validator's share of the group key. Each operation covers
- * a batch of tokens.
+ * Statechart of the signer, which computes this validator's part of the threshold signatures on admission tokens
+ * (FROST, RFC 9591). It uses the validator's share of the group key. Each operation covers a batch of tokens.
  *
- * The key share is loaded for the first operation, and operations that arrive in the meantime are queued. Operators can inspect
- * the machine's context, so it holds neither the key share nor any secret derived from it.
+ * The key share is loaded for the first operation, and operations that arrive in the meantime are queued. Operators can
+ * inspect the machine's context, so it holds neither the key share nor any secret derived from it.
  */
 import { assign, setup } from 'xstate';
 import type { Commitment, SignatureShare } from '../protocol/tokens/thresholdSigner.ts';

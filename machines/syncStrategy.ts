@@ -1,4 +1,4 @@
-/** The events and results that the `sync` statechart exchanges with its three strategies. */
+/** The events and results that ledger sync exchanges with its three strategies for fetching missing blocks. */
 
 /** `height` is the last local block, and `targetHeight` is the block to catch up to. */
 export type Heights = { readonly height: number; readonly targetHeight: number };
