@@ -1,4 +1,7 @@
-/** Resolves an actor id to the node or host that runs the actor, and sends operator requests there. */
+/**
+ * Resolves an actor ID to the process that runs the actor, and sends operator requests there. That is a node, or
+ * `host`: the `isochron up` process, which supervises the nodes of this machine. A verb is the name of an RPC method.
+ */
 
 import { askVerb } from '../bus/askVerb.ts';
 import type { AskOptions } from '../bus/bus.ts';
@@ -122,6 +125,7 @@ export const hostRequiredError = (nodes: Connection['nodes'], ids: readonly stri
     : new UnknownIdError(unknownId, names);
 };
 
+/** Replaces a bare "not found" or "no responders" error with one that names the cause, if it can be determined. */
 const explainError = async (
   { bus, nodes }: Connection,
   { id, to }: ActorAddress,

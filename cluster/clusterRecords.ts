@@ -2,8 +2,8 @@
  * The registry of the clusters that run on this machine. `isochron up` writes one record per cluster, like a PID file,
  * to the XDG state folder. Other commands find the cluster by its record, and a second `up` refuses to start it.
  *
- * `up` holds a file lock beside its record for as long as it runs. Only a free lock proves that it has exited, because a
- * container or sandbox can hide its process. Reading the records deletes nothing.
+ * `up` holds a file lock beside its record for as long as it runs. Only a free lock proves that it has exited, because
+ * a container or sandbox can hide its process. Reading the records deletes nothing.
  */
 import { existsSync, readdirSync, readFileSync, realpathSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -28,7 +28,7 @@ export interface ClusterRecord extends RecordedProcess {
   readonly inMemory?: true;
   /** The URL of the web UI, or null if there is none. */
   readonly console: string | null;
-  /** The URL of `host`'s health server, or null during startup. */
+  /** The URL of the health server of `up`, or null during startup. */
   readonly health: string | null;
   /** Set if the process holds the record's lock. It is missing before release 0.7, and where locks do not work. */
   readonly hasLock?: true;
@@ -124,8 +124,8 @@ export class ClusterRecords {
   }
 
   /**
-   * Deletes the records and temporary clusters of killed processes. Each deletion happens under the record's lock, which
-   * proves that the process has exited. A record without a lock offers no such proof, so it stays.
+   * Deletes the records and temporary clusters of killed processes. Each deletion happens under the record's lock,
+   * which proves that the process has exited. A record without a lock offers no such proof, so it stays.
    * @param keptDir a directory that is about to be started again
    */
   removeAbandoned(keptDir?: string): void {

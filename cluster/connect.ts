@@ -32,6 +32,7 @@ export interface OperatorConnection {
   readonly cluster: string;
   /** The cluster directory, or empty for applications that run without a cluster. */
   readonly dir: string;
+  /** The record of the local `isochron up` process that runs the cluster, if there is one. */
   readonly record: ClusterRecord | undefined;
   /** Members in the membership file, validators first. The processes of applications are listed as clients. */
   readonly nodes: readonly { readonly name: string; readonly role: MemberRole }[];
@@ -45,8 +46,8 @@ export interface OperatorConnection {
 
 /**
  * Connects as the operator to a cluster. The connection is closed when the command finishes.
- * @throws what `findCluster` throws; ClusterUnavailableError if a local cluster is not running; UsageError if the target
- * is an application; BusUnavailableError, BusDeniedError
+ * @throws what `findCluster` throws; ClusterUnavailableError if a local cluster is not running; UsageError if the
+ * target is an application; BusUnavailableError, BusDeniedError
  */
 export const connectOperator = async (caller: TargetCaller): Promise<OperatorConnection> => {
   const target = await targetOf(caller);
@@ -76,7 +77,7 @@ const connectToCluster = async (caller: Caller): Promise<OperatorConnection> => 
   const location = findCluster(caller);
   const { config } = readClusterFiles(location.dir);
   const { members } = readMembership(clusterPaths(location.dir).membership, config).snapshot;
-  const { bus, seed } = await authenticate(caller, location, validatorNamesOf({ members })).catch(
+  const { bus, seed } = await connectWithOperatorKey(caller, location, validatorNamesOf({ members })).catch(
     async (error: unknown) => {
       const isLocalServer = location.nats === config.nats.url && isLoopback(new URL(location.nats).hostname);
       if (location.record !== undefined || !isLocalServer || !(error instanceof BusUnavailableError)) throw error;
@@ -143,7 +144,8 @@ const standaloneConnection = (
   };
 };
 
-const authenticate = async (
+/** Opens a NATS connection with the operator key from the cluster directory. */
+const connectWithOperatorKey = async (
   { clock, random }: Caller,
   { dir, nats, record }: FoundCluster,
   validators: readonly string[],

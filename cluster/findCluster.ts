@@ -42,6 +42,7 @@ export interface Caller {
   readonly random: Random;
   readonly env: Env;
   readonly cwd: string;
+  /** The command-line options that every command accepts. */
   readonly globals: GlobalOptions;
   /** The cluster's root signing key, if it was reconstructed from the shares passed with `--deputy`. */
   readonly system?: Nkey | undefined;

@@ -1,6 +1,7 @@
 /**
- * Resolves the ID of keyed actors or a job pool. The process may be omitted, as in `order`, because the processes of one
- * application share these actors. Other applications may use the same name for different actors.
+ * Chooses the process to which a command sends its request for keyed actors or a job pool. An ID may omit the process,
+ * as in `order`, because the processes of one application share these actors. Other applications may use the same name
+ * for different actors.
  */
 import type { TreeNode } from '../protocol/supervisor/verbs.ts';
 import { type ActorAddress, type Connection, findActors, parseActorAddress, resolveAddress } from './actorRouting.ts';

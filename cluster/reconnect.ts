@@ -1,7 +1,7 @@
 /**
  * Keeps a running node connected to its cluster. While no server is reachable, it looks for servers that have moved. It
  * also detects a one-way connection, on which the node can send requests but other members cannot reach it, and leaves
- * a server that gives it no service.
+ * a server through which the leader's broadcasts (beacons) do not arrive.
  */
 import { membersFact, receivesBeaconsFact } from '../actors/facts.ts';
 import { currentSnapshot } from '../actors/membership/currentSnapshot.ts';
@@ -95,7 +95,7 @@ interface ProbeContext extends ConnectionContext {
 /**
  * Asks each validator in turn to ping this node, and reconnects if the pings do not arrive. Reconnecting fixes both
  * likely causes. First, nats-server 2.9 sometimes loses its clients' subscriptions. Second, this node's server may have
- * been down while the route secret changed, so the node must fetch the new secret through another server.
+ * been down while the secret between the servers changed, so the node must fetch the new one through another server.
  */
 export const monitorReachability = async (context: ProbeContext, signal: AbortSignal): Promise<void> => {
   const { isServerUp, bus, clock, log, peerNames, random, reconnect, servers } = context;
@@ -185,7 +185,7 @@ const pingTimeoutMs = 1_000;
 
 /**
  * Moves the bus to the server on which JetStream has found a quorum, unless another validator is reachable. A validator
- * that stayed on its cut-off server could hold the delivery lease while no other validator can reach it.
+ * that stayed on its cut-off server could hold the lease for delivering secret shares while no other can reach it.
  * @param quorumServer the `host:port` of the server with the quorum
  */
 export const reconnectToQuorumServer = async (
@@ -226,6 +226,7 @@ interface NodeConnection {
 
 const serverInfoTimeoutMs = 2_000;
 
+/** Starts all of the above for a node. They run until the signal aborts. */
 export const maintainConnection = (connection: NodeConnection, signal: AbortSignal): void => {
   const { config, hasServer, mayFind: allowsDiscovery, onQuorumRegained, reconnect, system, world } = connection;
   const { bus, clock, log, random } = world;

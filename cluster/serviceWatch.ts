@@ -1,7 +1,7 @@
 /**
- * Moves a node away from a nats-server through which no beacons arrive. Such a server may have lost its route to the
- * leader's server, or may belong to a machine that is no longer a member. It still answers pings, so the NATS client
- * sees no reason to leave it.
+ * Moves a node away from a nats-server through which no beacons (the leader's periodic broadcasts) arrive. Such a
+ * server may have lost its route to the leader's server, or may belong to a machine that is no longer a member. It
+ * still answers pings, so the NATS client sees no reason to leave it.
  */
 import type { Bus } from '../bus/bus.ts';
 import type { Log } from '../runtime/world/world.ts';
@@ -13,7 +13,7 @@ export interface ServiceWatchContext {
   readonly bus: Pick<Bus, 'status'>;
   readonly clock: Clock;
   readonly log: Log;
-  /** The time after which a node without beacons enters holdover. It exceeds the duration of a failover. */
+  /** The time after which a node without beacons falls back on its own clock. It exceeds the duration of a failover. */
   readonly beaconTimeoutMs: number;
   readonly receivesBeacons: () => boolean;
   /** Returns the URLs of all known servers, in a stable order. */

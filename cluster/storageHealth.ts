@@ -1,9 +1,9 @@
 /**
  * Collects the storage faults of a node's durable actors for its health check, and moves its JetStream connection if
- * its partitions keep being taken over.
+ * other nodes keep taking over its actors.
  *
  * If the route between two servers is broken, both still reach a quorum, but their clients do not receive each other's
- * heartbeats. Each then takes the other for dead and claims its partitions. Fencing keeps the data safe, but no event
+ * heartbeats. Each then takes the other for dead and claims its actors. Fencing keeps the data safe, but no event
  * is handled until one of them uses another server.
  */
 import type { StorageFault, StorageHealthObserver } from '../runtime/world/world.ts';
@@ -45,6 +45,7 @@ export class StorageHealth implements StorageHealthObserver {
     this.#faults.delete(childId);
   }
 
+  /** Records a takeover: another node has claimed actors that this node was running. */
   fenced(): void {
     const gapMs = this.#clock.elapsed() - this.#fencedAtMs;
     if (gapMs < incidentMs) return;

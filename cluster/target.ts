@@ -126,7 +126,7 @@ const isClusterOfNode = (cluster: FoundCluster | IsochronError, nodeDir: string)
   }
 };
 
-/** Returns false if the configuration is unreadable, which the command itself then reports. */
+/** Whether the cluster lists none of these URLs. False if its configuration is unreadable, as the command reports. */
 const isUnknownServer = ({ dir, record }: FoundCluster, url: string): boolean => {
   if (readClusterName(dir) === null) return false;
   const { servers = [], url: firstUrl } = readClusterFiles(dir).config.nats;
@@ -137,8 +137,9 @@ const isUnknownServer = ({ dir, record }: FoundCluster, url: string): boolean =>
 const probeTimeoutMs = 2_000;
 
 /**
- * Inside a cluster directory, a URL may be another address of that cluster, such as a tunnel. The server's own name tells
- * the two cases apart. A server that does not respond counts as the cluster's, so that commands still work offline.
+ * Whether the server at a URL belongs to something other than this cluster. An unknown URL may be another address of
+ * the cluster, such as a tunnel, so the server's own name decides. A server that does not respond counts as the
+ * cluster's, so that commands still work offline.
  */
 const isForeignServer = async ({ clock }: Caller, cluster: FoundCluster, url: string): Promise<boolean> => {
   if (!isUnknownServer(cluster, url)) return false;

@@ -1,4 +1,8 @@
-/** Opens the `World` (injected environment) of a real node: its store, bus, log, metrics and identity. */
+/**
+ * Turns the files of a node directory into the services that the node's actors use: the SQLite store, the NATS
+ * connection (the bus), JetStream, UDP, the log, the metrics and the node's keys. Together they form the `World`, the
+ * environment that is injected into every actor.
+ */
 import { existsSync, statSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { resolve } from 'node:path';
@@ -55,7 +59,9 @@ interface OpenedNode {
   readonly world: NodeWorld;
   /** Sends a request to this node's own actors without going through the server (`BusCore.askOwnNode`). */
   readonly askOwnNode: BusCore['askOwnNode'];
+  /** The storage faults of the node's durable actors, for its health check. */
   readonly storageHealth: StorageHealth;
+  /** Moves the bus to the first of the given servers that responds. */
   readonly reconnect: NatsBus['reconnect'];
   /** Calls the listener with the server's `host:port` whenever JetStream can commit again after losing its quorum. */
   readonly onQuorumRegained: (listener: (server: string) => void) => void;
@@ -100,12 +106,12 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
     rejectionLog,
   });
   const store = await openNodeStore(options, log);
-  const nats = await options.nats();
+  const serverUrls = await options.nats();
   const tables = new NodeTables(paths.tables, clock, log);
   const metrics = createMetrics(nodeMetrics);
   const natsBus = await connectNats({
     ...buildBusOptions(files, { clock, random, metrics, rejectionLog }),
-    servers: nats,
+    servers: serverUrls,
     seed: files.natsSeed,
     whenAway: 'wait',
     onClockBehind: (validFrom) => logClockBehind(log, clock, validFrom),
@@ -113,7 +119,7 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
   });
   const bus = tracedBus(natsBus, tracing);
   const quorumListeners: ((server: string) => void)[] = [];
-  const jetStream = createJetStream(files, nats, clock, (hasQuorum, server) => {
+  const jetStream = createJetStream(files, serverUrls, clock, (hasQuorum, server) => {
     quorumChangesTo(log)(hasQuorum, server);
     if (hasQuorum) for (const listener of quorumListeners) listener(server);
   });
@@ -126,6 +132,7 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
     clock,
     random,
     bus,
+    // `air` is the World's name for the UDP transport, which carries the leader's time broadcasts (beacons).
     air: udpTransport,
     store,
     jetStream,
@@ -136,7 +143,7 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
     openTables: tables.open,
     backups: openBackups(paths.backups, clock),
     identity: buildNodeIdentity(files),
-    config: { ...buildNodeConfig(files, clock, env), start: createNodeStart(files, random) },
+    config: { ...buildNodeConfig(files, clock, env), start: identifyThisProcess(files, random) },
     deriveKeys: files.deriveKeys,
   };
   const close = async (): Promise<void> => {
@@ -166,7 +173,7 @@ const storeLockRetryMs = 50;
 /** Opens the store. If a damaged one was moved away, a new one is created and the node resyncs from the others. */
 const openNodeStore = async ({ clock, files, signal }: NodeWorldOptions, log: Log): Promise<Store> => {
   const { serviceToken, store: file } = nodePaths(files.dir);
-  // The service token is created on the node's first run. If it exists but the store does not, the store was lost.
+  // The local HTTP API's bearer token is created on the node's first run. If it exists alone, the store was lost.
   const isStoreLost = !existsSync(file) && existsSync(serviceToken);
   const endMs = clock.elapsed() + storeLockTimeoutMs;
   for (let attempt = 1; ; attempt++) {
@@ -183,14 +190,15 @@ const openNodeStore = async ({ clock, files, signal }: NodeWorldOptions, log: Lo
   }
 };
 
+/** Returns undefined for a device, because only validators have access to JetStream. */
 const createJetStream = (
   { config, dir, memberSeed }: NodeFiles,
-  nats: string,
+  serverUrls: string,
   clock: Clock,
   onQuorumChange: JetStreamSettings['onQuorumChange'],
 ) => {
   if (config.role !== 'validator') return undefined;
-  const servers = jetStreamServers(config, dir, splitServerUrls(nats));
+  const servers = jetStreamServers(config, dir, splitServerUrls(serverUrls));
   const login = { servers, node: config.name, seed: memberSeed, ...tlsOption(dir, config.nats.tls) };
   // The replica count comes from the configuration, because the delivery service needs it before any server is
   // reachable.
@@ -204,7 +212,10 @@ interface UdpContext {
   readonly rejectionLog: BurstLog;
 }
 
-/** @throws UsageError, AirUnavailableError */
+/**
+ * Returns undefined if the node has no UDP address.
+ * @throws UsageError, AirUnavailableError
+ */
 const openUdpTransport = async (
   addressText: string | undefined,
   { files, clock, log, rejectionLog }: UdpContext,
@@ -244,6 +255,7 @@ const logClockBehind = (log: Log, clock: Clock, validFrom: Date): void =>
 
 // ── Parts shared with the in-memory cluster ──
 
+/** Collects the settings that the node's actors read. */
 export const buildNodeConfig = (files: NodeFiles, clock: Clock, env: Env): NodeConfig => ({
   hardware: resolveHardwareConfig(files, env),
   parameters: files.parameters,
@@ -256,7 +268,11 @@ export const buildNodeConfig = (files: NodeFiles, clock: Clock, env: Env): NodeC
 const startIdBytes = 8;
 const locationCharsMax = 120;
 
-const createNodeStart = ({ dir }: NodeFiles, random: Random): NodeStart => {
+/**
+ * Gives this run of the node a random ID (`number`) and a readable location (`place`). A cloned disk has the same keys
+ * but not the same ID, so two machines that run as one node can be told apart.
+ */
+const identifyThisProcess = ({ dir }: NodeFiles, random: Random): NodeStart => {
   const addresses = Object.values(readNetworkInterfaces()).flatMap((interfaceAddresses = []) =>
     interfaceAddresses.filter(({ internal }) => !internal),
   );
@@ -276,8 +292,9 @@ const resolveHardwareConfig = ({ config, dir }: NodeFiles, env: Env): HardwareCo
   if (env.ISOCHRON_HARDWARE) return { source: env.ISOCHRON_HARDWARE };
   if (config.hardware === undefined) return undefined;
   const { sink, source } = config.hardware;
-  const locate = (name: string): string => (/^([a-z_]+:|-(\?|$))/.test(name) ? name : resolve(dir, name));
-  return { ...config.hardware, source: locate(source), sink: sink && locate(sink) };
+  // A name with a scheme, such as `tcp:`, and `-` for a standard stream are not paths.
+  const resolveIfPath = (name: string): string => (/^([a-z_]+:|-(\?|$))/.test(name) ? name : resolve(dir, name));
+  return { ...config.hardware, source: resolveIfPath(source), sink: sink && resolveIfPath(sink) };
 };
 
 /** Returns the bus options that are common to NATS and the in-memory bus. */
@@ -296,6 +313,7 @@ export const buildBusOptions = (
     rejectionLog.warn('bus_refused', { reason, subject, error: error instanceof Error ? error.message : undefined }),
 });
 
+/** Builds the node's identity from its signing key (`memberSeed`) and its X25519 key-exchange key (`kexSecret`). */
 export const buildNodeIdentity = (files: NodeFiles): NodeIdentity => {
   const { config, member, memberSeed, kexSecret } = files;
   const { cluster, name, role } = config;
@@ -308,7 +326,10 @@ export const buildNodeIdentity = (files: NodeFiles): NodeIdentity => {
 
 // ── The token key share ──
 
-/** Returns a getter for the token key share. It rereads the file when it changes, so a new share needs no restart. */
+/**
+ * Returns a getter for this validator's share of the threshold key that signs admission tokens. It rereads the file
+ * when it changes, so a new share needs no restart. On a device, which has no share, it returns undefined.
+ */
 const createKeyShareGetter = ({ dir, groupShare }: NodeFiles): NodeIdentity['groupShare'] => {
   const file = nodePaths(dir).matShare;
   const readModifiedMs = (): number => statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0;

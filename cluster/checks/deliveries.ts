@@ -20,7 +20,7 @@ const { ok, problem, unknown } = checkResultBuilders('deliveries');
 export class DeliveriesMonitor implements Monitor {
   readonly #node: MonitoredNode;
   readonly #outage: DebouncedFault;
-  /** The validator that served the last probe, or why none did. Undefined before the first probe. */
+  /** The validator that served the last probe, or why none did. Undefined if no probe was sent. */
   #lastProbeResult: { readonly primary: string } | { readonly error: unknown } | undefined;
 
   constructor(node: MonitoredNode) {

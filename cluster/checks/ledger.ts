@@ -1,6 +1,7 @@
 /**
- * Checks the ledger from one validator: whether the validator is voting, whether a quorum is reachable and, on the
- * leader, whether proposals are being committed. The last check detects a stall regardless of its cause.
+ * The health check of the ledger, the chain of blocks that the leader proposes and the validators vote on. Each
+ * validator checks whether it is voting and whether a quorum is reachable. The leader also checks whether its proposals
+ * are being committed, which detects a stall regardless of its cause.
  */
 import { z } from 'zod';
 import { clusterNow, leaderFact, membersFact, presenceFact } from '../../actors/facts.ts';

@@ -42,6 +42,7 @@ class ProbeLoop {
   readonly #clock: Clock;
   readonly #timeout: Timeout;
   #watchedUntilMs = Number.NEGATIVE_INFINITY;
+  /** Whether the loop is waiting out the long, unwatched interval, which the next reader cuts short. */
   #isResting = false;
   #isStopped = false;
 

@@ -24,6 +24,7 @@ export class RadioMonitor implements Monitor {
   readonly #node: MonitoredNode;
   readonly #noFramesFault: DebouncedFault;
   readonly #unusableDataFault: DebouncedFault;
+  /** The sink is the radio's transmitting side, and the source is its receiving side. */
   readonly #sinkFault: DebouncedFault;
   readonly #sourceFault: DebouncedFault;
   #lastFrameCount = 0;

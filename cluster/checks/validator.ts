@@ -1,4 +1,4 @@
-/** The background checks of a validator. */
+/** Starts a validator's background health checks: the ledger, secret-share deliveries and its nats-server's routes. */
 import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';
 import type { NodeFiles } from '../files/nodeFiles.ts';
 import { initialValidatorNames, readServerFile } from '../files/servers/serverFile.ts';

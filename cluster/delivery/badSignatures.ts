@@ -1,9 +1,10 @@
 /**
- * Rate-limits share requests with invalid signatures, each of which costs a signature verification and an audit record.
+ * Rate-limits requests for secret shares that have an invalid signature. Each one costs a signature verification and an
+ * audit record. A holder is a person who is entitled to one share.
  *
- * The limit applies to connections. A limit per holder would let anyone lock that holder out, and a limit per IP address
- * would lock out all holders behind a load balancer. Once the ports have seen too many invalid signatures, a connection
- * that has sent one is refused without further work. Every further guess then costs the attacker a TLS handshake.
+ * The limit applies to connections. A limit per holder would let anyone lock that holder out, and a limit per IP
+ * address would lock out all holders behind a load balancer. Once the ports have seen too many invalid signatures, a
+ * connection that has sent one is refused without further work. Every further guess then costs a TLS handshake.
  */
 import { DeliveryError } from '../../protocol/delivery/limits.ts';
 import type { Clock } from '../../timing/clock.ts';

@@ -1,6 +1,7 @@
 /**
- * Forwards client requests to the validator that stores the deliveries, because any validator may expose delivery
- * ports.
+ * Passes the REST and gRPC requests of secret-share holders to the primary, the one validator that stores the shares
+ * awaiting delivery. Any validator may expose these ports, so a request goes to this node first, whose error names the
+ * primary if that is another node.
  */
 
 import type { NodeWorld } from '../../actors/world.ts';

@@ -1,4 +1,7 @@
-/** Serves `BackupDeliveryService` over gRPC (docs/delivery.proto). */
+/**
+ * The gRPC API through which holders request their secret shares from a validator: `BackupDeliveryService`
+ * (docs/delivery.proto) and the standard health service.
+ */
 import {
   Metadata,
   Server,

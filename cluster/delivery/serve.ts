@@ -1,5 +1,5 @@
 /**
- * Opens the REST and gRPC ports on which a validator serves deliveries to clients outside the cluster
+ * Opens the REST and gRPC ports on which a validator delivers secret shares to their holders, who are not members
  * (docs/delivery.md). It is loaded only if `isochron.json` configures such a port.
  *
  * Holders use these ports rather than NATS, because every NATS user receives all broadcasts and adding one requires a

@@ -1,8 +1,8 @@
 /**
  * The layout of a cluster directory, and functions that read and validate its files. Every file is checked before
  * anything starts, for unknown fields, wrong types, inconsistent parameters and mismatched keys. `isochron init` writes
- * `isochron.json`, `keys/`, `membership.json` and `nodes/<name>/`. The formats of the keys, membership and group key
- * shares are in docs/wire.md.
+ * `isochron.json`, `keys/`, `membership.json` (the signed list of nodes) and `nodes/<name>/`. The formats of the keys
+ * and the membership are in docs/wire.md.
  */
 import { existsSync, realpathSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -35,8 +35,11 @@ export const clusterPaths = (dir: string) => ({
   node: (name: string) => join(dir, 'nodes', name),
   logs: join(dir, 'logs'),
   log: (name: string) => join(dir, 'logs', `${name}.ndjson`),
+  /** The administrator's and operator's keys and the server addresses, in one portable text. */
   adminBundle: join(dir, 'admin-bundle.txt'),
+  /** Sample DNS records through which nodes can discover the servers. */
   dns: join(dir, 'dns.txt'),
+  /** The certificate of the CA that signs the servers' TLS certificates. */
   authority: join(dir, 'ca.pem'),
   authorityKey: join(dir, 'keys', 'ca.key'),
 });
@@ -50,7 +53,8 @@ export interface ClusterFiles {
   readonly config: ClusterConfigJson;
   readonly parameters: Parameters;
   /**
-   * The system key, if custodians have reconstructed it. Otherwise it is read from `keys/system.nk`, if that exists.
+   * The system key (the root key that authorises administrators), if its custodians have reconstructed it. Otherwise it
+   * is read from `keys/system.nk`, if that exists.
    */
   readonly system?: Nkey | undefined;
 }
@@ -132,7 +136,7 @@ export const readNkey = (file: string): { readonly seed: string; readonly public
 };
 
 /**
- * Reads an X25519 secret and derives its public key, both in hex.
+ * Reads a node's X25519 key-exchange (kex) secret and derives its public key, both in hex.
  * @throws FileError
  */
 export const readKexKey = (file: string): { readonly secret: string; readonly publicKey: string } => {

@@ -1,6 +1,6 @@
 /**
- * Splits the system key among recovery-key custodians (deputies), who can act for its owner. Each has one share in a
- * file. Enough of them together can sign with the key, which then exists only in memory.
+ * Splits the system key, the cluster's root signing key, among custodians (deputies) who can act for its owner. Each
+ * has one share in a file. Enough of them together can sign with the key, which then exists only in memory.
  *
  * Custodians also need NATS credentials to change the members, but with plaintext credentials any one of them could
  * administer the cluster. Their backup is therefore encrypted for the system key, which avoids managing a second secret

@@ -12,7 +12,10 @@ import { serverFilePath } from './servers/serverFile.ts';
 export interface KeyFile {
   /** The path relative to the listed directory. */
   readonly file: string;
-  /** `secret` covers files without a public key to show, such as a service token or route credentials. */
+  /**
+   * A `mat share` is a validator's share of the key that signs admission tokens. `secret` covers files without a public
+   * key to show, such as the local HTTP API's bearer token or the credentials between nats-servers.
+   */
   readonly kind: 'nkey' | 'x25519' | 'mat share' | 'secret';
   /** The key as `U…` or hex. It is null for a `secret`, or if the file cannot be read (see `problem`). */
   readonly publicKey: string | null;

@@ -1,4 +1,7 @@
-/** The file `ledger.height`, in which a validator records the height of its last block outside its store. */
+/**
+ * The file `ledger.height`, in which a validator records the height of its last ledger block. It is outside the SQLite
+ * store, so that it still shows that there were blocks if the store is lost.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { HeightRecord } from '../../actors/ledger/lossGuard.ts';

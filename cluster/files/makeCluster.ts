@@ -52,7 +52,7 @@ export interface NewCluster {
   readonly cluster?: string;
   readonly validators: number;
   readonly devices: number;
-  /** The number of validators that must sign a token together (see `defaultThreshold`). */
+  /** The number of validators that must sign an admission token together. Default: `defaultThreshold`. */
   readonly threshold?: number | undefined;
   /** Radio MAC addresses by node name. */
   readonly macs?: ReadonlyMap<string, Uint8Array> | undefined;
@@ -168,7 +168,9 @@ interface ClusterToWrite extends Pick<NewCluster, 'dir' | 'preset' | 'nats'> {
   readonly parameters: Partial<Parameters>;
   /** The `server.json` of each initial validator, in order. Empty if the cluster has a single server. */
   readonly servers: readonly ServerJson[];
+  /** The generated keys of the cluster and its nodes, and the first signed membership. */
   readonly material: ClusterMaterial;
+  /** The CA of the servers' certificates, or undefined if the cluster needs none of its own. */
   readonly authority: Authority | undefined;
   /** NATS credentials for `up`, the operator and the viewer, which are not members. */
   readonly credentials: { readonly host: Nkey; readonly operator: Nkey; readonly viewer: Nkey };

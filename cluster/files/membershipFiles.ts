@@ -1,10 +1,10 @@
 /**
- * Updates the files that depend on the membership: `membership.json`, `nats.conf` for a single server, and each
- * validator's `server.json`, which holds the operator credentials and the route secret. A removed validator knows the
- * old route secret, so the membership carries a new one, encrypted for each remaining validator. It is also written to
- * the files, because releases 0.1 to 0.3 do not read it from the membership.
+ * Updates the files that depend on the membership (the signed list of nodes): `membership.json`, `nats.conf` for a
+ * single server, and each validator's `server.json`, which holds the operator's public key and the route secret.
  *
- * The route secret authenticates the nats-servers to each other.
+ * The route secret authenticates the nats-servers to each other. A removed validator knows the old one, so the
+ * membership carries a new one in its `tokenShares` field, encrypted for each remaining validator. It is also written
+ * to the files, because releases 0.1 to 0.3 do not read it from the membership.
  */
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';

@@ -4,9 +4,8 @@
  *
  * A node on a new disk reuses its keys if there is a copy. The ledger identifies validators by key, and with fewer than
  * four it needs every one of them to commit a block. The node still gets a new rank, because it may have forgotten
- * terms that it claimed, and JetStream does not readmit a server that has lost its log.
- *
- * A rank is a validator's election priority.
+ * election terms that it claimed, and JetStream does not readmit a server that has lost its log. A rank is a
+ * validator's unique number, which is encoded in its terms.
  */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -70,6 +69,10 @@ export const loadOrGenerateKeys = (
   return { ...newKeyMaterial, member, nats, kex: readKexKey(paths.kexKey) };
 };
 
+/**
+ * Prepares a node's key files: its NATS login, its signing key (`member`), its X25519 key (`kex`) and, on a validator,
+ * its share of the key that signs admission tokens (`groupShare`).
+ */
 export const prepareKeyFiles = (
   dir: string,
   { groupShare, kex, member, nats }: Pick<NodeMaterial, 'kex' | 'member' | 'nats'> & Partial<NodeMaterial>,

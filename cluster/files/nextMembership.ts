@@ -55,9 +55,9 @@ export const readAdministrator = (file: string): Administrator => {
 
 export interface SignedMembership extends VerifiedMembership {
   readonly envelope: Envelope;
-  /** Other files that change with the membership. */
+  /** Other files that change with the membership. They have not been written yet. */
   readonly drafts: readonly PendingFile[];
-  /** The new route secret in hex, if the membership changes it. */
+  /** The new secret that authenticates the nats-servers to each other, in hex, if the membership changes it. */
   readonly routeSecret?: string | undefined;
 }
 
@@ -229,7 +229,10 @@ const requiredKeyByErrorCode: Readonly<Record<string, RequiredKey>> = {
   },
 };
 
-/** @throws FileError */
+/**
+ * Runs `check`, and rewrites a failure that is caused by a missing or wrong key so that it names the key to provide.
+ * @throws FileError
+ */
 const checkNextMembership = <T>(
   { key, membership }: ReturnType<typeof clusterPaths>,
   adminFile: string | undefined,
@@ -262,7 +265,7 @@ export interface RedealResult {
   readonly dir: string;
   /** The sequence number of the new membership. */
   readonly seq: number;
-  /** The new group key in hex. */
+  /** The public half of the new token key, in hex. */
   readonly groupKey: string;
   readonly threshold: number;
   /** The signing threshold before the rotation, or null if it is unknown. */

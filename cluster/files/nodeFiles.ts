@@ -35,9 +35,13 @@ export const tlsFiles = { certFile: 'cert.pem', keyFile: 'cert.key', caFile: 'ca
 export const nodePaths = (dir: string) => ({
   config: join(dir, 'isochron.json'),
   membership: join(dir, 'membership.json'),
+  /** The key with which the node logs in to NATS. */
   natsKey: join(dir, 'nats.nk'),
+  /** The key with which the node signs its messages. */
   memberKey: join(dir, 'member.nk'),
+  /** The X25519 key-exchange key, with which the node decrypts what is addressed to it. */
   kexKey: join(dir, 'kex.key'),
+  /** A validator's share of the token key, the threshold key that signs admission tokens. */
   matShare: join(dir, 'mat.share'),
   tls: (name: keyof typeof tlsFiles) => join(dir, tlsFiles[name]),
   store: join(dir, 'data.sqlite'),
@@ -58,7 +62,9 @@ export interface NodeFiles {
   readonly dir: string;
   readonly config: NodeConfigJson;
   readonly parameters: Parameters;
+  /** This node's entry in the membership. */
   readonly member: Member;
+  /** The verified membership. */
   readonly snapshot: Snapshot;
   /** `membership.json` as it was read. */
   readonly envelope: unknown;
@@ -101,6 +107,7 @@ export const readFilesToStart = async (dir: string): Promise<NodeFiles & { reado
   }
 };
 
+/** Everything except the user's application. */
 type BuiltInFiles = Omit<NodeFiles, 'application'>;
 
 const loadNodeApplication = ({ config, dir, member }: BuiltInFiles): Promise<ChildDefinition | undefined> =>

@@ -19,6 +19,7 @@ import { hostStoreKey, readServerFile, serverUsers } from './servers/serverFile.
 import { jsonText, readableFile, writeFileAtomic } from './write.ts';
 
 export interface LoadedCluster extends ClusterFiles {
+  /** The verified membership, which lists the nodes and their public keys. */
   readonly snapshot: Snapshot;
   /** `membership.json` as it was read. */
   readonly envelope: unknown;

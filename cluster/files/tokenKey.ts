@@ -43,7 +43,10 @@ interface DealOptions {
   readonly keepsRoutes?: boolean;
 }
 
-/** @throws GroupKeyError for an impossible threshold */
+/**
+ * Generates the key and splits it among the validators in `members`. It writes no files.
+ * @throws GroupKeyError for an impossible threshold
+ */
 export const dealShares = async (
   {
     files: { dir },

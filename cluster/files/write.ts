@@ -179,7 +179,7 @@ const removeAbandonedStagingDirs = (dir: string, currentStagingDir: string): voi
   for (const name of readdirSync(dir).filter((entry) => entry.startsWith(stagingDirPrefix))) {
     const { mtimeMs = nowMs } = statSync(join(dir, name), { throwIfNoEntry: false }) ?? {};
     if (nowMs - mtimeMs <= abandonedAfterMs) continue;
-    // Its process may only be suspended. After this rename, that process fails instead of committing part of its change.
+    // Its process may only be suspended. After this rename, it fails instead of committing part of its change.
     const abandonedDir = `${currentStagingDir}-abandoned`;
     ignoreErrorCode('ENOENT', () => renameSync(join(dir, name), abandonedDir));
     rmSync(abandonedDir, { recursive: true, force: true });

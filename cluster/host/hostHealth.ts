@@ -1,4 +1,4 @@
-/** Serves the health endpoints and metrics of `isochron up`. */
+/** Serves the health endpoints and metrics of `host`, the `isochron up` process, which supervises the local nodes. */
 
 import { nodeMetrics } from '../../actors/metricsTable.ts';
 import { coreComponentNames } from '../../protocol/health.ts';

@@ -113,6 +113,7 @@ interface InlineNodeOptions {
 class InlineNode implements ChildHandle {
   readonly id: string;
   readonly #system: System;
+  /** Resolves with the function that closes the node's HTTP service. Undefined if the node serves none. */
   readonly #service: Promise<() => Promise<void>> | undefined;
   #isKilled = false;
 

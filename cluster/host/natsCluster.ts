@@ -107,6 +107,7 @@ interface ClusterContext extends NatsClusterOptions {
   readonly tracing: Tracing | undefined;
 }
 
+/** Builds and starts the supervision tree around the running servers, and adapts it whenever the members change. */
 const runCluster = (context: ClusterContext): NatsCluster => {
   const { loadedCluster, clock, servers, bus, log, logs, hungAfterMs } = context;
   const nats = servers[0]?.url ?? loadedCluster.config.nats.url;
@@ -215,6 +216,7 @@ const defineNodes = (
   return { programs, nodes, stopped, started: allReady.promise, failed: firstFailure.promise };
 };
 
+/** Returns a function that defines a node's process, and opens the proxy for that node's HTTP API in `proxies`. */
 const nodeProcessFactory = (
   context: ClusterContext,
   nats: string,

@@ -131,6 +131,7 @@ export const runNodeChecks = (
   ];
 };
 
+/** Builds a check that fails if there is a reason, and otherwise passes. */
 const checkResult = (name: string, reason: string | undefined): Check =>
   reason === undefined ? { name, ready: true } : { name, ready: false, reason };
 
@@ -184,7 +185,7 @@ const checkDisk = (failure: Error | undefined, dir: string | undefined): Check =
   return checkResult('disk', failure && `cannot write to storage: ${failure.message}`);
 };
 
-/** A validator needs these actors to sign tokens. */
+/** A validator needs these actors to sign admission tokens. `mat` is the actor that issues them. */
 const signingActorPattern = /\/(identity|mat|signer)$/;
 
 const signingFailure = (reason: string, fix: Fix): HealthCheck => ({ name: 'signing', ready: false, reason, fix });
@@ -212,7 +213,10 @@ const checkLostRevocations = (system: NodeSystem): readonly HealthCheck[] =>
     fix: { advice: 'revoke it again on the admin workstation', command: ['membership', 'revoke', name] },
   }));
 
-/** Checks whether this validator can issue tokens. */
+/**
+ * Checks whether this validator can issue admission tokens. They are signed with a threshold key (`groupKey`), of which
+ * each validator holds one share.
+ */
 const checkSigning = (
   { identity }: HealthCheckWorld,
   system: NodeSystem,

@@ -140,6 +140,7 @@ class NodeProcess implements ChildHandle {
   }
 }
 
+/** Stands in for a node that an operator has stopped. It starts no process, and reports the start as skipped. */
 const stoppedNodePlaceholder = (id: string, hooks: ChildHooks): ChildHandle => ({
   id,
   start: () => hooks.ignored?.(),

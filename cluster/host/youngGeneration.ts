@@ -5,7 +5,7 @@
  */
 import { setFlagsFromString } from 'node:v8';
 
-/** V8 reports an unknown flag on standard error, so the flags are set only on the version that they were tested with. */
+/** V8 reports an unknown flag on standard error, so the flags are set only on the version they were tested with. */
 const isSupported = process.versions.node.startsWith('20.');
 
 export const holdYoungGeneration = (): void => {

@@ -23,6 +23,7 @@ export interface LiveStep {
   readonly event: { readonly type: string } | undefined;
   /** The state after this step, as text. */
   readonly state: string | undefined;
+  /** The inspection message as the node sent it. */
   readonly envelope: unknown;
 }
 
@@ -82,7 +83,10 @@ export const watchActors = async (
   every(clock, renewalMs, () => void renew(), signal);
 };
 
-/** Lists the node's actors, wherever they run. Supervisors are omitted because `tree` shows more about them, and groups of keyed actors because they have no single state. */
+/**
+ * Lists the node's actors, wherever they run. Supervisors are omitted because `tree` shows more about them, and groups
+ * of keyed actors because they have no single state.
+ */
 const listActors = async (connection: OperatorConnection, node: string): Promise<readonly string[]> => {
   const tree = await requestForActor(connection, { id: node, to: node, isBare: false }, 'supervisor.tree', {});
   return flattenTree(tree)

@@ -1,7 +1,8 @@
 /**
- * Detects that another membership change was made at the same time, so that the losing command fails instead of
- * reporting a change that the winner undoes. Each of three checks covers what the one before cannot see: the validators
- * before anything is written, the cluster directory while it is written, and the nodes after the push.
+ * Detects that two commands changed the membership (the signed list of nodes) at the same time, so that the losing
+ * command fails instead of reporting a change that the winner undoes. Three checks each cover what the previous one
+ * cannot see: the validators before anything is written, the cluster directory while it is written, and the nodes after
+ * the new membership was pushed to them.
  */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

@@ -69,8 +69,8 @@ export interface ClusterTime {
   readonly fromMs: number;
   readonly toMs: number;
   /**
-   * Whether the leader has run since the cluster was created and its system clock agrees, so that no outage can have left
-   * the time behind. It is checked only if this machine's clock disagrees.
+   * Whether the leader has run since the cluster was created and its system clock agrees, so that no outage can have
+   * left the time behind. It is checked only if this machine's clock disagrees.
    */
   readonly isUninterrupted?: boolean;
 }
@@ -79,10 +79,10 @@ export interface ClusterTime {
 export const fetchClusterTime = async (bus: Requester, localMs: number): Promise<ClusterTime | undefined> => {
   const epoch = await askVerb(bus, 'any', 'epoch.get', {}).catch(ignoreIsochronError);
   if (epoch === undefined) return undefined;
-  const { clusterHead, epochDurationMs, epochStartMs: fromMs } = epoch;
+  const { clusterHead: leaderName, epochDurationMs, epochStartMs: fromMs } = epoch;
   const time = { fromMs, toMs: fromMs + epochDurationMs };
   if (Math.abs(localMs - signingTime(localMs, time)) <= issuerClockSkewMs) return time;
-  const leader = clusterHead && (await askVerb(bus, clusterHead, 'supervisor.tree', {}).catch(ignoreIsochronError));
+  const leader = leaderName && (await askVerb(bus, leaderName, 'supervisor.tree', {}).catch(ignoreIsochronError));
   const isUninterrupted =
     !!leader &&
     epoch.epoch * epochDurationMs <= leader.uptimeMs + issuerClockSkewMs &&
@@ -155,6 +155,7 @@ export const listOutdatedNodes = async (
   return results.flatMap(({ ignores: ignoredFields, node }) => (ignoredFields?.includes(changedField) ? [node] : []));
 };
 
+/** The context of a validator's `mat` actor, which issues admission tokens. */
 const matContextSchema = z.object({ threshold: z.int().min(1) });
 
 /**
@@ -225,7 +226,7 @@ const retryAfterDisconnect = (clock: Clock, push: Push): Push => {
 
 /**
  * Pushes a snapshot to all nodes. Removed nodes go first, while their server still accepts them. `host`, which runs the
- * local servers and nodes under `up`, goes last.
+ * local servers and nodes under `up`, goes last. The push counts as refused if a node rejected it and none has it.
  * @param retryClock enables retries after a lost connection. Omit it if the push revokes the connection's own key.
  */
 export const pushMembership = async (

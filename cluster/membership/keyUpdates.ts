@@ -1,4 +1,7 @@
-/** Applies the token key and the certificates that arrive with a new membership snapshot. */
+/**
+ * Installs the keys that a running node receives with a new version of the signed member list (a membership snapshot):
+ * its share of the token key, which is the threshold key that signs admission tokens, and renewed TLS certificates.
+ */
 
 import { membersFact } from '../../actors/facts.ts';
 import { currentSnapshot, type SignedSnapshot } from '../../actors/membership/currentSnapshot.ts';

@@ -50,6 +50,7 @@ export interface Membership {
   readonly stored: Snapshot;
   /** The operator's connection, or undefined if the cluster is not running. */
   readonly connection: OperatorConnection | undefined;
+  /** The cluster time, or undefined if no validator reported it. */
   readonly time: ClusterTime | undefined;
 }
 
@@ -88,6 +89,7 @@ export const saveNewestMembership = ({
 };
 
 export interface ReplaceResult {
+  /** How each node responded to the new membership. It is empty if the cluster is not running. */
   readonly nodes: readonly PushResult[];
   /** Whether an `isochron up` process runs this machine's nodes. */
   readonly hasHost: boolean;

@@ -15,6 +15,7 @@ import { offlineCode } from '../status/view.ts';
 
 export const gatherHealthReport = async (node: ServedNode, clock: Clock): Promise<LocalHealthReport> => {
   const { askOwnNode, bus, facts, identity } = node;
+  // A node may not read another node's supervision tree, so that request is replaced with `health.get`.
   const ask: Bus['ask'] = async (to, verb, request, options) => {
     if (to === identity.name) return askOwnNode(verb, request);
     try {

@@ -25,6 +25,7 @@ import { hasLoopbackHost, OriginError, parseValidatedJson, TokenError, toHttpErr
 
 const headerBytesMax = 8_192;
 
+/** The token that clients must send, and the file from which they can read it. */
 export interface BearerToken {
   readonly file: string;
   readonly text: string;

@@ -56,7 +56,7 @@ export interface GatherOptions {
   readonly timeoutMs?: number;
   /** Set if `members` are the processes of applications, which have a supervision tree but no role, epoch or host. */
   readonly isApplication?: true;
-  /** Looks for missing nodes through the cluster's other servers (`partitions.ts`). */
+  /** Looks for missing nodes through the cluster's other servers, to detect a network partition. */
   readonly probeOtherServers?: (missingNodes: readonly NodeView[]) => Promise<PartitionView>;
 }
 

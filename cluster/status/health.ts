@@ -140,6 +140,7 @@ const groupFindings = (reports: readonly ReportedCheck[]): readonly Finding[] =>
 
 type ComponentResult = Omit<ComponentHealth, 'name'>;
 
+/** Returns the worst status of the findings, or `fallback` if there are none. */
 const toComponentResult = (
   findings: readonly Finding[],
   fallback: Omit<ComponentResult, 'findings'>,
@@ -254,6 +255,7 @@ const routesHealth = (view: ClusterView): ComponentResult => {
   return toComponentResult([...serverFindings, ...groupFindings(reports)], statusWithoutFindings(routeReports, []));
 };
 
+/** Whether admission tokens can be issued. Failures are only warnings while at least one validator can sign. */
 const tokensHealth = (view: ClusterView): ComponentResult => {
   const reports = collectReports(view, 'tokens');
   const signingReports = reports.filter(({ name }) => name === 'signing');
@@ -288,6 +290,7 @@ const ledgerHealth = (view: ClusterView): ComponentResult => {
   return toComponentResult(findings, fallback);
 };
 
+/** Whether the holders of secret shares can fetch them. */
 const deliveriesHealth = (view: ClusterView): ComponentResult => {
   const reports = collectReports(view, 'deliveries');
   // Only the validator that serves secret shares sets `detail`. If no report has it, any validator might hold the
@@ -343,7 +346,10 @@ const healthEvaluators: Readonly<
   application: applicationHealth,
 };
 
-/** @param includeErrorCodes whether causes include bus error codes */
+/**
+ * Evaluates every component, and rates the cluster as healthy, degraded or down. `head` in the report is the leader.
+ * @param includeErrorCodes whether causes include bus error codes
+ */
 export const healthReportOf = (view: ClusterView, includeErrorCodes = true): HealthReport => {
   const { cluster, nodes, atMs } = view;
   const components = componentNames

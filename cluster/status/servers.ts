@@ -58,7 +58,10 @@ const expectedServers = (
 
 const serverInfoTimeoutMs = 2_000;
 
-/** @param hasHost whether `up` runs the servers on this machine */
+/**
+ * Probes every server that should exist, and reports those that are missing or lack a route.
+ * @param hasHost whether `up` runs the servers on this machine
+ */
 export const inspectServers = async (
   files: ClusterFiles,
   membership: Pick<Snapshot, 'members'>,

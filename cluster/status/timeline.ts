@@ -97,6 +97,7 @@ export class Timeline {
     this.#offsetRanges = [...recentOffsetRanges, { atMs, from: Math.min(...skews), to: Math.max(...skews) }];
   }
 
+  /** Records one sample of the cluster's state. */
   add(view: ClusterView): void {
     this.#recordClockOffsets(view);
     const { atMs } = view;

@@ -38,6 +38,7 @@ export interface NodeView {
   readonly process: TreeNode | undefined;
   /** The node's supervision tree, or undefined if it did not reply or was not asked. */
   readonly tree: TreeNode | undefined;
+  /** The node's view of cluster time, which is counted in epochs. Its `clusterHead` is the leader that it follows. */
   readonly epoch: TimedEpoch | undefined;
   readonly election: ElectionReply | undefined;
   /** How far the node's system clock is ahead of this machine's. Undefined if its tree was not requested. */
@@ -140,6 +141,7 @@ export const epochAndPhaseAt = (
   return { epoch: epoch.epoch + elapsedEpochs, phase: Math.min(1, Math.max(0, position - elapsedEpochs)) };
 };
 
+/** Returns when epoch 0 began according to this reply. */
 const impliedGenesisMs = ({ epoch, epochStartMs, epochDurationMs }: EpochReply): number =>
   epochStartMs - epoch * epochDurationMs;
 
@@ -202,6 +204,7 @@ const pluralVerbForms: Readonly<Record<string, string>> = { is: 'are', does: 'do
 export const problemSentences = (problems: readonly Problem[]): readonly string[] =>
   groupProblems(problems).map(({ text }) => text);
 
+/** Like `problemSentences`, but pairs each sentence with the first node that it mentions. */
 const groupProblems = <T extends Problem>(problems: readonly T[]): readonly { node: T; text: string }[] => {
   const groups = new Map<string, { node: T; text: string }[]>();
   for (const node of problems) {

@@ -54,6 +54,10 @@ const processChanges = (previous: TreeNode | undefined, current: TreeNode): stri
 /** Statuses after which it is normal for a node to be briefly unresponsive. */
 const transitionalStatuses: ReadonlySet<string> = new Set(['starting', 'restarting', 'stopping']);
 
+/**
+ * Describes a change of status. `silent` is the status of a node that is running but does not respond.
+ * @param restarts the number of restarts between the two views
+ */
 const statusChanges = (
   name: string,
   previous: string,

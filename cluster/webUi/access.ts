@@ -1,6 +1,6 @@
 /**
- * Restricts the web UI's view of applications to the user who started it. Any local user can connect to its port, so the
- * address that it prints begins with a random token, as in `http://127.0.0.1:4290/<token>/`. The page uses relative
+ * Restricts the web UI's view of applications to the user who started it. Any local user can connect to its port, so
+ * the address that it prints begins with a random token, as in `http://127.0.0.1:4290/<token>/`. The page uses relative
  * URLs, so all of its requests carry the token. A cookie would not do, because browsers send cookies to every port.
  *
  * Linux also reveals who owns a connection. There, the same user needs no token.

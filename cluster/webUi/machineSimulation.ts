@@ -86,6 +86,7 @@ interface RunOptions {
   readonly startMs: number;
 }
 
+/** One run of the machine. It records its inputs, so that a later run can replay them up to a chosen time. */
 class SimulationRun {
   readonly actor: ReturnType<typeof createSimulatedActor>;
   readonly program: string;

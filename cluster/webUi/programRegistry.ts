@@ -30,6 +30,7 @@ const stepCharactersMax = 8_000_000;
 
 interface Run {
   readonly program: Program;
+  /** The statecharts of the run's machines, by the key in an envelope's `definition` field. */
   readonly definitions: Map<string, unknown>;
   /** The ids of the finished actors, oldest first. */
   readonly finishedActorIds: Set<string>;
@@ -38,9 +39,11 @@ interface Run {
   /** The sequence number of the last report. */
   lastReportNumber: number;
   endedAtMs?: number | undefined;
+  /** How the application exited, if it has reported that. */
   end?: ProgramExitReport | undefined;
   /** Whether the application was still running when the web UI server stopped. */
   isCutOff?: boolean | undefined;
+  /** Whether the run was read from disk. */
   isRestored?: boolean;
 }
 
@@ -60,7 +63,9 @@ interface ActorEntry {
 /** The most recent steps of an actor, oldest first. */
 interface ActorHistory {
   readonly steps: { readonly envelope: ProgramEnvelope; readonly size: number }[];
+  /** The total size of `steps`, in characters of JSON. */
   size: number;
+  /** The number of steps so far, including those that were evicted. */
   count: number;
   /** The sender of the last event. It is attached to the snapshot that follows that event. */
   sender: string | undefined;
@@ -85,8 +90,8 @@ export class ProgramRegistry {
 
   /**
    * Sends the current state to a listener, and then every change. Returns a function that unsubscribes.
-   * @param withRestored whether to include runs restored from disk; a client that looks up actors by name would mistake
-   * them for live ones
+   * @param includeRestoredRuns whether to include runs restored from disk; a client that looks up actors by name would
+   * mistake them for live ones
    */
   listen(listener: (update: Partial<ProgramUpdate>) => void, includeRestoredRuns = true): () => void {
     const isIncluded = ({ isRestored = false }: Run): boolean => includeRestoredRuns || !isRestored;
@@ -118,6 +123,7 @@ export class ProgramRegistry {
     };
   }
 
+  /** Applies a batch of envelopes from an application. `number` counts its reports, so a repeated one is ignored. */
   report({ program, definitions: reportedDefinitions, end, envelopes, number }: Report): void {
     const run = this.#ensureRun(program);
     if (number !== undefined && number <= run.lastReportNumber) return;

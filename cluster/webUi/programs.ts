@@ -65,6 +65,7 @@ const heartbeatMs = 3_000;
 /** A client with this much unread data is disconnected. It then reconnects and starts from the current state. */
 const unreadBytesMax = 16 * 1_048_576;
 
+/** The server side of this API. A program is one of the user's running applications. */
 export interface ProgramHub {
   /** Handles the requests under `/programs/`. */
   readonly handle: RequestListener;

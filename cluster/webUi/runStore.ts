@@ -24,7 +24,9 @@ const storedRunSchema = z.object({
   program: programSchema,
   endedAtMs: z.number(),
   end: programExitSchema.optional(),
+  /** Whether the application was still running when the web UI server stopped. */
   isCutOff: z.boolean().optional(),
+  /** The statecharts of the run's machines. */
   definitions: z.record(z.string(), z.unknown()),
   /** Each actor's final state. */
   actors: z.array(programEnvelopeSchema),
@@ -130,7 +132,7 @@ const redactRun = ({ actors, definitions, end, steps, ...run }: StoredRun): Stor
   return {
     ...run,
     end: redact(end) as StoredRun['end'],
-    definitions: redact(definitions, true) as StoredRun['definitions'],
+    definitions: redact(definitions, { isDefinition: true }) as StoredRun['definitions'],
     actors: actors.map(redactEnvelope),
     steps: newestSteps.reverse(),
   };
@@ -150,5 +152,5 @@ const redactEnvelope = ({ event, snapshot, ...envelope }: Envelope): Envelope =>
   };
 };
 
-const redact = (value: unknown, isDefinition = false): unknown =>
+const redact = (value: unknown, { isDefinition = false } = {}): unknown =>
   toPlainData(value, { depthMax: definitionDepthMax, isDefinition });

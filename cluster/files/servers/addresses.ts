@@ -1,3 +1,4 @@
+/** Derives the host and the client, WebSocket and route ports of a nats-server from its URL. */
 export const hostAndPort = (url: string): { readonly host: string; readonly port: number } => {
   const { hostname, port } = new URL(url);
   return { host: hostname, port: port === '' ? natsPortDefault : Number(port) };

@@ -11,6 +11,7 @@ import { hostAndPort } from './addresses.ts';
 import { serverFilePath } from './serverFile.ts';
 import { type PlannedServer, serverMultiaddrs } from './serverPlan.ts';
 
+/** Lists each form in which a server's address appears in files. The order is the same for every server. */
 const addressStrings = ({ url, websocketPort, routePort }: PlannedServer): readonly string[] => {
   const { host } = hostAndPort(url);
   const websocketScheme = url.startsWith('tls://') ? 'wss' : 'ws';

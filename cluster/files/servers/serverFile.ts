@@ -81,8 +81,8 @@ const memberUser = ({ name, role, natsKey, peerId }: MemberCredentials): ServerU
 });
 
 /**
- * Derives the key with which `host` authenticates to JetStream. It needs a second key because a key can belong to only
- * one account.
+ * Derives the key with which `host` (the `isochron up` process) authenticates to JetStream. It needs a second key
+ * because a key can belong to only one NATS account.
  */
 export const hostStoreKey = (hostSeed: string): Nkey =>
   nkeyOf(sha256(utf8('isochron store login'), decodeNkeySeed(hostSeed)));

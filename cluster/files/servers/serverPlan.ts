@@ -54,7 +54,7 @@ const multiaddrProtocol = (host: string): string => {
   return host.startsWith('[') ? 'ip6' : 'dns4';
 };
 
-/** Returns a server's multiaddrs: one for nodes and one for browsers. */
+/** Returns a server's libp2p addresses, such as `/dns4/example.com/tcp/4222`: one for nodes and one for browsers. */
 export const serverMultiaddrs = (server: ServerEndpoint): readonly string[] => {
   const { host, port } = hostAndPort(server.url);
   const hostPrefix = `/${multiaddrProtocol(host)}/${host.replace(/^\[|\]$/g, '')}`;

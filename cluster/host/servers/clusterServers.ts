@@ -63,8 +63,10 @@ const planValidatorServer = ({ hostSeed }: LoadedCluster, node: NodeFiles, id: s
 
 /** A running server, with a function that restarts it on the same ports. */
 export interface StartedServer extends ServerPlan {
+  /** The server's first process, which was started before its supervisor. */
   readonly firstIncarnation: ManagedServer;
   readonly restart: () => Promise<ManagedServer>;
+  /** Makes the running server reload its current configuration. */
   readonly refresh: ManagedServer['refresh'];
   /**
    * Allows only the members and operators of this membership to connect. The restriction also applies after a restart.

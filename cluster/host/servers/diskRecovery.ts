@@ -1,6 +1,6 @@
 /**
- * After a failed write, nats-server stops the affected stream or all of JetStream until it is restarted. It keeps routing
- * messages, so the restart waits until the disk works again.
+ * Restarts a nats-server after a disk failure. After a failed write, the server stops the affected stream or all of
+ * JetStream until it is restarted. It keeps routing messages, so the restart waits until the disk works again.
  */
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

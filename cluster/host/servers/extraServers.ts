@@ -1,4 +1,8 @@
-/** Runs the nats-servers that a validator starts next to its own, to give JetStream enough peers. */
+/**
+ * Runs the nats-servers that a validator starts next to its own, to give JetStream enough Raft peers. A spare holds the
+ * replicas of a validator that has left. A stand-in is a temporary, empty server that takes the name of a lost one, and
+ * only votes in its place.
+ */
 import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { type ServerConfig, serverName } from '../../../bus/nats/serverConfig.ts';
@@ -10,6 +14,7 @@ import { isJetStreamPeer } from './jetStreamStore.ts';
 import { type ManagedServer, startNatsServer } from './natsServer.ts';
 import { findEphemeralPort } from './ports.ts';
 
+/** A validator's own server, which this process runs. */
 export interface OwnedServer {
   /** The directory that contains `nats.conf`. */
   readonly directory: string;
@@ -79,7 +84,7 @@ export class ExtraServers {
     this.#options = options;
   }
 
-  /** The name of the running stand-in (`jetStreamQuorum.ts`), without the cluster prefix. */
+  /** The name of the running stand-in, without the cluster prefix. */
   get standIn(): string | undefined {
     return [...this.#servers].find(([, { isStandIn }]) => isStandIn)?.[0];
   }

@@ -2,7 +2,8 @@
  * Decides which nats-servers should be JetStream peers (members of its Raft group), and under which names.
  * `servers/jetStreamServers.ts` applies the plan. Only the original validators, which the cluster was created with, run
  * JetStream. When too few of them remain, one runs spare servers to hold the missing replicas. A removed name cannot be
- * reused reliably, so new names are derived from validator ranks, which only increase.
+ * reused reliably, so new names are derived from ranks: each validator that is added gets a higher rank than any
+ * before.
  */
 import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -28,7 +29,7 @@ const storeForRank = (storeDirectory: string, rejoinRank: number | undefined): s
 const listRejoinRanks = (initialCount: number, rankMax: number): readonly number[] =>
   Array.from({ length: rankMax - initialCount }, (_, index) => initialCount + 1 + index);
 
-/** Returns the store that belongs to the server's current name. */
+/** Returns the store that belongs to the server's current name. `routes.life` is the rejoin rank in that name. */
 export const currentStore = ({ routes, storeDirectory = '' }: ServerConfig): string =>
   storeForRank(storeDirectory, routes?.life);
 
@@ -100,7 +101,9 @@ export const hasJetStream = (config: ServerConfig): boolean =>
 export const initialServerCount = ({ routes }: ServerConfig): number => (routes?.others.length ?? 0) + 1;
 
 export interface KnownServer {
+  /** The Raft peer ID, which is derived from the name. */
   readonly id: string;
+  /** The server's full name, with the cluster prefix. */
   readonly name: string;
   readonly validator: string;
   /** The server's name without the cluster prefix. */

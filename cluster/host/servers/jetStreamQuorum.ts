@@ -34,6 +34,7 @@ export interface QuorumSituation {
   readonly own: KnownServer;
   /** Whether it runs without JetStream because it has not been admitted. */
   readonly isWaiting: boolean;
+  /** Whether it has ever received Raft data from a leader. */
   readonly hasLog: boolean;
   /** Whether its validator has the lowest rank. */
   readonly isFirst: boolean;
@@ -45,8 +46,10 @@ export interface QuorumSituation {
   readonly isLeaderless: boolean;
 }
 
+/** `admit` lets a waiting replacement run JetStream, and `withdraw` makes it wait again. */
 export type QuorumStep = 'admit' | 'withdraw' | 'startStandIn' | 'stopStandIn';
 
+/** Returns the next step, or undefined to wait. `peers.ids` is defined only while JetStream has a leader. */
 export const nextQuorumStep = (situation: QuorumSituation): QuorumStep | undefined => {
   const { peers, own, isWaiting, hasLog, isFirst, replacementNames, standIn, isLeaderless } = situation;
   if (peers.ids !== undefined) return isWaiting ? 'admit' : undefined;

@@ -79,8 +79,13 @@ export class JetStreamServers {
   readonly #options: JetStreamServersOptions;
   readonly #cluster: string;
   readonly #initialServerCount: number;
+  /**
+   * Whether the cluster was created with two servers. If one is lost, the other restores the quorum with a stand-in: a
+   * temporary, empty server that votes under the lost one's name.
+   */
   readonly #isPair: boolean;
   readonly #extraServers: ExtraServers;
+  /** The open connections, by the seed that they logged in with. */
   readonly #connections = new Map<string, Connection>();
   #lostStreams: LostStreams | undefined;
   #check: HealthCheck | undefined;
@@ -91,9 +96,11 @@ export class JetStreamServers {
   readonly #nextStep: Timeout;
   #pendingStep: Promise<void> | undefined;
   #leaderlessSinceMs: number | undefined;
+  /** When the current change of peers began, or was last reported as slow. */
   #pendingSinceMs: number | undefined;
   /** The names of the departing servers whose removal has not been logged yet. */
   readonly #unloggedRemovals = new Set<string>();
+  /** The number of attempts to move replicas since a peer was last removed. */
   #attempt = 0;
   /** Whether all replicas have been moved off the servers that have left. */
   #areReplicasMoved = false;
@@ -178,7 +185,11 @@ export class JetStreamServers {
     this.#lostStreams = undefined;
   }
 
-  /** Takes one step towards the desired set of servers. Returns the delay until the next step, in ms. */
+  /**
+   * Takes one step towards the desired set of servers, and returns the delay until the next step, in ms. In order, the
+   * steps restore the quorum, add missing servers, and remove departing ones. `peers.ids` is undefined without a
+   * quorum.
+   */
   async #reconcile(snapshot: Members): Promise<number> {
     await this.#extraServers.startKnownSpares();
     const previousPeers = this.#peers;

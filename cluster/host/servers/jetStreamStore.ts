@@ -30,7 +30,10 @@ export const listsPeer = (store: string, id: string): boolean => {
 
 const admissionPath = (store: string): string => join(store, 'admitted');
 
-/** Whether a server with a new name may run JetStream (`jetStreamQuorum.ts`). */
+/**
+ * Whether a replacement server in a two-server cluster may run JetStream. Until `admit` writes the marker file, it must
+ * not, because two empty servers could elect each other.
+ */
 export const isAdmitted = (store: string): boolean => existsSync(admissionPath(store)) || hasRaftLog(store);
 
 export const admit = (store: string): void => {

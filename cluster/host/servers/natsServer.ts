@@ -129,7 +129,10 @@ export const startNatsServer = async (options: ManagedServerOptions): Promise<Ma
   }
 };
 
-/** Describes the settings that a reload cannot change. If they change, the server stops and its supervisor restarts it. */
+/**
+ * Describes the settings that a reload cannot change: the suffix of the server's name (`life`), and whether it runs
+ * JetStream. If they change, the server stops and its supervisor restarts it.
+ */
 const describeFixedSettings = ({ routes, isJetStreamDisabled = false }: Partial<ServerConfig>): string =>
   `${routes?.life} ${isJetStreamDisabled}`;
 

@@ -52,6 +52,7 @@ export class OwnServer {
   readonly #files: NodeFiles;
   #serverJson: ServerJson;
   readonly #clock: Clock;
+  /** The current membership, which determines the server's users. */
   #snapshot: Snapshot;
   #server: Promise<ManagedServer>;
   #unavailability: Unavailability | undefined;
