@@ -1,4 +1,7 @@
-/** Entry point of the replication module. Large dependencies are loaded lazily. */
+/**
+ * The entry point of folder sync, for validators and the web UI. Large dependencies are loaded lazily. In type names, a
+ * region is one synced folder (a replica).
+ */
 import type { NodeFolderOptions } from './process/nodeFolder.ts';
 import type { FolderApiBackend, FolderOptions } from './process/webBackend.ts';
 

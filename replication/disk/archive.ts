@@ -1,6 +1,6 @@
 /**
- * The archive, `.isochron/versions/`. It holds deleted and replaced files under their original path and archive time,
- * such as `letters/plan~20261222-045501.txt`.
+ * The archive of a synced folder, `.isochron/versions/`. It holds deleted and replaced files under their original path
+ * and archive time, such as `letters/plan~20261222-045501.txt`. Each file also has a row in the version history.
  */
 
 import {
@@ -158,6 +158,7 @@ export class VersionArchive implements Archive {
     }
   }
 
+  /** Chooses the file's archive name, and records it in the version history. */
   #register({ hash, path, stamp }: ArchivedVersion): string {
     const [inode, size, modifiedNs] = stamp.split(':');
     const name = this.#archiveNameFor(path, this.#history?.nowMs ?? Number(modifiedNs) / nsPerMs, `${hash}.${inode}`);
@@ -188,7 +189,7 @@ export class VersionArchive implements Archive {
   }
 
   /**
-   * Returns a directory in the letter case that `names` will report. On a case-insensitive disk, `Docs` and `docs` share
+   * Returns a directory in the letter case that `names` will report. On a case-insensitive disk, `Docs` and `docs` are
    * one directory, and a file under two names would get two history rows.
    */
   #storedSpellingOf(folder: string, spelling = new DiskSpelling(this.#folder)): string {

@@ -1,7 +1,7 @@
 /**
- * Detects masks, which hide files that have not been deleted. There are three kinds: an unrelated disk mounted over a
- * directory, one of the folder's disks being unmounted, and a directory replaced by a symlink that points outside the
- * synced folder.
+ * Detects when files in a synced folder are only hidden, so that they are not deleted on the other machines. Whatever
+ * hides them is called a mask. There are three kinds: an unrelated disk mounted over a directory, one of the folder's
+ * disks being unmounted, and a directory replaced by a symlink that points outside the folder.
  */
 import { existsSync, lstatSync, readFileSync, readlinkSync, realpathSync } from 'node:fs';
 import { dirname, relative, resolve, sep } from 'node:path';

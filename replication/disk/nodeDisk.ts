@@ -1,6 +1,7 @@
 /**
- * The `Disk` implementation for a real file system. Private files live in `.isochron/`, whose presence also proves that
- * the disk is mounted.
+ * Reads and writes a synced folder with the file system API of Node.js, as an implementation of `Disk`. Private files
+ * live in `.isochron/`, whose presence also proves that the disk is mounted. A *stamp* is a fingerprint of a file's
+ * stat data, and a file is replaced or removed only if its stamp is still the expected one.
  *
  * A limitation of the file system must not look like an edit. Otherwise a replica that fails to write a file, or that
  * cannot store permissions, would send the result back and undo the original edit. Only a difference from what this
@@ -79,8 +80,11 @@ export class NodeDisk implements Disk {
   readonly #ignoreRules: EffectiveRules;
   readonly #rootDevice: bigint | undefined;
   rulesRevision = 0;
+  /** The mounts and symlinks that hide synced files, which must not count as deleted. */
   readonly #masks: MaskTracker;
+  /** Maps replicated paths to the names on disk, which may differ in Unicode form or letter case. */
   readonly #spelling: DiskSpelling;
+  /** Names that exist in several Unicode forms in one directory. They are not synced. */
   readonly twins: UnicodeTwins;
 
   readonly isReadOnly: boolean;

@@ -6,7 +6,7 @@
  *   may have both. A path therefore exists only if each directory's listing spells it that way.
  *
  * Listings are used because `realpath` reports the stored letter case only on macOS and Windows. Each directory is
- * probed separately, because Linux can ignore case in a single directory or on a disk that is mounted inside the folder.
+ * probed separately, because Linux can ignore case in a single directory or on a disk mounted inside the folder.
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';

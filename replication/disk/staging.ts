@@ -1,4 +1,7 @@
-/** The staging area, `.isochron/arriving/`. Downloads stay here until they are complete and durable. */
+/**
+ * The staging area of a synced folder, `.isochron/arriving/`. Downloads stay here until they are complete and durable.
+ * They are written in 4 MB pieces (`pieceBytes`), so a shorter piece is the last one of its file.
+ */
 
 import {
   closeSync,
@@ -76,6 +79,7 @@ export class StagingArea {
     return stats.size;
   }
 
+  /** Writes one piece of a download. Offset 0 starts the download from scratch. */
   async stage(hash: string, offset: number, bytes: Uint8Array): Promise<void> {
     if (offset === 0) this.drop(hash);
     const fd = openSync(this.absolutePath(hash), offset === 0 ? 'wx' : 'r+', stagedFileMode);

@@ -1,7 +1,7 @@
 /**
  * Finds twins: entries of one directory whose names differ only in their Unicode form. Linux stores both, but they map
- * to one replicated path. Choosing one would be a guess that can delete or overwrite the other's files on every replica,
- * so the path is masked until only one entry remains.
+ * to one replicated path. Choosing one would be a guess that can delete or overwrite the other's files on every
+ * replica, so the path is not synced until only one entry remains.
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -62,7 +62,7 @@ export class UnicodeTwins {
     this.#namesByPath.set(path, forms);
   }
 
-  /** Looks for a twin that was created after the last listing, because a scan of one path does not list its directory. */
+  /** Looks for a twin created after the last listing, because a scan of one path does not list its directory. */
   #probe(path: string): boolean {
     const name = nameOf(path);
     const onDiskName = this.#spelling.onDiskNameOf(path);

@@ -1,6 +1,6 @@
 /**
  * The folder server (`isochron replicate serve`). It supervises a nats-server for synced folders, and manages its users
- * and storage limit.
+ * and storage limit. A `share` is a sync group: the folders (replicas) that sync with each other.
  */
 import { type Msg, type NatsConnection, TimeoutError } from 'nats';
 import { createConnector } from '../../bus/nats/credentials.ts';
@@ -49,6 +49,7 @@ const reconnectMs = 100;
 
 export interface FolderHostOptions {
   readonly dir: string;
+  /** The server's stored configuration, including its sync groups and their members. */
   readonly file: HostFile;
   readonly clock: Clock;
   /** Returns the current `host:port` addresses at which other machines can reach the server. */
@@ -97,7 +98,7 @@ export class FolderHost implements Host {
     const host = new FolderHost(options, await measureCapacity(options.dir, options.file.roomMb));
     host.#server = await host.#startServer();
     void host.#supervise();
-    host.#connection = await host.#connect();
+    host.#connection = await host.#connectAndServe();
     host.#probeConnection = await connectHost(options.dir);
     void host.#probeStreams(host.#probeConnection);
     void host.#monitorCapacity(options.capacityCheckIntervalMs ?? capacityCheckIntervalMs);
@@ -176,7 +177,8 @@ export class FolderHost implements Host {
       }
   }
 
-  async #connect(): Promise<NatsConnection> {
+  /** Serves the requests of members, which arrive on `asked.<share>.<access level>`, and join requests. */
+  async #connectAndServe(): Promise<NatsConnection> {
     const connection = await connectHost(this.#options.dir);
     const respondWith = (handle: (message: Msg) => unknown) => (error: Error | null, message: Msg) => {
       if (error === null) message.respond(JSON.stringify(resultOrErrorReply(() => handle(message))));

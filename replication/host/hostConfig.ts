@@ -1,9 +1,10 @@
 /**
  * Builds the accounts and permissions of the folder server's nats-server.
  *
- * Each share has two accounts: a JetStream account for writers, and one for readers that reaches it only through the
- * imports listed here. Permissions alone are not enough, because nats-server sends stored data to any reply subject
- * that a request names, even one that the requester may not publish to.
+ * A `share` is a sync group, and a `region` is the name of one replica in it. Each share has two accounts: a JetStream
+ * account for writers, and one for readers that reaches it only through the imports listed here. Permissions alone are
+ * not enough, because nats-server sends stored data to any reply subject that a request names, even one that the
+ * requester may not publish to.
  */
 import { join } from 'node:path';
 import type { AccountExport, ServerAccount, ServerConfig } from '../../bus/nats/serverConfig.ts';

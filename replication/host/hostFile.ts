@@ -52,6 +52,7 @@ const hostSchema = z.object({
   roomMb: z.number().optional(),
   /** The nkey seed with which the host process authenticates. */
   login: z.string(),
+  /** The sync groups on this server, by name. */
   shares: z.record(nameSchema, shareSchema),
 });
 export type HostFile = z.infer<typeof hostSchema>;

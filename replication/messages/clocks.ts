@@ -1,4 +1,7 @@
-/** Vector clocks and hybrid logical clocks, which together decide which version of a file wins. */
+/**
+ * Vector clocks and hybrid logical clocks, which together decide which version of a synced file wins. A `region` is the
+ * name of a replica.
+ */
 import { ownValue } from '../../protocol/ownValue.ts';
 
 // ── Vector clocks (Fidge and Mattern, 1988)

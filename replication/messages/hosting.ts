@@ -2,7 +2,8 @@
  * The JSON request/reply protocol between replicas and `isochron replicate serve`. A caller's identity comes from its
  * NATS account, so a request cannot impersonate another member.
  *
- * The *host* is the process that runs the server. The `ask` field of a request holds its type.
+ * The *host* is the process that runs the server. The `ask` field of a request holds its type. A `share` is a sync
+ * group, and a `region` is the name of one replica in it.
  */
 import { z } from 'zod';
 import { utf8 } from '../../protocol/bytes.ts';

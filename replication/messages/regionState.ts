@@ -49,7 +49,7 @@ const replicaStateSchema = z.object({
   lagSeconds: z.number(),
   /** The last stream sequence that the replica has read. */
   sequence: z.number().optional(),
-  /** ID of the replica's pending garbage collection plan (garbageCollection.ts). */
+  /** ID of the replica's pending garbage collection plan, which it executes once the others have acknowledged it. */
   mark: z.number().optional(),
   /**
    * IDs of the other replicas' garbage collection plans that this replica has acknowledged. It acknowledges a plan only

@@ -1,6 +1,7 @@
 /**
- * End-to-end encryption of a share's data on the server, using AES-256-GCM with a key that only the replicas have. A
- * subkey is derived for each purpose (domain separation), so the server cannot substitute one ciphertext for another.
+ * Encrypts (seals) the data that a sync group (`share`) stores on the server, using AES-256-GCM with a key that only
+ * its replicas have. A subkey is derived for each purpose (domain separation), so the server cannot substitute one
+ * ciphertext for another. A blob is file content stored under its hash, and is encrypted in 128 kB parts.
  *
  * Trade-off: content is encrypted deterministically, so the server can see which parts are identical. Removing a member
  * requires a new key (server/keyring.ts).

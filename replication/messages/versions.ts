@@ -1,5 +1,8 @@
 /**
- * A multi-value register (a CRDT) for each path, holding every version that no other version replaces. Usually there is
+ * Decides whether one version of a synced file replaces another or conflicts with it, and builds the changes that
+ * resolve a conflict. A `region` is the name of a replica.
+ *
+ * Each path is a multi-value register (a CRDT), holding every version that no other version replaces. Usually there is
  * one, and several are a conflict. Neither the set nor its winner depends on the order of arrival, so all replicas
  * converge.
  *
@@ -29,7 +32,7 @@ import { repositoryOf, withSuffix } from './paths.ts';
 /** The concurrent versions of a path, newest first. */
 export type Versions = readonly [ChangeEvent, ...ChangeEvent[]];
 
-/** Whether `successor` causally follows and replaces `predecessor`. */
+/** Whether `successor` causally follows and replaces `predecessor`. It does not replace the versions in `spares`. */
 export const supersedes = (successor: ChangeEvent, predecessor: ChangeEvent): boolean =>
   dominatesOrEquals(successor.clock, predecessor.clock) &&
   compareTimes(successor.updatedAt, predecessor.updatedAt) > 0 &&

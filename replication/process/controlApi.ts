@@ -1,6 +1,7 @@
 /**
- * The local control API of a synced folder. A running replica holds the database lock and serves requests on a Unix
- * socket. If no replica is running, the client opens the database itself.
+ * The API through which the CLI and the web UI query and control a synced folder (a replica, whose name is its
+ * `region`). A running replica holds the database lock and serves requests on a Unix socket. If it is not running, the
+ * client opens the database itself.
  *
  * Trade-off: each offline read request copies the database.
  */
@@ -58,6 +59,10 @@ export const controlRequestSchema = z.discriminatedUnion('ask', [
   z.object({ ask: z.literal('versions'), path: z.string(), name: z.string().optional() }),
   /** The text of an old version, or of the current one. */
   z.object({ ask: z.literal('text'), path: z.string(), hash: z.string().optional() }),
+  /**
+   * Restores a path to its state at `atMs`. `to` is another destination, `only` selects files in a directory, and
+   * `removeLater` archives the files that were created after that time.
+   */
   z.object({
     ask: z.literal('restore'),
     path: z.string(),
@@ -68,6 +73,7 @@ export const controlRequestSchema = z.discriminatedUnion('ask', [
   }),
   /** A dry run of `restore`. */
   z.object({ ask: z.literal('preview'), path: z.string(), atMs: z.number(), to: z.string().optional() }),
+  /** Confirms a mass deletion that has been held back. */
   z.object({ ask: z.literal('allowDeletions') }),
   /** The members of the sync group. This request and the following ones contact the server. */
   z.object({ ask: z.literal('people') }),

@@ -49,7 +49,10 @@ export const pinnedTls = (caKey: Uint8Array): BusTls => ({
   name: certificateHostName,
 });
 
-/** The connection settings stored in a folder. */
+/**
+ * The connection settings stored in a folder. `region` is the replica's name. `authority` is the pinned CA key, which
+ * is set only if `isochron replicate serve` runs the server.
+ */
 type ServerSettings = Pick<ReplicaConfig, 'region' | 'key' | 'nats' | 'authority'>;
 
 /** @throws what `findCluster` throws, FileError, UsageError */
@@ -78,7 +81,7 @@ const resolveConnectionOptions = (
 };
 
 /**
- * Creates the coordinator for a sync group.
+ * Creates the coordinator for a sync group (`share`): the client for the group's storage on the server.
  * @throws what `createJetStreamAccess` throws
  */
 export const createShareCoordinator = (
@@ -88,12 +91,9 @@ export const createShareCoordinator = (
   syncSettings?: SyncSettings,
 ): Coordinator => {
   const { authority: caKeyHex, share } = replicaConfig;
-  const coordinator = natsCoordinator(
-    createJetStreamAccess(caller, replicaConfig, syncSettings),
-    share,
-    caller,
-    caKeyHex !== undefined,
-  );
+  const isHosted = caKeyHex !== undefined;
+  const access = createJetStreamAccess(caller, replicaConfig, syncSettings);
+  const coordinator = natsCoordinator(access, share, caller, isHosted);
   return withEncryption(coordinator, replicaConfig, caller.random, onKeys);
 };
 

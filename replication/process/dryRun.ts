@@ -23,6 +23,7 @@ export interface PlannedAction {
   readonly would: 'send' | 'write' | 'conflict';
   readonly type: ChangeType;
   readonly path: string;
+  /** The name of the replica that made the change. */
   readonly region: string;
 }
 

@@ -143,6 +143,10 @@ const removalNotes = (region: string, isHosted: boolean, nats = 'the server'): r
       ]),
 ];
 
+/**
+ * Gives a new key to every member except the removed one. Returns false if another rotation came first.
+ * @throws ReplicationError `REGIONS_OUTDATED` if an active member's release cannot learn a new key
+ */
 const tryRotateKey = async (
   coordinator: Coordinator,
   localReplica: LocalIdentity,

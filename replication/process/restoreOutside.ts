@@ -146,6 +146,10 @@ const readContent = async (
     await writePiece(index * pieceBytes, await loadWhenAvailable(restoreContext, file, blobHash, context));
 };
 
+/**
+ * Downloads a blob: a small file, or one piece or the piece list of a large one. If the server lacks it, this asks the
+ * other replicas to upload the file, and waits until the deadline.
+ */
 const loadWhenAvailable = async (
   { coordinator, downloads, peers, publishMissingBlobs }: RestoreContext,
   file: FileMetadata,

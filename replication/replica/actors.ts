@@ -1,5 +1,5 @@
 /**
- * The actors of one replica. `folder` detects local changes, `replication` syncs with the server, and
+ * The actors of one replica (a synced folder). `folder` detects local changes, `replication` syncs with the server, and
  * `conflictResolver` resolves conflicts. This file implements the effects of their statecharts. All three actors share
  * one `ReplicaContext`.
  */
@@ -45,6 +45,7 @@ const writeRetryMs = 5_000;
 /** Watches the folder and calls `onChange` with each path that may have changed. */
 export type WatchDisk = (onChange: (path: string) => void, signal: AbortSignal) => void;
 
+/** Returns an action that counts and logs a failed step, and records it under `failureKey` for the replica's status. */
 const createFailureReporter =
   (world: ActorWorld, context: ReplicaContext, failureKey: 'link_failed' | 'conflict_undecided' | 'folder_away') =>
   ({ error }: { readonly error: unknown }): void => {

@@ -1,5 +1,8 @@
 /**
  * Compares the disk with the known versions, to determine whether a file has changed, how, and from which base version.
+ *
+ * A path's `FileRecord` holds its `versions`, winner first, and the state last seen on `disk`. Its `writeState` is
+ * `due` while the winner still has to be written, and `done` afterwards. A `region` is the name of a replica.
  */
 import { type ChangeEvent, changeIdOf, type FileMetadata, isSameContent } from '../messages/change.ts';
 import { mergeClocks, type VectorClock } from '../messages/clocks.ts';
@@ -33,6 +36,7 @@ export const changeTimeOf = ({ kind, modifiedMs }: FileMetadata, type: ChangeEve
   return kind === 'file' && type !== 'METADATA' ? Math.max(0, Math.min(modifiedMs, nowMs)) : nowMs;
 };
 
+/** Whether the recorded disk state matches this version in content, permissions and mtime. */
 export const isOnDisk = (file: FileMetadata, disk: DiskRecord | undefined): boolean => {
   if (file.kind === 'deleted' || disk === undefined) return file.kind === 'deleted' && disk === undefined;
   if (!isSameContent(file, disk) || disk.isExecutable !== file.isExecutable) return false;

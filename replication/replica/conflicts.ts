@@ -1,6 +1,8 @@
 /**
- * Effects of `machines/conflictResolver.ts`. The machine decides one conflict at a time, and its decisions are
- * committed in batches with optimistic concurrency control: a file that has changed in the meantime is decided again.
+ * Resolves the files that several replicas changed concurrently, by supplying the effects of the statechart in
+ * `machines/conflictResolver.ts`. The machine decides one conflict at a time, and its decisions are committed in
+ * batches with optimistic concurrency control: a file that has changed in the meantime is decided again. A `region` is
+ * the name of a replica.
  */
 
 import { isDeepStrictEqual } from 'node:util';

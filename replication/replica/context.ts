@@ -48,7 +48,9 @@ export interface TransferProgress {
 }
 
 interface ReplicaContextOptions {
+  /** The folder's replicated state, which is stored in its database. */
   readonly replica: Replica;
+  /** The client for the sync group's storage on the server. */
   readonly coordinator: Coordinator;
   /** Undefined for a replica that stores only metadata. */
   readonly disk?: Disk | undefined;
@@ -214,6 +216,7 @@ export interface GarbageCollectionPlan {
   readonly id: number;
   /** The last stream sequence that the plan covers. */
   readonly sequence: number;
+  /** The stream sequences of the messages whose changes have all been superseded. */
   readonly messages: readonly number[];
   /** The unused blobs, each with the revision to delete. */
   readonly unusedBlobs: ReadonlyMap<string, number>;
@@ -244,6 +247,7 @@ export interface ReplicaContext extends ReplicaContextOptions {
   readonly busyFiles: Map<string, { readonly sinceMs: number; readonly size: number }>;
   /** The value of `Disk.rulesRevision` at the last scan, or −1 before the first. */
   scannedRulesRevision: number;
+  /** Holds back deletions for the user's confirmation when most files vanish at once. */
   readonly deletionGuard: DeletionGuard;
   readonly link: ServerLink;
   readonly sending: OutgoingTransfers;

@@ -1,6 +1,6 @@
 /**
- * Tracks the paths that are excluded from syncing but not deleted: ignored files, and files masked by a mount or
- * symlink.
+ * Tracks the paths that are excluded from syncing but not deleted: ignored files, and files hidden by a mask, which is
+ * a mount, a missing disk or a symlink.
  */
 
 import type { FolderContext } from './context.ts';

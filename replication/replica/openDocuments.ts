@@ -111,9 +111,9 @@ export const listOpenDocuments = (
   nowMs: number,
 ): readonly OpenDocument[] => {
   const documents = [
-    ...listLocalLocks(context, nowMs).map((lock) => toOpenDocument(lock, context.replica.region, true)),
+    ...listLocalLocks(context, nowMs).map((lock) => toOpenDocument(lock, context.replica.region, { isRunning: true })),
     ...peers.flatMap(({ isRunning, locks = [], region }) =>
-      locks.map((lock) => toOpenDocument(lock, region, isRunning)),
+      locks.map((lock) => toOpenDocument(lock, region, { isRunning })),
     ),
   ];
   // Remove duplicates, because some applications write two lock files for one document.
@@ -130,7 +130,7 @@ const documentState = (isStale: boolean, isRunning: boolean): OpenDocument['stat
 const toOpenDocument = (
   { data, isLeft: isStale, lock, path, sinceMs }: OpenDocumentLock,
   region: string,
-  isRunning: boolean,
+  { isRunning }: { readonly isRunning: boolean },
 ): OpenDocument => ({
   path,
   region,

@@ -1,6 +1,10 @@
 /**
  * The `queue` table, a transactional outbox of the local changes that the server has not stored yet.
- * transfer/sending.ts explains the order in which they are sent.
+ * Deletions are sent first, unless a file that may replace the deleted one is still queued. In a git repository,
+ * objects are sent before the refs that point to them.
+ *
+ * The column `number` is the row ID, `at` the time at which the change was queued, and `next_at` the earliest time of
+ * its next attempt. A lower `priority` is sent first.
  */
 
 import { decodeCbor } from '../../bus/codec.ts';

@@ -1,3 +1,8 @@
+/**
+ * Tells the writer of a synced folder which received changes must wait for others that are not on disk yet. A git ref
+ * waits for its objects, and a deletion waits for the files that may replace the deleted one. A `region` is the name of
+ * the replica that made a change.
+ */
 import { type ChangeEvent, detectedAtMs } from '../messages/change.ts';
 import { gitWriteOrder, isGitObject, isWithin, repositoryOf } from '../messages/paths.ts';
 import { originalPathOf } from '../messages/versions.ts';

@@ -78,6 +78,7 @@ const writeStates = ['done', 'due', 'held back'] as const;
 
 export interface FileRecord {
   readonly path: string;
+  /** The versions that no other version replaces, winner first. */
   readonly versions: Versions;
   /** A resolved (`decided`) conflict stays visible until the file is changed again. The losing versions are kept. */
   readonly conflict: (typeof conflictStates)[number];
@@ -86,9 +87,14 @@ export interface FileRecord {
    * ignore rule.
    */
   readonly writeState: (typeof writeStates)[number];
+  /** What was last seen on disk at this path, or undefined if nothing was. */
   readonly disk: DiskRecord | undefined;
 }
 
+/**
+ * The columns of a `FileRecord`, in which `due` is the write state. The others exist for queries: `live` is 0 if the
+ * winning version is a deletion, and `disk_hash` and `stamp` repeat fields of `disk`.
+ */
 const columns = 'path, versions, conflict, due, disk';
 const fileInsert = buildInsertStatements(
   'file',

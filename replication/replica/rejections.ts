@@ -4,6 +4,7 @@ import type { BatchingTables } from './batchInsert.ts';
 
 /** A change or file that could not be synced and needs the user's attention. */
 export interface Rejection {
+  /** The name of the replica that the change or file came from. */
   readonly region: string;
   readonly path: string;
   readonly code: string;

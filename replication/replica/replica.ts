@@ -8,7 +8,9 @@
  * is therefore a conflict, not an overwrite, and the process can be killed between any two steps. Trade-off: every
  * start needs a full scan.
  *
- * A `region` is the name of a replica. messages/versions.ts defines how concurrent versions are merged.
+ * A `region` is the name of a replica. Each path has a record with its concurrent `versions`, winner first. Its
+ * `writeState` is `due` until the winner is on disk. A conflict is `decided` once a winner has been chosen, and stays
+ * visible until the file changes again.
  */
 
 import { utf8 } from '../../protocol/bytes.ts';

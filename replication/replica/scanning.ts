@@ -1,5 +1,6 @@
 /**
- * Scans the folder for local changes and records them.
+ * Scans a synced folder for local changes and records them. A file is read only if its *stamp*, a fingerprint of its
+ * stat data, differs from the recorded one. It is then hashed in 4 MB *pieces*.
  *
  * A git repository is synced as a consistent snapshot, because a commit or repack during the scan could pair refs with
  * the wrong objects. Refs are therefore recorded together, once two consecutive scans agree. Deletions wait for that,
@@ -8,8 +9,6 @@
  * One busy repository delays all deletions in a scan, even those outside it, because a moved repository must be
  * complete at its new path before the old one is emptied. Trade-off: with several commits per second, other replicas
  * see them only at the next pause.
- *
- * A file is read only if its *stamp*, a fingerprint of its stat data, differs from the recorded one.
  */
 import { errorText } from '../../protocol/errors.ts';
 import type { ActorWorld } from '../../runtime/core/definition/define.ts';
@@ -131,6 +130,7 @@ class Scan {
     for (const name of this.#context.disk.list(path, this.reportUnreadable)) await this.scanPath(joinPath(path, name));
   }
 
+  /** Records the path if it has changed, and descends into a directory. Deletions are left to `collectMissing`. */
   async scanPath(path: string): Promise<void> {
     await this.#yielder.yieldIfDue();
     const { disk, writtenStamps, replica } = this.#context;
@@ -270,7 +270,7 @@ class Scan {
     if (this.#changeCount > 0) this.#world.log.info('changes_queued', { changes: this.#changeCount });
   }
 
-  /** Whether the deletion guard holds these deletions for confirmation. */
+  /** Whether so many files have vanished that the user must confirm their deletion before it is synced. */
   async #areDeletionsHeld(isFullScan: boolean): Promise<boolean> {
     const { deletionGuard, replica } = this.#context;
     const fileCount = replica.records.countOnDisk() - this.#createdCount;

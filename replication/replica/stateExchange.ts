@@ -1,6 +1,6 @@
 /**
  * Publishes a replica's state on the server, and reads the states of its peers and of the host. The *host* is the
- * process that runs `isochron replicate serve`.
+ * process that runs `isochron replicate serve`. A `region` is the name of a replica.
  *
  * Each update increments the `turn` counter, both locally and on the server. A difference between the two counters
  * reveals that the folder or the server was restored from a backup.
@@ -124,6 +124,10 @@ const buildHighPriorityState = (context: ReplicaContext, nowMs: number): Partial
   };
 };
 
+/**
+ * Returns this replica's capabilities (`keepsShared`, `learnsKeys`, `takes`), its read position, and its part in
+ * garbage collection: `mark` is the ID of its own plan, and `seen` acknowledges the plans of the others.
+ */
 const buildProgressState = (context: ReplicaContext): Partial<ReplicaState> => {
   const { garbageCollection, coordinator, disk, peers, replica } = context;
   const { plan } = garbageCollection;

@@ -1,4 +1,7 @@
-/** Builds a replica's sync status, and defines the views and metrics in which users see it. */
+/**
+ * Builds a replica's sync status, and defines the views and metrics in which users see it. A `region` is the name of a
+ * replica, and a `share` is its sync group.
+ */
 
 import type { MetricTable } from '../../runtime/observability/metrics/metricsTable.ts';
 import { explainSyncFailure, remedyFor, simplifyErrorText } from '../messages/errors.ts';
@@ -60,6 +63,7 @@ export interface Conflict {
   readonly reftable?: ReftableConflict;
 }
 
+/** An old version of a file. `region` and `type` describe the change that replaced it. */
 export interface VersionView {
   readonly path: string;
   /** When the version was replaced, in Unix ms. */

@@ -1,4 +1,7 @@
-/** Implements the control requests that show conflicts and old versions, and resolve a conflict manually. */
+/**
+ * Lets the CLI and the web UI show a synced folder's conflicts and old versions, and resolve a conflict manually. A
+ * `region` is the name of a replica.
+ */
 
 import { type ChangeEvent, changeIdOf } from '../messages/change.ts';
 import { ReplicationError } from '../messages/errors.ts';
@@ -89,8 +92,8 @@ export const loadConflict = async (context: RestoreContext, path: string): Promi
 };
 
 /**
- * Resolves a conflict on all replicas in favour of the version from `replicaOrVersionId`, or of the current winner. The other
- * versions remain as conflict copies.
+ * Resolves a conflict on all replicas in favour of the version from `replicaOrVersionId`, or of the current winner. The
+ * other versions remain as conflict copies.
  * @throws ReplicationError `CONFLICT_UNKNOWN`
  */
 export const resolveManually = (

@@ -1,6 +1,7 @@
 /**
- * Applies remote versions to the folder. Files are replaced atomically, and a local edit that has not been scanned is
- * never overwritten.
+ * Writes the versions received from other replicas to the synced folder. Content is first downloaded (*staged*), and
+ * files are then replaced atomically. A local edit that has not been scanned is never overwritten: the file's *stamp*,
+ * a fingerprint of its stat data, must still be the recorded one.
  */
 import { errorText } from '../../protocol/errors.ts';
 import type { ActorWorld } from '../../runtime/core/definition/define.ts';
@@ -153,6 +154,7 @@ class FolderWriter {
     return this.#world.clock.elapsed() >= this.#deadlineMs;
   }
 
+  /** Stages the content of one batch concurrently, then writes its files in order and records them. */
   async #applyAll(records: readonly FileRecord[]): Promise<void> {
     const fetcher = new ContentFetcher(this.#world.clock, this.#context, () => this.#isOutOfTime(), this.#signal);
     const stagedNames = await Promise.all(
@@ -266,7 +268,7 @@ class FolderWriter {
     this.#obsoleteDirectories.delete(record.path);
   }
 
-  /** Writes one version. Returns the new disk state, or false if the write must wait. */
+  /** Writes one version. Returns the new disk state, undefined after a deletion, or false if the write must wait. */
   async #write(record: FileRecord, winner: ChangeEvent, stagedName: string): Promise<DiskEntry | undefined | false> {
     const { disk } = this.#context;
     const { file } = winner;

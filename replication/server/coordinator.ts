@@ -1,6 +1,7 @@
 /**
  * The server interface through which replicas sync: an ordered message stream, key-value entries and a
- * content-addressed blob store. natsCoordinator.ts implements it on JetStream.
+ * content-addressed blob store. natsCoordinator.ts implements it on JetStream. A `share` is a sync group, and a
+ * `region` is the name of one replica in it.
  *
  * Storage format (since version 0.2). Each share has a stream, a key-value bucket and an object store named
  * `replication-<share>`:
@@ -47,6 +48,7 @@ export interface ShareEntry {
 
 /** `message` means that the stream has a new message. */
 export type CoordinatorEvent = 'message' | 'disconnected' | 'reconnected';
+/** `offered` means that a file can be fetched from its sender. Every other announcement is `announced`. */
 export type AnnouncementKind = 'announced' | 'offered';
 /** An ephemeral message, delivered only to the replicas that are currently subscribed. */
 export type Announcement = Pick<StoredMessage, 'region' | 'data'>;

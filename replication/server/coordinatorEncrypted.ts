@@ -1,6 +1,7 @@
 /**
- * A `Coordinator` decorator for end-to-end encryption. It transparently encrypts messages, entries, blobs and blob
- * names with the sync group key. The server sees only replica names, sizes and times.
+ * Adds end-to-end encryption to a `Coordinator`, the client for a sync group's storage on the server. It encrypts
+ * messages, key-value entries, blobs (file contents) and blob names with the group's key. The server sees only replica
+ * names, sizes and times. A `share` is the sync group, a `region` is a replica's name, and a sealer wraps one key.
  */
 import { BytesTextError, fromBase64, fromUtf8, toBase64, toHex, utf8 } from '../../protocol/bytes.ts';
 import { DecryptionError } from '../../protocol/cryptoTypes.ts';

@@ -1,6 +1,7 @@
 /**
- * The keyring of an encrypted share. Removing a member rotates the key. New data uses the new key, and old keys still
- * decrypt existing data. Nothing is re-encrypted, because the removed member has already seen it.
+ * The current and previous keys of an encrypted sync group (`share`). Removing a member rotates the key. New data uses
+ * the new key, and old keys still decrypt existing data. Nothing is re-encrypted, because the removed member has
+ * already seen it. A `region` is the name of a replica, and a sealer encrypts and decrypts with one key.
  *
  * Storage format: the share's `keys` entry holds a 64-byte signature in base64, a space, and the signed JSON. That JSON
  * names the rotating replica and the last sequence before the rotation, and has all keys, newest first, sealed to each
@@ -35,6 +36,7 @@ export interface KeyOwner {
 const rotationSchema = z.object({
   /** The replica that rotated the key. */
   by: z.string(),
+  /** The last stream sequence before the rotation. */
   sequence: z.number(),
   /** A fingerprint of the new key. */
   mark: z.string(),

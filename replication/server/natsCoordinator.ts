@@ -1,6 +1,7 @@
 /**
- * The JetStream implementation of `Coordinator`, with one stream, key-value bucket and object store per sync group.
- * coordinator.ts describes the stored format.
+ * The client through which a replica (named by its `region`) syncs over JetStream. Each sync group (`share`) has a
+ * stream of file changes, a key-value bucket for its members' keys and states, and an object store for file contents
+ * (blobs). coordinator.ts documents the methods and the stored format.
  */
 
 import {
@@ -83,6 +84,7 @@ const toStoredMessage = ({ data, seq, subject, time }: StoredMsg): StoredMessage
 type CoordinatorWorld = Pick<World, 'clock' | 'random'>;
 
 class NatsCoordinator extends NatsBlobStore implements Coordinator {
+  /** Sends a request to `isochron replicate serve`. Undefined if that command does not run the server. */
   readonly askHost: RequestHost | undefined;
   readonly #access: JetStreamAccess;
   readonly #share: string;

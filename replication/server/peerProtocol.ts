@@ -1,6 +1,7 @@
 /**
  * The peer-to-peer content protocol. Replicas that are online at the same time exchange blobs directly on a LAN, or
- * otherwise through NATS request/reply, which stores nothing.
+ * otherwise through NATS request/reply, which stores nothing. A blob is a small file, or one 4 MB piece or the piece
+ * list of a large one. Over NATS it is transferred in 128 kB parts. A `region` is the name of a replica.
  */
 import { createInbox, errors, type Msg, type NatsConnection } from 'nats';
 import { fromUtf8, utf8 } from '../../protocol/bytes.ts';

@@ -4,7 +4,9 @@ import { isGitBranch, parentOf, repositoryOf } from '../../messages/paths.ts';
 import { originalPathOf } from '../../messages/versions.ts';
 import type { Replica } from '../replica.ts';
 
+/** A group of similar changes. */
 export interface FolderActivity {
+  /** The name of the replica that made the changes. */
   readonly region: string;
   /** The kind of change. */
   readonly what: 'added' | 'changed' | 'deleted' | 'committed';

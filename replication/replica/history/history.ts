@@ -1,7 +1,9 @@
 /**
  * The version history of each path, stored in the `version` table. Most old versions also have a file in the archive,
- * `.isochron/versions/`. The column `until` holds the time at which a version was replaced, and `needed` the time from
- * which its retention period counts.
+ * `.isochron/versions/`.
+ *
+ * The column `number` is the row ID, `until` the time at which a version was replaced, and `needed` the time from which
+ * its retention period counts. `file` holds its metadata as CBOR. The other columns match the fields of `OldVersion`.
  */
 import { decodeCbor, encodeCbor } from '../../../bus/codec.ts';
 import type { Row, SqlValue, Tables } from '../../../storage/store.ts';
@@ -18,6 +20,7 @@ export interface OldVersion {
   readonly untilMs: number;
   /** The replica whose change replaced this version, or an empty string if unknown. */
   readonly region: string;
+  /** The type of the change that replaced this version, or an empty string if unknown. */
   readonly type: ChangeType | '';
   /** The file name in `.isochron/versions/`, or undefined if the content is not archived. */
   readonly name: string | undefined;

@@ -96,6 +96,7 @@ export const explainNoVersion = ({ disk, replica: { history } }: RestoreContext,
 const batchSize = 100;
 const attemptsMax = 5;
 
+/** Writes one old version to `path`. Returns `missing` if its content is not on this machine. */
 const restoreFile = async (
   restoreContext: RestoreContext,
   file: FileMetadata,

@@ -1,6 +1,6 @@
 /**
- * Retention and eviction for `.isochron/versions/`, and recovery of writes to files that were archived while still
- * open.
+ * Decides how long the archive (`.isochron/versions/`) keeps old versions of synced files, and recovers writes to files
+ * that were archived while still open.
  *
  * By default, versions are kept for 30 days, within a fraction of the disk. An application that saves constantly could
  * fill that with one file, so versions older than a day are thinned to one per hour, and to one per day when space runs
@@ -262,6 +262,7 @@ const unarchiveAsCopy = (disk: Disk, name: string, path: string, region: string)
   }
 };
 
+/** Returns false if an ancestor of the path is not a directory, or could not be created. */
 export const createParentDirectories = (disk: Disk, path: string): boolean => {
   const parent = parentOf(path);
   if (parent === '') return true;

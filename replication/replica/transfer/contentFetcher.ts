@@ -1,4 +1,10 @@
-/** Downloads file content to the staging area. The source is the change itself, a local copy, a peer or the server. */
+/**
+ * Fetches the content of remote changes into the staging area, from which complete files are moved into the folder. The
+ * source is the change itself, a local copy, a peer or the server.
+ *
+ * A *blob* is content stored under its hash. A large file consists of 4 MB *pieces*, and its own hash names the list of
+ * their hashes. A *streamed* file is one that a peer serves while it is still hashing it.
+ */
 import type { Clock } from '../../../timing/clock.ts';
 import type { FileMetadata } from '../../messages/change.ts';
 import { decodePieceList, hashOf, pieceBytes, releasePieceBuffer } from '../../messages/content.ts';
@@ -10,7 +16,7 @@ import { Yielder } from '../yielder.ts';
 import { streamingTempName } from './streamingUpload.ts';
 
 const concurrencyMax = 6;
-/** If a chunk transfer takes longer than this, concurrency drops to one to avoid timeouts on a slow link. */
+/** If a piece transfer takes longer than this, concurrency drops to one to avoid timeouts on a slow link. */
 const slowTransferMs = 2_000;
 
 /**

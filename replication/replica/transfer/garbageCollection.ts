@@ -1,12 +1,14 @@
 /**
- * Garbage collection on the server. It deletes superseded changes and unreferenced blobs, leaving the current state for
- * new or long-offline replicas.
+ * Garbage collection of a sync group's data on the server. It deletes superseded changes and unreferenced blobs (file
+ * contents), leaving the current state for new or long-offline replicas.
  *
  * Collection has two phases. The collector publishes a plan, then waits until every replica has read at least as far
  * and has nothing to send or write. Only then does it delete, skipping anything used since. No change in flight can
- * therefore depend on deleted data, and with `fork` every replica has already made its copies.
+ * therefore depend on deleted data, and with the `fork` strategy every replica has already made its conflict copies.
  *
- * In a replica's published state, `mark` is the ID of its own plan, and `seen` lists the plans that it acknowledges.
+ * In a replica's published state, `region` is its name, `mark` is the ID of its own plan, and `seen` lists the plans
+ * that it acknowledges. `keepsShared` is missing if its release would delete data that several blobs use, so it must
+ * not collect.
  */
 
 import type { ActorWorld } from '../../../runtime/core/definition/define.ts';

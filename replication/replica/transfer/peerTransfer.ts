@@ -1,5 +1,5 @@
 /**
- * Transfers a large file peer to peer while all other replicas are online. Each peer fetches the pieces from this
+ * Transfers a large file peer to peer while all other replicas are online. Each peer fetches the 4 MB pieces from this
  * replica and reports when it has them all. The server gets the piece list first and the pieces afterwards
  * (uploading.ts). If a replica is offline or cannot accept the file, it goes through the server like any other.
  */
@@ -25,7 +25,7 @@ export const peerTransferBytesMin = 8 * pieceBytes;
 const idleTimeoutMs = 5_000;
 const pollMs = 20;
 /**
- * Maximum average time per chunk when sending to several peers. On a slower link, the file is uploaded once to the
+ * Maximum average time per piece when sending to several peers. On a slower link, the file is uploaded once to the
  * server instead.
  */
 const slowPieceMs = 2_000;
@@ -38,8 +38,8 @@ type FileContentRef = Pick<FileMetadata, 'hash' | 'path' | 'size'>;
 type ReadPiece = (offset: number) => Uint8Array;
 
 /**
- * Returns the other active replicas. Returns an empty list unless all of them are online and support peer-to-peer
- * transfers.
+ * Returns the names of the other active replicas. Returns an empty list unless all of them are online and support
+ * peer-to-peer transfers (`takes`).
  */
 export const availablePeers = (
   { clock }: ActorWorld,
@@ -181,6 +181,7 @@ export const createPieceReader = ({ disk, replica }: FolderContext, hash: string
   };
 };
 
+/** Reads a piece or piece list that this read-only replica supplies because the server lacks it. */
 const readServedBlob = (context: FolderContext, name: string): Uint8Array | undefined => {
   for (const [hash, { pieceList, offsets, size }] of context.sending.servedBlobs) {
     if (hash === name && pieceList !== undefined) return pieceList.slice();

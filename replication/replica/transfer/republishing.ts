@@ -18,7 +18,7 @@ import { fetchLiveVersions } from './garbageCollection.ts';
 const firstReplicaDelayMs = 10_000;
 const republishDelayMs = 60_000;
 
-/** Queues the versions that the server is still missing, once the delay has passed. */
+/** Queues the versions that the server is still missing, once the delay has passed. `region` is a replica's name. */
 export const republish = async (world: ActorWorld, context: ReplicaContext, signal: AbortSignal): Promise<void> => {
   const { clock } = world;
   const requestSyncRound = (): void => void world.actor('replication').send({ type: 'changes.queued' });

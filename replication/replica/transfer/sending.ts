@@ -1,5 +1,7 @@
 /**
- * Sends local changes. Content is uploaded before its change, so that no replica learns of a file that it cannot fetch.
+ * Sends a synced folder's local changes to the server. Content is uploaded before its change, so that no replica learns
+ * of a file that it cannot fetch. A *blob* is content stored under its hash, and a large file consists of 4 MB
+ * *pieces*. A *delta base* is a file's previous content, whose unchanged data need not be sent again.
  *
  * Deletions normally go first, because they are small and free space. However, `gzip`, `git gc` or moving a directory
  * writes new files and then deletes the old ones, and other replicas must see that order even if the sender goes
@@ -143,7 +145,7 @@ export const blobsMissingOnPeers = ({ peers }: ReplicaContext): ReadonlyMap<stri
 export const isServerFull = (error: unknown): boolean =>
   error instanceof ReplicationError && error.code === 'STORE_FULL';
 
-/** Rolls back incomplete uploads by deleting their chunks from the server, except chunks that have been reused. */
+/** Rolls back incomplete uploads by deleting their pieces from the server, except pieces that have been reused. */
 export const rollBackUploads = async (context: ReplicaContext): Promise<void> => {
   const { coordinator, sending } = context;
   const { unfinishedPieces, uploads } = sending;
@@ -312,11 +314,7 @@ export const storePiece = async (
   if (revision !== undefined) sending.unfinishedPieces.set(pieceHash, revision);
 };
 
-/**
- * Uploads the pieces that the server is missing. Returns `changed` if the file has been modified and a newer change
- * will follow, or `inProgress` if the time slice ended. Its pieces are not garbage-collected while the change is queued
- * (garbageCollection.ts).
- */
+/** Like `uploadContent`, but rolls back all incomplete uploads if the server is full. */
 const uploadOrRollBack = async (
   ...[world, context, ...args]: Parameters<typeof uploadContent>
 ): ReturnType<typeof uploadContent> => {
@@ -328,6 +326,11 @@ const uploadOrRollBack = async (
   }
 };
 
+/**
+ * Sends a file to the peers if possible, and otherwise uploads the pieces that the server is missing. Returns `changed`
+ * if the file has been modified and a newer change will follow, or `inProgress` if the time slice ended. Its pieces are
+ * not garbage-collected while the change is queued (garbageCollection.ts).
+ */
 const uploadContent = async (
   world: ActorWorld,
   context: ReplicaContext,

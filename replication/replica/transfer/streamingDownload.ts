@@ -1,6 +1,7 @@
 /**
  * Prefetches large files while another replica is still uploading or hashing them, before their changes are published.
- * The sender reports its progress in *announcements*, which are signed messages that the server does not store.
+ * The sender reports its progress in *announcements*, which are signed messages that the server does not store. Files
+ * are transferred in 4 MB *pieces*, and a `region` is the name of a replica.
  */
 import { z } from 'zod';
 import { encodeCbor } from '../../../bus/codec.ts';

@@ -2,9 +2,9 @@
  * Uploads large files in the background after a peer-to-peer transfer, so that the server has every file.
  *
  * Every replica that has such a file tracks it (pendingUploads.ts), and the author uploads it. If the author is
- * offline, the writable replica whose name sorts first takes over and skips the pieces already stored. Concurrent
- * uploads waste bandwidth but are harmless. These uploads have the lowest priority: they wait for peer-to-peer
- * transfers and yield to new changes.
+ * offline, the writable replica whose name (`region`) sorts first takes over and skips the 4 MB pieces already stored.
+ * Concurrent uploads waste bandwidth but are harmless. These uploads have the lowest priority: they wait for
+ * peer-to-peer transfers and yield to new changes.
  */
 import { errorText } from '../../../protocol/errors.ts';
 import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
@@ -110,6 +110,7 @@ const backfillPendingUploads = async ({ replica }: FolderContext, yielder: Yield
   await tables.write(() => records.setMetadata(backfilledKey, true));
 };
 
+/** The context of one call of `processPendingUploads`, which ends at the deadline or when a new change arrives. */
 interface TimeSlice {
   readonly world: ActorWorld;
   readonly context: FolderContext;
