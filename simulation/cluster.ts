@@ -134,6 +134,7 @@ export class SimulatedCluster {
   readonly #tokenShares = new TokenShareFiles();
   readonly #interceptor = new Interceptor();
   #clockErrorMs = 0;
+  /** The number of node starts so far, which gives each start a unique ID. */
   #startCount = 0;
   /** Nodes to kill during their next write, and what happens to that write. */
   readonly #crashOnWrite = new Map<string, CrashEffect>();
@@ -241,6 +242,7 @@ export class SimulatedCluster {
     void world.bus.drain();
   }
 
+  /** @param name the machine's name, which differs from the node's only for a copy */
   #start(node: NodeMaterial, name: string): void {
     if (this.#nodesWithoutClockBattery.has(name)) this.setClock(name, bootDurationMs - this.clock.now());
     const clock = this.clock.clockOf(this.#clockErrors.get(name) ?? {});
@@ -500,6 +502,7 @@ export class SimulatedCluster {
     return this.#options.diskBytes?.(name) ?? Number.POSITIVE_INFINITY;
   }
 
+  /** Holds a message back while its receiver is stalled or suspended. */
   #deliverWhenResumed(node: string, deliver: () => void): void {
     const clock = this.#runningNodes.get(node)?.clock;
     if (clock === undefined) deliver();

@@ -1,6 +1,7 @@
 /**
  * Intercepts the messages and disk writes of a simulated cluster. Each message first passes the step hooks, which may
  * drop it. If its sender is Byzantine, it may then be altered. Finally, the listeners learn when it will be delivered.
+ * A step is one message or one disk write, named after its kind, such as `election.heartbeat`.
  */
 import type { InTransit } from '../bus/memory.ts';
 import type { EndFault } from './network.ts';

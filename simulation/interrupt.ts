@@ -1,6 +1,7 @@
 /**
- * The `interrupt` fault. It waits for a protocol step and injects ordinary faults at exactly that point. These faults
- * are recorded in the trace, so a replay shows when they occurred and which nodes they affected.
+ * The simulation's `interrupt` fault. It waits for a protocol step (a given kind of message or disk write), and injects
+ * ordinary faults at exactly that point. These faults are recorded in the trace, so a replay shows when they occurred
+ * and which nodes they affected.
  */
 import type { SimulatedCluster } from './cluster.ts';
 import type { EndFault } from './network.ts';

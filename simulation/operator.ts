@@ -1,6 +1,6 @@
 /**
- * The operator and administrator of a simulated cluster. It issues and revokes tokens and changes the membership, so
- * that faults hit active protocols and the liveness invariants have progress to check.
+ * The operator and administrator of a simulated cluster. It issues and revokes admission tokens (`mat`) and changes the
+ * membership, so that faults hit active protocols and the liveness invariants have progress to check.
  *
  * Membership changes add and remove a *spare* member, which is never started.
  */
@@ -122,7 +122,8 @@ export class SimulatedOperator {
     const rank = previousMaterial.role === 'validator' ? nextRank(this.#membership) : undefined;
     const random = (length: number): Uint8Array => this.#random.bytes(length);
     const node = generateNodeMaterial({ ...previousMaterial, rank }, random);
-    const change = withUpdatedMember(this.#membership, toPublicMember(node), true);
+    const revokesOldKeys = true;
+    const change = withUpdatedMember(this.#membership, toPublicMember(node), revokesOldKeys);
     const tokenKey = node.role === 'validator' ? this.#cluster.dealTokenKey(change.members, random) : undefined;
     const keyFields = tokenKey && { groupKey: tokenKey.groupKey, tokenShares: tokenKey.tokenShares };
     this.#cluster.replaceKeys(node, this.#publish({ ...change, ...keyFields }));

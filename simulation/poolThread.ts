@@ -1,4 +1,7 @@
-/** Entry point of a pool worker thread. It runs tasks one at a time and reports its progress. */
+/**
+ * Entry point of a worker thread of the simulation pool. It runs one scenario at a time and reports its progress. It
+ * can also shrink a failing scenario to a smaller one that fails in the same way, or write a run's trace to a file.
+ */
 import { parentPort, workerData } from 'node:worker_threads';
 import { errorText } from '../protocol/errors.ts';
 import { shrink } from './fuzz.ts';

@@ -1,6 +1,6 @@
 /**
- * Protocol steps are the kinds of messages and disk writes at which an `interrupt` fault can occur. They are needed
- * because a randomly timed fault almost never lands in the few milliseconds between two steps of a voting round.
+ * Names the kinds of messages and disk writes (protocol steps) at which the simulation can inject an `interrupt` fault.
+ * A randomly timed fault almost never lands in the few milliseconds between two steps of a voting round.
  */
 import { decodeCbor } from '../bus/codec.ts';
 import type { InTransit } from '../bus/memory.ts';

@@ -1,7 +1,7 @@
 /**
  * The attacker of a `theft` fault. It has a copy of a node's keys and memory, and keeps using it after the
  * revocation: it fetches device keys from every validator that still admits it, presents them to every validator's
- * application as if by radio, and signs tokens itself if its share is the whole token key.
+ * application as if by radio, and signs admission tokens itself if its share of the signing key is the whole key.
  */
 import { membersFact } from '../actors/facts.ts';
 import { keyring } from '../actors/identity/keyring.ts';
@@ -29,7 +29,9 @@ export const losesKeys = (fault: Fault): fault is Extract<Fault, { readonly type
 export interface StolenKeys {
   readonly epoch: number;
   readonly deviceMac: string;
+  /** The device's identifier for that epoch. */
   readonly pseudonym: string;
+  /** The secret with which a token request proves that it comes from the pseudonym's owner. */
   readonly featureKey: Uint8Array;
   /** The validator that derived the keys. */
   readonly validator: string;

@@ -1,4 +1,7 @@
-/** Gives a simulated validator the token key share that its membership carries, as a real node's files do. */
+/**
+ * Simulates the file in which a validator stores its share of the token key, the threshold key that signs admission
+ * tokens. A new share arrives, encrypted, in the signed membership.
+ */
 import { membersFact } from '../actors/facts.ts';
 import { fromHex } from '../protocol/bytes.ts';
 import { createKeyAgreement, equalBytes } from '../protocol/crypto.ts';

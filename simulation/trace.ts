@@ -1,4 +1,7 @@
-/** The trace of a run, which records leaders, clocks and faults over time. The same seed gives the same trace. */
+/**
+ * The trace of a simulation run, which records each node's leader (`head`) and clock, and the faults, over time. The
+ * same seed gives the same trace.
+ */
 import { type ClockFact, clockFact, type LeaderFact, leaderFact } from '../actors/facts.ts';
 import { toHex, utf8 } from '../protocol/bytes.ts';
 import { sha256 } from '../protocol/crypto.ts';

@@ -1,11 +1,11 @@
 /**
- * Trace files: NDJSON with a header (scenario and hash), then one line for each entry and violation in order of time.
- * They are written and read in blocks, so memory does not grow with the length of the run.
+ * Writes and reads the trace of a simulation run as NDJSON: a header (scenario and hash), then one line for each entry
+ * and invariant violation in order of time. Files are processed in blocks, so memory does not grow with their length.
  *
  * The header is `{format: 'isochron-trace', version: 1, isochron, traceHash, entries, violations, virtualMs,
  * scenario}`, every other line `{atMs, node, type, …}`; `type` is `started`, `head`, `clock`, `fault` or `violation`,
- * and `node` is `*` for an entry about several nodes. Two runs with the same hash are the same run, on every version of
- * Node.
+ * and `node` is `*` for an entry about several nodes. `head` records the leader that a node follows. Two runs with the
+ * same hash are the same run, on every version of Node.
  */
 import { closeSync, openSync, writeSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';

@@ -1,5 +1,5 @@
 /**
- * A Byzantine node (traitor), which has a member's keys and permissions and performs one kind of attack. The server
+ * A simulated Byzantine node (traitor). It has a member's keys and permissions, and performs one attack. The server
  * prevents it from impersonating another node. Its messages are altered after its actors send them, so the actors run
  * unmodified production code.
  */
@@ -59,6 +59,7 @@ export class ByzantineNode {
     this.#stopController.abort();
   }
 
+  /** Retains a received message, to replay it later or to forge another from it. */
   capture({ subject, data }: InTransit): void {
     const topic = parseTopic(subject);
     if (topic === undefined) return;

@@ -1,4 +1,7 @@
-/** Invariants of actors and their supervisors. */
+/**
+ * Invariants that the simulation checks for actors and their supervisors. An incarnation is one run of an actor, from a
+ * start to its next exit.
+ */
 import { defaultMailbox } from '../../runtime/core/messaging/mailbox.ts';
 import type { Invariant, OutsideView } from './invariant.ts';
 

@@ -1,4 +1,8 @@
-/** Invariants for the faults of a field site: power cuts, clocks that boot in 1970, full disks and broken links. */
+/**
+ * Invariants that the simulation checks under the faults of a remote site: power cuts, clocks that boot in 1970, full
+ * disks and broken links. A token (`Mat`) is a device's short-lived proof of admission. An invariant's `look` callback
+ * is its periodic check.
+ */
 import { clockFact, currentKeysFact } from '../../actors/facts.ts';
 import type { Mat } from '../../protocol/messages.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
@@ -82,7 +86,10 @@ export const timeIsNeverReused: Invariant = {
 
 // ── Devices are served ──
 
-/** Returns the time within which a device that can reach a healthy validator has valid keys again (docs/time-reference.md). */
+/**
+ * Returns the time within which a device that can reach a healthy validator has valid keys again
+ * (docs/time-reference.md).
+ */
 const serviceDeadlineMs = ({ beaconTimeoutMs, calibrationIntervalMs, epochDurationMs }: Parameters): number =>
   2 * beaconTimeoutMs + calibrationIntervalMs + epochDurationMs;
 

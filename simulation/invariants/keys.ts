@@ -1,7 +1,9 @@
 /**
- * The invariant that both ends of a link get the same keys. In each *round*, it requests a device's keys on that device
- * and on every validator, as applications would. Rounds also run during faults, but their replies are compared only
- * while all nodes can reach one leader, because each side of a partition has its own keys.
+ * The invariant that a device and the validators get the same keys for an epoch. In each *round*, it requests a
+ * device's keys on that device and on every validator, as applications would. Rounds also run during faults, but their
+ * replies are compared only while all nodes can reach one leader, because each side of a partition has its own keys.
+ *
+ * A pseudonym is the device's identifier for one epoch. It comes with the keys, and can be used to look them up.
  */
 import { clockFact } from '../../actors/facts.ts';
 import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';

@@ -1,4 +1,7 @@
-/** Leader invariants: there is one leader per term, one on each side of a partition, and one after all faults end. */
+/**
+ * Leader invariants: there is one leader per election term, one on each side of a partition, and one after all faults
+ * end. In names and trace entries, the leader is called `head`.
+ */
 import { leaderFact } from '../../actors/facts.ts';
 import type { SimulatedCluster } from '../cluster.ts';
 import type { TraceEntry } from '../trace.ts';

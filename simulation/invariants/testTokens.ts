@@ -1,4 +1,7 @@
-/** Tokens that invariants sign with the group key, to test how validators judge them. */
+/**
+ * Creates admission tokens (`Mat`) for the simulation's invariants, which test whether validators accept them. They are
+ * signed directly with the cluster's token key (the group key), without a request to any node.
+ */
 import { clockFact } from '../../actors/facts.ts';
 import { u32Bytes } from '../../protocol/bytes.ts';
 import { createSigner } from '../../protocol/crypto.ts';

@@ -1,4 +1,10 @@
-/** The invariant that revoking a stolen node ends everything that its thief can do (actors/membership/enforcement.ts). */
+/**
+ * The invariant that revoking a stolen node ends everything that its thief can do: its keys are no longer recognised,
+ * and its admission tokens are rejected. actors/membership/enforcement.ts is the code under test.
+ *
+ * A pseudonym is a device's identifier for one epoch. Validators ban the pseudonyms of a revoked device, and spread
+ * those bans by gossip.
+ */
 import { decodeToken } from '../../protocol/tokens/mats.ts';
 import type { SimulatedCluster } from '../cluster.ts';
 import { endOf } from '../scenario.ts';
@@ -35,6 +41,7 @@ class TheftCheck {
     this.#report = (description, validator) => report(`${description} of the revoked ${node}`, validator);
   }
 
+  /** Lets the thief fetch keys from each running validator, and try to use one stolen set of keys there. */
   act(): void {
     for (const validator of runningValidators(this.#cluster)) {
       void this.thief.fetchKeys(validator);

@@ -1,4 +1,8 @@
-/** Invariants for beacons, epochs, terms and clock synchronisation. */
+/**
+ * Invariants that the simulation checks for cluster time. The leader (`head`) of an election term broadcasts signed
+ * beacons with the time and the epoch, a numbered interval of that time. A node that receives none is in holdover, and
+ * advances epochs on its own clock.
+ */
 import { isResyncForcedFact } from '../../actors/facts.ts';
 import type { InTransit } from '../../bus/memory.ts';
 import { toHex } from '../../protocol/bytes.ts';

@@ -1,4 +1,8 @@
-/** Invariants for epoch keys and admission tokens (`Mat`): both expire, and revoked tokens are rejected. */
+/**
+ * Invariants for epoch keys and admission tokens (`Mat`): both expire, and revoked tokens are rejected. An epoch is a
+ * numbered interval of cluster time, and the tolerated epochs are the current one and its neighbours. An invariant's
+ * `look` callback is its periodic check, and `cluster.judge` validates a token as a validator would.
+ */
 import { clockFact } from '../../actors/facts.ts';
 import { keyring, storedEpochs } from '../../actors/identity/keyring.ts';
 import { toHex } from '../../protocol/bytes.ts';
