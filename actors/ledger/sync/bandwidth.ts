@@ -114,7 +114,7 @@ export class Downloads {
   }
 
   /** The request size, as a fraction of the maximum. It is reduced on a slow link, so that replies arrive in time. */
-  get share(): number {
+  get requestSizeFactor(): number {
     return this.#requestSizeFactor;
   }
 

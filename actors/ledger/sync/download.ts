@@ -46,7 +46,7 @@ export class HeadersFirstTransfer implements BlockTransfer<DownloadedSegment> {
   }
 
   blocksPerReply(from: number, countMax: number): number {
-    const { share: requestSizeFactor } = this.#context.downloads;
+    const { requestSizeFactor } = this.#context.downloads;
     return countBlocksThatFit(this.#headers.from(from), countMax, replyBytesMax * requestSizeFactor);
   }
 

@@ -84,7 +84,7 @@ export class PendingHeaders {
   #missingRanges(targetHeight: number, localHeight: number): readonly BlockRange[] {
     const gaps: BlockRange[] = [];
     const { blockBatchSize } = this.#context.config;
-    const { share: requestSizeFactor } = this.#context.downloads;
+    const { requestSizeFactor } = this.#context.downloads;
     const countMax = Math.ceil(headersMax * requestSizeFactor);
     const count = countMax < blockBatchSize ? countMax : countMax - (countMax % blockBatchSize);
     for (let to = targetHeight; to > localHeight; ) {

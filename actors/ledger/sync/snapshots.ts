@@ -199,7 +199,7 @@ const fetchChunks = async (
   const fetchNext = async (start: number, end: number, workSignal: AbortSignal): Promise<number> => {
     const bucket = staging.nextMissing(start);
     if (bucket >= end) return end;
-    const { share: requestSizeFactor } = context.downloads;
+    const { requestSizeFactor } = context.downloads;
     const count = Math.ceil(staging.countMissing(bucket, end) * requestSizeFactor);
     const { chunk, leaves } = await fetchChunk(context, offer, { bucket, buckets: count }, workSignal);
     staging.stage(chunk, leaves);
