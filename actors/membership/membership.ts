@@ -43,7 +43,7 @@ import {
   loadSnapshot,
   type SignedSnapshot,
 } from './currentSnapshot.ts';
-import { takeStopReasonChange, tryResume } from './duplicateNodes.ts';
+import { lastConnectedAtMs, takeStopReasonChange, tryResume } from './duplicateNodes.ts';
 import { fetchOfferedSnapshot, handleOffer, handlePush, type SnapshotReceiver } from './snapshotUpdates.ts';
 
 /** @throws MembershipError if the snapshot does not list this node with its current key */
@@ -153,30 +153,24 @@ const checkIntervalMs = 2_000;
  */
 const syncWithMembers = (world: NodeActorWorld, signal: AbortSignal): void => {
   const { bus, clock } = world;
-  let nextComparisonMs = 0;
+  let comparedAtMs = Number.NEGATIVE_INFINITY;
   const compareIfDue = (): void => {
     // A reason means that another machine has just taken this node's name, and null that this machine has resumed.
     const reason = takeStopReasonChange(world);
     if (reason === null) world.self.send({ type: 'operator.verify' });
     else if (reason !== undefined) world.self.send({ type: 'name.taken', reason });
     const localSnapshot = currentSnapshot(world);
-    if (
-      bus.status().type !== 'connected' ||
-      localSnapshot === undefined ||
-      (clock.elapsed() < nextComparisonMs && isListed(world, localSnapshot))
-    )
-      return;
-    nextComparisonMs = clock.elapsed() + comparisonIntervalMs;
+    if (bus.status().type !== 'connected' || localSnapshot === undefined) return;
+    // A change may have been missed during even the shortest disconnection.
+    const hasReconnected = lastConnectedAtMs(world) > comparedAtMs;
+    const isDue = hasReconnected || clock.elapsed() >= comparedAtMs + comparisonIntervalMs;
+    if (!isDue && isListed(world, localSnapshot)) return;
+    comparedAtMs = clock.elapsed();
     const validators = localSnapshot.snapshot.members.filter(({ role }) => role === 'validator');
     for (const name of gossipTargets(world, nonClientNames({ members: validators })))
       void syncSnapshotWith(world, name).catch(ignoreIsochronError);
     offerSnapshotTo(world, 'host', localSnapshot);
   };
-  // A change may have been missed during even the shortest disconnection.
-  const stopListening = bus.onStatus(({ type }) => {
-    if (type !== 'connected') nextComparisonMs = 0;
-  });
-  signal.addEventListener('abort', stopListening, { once: true });
   clock.after(0, () => signal.aborted || compareIfDue());
   everyAligned(clock, checkIntervalMs, compareIfDue, signal);
 };
