@@ -176,7 +176,7 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
 
   /** Returns how many blocks to request at once. Block sizes are not known in advance, so a reply may contain fewer. */
   blocksPerReply(_from: number, countMax: number): number {
-    const { share: requestSizeFactor } = this.#context.downloads;
+    const { requestSizeFactor } = this.#context.downloads;
     return Math.ceil(countMax * requestSizeFactor);
   }
 
