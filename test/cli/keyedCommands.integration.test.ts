@@ -1,5 +1,6 @@
 /** Commands for keyed actors, when several applications and processes use the same actor name. */
 // @module-tag slow
+import { verbs } from '../../protocol/verbs.ts';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { createMachine } from 'xstate';
@@ -139,7 +140,7 @@ test('deleting a key that has only a dead letter reports that dead letter', asyn
 
 test('a process that lacks the method for deleting is not mistaken for a missing actor', async () => {
   const parts = { clock: createClock(), random: createRandom() };
-  const bus = await connectNats({ ...parts, servers: server.url, cluster: 'local', node: 'old', verbs: {} });
+  const bus = await connectNats({ ...parts, servers: server.url, cluster: 'local', node: 'old', verbs });
   onTestFinished(() => bus.drain());
   // Serving any method makes the process discoverable.
   bus.answer('supervisor.stop', () => ({ done: true }));
