@@ -60,6 +60,7 @@ import {
   peerRequestHandler,
   requestFromPeer,
 } from './peerProtocol.ts';
+import { retryWhileReloading } from './reloadRetry.ts';
 
 /** Request timeout. The server may have to write to a slow disk. */
 const timeoutMs = 10_000;
@@ -233,13 +234,16 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
   // ── Entries ───────────────────────────────────────────────────────────────
 
   async getEntry(key: string): Promise<ShareEntry | undefined> {
-    const entry = await (await this.getHandles()).entries.get(key);
+    const { entries } = await this.getHandles();
+    const entry = await this.#acrossReloads(() => entries.get(key));
     if (entry === null || entry.operation !== 'PUT') return undefined;
     return { text: entry.string(), revision: entry.revision, storedMs: entry.created.getTime() };
   }
 
   async listEntryKeys(prefix: string): Promise<readonly string[]> {
-    const keys = await this.listSubjectSuffixes(`KV_${this.stream}`, `$KV.${this.stream}.`, prefix);
+    const keys = await this.#acrossReloads(() =>
+      this.listSubjectSuffixes(`KV_${this.stream}`, `$KV.${this.stream}.`, prefix),
+    );
     const entries = await Promise.all(keys.map((key) => this.getEntry(key)));
     return keys.filter((_, index) => entries[index] !== undefined);
   }
@@ -250,7 +254,7 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
       if (expectedRevision === undefined) return entries.put(key, text);
       return expectedRevision === 0 ? entries.create(key, text) : entries.update(key, text, expectedRevision);
     };
-    await write().catch((error) => this.rethrowExplained(error));
+    await this.#acrossReloads(write).catch((error) => this.rethrowExplained(error));
   }
 
   async removeEntry(key: string, revision: number): Promise<boolean> {
@@ -259,13 +263,20 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
     // An invitation is written only once, so it needs no tombstone. Deleting its message also erases the sync group
     // keys in it from the server's disk.
     if (key.startsWith(invitationPrefix))
-      return manager.streams.deleteMessage(`KV_${this.stream}`, revision).catch(ignoreMissing);
+      return this.#acrossReloads(() => manager.streams.deleteMessage(`KV_${this.stream}`, revision)).catch(
+        ignoreMissing,
+      );
     // Other entries need a tombstone. If only their latest message were deleted, an older value could reappear after a
     // server crash.
-    return entries.delete(key, { previousSeq: revision }).then(
+    return this.#acrossReloads(() => entries.delete(key, { previousSeq: revision })).then(
       () => true,
       (error: unknown) => (isWriteConflict(error) ? false : this.rethrowExplained(error)),
     );
+  }
+
+  /** The commands that manage members read and write entries just when they have made the server reload. */
+  #acrossReloads<T>(request: () => Promise<T>): Promise<T> {
+    return this.askHost === undefined ? request() : retryWhileReloading(this.#world.clock, request);
   }
 
   async close(): Promise<void> {
