@@ -31,7 +31,7 @@ import { type DeadLetterStore, isStoredReason } from './deadLetters.ts';
 import { DelayedCommit, isRefusedWrite } from './delayedCommit.ts';
 import { deadLetterResultIfIgnored, dropsLateEvents } from './eventHandlers.ts';
 import { commitWaiterOf, type Operation, runOperation, settleOperation } from './operation.ts';
-import { isRequest, isResentDeadLetter, isResentInternalEvent } from './outcomes.ts';
+import { isRequestSender, isResentDeadLetter, isResentInternalEvent } from './outcomes.ts';
 import { type PoisonMessageIsolator, recordedCrashesMax } from './quarantine.ts';
 import type { SenderSweep } from './senderSweep.ts';
 import type { TimeSlices } from './timeSlices.ts';
@@ -350,7 +350,7 @@ export class Activation<R extends Runner> {
   #handleBatch(runner: R, batch: Batch): Awaitable<readonly EventOutcome[]> {
     const { record } = runner;
     const { sender, sequence } = batch;
-    const pendingLoad = isRequest(sender) ? record.requests.load() : undefined;
+    const pendingLoad = isRequestSender(sender) ? record.requests.load() : undefined;
     if (pendingLoad !== undefined)
       return pendingLoad.then(() => this.#whenActive()).then(() => this.#handleBatch(runner, batch));
     if (sequence !== undefined && !record.batches.isInOrder(sequence))

@@ -21,7 +21,7 @@ import { DeduplicationTable } from './deduplication.ts';
 import { EmittedEventLog, emittedEventsKeySuffix } from './emittedEvents.ts';
 import { type ActorHistory, historySuffix } from './history.ts';
 import { Outbox, type OutboxOptions } from './outbox.ts';
-import { isRequest } from './outcomes.ts';
+import { isRequestSender } from './outcomes.ts';
 import { CrashMarks, crashMarksSuffix } from './quarantine.ts';
 import { RecentBatches, type SenderStatus } from './recentBatches.ts';
 import { RequestTable } from './requests/requestTable.ts';
@@ -208,7 +208,7 @@ export class ActorRecord {
   /** Returns the outcomes of a batch that has already been handled. */
   findOutcomes({ sender, number, sequence }: Batch): readonly EventOutcome[] | undefined {
     const outcomes = this.batches.findOutcomes(sender, number);
-    if (outcomes !== undefined || !isRequest(sender)) return outcomes;
+    if (outcomes !== undefined || !isRequestSender(sender)) return outcomes;
     const outcome = this.requests.table?.outcomeOf(sender) ?? (sequence && this.batches.findRequest(sequence)?.outcome);
     return outcome === undefined ? undefined : [outcome];
   }
@@ -217,7 +217,7 @@ export class ActorRecord {
   findResults({ sender, sequence }: Batch): readonly EventResult[] {
     const cachedResults = this.batches.findCachedResults(sender);
     if (cachedResults !== undefined) return cachedResults;
-    if (!isRequest(sender)) return this.batches.findStoredResults(sender);
+    if (!isRequestSender(sender)) return this.batches.findStoredResults(sender);
     const { reply } = this.requests.table?.detailsOf(sender) ?? {};
     return [{ reply: reply?.length ? reply : ((sequence && this.batches.findRequest(sequence)?.reply) ?? reply) }];
   }
@@ -255,7 +255,7 @@ export class ActorRecord {
       this.exists = true;
       this.#isChanged = true;
     }
-    if (!isRequest(sender)) return;
+    if (!isRequestSender(sender)) return;
     this.requests.table ??= new RequestTable();
     this.requests.table.add(sender, outcomes[0] ?? false, { fingerprint, reply: results?.[0]?.reply });
     // Commit even a refused request, so that its retry gets the same outcome.

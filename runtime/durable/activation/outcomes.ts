@@ -62,7 +62,8 @@ export const deadLetterSenderId = ({ number, atMs, isInternal, eventId }: Stored
 export const isResentInternalEvent = (eventId: string): boolean =>
   isResentDeadLetter(eventId) && eventId.includes(internalEventSuffix);
 
-export const isRequest = (sender: string): boolean =>
+/** Whether a sender id stands for one request with an id, or for one resent dead letter, instead of a process. */
+export const isRequestSender = (sender: string): boolean =>
   sender[0] === senderPrefixes.request || isResentDeadLetter(sender);
 
 /** The size limit of one reply, and also of all replies that an actor stores for deduplication. */

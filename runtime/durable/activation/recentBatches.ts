@@ -10,7 +10,7 @@ import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import type { HandledBatch } from '../record.ts';
 import type { RequestSequence } from './batch.ts';
-import { decodeOutcomes, encodeOutcomes, expiredReply, isRequest } from './outcomes.ts';
+import { decodeOutcomes, encodeOutcomes, expiredReply, isRequestSender } from './outcomes.ts';
 import { type EvidenceClock, evidenceLifetimeMs } from './retryWindow.ts';
 
 /**
@@ -103,8 +103,8 @@ export class RecentBatches {
 
   add(sender: string, number: number, outcomes: readonly EventOutcome[], results?: readonly EventResult[]): void {
     const batch = { number, atMs: this.#clock.now(), ...encodeOutcomes(outcomes) };
-    if (isRequest(sender)) this.#removeRequests();
-    this.#set(sender, results === undefined || isRequest(sender) ? batch : withReplies(batch, results));
+    if (isRequestSender(sender)) this.#removeRequests();
+    this.#set(sender, results === undefined || isRequestSender(sender) ? batch : withReplies(batch, results));
     if (results === undefined) return;
     this.#results ??= new Map();
     this.#results.set(sender, results);
@@ -157,7 +157,7 @@ export class RecentBatches {
 
   /** Only the newest request needs an entry of its own, for its results. */
   #removeRequests(): void {
-    for (const sender of this.senders.keys()) if (isRequest(sender)) this.#remove(sender);
+    for (const sender of this.senders.keys()) if (isRequestSender(sender)) this.#remove(sender);
   }
 
   #remove(sender: string): void {

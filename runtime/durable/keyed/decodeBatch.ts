@@ -6,7 +6,7 @@ import type { AnyEventObject } from 'xstate';
 import { withCaller } from '../../core/messaging/caller.ts';
 import { decodeValue } from '../../core/state/values.ts';
 import type { Batch } from '../activation/batch.ts';
-import { isRequest, isResentDeadLetter } from '../activation/outcomes.ts';
+import { isRequestSender, isResentDeadLetter } from '../activation/outcomes.ts';
 import { callerOfScope, localScope, scopedSender } from '../activation/requestScopes.ts';
 
 export const decodeBatch = (batch: Batch, name: string, token: string): Pick<Batch, 'sender' | 'events'> => {
@@ -16,7 +16,7 @@ export const decodeBatch = (batch: Batch, name: string, token: string): Pick<Bat
   // Remote callers always ask for results, in every release. Any other batch has no caller to attach to its events.
   if (wantsResults !== true && scope === undefined) return { sender, events };
   return {
-    sender: isRequest(sender) ? scopedSender(sender, scope, `${name}/${token}`) : sender,
+    sender: isRequestSender(sender) ? scopedSender(sender, scope, `${name}/${token}`) : sender,
     // Overwriting the caller also removes a forged one, which a gateway of release 0.5 would have let through.
     events: scope === localScope ? events : events.map((event) => withCaller(event, callerOfScope(scope))),
   };

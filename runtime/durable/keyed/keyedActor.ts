@@ -23,7 +23,7 @@ import { andThen } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
 import { handlersSignatureOf } from '../activation/eventHandlers.ts';
 import type { ActorHistory } from '../activation/history.ts';
-import { isRequest } from '../activation/outcomes.ts';
+import { isRequestSender } from '../activation/outcomes.ts';
 import type { SenderStatus } from '../activation/recentBatches.ts';
 import type { LostDataKind } from '../activation/requests/requestTable.ts';
 import { type PageStorage, pageLossReasons } from '../activation/requests/storedRequests.ts';
@@ -183,7 +183,7 @@ export class KeyedActor implements DrainableActor {
       const view = initialView && encodeView(initialView, definition, record.version);
       return results.map((result, index) => (outcomes[index] === true ? { ...result, view } : result));
     }
-    const isCurrent = !isRequest(batch.sender) && [...record.batches.senders.keys()].at(-1) === batch.sender;
+    const isCurrent = !isRequestSender(batch.sender) && [...record.batches.senders.keys()].at(-1) === batch.sender;
     return isCurrent && outcomes.at(-1) === true
       ? results.with(-1, { ...lastResult, view: machine.encodedView() })
       : results;
