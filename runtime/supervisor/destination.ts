@@ -8,7 +8,7 @@ import { describeExit, type ExitReason } from '../core/child/exitReason.ts';
 import type { AnyDefinition } from '../core/definition/define.ts';
 import { UnitNotFoundError, UnitStateError } from '../core/errors.ts';
 import type { MachineView } from '../core/machine/view.ts';
-import { type DeadLetterSource, toLateLetter } from '../core/messaging/deadLetterQueue.ts';
+import { type DeadLetterSource, toStoppedDeadLetter } from '../core/messaging/deadLetterQueue.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import type { Mailbox, SendResult } from '../core/messaging/mailbox.ts';
 import type { StoredEvent } from '../core/messaging/recipient.ts';
@@ -128,7 +128,7 @@ export class ChildDestination implements Destination {
     const { child } = this;
     if (child.finalDeadLetters === undefined) return [];
     const name = child.id.slice(child.id.indexOf('/') + 1);
-    await child.finalDeadLetters.letters.addOrThrow(name, name, events.map(toLateLetter));
+    await child.finalDeadLetters.letters.addOrThrow(name, name, events.map(toStoppedDeadLetter));
     for (const { event } of events) child.undelivered(event, 'stopped');
     return events.map(() => false);
   }

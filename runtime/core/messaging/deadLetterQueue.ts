@@ -30,7 +30,7 @@ export interface StoredDeadLetter {
 }
 
 /** Returns the dead letter of an outbox event whose receiver has finished. */
-export const toLateLetter = ({ event, origin }: StoredEvent): FailedEvent => ({
+export const toStoppedDeadLetter = ({ event, origin }: StoredEvent): FailedEvent => ({
   id: `${origin.from}.${origin.number}`,
   event,
   reason: 'stopped',

@@ -15,7 +15,7 @@ import type { Store } from '../../../storage/store.ts';
 import type { ChildHandle, ChildView } from '../../core/child/child.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import type { MachineView } from '../../core/machine/view.ts';
-import { type DeadLetterSource, type EventOutcome, toLateLetter } from '../../core/messaging/deadLetterQueue.ts';
+import { type DeadLetterSource, type EventOutcome, toStoppedDeadLetter } from '../../core/messaging/deadLetterQueue.ts';
 import type { StoredEvent } from '../../core/messaging/recipient.ts';
 import type { Observer } from '../../core/runtimeWorld.ts';
 import type { PendingRecord } from '../activation/actorRecord.ts';
@@ -173,7 +173,7 @@ export class LocalSingleton implements ChildHandle {
     const { event, origin, traceparent = '' } = stored;
     if (this.#actor.hasFinished && this.#settings.context.completion !== 'repeat') {
       const name = singletonNameOf(this.id);
-      await this.deadLetters.letters.addOrThrow(name, name, [toLateLetter(stored)]);
+      await this.deadLetters.letters.addOrThrow(name, name, [toStoppedDeadLetter(stored)]);
       this.#settings.hooks.undelivered?.(event, 'stopped');
       return false;
     }
