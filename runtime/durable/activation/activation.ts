@@ -69,7 +69,7 @@ export interface ActivationHost {
   readonly router: ActorRouter;
   readonly deadLetters: DeadLetterStore;
   /** Runs suspected poison messages in isolation. */
-  readonly probation: PoisonMessageIsolator;
+  readonly poisonIsolator: PoisonMessageIsolator;
   readonly senderSweep: SenderSweep;
   readonly waits: WaitMonitor;
   /** Keeps many busy actors from blocking the event loop. A singleton is only one actor, and needs none. */
@@ -468,7 +468,7 @@ export class Activation<R extends Runner> {
     // A finished actor runs no code and cannot crash the process, so its events need no mark.
     if (finalState === undefined) {
       const mustRunInIsolation = crashes > 0;
-      if (mustRunInIsolation) this.#releaseSuspectLock ??= await host.probation.acquireLock();
+      if (mustRunInIsolation) this.#releaseSuspectLock ??= await host.poisonIsolator.acquireLock();
       crashMarks.add(event, mustRunInIsolation);
       await this.commitCrashMarks(runner.record, checkpoint);
     }

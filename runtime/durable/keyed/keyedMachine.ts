@@ -141,7 +141,7 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
       runner: this as KeyedMachine,
       stored: this.stored,
       ownership: partition,
-      probation: host.probation,
+      poisonIsolator: host.poisonIsolator,
       id,
       token,
       startMachine: () => this.#startAndCatchUp(),

@@ -164,7 +164,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
         world,
         router,
         deadLetters,
-        probation: getPoisonMessageIsolator(world.clock),
+        poisonIsolator: getPoisonMessageIsolator(world.clock),
         senderSweep,
         senderStatusOf: (sender, token) => this.#senderStatusOf(sender, token),
         waits: this.#waits,

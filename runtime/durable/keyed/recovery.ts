@@ -30,7 +30,7 @@ export interface RecoveryOptions<R extends Runner> {
   readonly stored: StoredMachine;
   readonly ownership: Ownership;
   /** Schedules the trials of all actors in this process. */
-  readonly probation: PoisonMessageIsolator;
+  readonly poisonIsolator: PoisonMessageIsolator;
   readonly id: string;
   /** The actor's escaped key. */
   readonly token: string;
@@ -86,7 +86,7 @@ export class Recovery<R extends Runner> {
     this.#crashCount = crashes;
     this.isWaitingForTrial = crashes > 0;
     if (!this.isWaitingForTrial) return;
-    options.probation.scheduleTrial((isAlone) => {
+    options.poisonIsolator.scheduleTrial((isAlone) => {
       this.isWaitingForTrial = false;
       this.#trialStarted.resolve(isAlone);
       options.onTrialStarted();

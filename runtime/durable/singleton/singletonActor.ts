@@ -111,7 +111,7 @@ export class SingletonActor implements Runner, SingletonTransaction, ChildHooks 
       reportUndelivered,
       definition,
       name: definition.name,
-      probation: getPoisonMessageIsolator(world.clock),
+      poisonIsolator: getPoisonMessageIsolator(world.clock),
       senderSweep: new SenderSweep(world, id),
     };
     const onFailure = (error: unknown): void =>

@@ -71,7 +71,7 @@ const activate = (disk: Disk, overrides: Partial<Ownership> = {}, timerDueMs?: n
       deadLetters,
       senderSweep: new SenderSweep(world, 'node/order'),
       waits: new WaitMonitor(world, 'node/order', 'order'),
-      probation: isolator,
+      poisonIsolator: isolator,
       reportUndelivered: () => {},
     },
     id: 'node/order/a',

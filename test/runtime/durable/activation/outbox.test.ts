@@ -309,7 +309,7 @@ test('an event sent on reaching the final state survives a crash later in the sa
       router,
       definition: anyDefinition(guest),
       settings: { idleMs: 1_000 },
-      probation: new PoisonMessageIsolator(world.clock),
+      poisonIsolator: new PoisonMessageIsolator(world.clock),
       hangWatch: new HangWatchdog('node/guest'),
       deadLetters: { add: async () => {} },
       waits: new WaitMonitor(world, 'node/guest', 'guest'),
