@@ -15,7 +15,7 @@ import { Timeout } from '../../../timing/timeout.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import { errorCode } from '../../core/errors.ts';
 import type { World } from '../../world/world.ts';
-import { findCurrency } from './outdatedActors.ts';
+import { updateStatusOf } from './outdatedActors.ts';
 
 /** The delay lets partitions that are acquired together share a pass. It doubles with each pass that does not finish. */
 const passBackoff = { minMs: 1_000, maxMs: 60_000 };
@@ -133,8 +133,8 @@ export class DeploymentPass {
       progress.read++;
       // A scan may visit a record again after it has changed.
       remove(token);
-      const currency = findCurrency(definition, token, data, partition.clock.now());
-      if (currency !== 'current') (currency === 'outdated' ? tokens : incompatibleTokens).add(token);
+      const status = updateStatusOf(definition, token, data, partition.clock.now());
+      if (status !== 'current') (status === 'outdated' ? tokens : incompatibleTokens).add(token);
     };
     const remove = (token: string): void => {
       tokens.delete(token);

@@ -50,18 +50,18 @@ const sampleTimes = (machine: AnyStateMachine, time: NonNullable<EventSchedules[
 };
 
 /** `incompatible` means that this definition cannot run the actor, but a corrected one with the same signature might. */
-export type ActorCurrency = 'current' | 'outdated' | 'incompatible';
+export type UpdateStatus = 'current' | 'outdated' | 'incompatible';
 
 /**
  * Returns whether a stored actor is up to date with the definition. It starts nothing and writes nothing.
  * @param token the actor's escaped key
  */
-export const findCurrency = (
+export const updateStatusOf = (
   definition: AnyDefinition,
   token: string,
   data: Uint8Array,
   nowMs: number,
-): ActorCurrency => {
+): UpdateStatus => {
   const record = tryDecodeRecord(data);
   // No deployment can change a damaged record or a finished actor.
   if (record === undefined || record.done !== undefined) return 'current';
