@@ -37,7 +37,7 @@ export const withDeadLettersForIgnoredEvents =
       await receiver.letters.addOrThrow(batch.token, batch.key, [deadLetterOf(0, 'unsendable', errorText(error))]);
       throw error;
     }
-    const { answers: outcomes, handlers = [] } = result;
+    const { outcomes, handlers = [] } = result;
     if (!outcomes.includes(false)) return result;
     const deadLetters = outcomes.flatMap((outcome, index) =>
       outcome === false && handlers[index] !== expectedSignatures[index]

@@ -154,15 +154,15 @@ export class KeyedActor implements DrainableActor {
     ): BatchResult => {
       if (wireBatch.origins !== undefined && outcomes.includes(false))
         return {
-          answers: outcomes,
+          outcomes,
           handlers: events.map(({ type }) => handlersSignatureOf(this.#host.definition.machine, type)),
         };
-      if (wantsResults !== true) return { answers: outcomes };
+      if (wantsResults !== true) return { outcomes };
       if (machine === undefined)
-        return { answers: outcomes, results: outcomes.map(() => ({ reply: encodeError(error) })) };
+        return { outcomes, results: outcomes.map(() => ({ reply: encodeError(error) })) };
       if (fingerprint !== undefined && machine.record.isRequestIdReused(sender, fingerprint))
-        return { answers: outcomes, isReused: true };
-      return { answers: outcomes, results: this.#resultsOf(machine, batch, outcomes) };
+        return { outcomes, isReused: true };
+      return { outcomes, results: this.#resultsOf(machine, batch, outcomes) };
     };
     return this.activation.handle(batch, { reply, waiter });
   }

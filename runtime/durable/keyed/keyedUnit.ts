@@ -286,10 +286,10 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     const isInputUnsendable = options.input !== undefined && input === undefined;
     if (encoded === undefined || isInputUnsendable) return { outcome: 'unsendable' };
     let result: CallResult | undefined;
-    const onResult = ({ answers, results, isReused }: BatchResult, index: number): void => {
+    const onResult = ({ outcomes, results, isReused }: BatchResult, index: number): void => {
       const { reply, view } = results?.[index] ?? {};
       const isViewLost = results !== undefined && view === undefined;
-      result = { outcome: answers[index] ?? false, reply, view, isReused, isViewLost };
+      result = { outcome: outcomes[index] ?? false, reply, view, isReused, isViewLost };
     };
     const call = { input, scope, onResult, fingerprint: request === undefined ? undefined : fingerprintOf(encoded) };
     const outcome = await this.#enqueue(token, key, encoded, { request, call });

@@ -36,7 +36,7 @@ type MutableBatch = { -readonly [Field in keyof BatchRequest]: BatchRequest[Fiel
 
 interface QueuedEvent {
   readonly event: AnyEventObject;
-  readonly resolve: (answer: EventOutcome) => void;
+  readonly resolve: (outcome: EventOutcome) => void;
   readonly bytes: number;
   readonly queuedAtMs: number;
   /**
@@ -227,7 +227,7 @@ export class KeyedRouter {
 
   #succeed(queued: QueuedEvent, result: BatchResult, index: number): void {
     queued.call?.onResult(result, index);
-    this.#settle(queued, result.answers[index] ?? false);
+    this.#settle(queued, result.outcomes[index] ?? false);
   }
 
   #fail(queued: QueuedEvent, reason: DeliveryFailure): void {

@@ -21,7 +21,7 @@ import type { Attempts, Forwarder } from './forwarder.ts';
 /** The result of a batch. */
 export interface BatchResult {
   /** The outcome of each event, in order. */
-  readonly answers: readonly EventOutcome[];
+  readonly outcomes: readonly EventOutcome[];
   /** The results of requests. Releases up to 0.4 omit them. */
   readonly results?: readonly EventResult[] | undefined;
   /** Whether the request id was already used for a different event. If so, the outcome is that of the earlier event. */
@@ -129,7 +129,7 @@ export const forwardRequest = async (
   const { result, why, results, isReused, handlers } = reply;
   if (request.do !== 'handle') return result;
   return {
-    answers: decodeOutcomes({ answer: result as readonly boolean[], why }),
+    outcomes: decodeOutcomes({ answer: result as readonly boolean[], why }),
     results,
     isReused,
     handlers,
@@ -174,7 +174,7 @@ export const serveForwarded = async (
 };
 
 /** Builds the reply to a batch. Views are nested CBOR, so that a caller that never reads them need not decode them. */
-const toReply = ({ answers: outcomes, results, isReused, handlers }: BatchResult): Reply => {
+const toReply = ({ outcomes, results, isReused, handlers }: BatchResult): Reply => {
   const { answer: result, why } = encodeOutcomes(outcomes);
   if ((why ?? results ?? isReused ?? handlers) === undefined) return { result };
   const encodedResults = results?.map(({ reply, view }) => ({

@@ -252,7 +252,7 @@ test('the events of other senders stay in order when one sender moves to another
     async ({ events }) => {
       if (!isMoved) throw new AskTimeoutError('stock', 'keyed', 1);
       arrived.push(...events.map(({ number }) => number));
-      return { answers: events.map(() => true) };
+      return { outcomes: events.map(() => true) };
     },
     () => {},
   );

@@ -20,7 +20,7 @@ const open = (capacity?: number) => {
     const { events, isRepeated } = decodeCbor(data) as BatchRequest;
     if (isRepeated) owner.resends++;
     owner.busyUntilMs = Math.max(owner.busyUntilMs, clock.elapsed()) + (1_000 * events.length) / capacityPerSecond;
-    clock.after(owner.busyUntilMs - clock.elapsed(), () => respond(encodeCbor({ answers: events.map(() => true) })));
+    clock.after(owner.busyUntilMs - clock.elapsed(), () => respond(encodeCbor({ outcomes: events.map(() => true) })));
   };
   const forward = (_: string, data: Uint8Array) =>
     new Promise<Uint8Array>((resolve, reject) => {

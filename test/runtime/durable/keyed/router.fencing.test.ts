@@ -15,7 +15,7 @@ const setUp = (...errors: Error[]) => {
   const deliver = async (batch: BatchRequest) => {
     batches.push(batch);
     if (errors.length > 0) throw errors.shift();
-    return { answers: [true] };
+    return { outcomes: [true] };
   };
   const router = new KeyedRouter('sender', clock, deliver, () => {});
   const send = async (options = {}) =>

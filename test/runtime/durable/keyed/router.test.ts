@@ -18,7 +18,7 @@ test('concurrent events to one actor are queued and arrive in order', async () =
   const arrived: unknown[] = [];
   const { clock, sendMany } = open(async ({ events }) => {
     arrived.push(...events.map(({ number }) => number));
-    return { answers: events.map(() => true) };
+    return { outcomes: events.map(() => true) };
   });
   const sent = sendMany(5_000);
   await clock.advance(100);
@@ -33,7 +33,7 @@ test('an event outlasts the wait for a task that may still be running in a stall
   const takenMs = 4_000;
   const { clock, dead, sendMany } = open(async ({ events }) => {
     if (clock.elapsed() < takenMs + silenceMaxMs) throw new Error('its work may still run');
-    return { answers: events.map(() => true) };
+    return { outcomes: events.map(() => true) };
   });
   const [sent] = sendMany(1);
   await clock.advance(30_000);
@@ -77,7 +77,7 @@ test('a burst to many actors starts 2,048 at a time, and actors that are retryin
     return new Promise((resolve) =>
       clock.after(1, () => {
         inFlight--;
-        resolve({ answers: [true] });
+        resolve({ outcomes: [true] });
       }),
     );
   });
