@@ -1,6 +1,7 @@
 /**
  * Lets the supervision tree address keyed actors and singletons. A `Destination` is what an actor id resolves to: it
- * accepts events for that actor and reads its state.
+ * accepts events for that actor and reads its state. A `unit` is the running instance of a supervised child, and is
+ * undefined during a restart. A `token` is an actor's escaped key.
  */
 import type { AnyEventObject } from 'xstate';
 import type { AnyDefinition } from '../core/definition/define.ts';
@@ -54,6 +55,7 @@ class KeyedDestination implements Destination {
     return actors.send(token, key, event);
   }
 
+  /** Sends an event, and resolves with the state that it produced. @throws if the event was not handled */
   async sendAndRead(event: AnyEventObject): Promise<MachineView | undefined> {
     const { actors, token, key } = this.keyed;
     const result = await actors.call(token, key, event);
@@ -67,16 +69,19 @@ class KeyedDestination implements Destination {
     return view === undefined ? undefined : decodeView(view);
   }
 
+  /** Resolves with whether each event was handled, or with undefined for one that its outbox must retry. */
   sendFromOutbox(events: readonly StoredEvent[]): Promise<readonly (boolean | undefined)[]> {
     const { actors, token, key } = this.keyed;
     return Promise.all(events.map((event) => actors.bring(token, key, event)));
   }
 
+  /** Reads the current state, which activates the actor if necessary. */
   snapshot(): Promise<MachineView> {
     const { actors, token, key } = this.keyed;
     return actors.lookAt(token, key);
   }
 
+  /** Reads the stored state without activating the actor. */
   peek(): Promise<MachineView | undefined> {
     return this.keyed.actors.reading.peek(this.keyed.token);
   }
@@ -127,7 +132,7 @@ interface Receipt {
 
 /**
  * The destination of a singleton on a broker. An event is acknowledged only once it is in the durable inbox. During a
- * restart, senders therefore wait for the next incarnation instead of using the in-memory mailbox.
+ * restart, senders therefore wait for the restarted child instead of using the in-memory mailbox.
  */
 class InboxDestination extends ChildDestination {
   #waitingCount = 0;

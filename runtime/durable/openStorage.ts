@@ -56,6 +56,7 @@ export class StorageMonitor implements StorageObserver {
     return this.#failingOperations.has(operation) ? errorText(this.#failingOperations.get(operation)) : undefined;
   }
 
+  /** Logs the recovery of a failing operation. A successful `verify` means that no stream is lost any more. */
   succeeded(operation: string): void {
     if (operation === 'verify') this.#lostStreams.clear();
     if (!this.#failingOperations.delete(operation)) return;

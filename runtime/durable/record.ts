@@ -140,7 +140,9 @@ interface FinalState {
   readonly fields?: string | undefined;
 }
 
+/** A sender's last batch. `answer` says whether each event was handled, and `why` holds the dead-letter reasons. */
 export interface HandledBatch extends EncodedOutcomes {
+  /** The sender's sequence number for the batch. */
   readonly number: number;
   readonly atMs: number;
   /** The encoded replies to requests without an id, by event index. */

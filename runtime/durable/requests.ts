@@ -27,6 +27,7 @@ export type ResendOutcome =
   | { readonly outcome: 'handled' | 'refused' | 'unknown'; readonly reason?: undefined }
   | { readonly outcome: 'failed'; readonly reason: DeadLetterReason };
 
+/** Internally, true means handled, false means ignored, and `away` means that no acknowledgement arrived in time. */
 const toPublicOutcome = (eventOutcome: EventOutcome): ResendOutcome => {
   if (eventOutcome === true) return { outcome: 'handled' };
   if (eventOutcome === false || eventOutcome === 'stopped') return { outcome: 'refused' };
@@ -86,6 +87,7 @@ export const decodeCallReply = ({ reply }: CallResult): unknown =>
 /**
  * Reads the actor's current state for a retried request, because the state after the first attempt is no longer known.
  * Returns undefined if the read fails.
+ * @param isRequired whether to ask the process that runs the actor if the storage does not yield a state
  */
 const readCurrentView = async (
   { actors, token, key }: KeyedActorTarget,

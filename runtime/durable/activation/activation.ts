@@ -9,7 +9,8 @@
  * Terms: the *record* is everything that is stored for one actor (actorRecord.ts). An *operation* is one item in the
  * loop's queue, such as a batch of events, and a *round* is the group of operations that share one commit. *Crash
  * marks* identify events that may be killing the process (quarantine.ts). A *remnant* is the record of a deleted actor,
- * which stays until its outbox is empty and no retry can arrive.
+ * which stays until its outbox is empty and no retry can arrive. The deduplication entries that recognise such retries
+ * are called *evidence*. An event's *outcome* is true (handled), false (ignored) or the reason for its dead letter.
  */
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
@@ -70,7 +71,9 @@ export interface ActivationHost {
   readonly deadLetters: DeadLetterStore;
   /** Runs suspected poison messages in isolation. */
   readonly poisonIsolator: PoisonMessageIsolator;
+  /** Finds the deduplication entries that are no longer needed. */
   readonly senderSweep: SenderSweep;
+  /** Reports events that are held up for a long time, for example by a full store. */
   readonly waits: WaitMonitor;
   /** Keeps many busy actors from blocking the event loop. A singleton is only one actor, and needs none. */
   readonly timeSlices?: TimeSlices;
@@ -79,7 +82,9 @@ export interface ActivationHost {
 }
 
 export interface CommitDetails {
+  /** When the actor must next be activated, in Unix milliseconds. */
   readonly dueMs: number | undefined;
+  /** The remote sender to which the server should also acknowledge the commit. */
   readonly waiter?: CommitWaiter | undefined;
 }
 
@@ -122,7 +127,7 @@ export class Activation<R extends Runner> {
    * this is true.
    */
   #hasCompletedBatch = false;
-  /** Releases the process-wide lock under which suspected poison messages run one at a time (see `PoisonMessageIsolator`). */
+  /** Releases the process-wide lock under which suspected poison messages run one at a time. */
   #releaseSuspectLock: (() => void) | undefined;
   #delayedCommit: DelayedCommit | undefined;
   #isDraining = false;
@@ -135,7 +140,7 @@ export class Activation<R extends Runner> {
     return this.#phase === 'ended';
   }
 
-  /** Whether everything that the actor has done is committed. */
+  /** Whether the loop is idle and not paused, and everything that the actor has done is committed. */
   get isSettled(): boolean {
     return (
       this.#phase === 'idle' &&
@@ -184,6 +189,7 @@ export class Activation<R extends Runner> {
     return new Promise((resolve, reject) => this.#enqueue({ run: () => undefined, resolve, reject, source: 'actor' }));
   }
 
+  /** Queues an operation. While a commit is delayed, only the actor's own are accepted, because it cannot retry. */
   #enqueue(operation: Operation<R>): void {
     if (this.hasEnded) operation.reject(this.#actorMovedError);
     else if (this.#delayedCommit !== undefined && operation.source !== 'actor')
@@ -230,6 +236,7 @@ export class Activation<R extends Runner> {
     return deadLetters.map(() => reason);
   }
 
+  /** Loads the record if necessary, and then runs and commits one round after another until nothing is left to do. */
   async #loop(): Promise<void> {
     this.#phase = 'busy';
     try {
@@ -277,6 +284,7 @@ export class Activation<R extends Runner> {
     if (!this.hasEnded) this.#phase = 'idle';
   }
 
+  /** Starts using a loaded runner, and delivers the outbox events and dead letters that its record still holds. */
   #attachRunner(runner: R): void {
     this.runner = runner;
     if (this.hasEnded) this.#discard(runner);
@@ -297,6 +305,7 @@ export class Activation<R extends Runner> {
 
   /**
    * Reloads the record, and gives each operation a commit of its own to find out which one makes the record too large.
+   * @throws `error` if it has another cause, if the round has only one operation, or if the activation has ended
    */
   #retrySeparately(round: readonly Operation<R>[], error: unknown): void {
     if (!(error instanceof RecordTooLargeError) || round.length <= 1 || this.hasEnded) throw error;
@@ -377,7 +386,8 @@ export class Activation<R extends Runner> {
     return andThen(preparation, () => this.#dispatchAll(runner, batch));
   }
 
-  #dispatch(runner: R, event: AnyEventObject, id: string, batch: Batch, index: number): Awaitable<RunnerResult> {
+  /** Dispatches one event of a batch, inside a trace span if the batch is traced. */
+  #dispatchTraced(runner: R, event: AnyEventObject, id: string, batch: Batch, index: number): Awaitable<RunnerResult> {
     const { name, world } = this.#options.host;
     const { tracing } = world;
     const { traces, wantsResults } = batch;
@@ -394,6 +404,8 @@ export class Activation<R extends Runner> {
   #dispatchAll(runner: R, batch: Batch): Awaitable<readonly EventOutcome[]> {
     const { host, ownership } = this.#options;
     const { record } = runner;
+    // Only a batch from an outbox has `origins`, which identify its events. `settled` lists earlier events that will
+    // never be resent, and `fences` holds the senders' fencing tokens.
     const { sender, sequence, events, origins = [], settled = [], fences = {} } = batch;
     const deduplication = origins.length === 0 ? undefined : record.origins;
     deduplication?.checkFences(fences);
@@ -406,7 +418,7 @@ export class Activation<R extends Runner> {
     const allDispatched = forEachSequentially(events, (event, index) => {
       if (isNew[index] === false) return;
       const id = eventIdOf(batch, index);
-      const run = () => this.#dispatch(runner, event, id, batch, index);
+      const run = () => this.#dispatchTraced(runner, event, id, batch, index);
       const attempt =
         checkpoint === undefined ? run() : this.#dispatchSuspectedPoison(runner, event, id, checkpoint, run);
       return andThen(attempt, (dispatch) => {

@@ -70,7 +70,7 @@ export const outboxSuffix = '.outbox';
 export const deduplicationKeySuffix = '.heard';
 
 /** Whether the entry with this key suffix counts towards `#tableBytes`. */
-const isTable = (suffix: string): boolean =>
+const countsAsTable = (suffix: string): boolean =>
   suffix !== outboxSuffix && suffix !== historySuffix && suffix !== unstoredLettersSuffix;
 const remoteStatus = (): SenderStatus => 'remote';
 
@@ -91,7 +91,10 @@ export class ActorRecord {
   /** A counter that increases whenever a keyed actor saves a new state. */
   version: number;
   readonly #options: RecordOptions;
-  /** The newest record of this activation, whose space the outbox shares. */
+  /**
+   * Points to the newest record for this key, and is shared with successors. The outbox outlives a deleted actor, and
+   * must count towards the size of the record that now holds it.
+   */
   readonly #current: { record: ActorRecord };
   #emittedLog: EmittedEventLog | undefined;
   #finalState: KeyedRecord['done'];
@@ -130,7 +133,7 @@ export class ActorRecord {
       const key = recordKeyOf(id) + suffix;
       const entry = entries.get(key);
       entries.delete(key);
-      if (isTable(suffix)) this.#tableBytes += entry?.length ?? 0;
+      if (countsAsTable(suffix)) this.#tableBytes += entry?.length ?? 0;
       return entry && decodeEntry(key, entry, () => {});
     };
     const checkSpace = (bytes: number): void => this.#current.record.store.checkSpace(bytes);
@@ -205,7 +208,7 @@ export class ActorRecord {
     this.#markChanged();
   }
 
-  /** Returns the outcomes of a batch that has already been handled. */
+  /** If the batch is a retry, returns whether each event was handled or ignored, or why it became a dead letter. */
   findOutcomes({ sender, number, sequence }: Batch): readonly EventOutcome[] | undefined {
     const outcomes = this.batches.findOutcomes(sender, number);
     if (outcomes !== undefined || !isRequestSender(sender)) return outcomes;
@@ -213,7 +216,7 @@ export class ActorRecord {
     return outcome === undefined ? undefined : [outcome];
   }
 
-  /** Returns the results of a handled batch, as far as they are still known. */
+  /** Returns the reply and the resulting state for each event of a handled batch, as far as they are still known. */
   findResults({ sender, sequence }: Batch): readonly EventResult[] {
     const cachedResults = this.batches.findCachedResults(sender);
     if (cachedResults !== undefined) return cachedResults;
@@ -228,7 +231,7 @@ export class ActorRecord {
     return storedFingerprint !== undefined && storedFingerprint !== fingerprint;
   }
 
-  /** @throws if the event cannot be stored */
+  /** Stores an event that the machine has emitted, for its listeners. @throws if the event cannot be stored */
   emit(event: AnyEventObject): void {
     this.#emittedLog ??= new EmittedEventLog(this.#options.ownership.clock, undefined);
     this.#emittedLog.add(event);
@@ -270,7 +273,10 @@ export class ActorRecord {
     this.#isChanged = true;
   }
 
-  /** Returns the record of a new actor with the same key. Events that the deleted one has sent are still delivered. */
+  /**
+   * Deletes the actor, and returns the empty record for its key. Events that the actor has sent are still delivered.
+   * @param erases whether the actor's data must also be wiped from disk
+   */
   createSuccessor(erases: boolean): ActorRecord {
     this.history?.deleteSegments();
     this.requests.clear();
@@ -366,7 +372,7 @@ export class ActorRecord {
       // The size limit applies to the whole record, and is checked when that is written.
       const entry = encodeValidEntry(id, key, value, Number.POSITIVE_INFINITY, shortLivedSlabs);
       entries.set(key, entry);
-      if (isTable(suffix)) this.#tableBytes += entry.length;
+      if (countsAsTable(suffix)) this.#tableBytes += entry.length;
     };
     this.#tableBytes = 0;
     addEntry(outboxSuffix, this.outbox.serialize());

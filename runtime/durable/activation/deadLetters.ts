@@ -75,13 +75,13 @@ const isTransient = (error: unknown): boolean => isBrokerFailure(error, 'timeout
 export class DeadLetterStore implements StoredDeadLetters {
   readonly #storage: DeadLetterLog;
   readonly #world: Pick<World, 'clock' | 'jetStream' | 'log' | 'metrics'>;
-  readonly #actor: string;
+  readonly #actorName: string;
   readonly #stopUpdatingGauge: () => void;
 
   constructor(storage: DeadLetterLog, world: Pick<World, 'clock' | 'jetStream' | 'log' | 'metrics'>, actor: string) {
     this.#storage = storage;
     this.#world = world;
-    this.#actor = actor;
+    this.#actorName = actor;
     // Recount at each metrics scrape, because other processes also add and remove dead letters. The count is
     // asynchronous, so its result appears in the following scrape.
     this.#stopUpdatingGauge = world.metrics.beforeRead(() => void this.#updateGauge());
@@ -91,7 +91,7 @@ export class DeadLetterStore implements StoredDeadLetters {
   async #updateGauge(): Promise<void> {
     // While the storage is unreachable, the gauge keeps its last value.
     const count = await this.#storage.count().catch(() => undefined);
-    if (count !== undefined) this.#world.metrics.gauge('dead_letters_kept', count, { actor: this.#actor });
+    if (count !== undefined) this.#world.metrics.gauge('dead_letters_kept', count, { actor: this.#actorName });
   }
 
   /** Stores the dead letters of events whose caller learns the outcome. A lasting failure is only logged. */
@@ -105,12 +105,12 @@ export class DeadLetterStore implements StoredDeadLetters {
   async addOrThrow(token: string, key: string, letters: readonly FailedEvent[]): Promise<void> {
     await this.store(token, this.encode(key, letters)).catch((error: unknown) => {
       // Throw a generic, retryable error. The storage's own error could make the sender give up the event as unsendable.
-      throw new UnitStateError(this.#actor, `cannot store a dead letter: ${errorText(error)}`);
+      throw new UnitStateError(this.#actorName, `cannot store a dead letter: ${errorText(error)}`);
     });
   }
 
   reportDropped(count: number, error: string): void {
-    this.#world.log.warn('letters_not_kept', { actor: this.#actor, count, error });
+    this.#world.log.warn('letters_not_kept', { actor: this.#actorName, count, error });
   }
 
   encode(key: string, letters: readonly FailedEvent[]): readonly NewDeadLetter[] {
@@ -137,6 +137,7 @@ export class DeadLetterStore implements StoredDeadLetters {
     if (letters.length > 0) await retry(() => this.#storage.add(token, letters), options);
   }
 
+  /** Lists the dead letters after the number `after`, oldest first: those of one actor, or of all without `token`. */
   async list(token?: string, { after = 0, limit = defaultLimit }: DeadLettersQuery = {}): Promise<DeadLettersPage> {
     const letters: StoredDeadLetter[] = [];
     const total = await this.#storage.count(token);
@@ -199,5 +200,6 @@ const decodeDeadLetter = ({
   // outside, whatever its type.
   const isInternal = storedIsInternal ?? (letter.reason !== 'invalid' && internalTypePattern.test(event.type));
   const decoded = { number, ...letter, ...(isInternal && { isInternal }), event: decodeValue(event) as AnyEventObject };
+  // `eventId` is internal, so it is not enumerable.
   return Object.defineProperty(decoded, 'eventId', { value: eventId });
 };

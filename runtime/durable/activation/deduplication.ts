@@ -37,7 +37,10 @@ export class DeduplicationTable {
   readonly #settledSenders: Set<string>;
   readonly #settledSendersMax: number;
 
-  /** @param stored a value that `serialize` returned */
+  /**
+   * @param stored a value that `serialize` returned
+   * @param settledSendersMax how many settled senders are retained before the oldest is evicted
+   */
   constructor(stored: StoreValue | undefined, settledSendersMax = 0) {
     const { last = {}, fences = {}, settled = [] } = (stored ?? {}) as Partial<SerializedTable>;
     this.#lastSequences = new Map(Object.entries(last));

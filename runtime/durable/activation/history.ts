@@ -1,6 +1,6 @@
 /**
- * The history of a keyed actor: each event that it received, and the resulting state. `storage/README.md` describes the
- * format.
+ * The history of a keyed actor. Each *step* is an event that it received, with the resulting state or the error.
+ * `storage/README.md` describes the format.
  *
  * The newest steps are part of the record, so a step is committed with its state at no extra write. About twenty steps
  * at a time then move to a segment in the `HistoryLog`. A step holds only the context fields that changed. The first
@@ -93,6 +93,7 @@ type SerializedHistory = {
 };
 
 export class ActorHistory {
+  /** Whether a step has been added since the last commit began. */
   isChanged = false;
   /** Resolves when `deleteSegments` has finished. */
   segmentDeletion: Promise<void> | undefined;
@@ -100,6 +101,7 @@ export class ActorHistory {
   readonly #token: string;
   readonly #encryptionKey: Uint8Array;
   #nextStepNumber: number;
+  /** The encoded steps that have not moved to a segment yet. */
   #steps: readonly Uint8Array[];
   /** The transitions of the current dispatch, which may still fail. */
   #pendingTransitions: {
@@ -207,6 +209,7 @@ export class ActorHistory {
     }
   }
 
+  /** Numbers, encodes and appends a step. `view` is the resulting state, which a failed event does not have. */
   #addStep(step: Omit<Step, 'number' | 'atMs'>, view?: MachineView): void {
     const number = this.#nextStepNumber++;
     const { exactEvent, exactFields, ...jsonFields } = {
@@ -221,6 +224,7 @@ export class ActorHistory {
     this.isChanged = true;
   }
 
+  /** Returns a step's state and its context changes, and makes this context the base for the next step. */
   #diffState({ context, status, tags, value }: MachineView): Partial<Step> {
     const { definition } = this.#options;
     const { except = [] } = definition.durable ?? {};

@@ -44,12 +44,13 @@ export interface OutboxOptions extends Pick<World, 'clock' | 'random' | 'tracing
   readonly fence: FencingToken | undefined;
   /** Called when the outbox has changed and must be committed. */
   readonly onChange: () => void;
+  /** Reports deliveries that are held up for a long time. */
   readonly waits: WaitMonitor;
   /** @throws RecordTooLargeError if the record has no space for this many more bytes */
   readonly checkSpace: (bytes: number) => void;
 }
 
-/** The delay before a delivery is repeated. It grows for a receiver that stays away. */
+/** The delay before a delivery is repeated. It grows for a receiver that stays unreachable. */
 const retryBackoff = { minMs: 500, maxMs: 5_000, factor: 1.2 };
 /** The size of a stored entry without its event and its receiver. */
 const entryOverheadBytes = 40;
@@ -112,7 +113,7 @@ export class Outbox {
     const { router } = this.#options;
     const isInAction = (): boolean => effect() === '';
     const send = (id: string, event: AnyEventObject) => {
-      // Only a durable receiver has an address that stays valid in other processes.
+      // `lastingPlace` returns an address that stays valid in other processes. Only a durable receiver has one.
       const to = router.lastingPlace?.(id);
       // An event from an invoked task bypasses the outbox, unless it would overtake an event queued for the same
       // receiver.
@@ -121,6 +122,7 @@ export class Outbox {
         (usesOutbox && this.#add(to, event, { isOutsideDispatch: effect() === undefined })) || router.send(id, event)
       );
     };
+    // A job with an id that an action starts is durable, so its submission goes through the outbox too.
     const pool: PoolFinder = (job, name) => {
       const jobPool = (router.pool as PoolFinder)(job, name);
       const run: typeof jobPool.run = async (input, options = {}) => {
@@ -198,7 +200,7 @@ export class Outbox {
   }
 
   discardDispatch(): void {
-    for (const entry of this.#currentDispatchEntries) entry.settle(false);
+    for (const entry of this.#currentDispatchEntries) entry.complete(false);
     this.#currentDispatchEntries = [];
   }
 
@@ -240,11 +242,12 @@ export class Outbox {
     for (let failures = 0; ; ) {
       const entries = this.#entries.filter((entry) => entry.to === to && entry.phase === 'stored');
       if (entries.length === 0 || !this.mayLeave) break;
+      // `bring` delivers the events, and tells whether each was handled. An undefined outcome needs a retry.
       const outcomes = await router.bring?.(to, entries).catch((error: unknown) => errorCode(error));
       wait.reason =
         outcomes === 'NOT_FOUND' ? `this process does not define the receiver '${receiver}'` : silenceReason;
       for (const [i, outcome] of Array.isArray(outcomes) ? outcomes.entries() : [])
-        if (outcome !== undefined) entries[i]?.settle(outcome);
+        if (outcome !== undefined) entries[i]?.complete(outcome);
       if (entries.some(({ phase }) => phase === 'delivered')) {
         this.#markChanged();
         wait.sinceMs = clock.elapsed();
@@ -279,6 +282,7 @@ class OutboxEntry implements StoredEvent {
   /** `isSettled` is set once the entry's removal is committed, after which the event is never sent again. */
   readonly origin: EventOrigin & { isSettled: boolean };
   readonly stored: StoredEntry;
+  /** Resolves with whether the event was handled, or with true if the outbox closes while the event is stored. */
   readonly outcome: Promise<boolean>;
   phase: DeliveryPhase;
   readonly #outbox: Outbox;
@@ -314,7 +318,8 @@ class OutboxEntry implements StoredEvent {
     return this.#outbox.fence;
   }
 
-  settle(isHandled: boolean): void {
+  /** Gives the entry its outcome and frees its space. Its removal from the stored outbox is committed later. */
+  complete(isHandled: boolean): void {
     this.#outbox.bytes -= storedBytesOf(this.to, this.stored[3]);
     this.phase = 'delivered';
     this.resolve(isHandled);

@@ -1,6 +1,6 @@
 /**
  * Encodes what a record stores about handled events: their outcomes, the sender ids of requests, and event
- * fingerprints.
+ * fingerprints. An *outcome* is true (handled), false (ignored) or the reason why the event is a dead letter.
  *
  * A request with an id, or a resent dead letter, counts as a sender of its own. Its sender id consists of a prefix, the
  * hash of its id and an optional suffix, such as the caller's scope (requestScopes.ts).
@@ -110,5 +110,6 @@ const hashValue = (value: unknown): number => {
 /** Returns the hash of a request's id, in hex. */
 export const idHashOf = (sender: string): string => sender.slice(1, 1 + 2 * hashBytes);
 
+/** Returns the tag that identifies the caller of a request, in hex. */
 export const scopeTagOf = (sender: string): string =>
   parseScopeTag(sender.slice(1 + 2 * hashBytes).replace(internalEventSuffix, ''));

@@ -72,6 +72,7 @@ export class CrashMarks {
     return this.#marks.some(({ by: processIds, atMs }) => processIds.length > 0 && atMs > oldestMs);
   }
 
+  /** Marks that this process is starting an event. `isAlone` says that no other suspect runs at the same time. */
   add(event: AnyEventObject, isAlone: boolean): void {
     const { clock, processId } = this.#ownership;
     const digest = digestOf(event);

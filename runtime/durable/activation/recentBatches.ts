@@ -2,9 +2,14 @@
  * Lets a durable actor recognise a retried batch of events. It remembers the number and the outcomes of each sender's
  * last batch, for longer than that sender may retry (retryWindow.ts).
  *
- * A request with an id is found in the request table. That table forgets old ids and is deleted with the actor, so the
- * request is also recorded here under the process that sent it (`Batch.sequence`). Releases up to 0.6 do not name that
- * process, so their requests count as senders of their own.
+ * An event's *outcome* is true (handled), false (ignored) or the reason why it is a dead letter. Its *result* is what a
+ * sender may want in addition: the actor's reply, which is stored, and the new state, which is only cached in memory.
+ *
+ * A *request* is a single event with an id that its caller has chosen. Its sender id is derived from that id
+ * (`isRequestSender`), and its outcome is kept in a separate request table. That table evicts old ids and is deleted
+ * with the actor, so the request is also recorded here, under the process that sent it (`RequestSequence`). The
+ * requests that a process sends together form a *group*, which is stored like one batch. Releases up to 0.6 do not name
+ * the process, so each of their requests is recorded as a batch, under the request's own sender id.
  */
 import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
@@ -21,9 +26,9 @@ export type SenderStatus = 'remote' | 'pending' | 'done';
 
 /** The size limit for the stored replies of one batch. It is low, because they are needed only if a reply was lost. */
 const batchRepliesBytesMax = 4_000;
-/** A living actor remembers this many recent senders regardless of their age. */
+/** An existing actor remembers this many recent senders regardless of their age. */
 const retainedSendersMin = 16;
-/** A living actor keeps further senders for this long, because releases up to 0.6 may retry after the retry window. */
+/** It remembers further senders for this long, because releases up to 0.6 may retry after the retry window. */
 const senderLifetimeMs = 300_000;
 /** An entry is dropped after this time by the wall clock, even if no process has run long enough to prove its age. */
 const senderLifetimeMaxMs = 86_400_000;
@@ -37,6 +42,7 @@ interface RequestGroup {
   readonly answer: boolean[];
   /** The dead-letter reasons, by the request's index in the group. */
   why?: Record<string, string>;
+  /** The encoded replies, by the request's index in the group. */
   replies?: Record<string, Uint8Array>;
 }
 
@@ -45,13 +51,14 @@ export class RecentBatches {
   senders: Map<string, HandledBatch>;
   readonly #clock: EvidenceClock;
   readonly #statusOf: (sender: string) => SenderStatus;
-  /** The results of the batches that this process has handled. */
+  /** The results of each sender's last batch, if this process has handled it. */
   #results: Map<string, readonly EventResult[]> | undefined;
+  /** The sender id of the most recent request, whose results the next field caches. */
   #lastRequestSender: string | undefined;
   #lastRequestResults: readonly EventResult[] | undefined;
   /** The entry of `senders` that may be changed in place, and the size of its replies. */
-  #openGroup: RequestGroup | undefined;
-  #openGroupReplyBytes = 0;
+  #mutableGroup: RequestGroup | undefined;
+  #mutableGroupReplyBytes = 0;
 
   constructor(
     stored: Readonly<Record<string, HandledBatch>>,
@@ -76,16 +83,20 @@ export class RecentBatches {
 
   /** Returns a copy of `senders` that later batches leave unchanged. */
   copySenders(): Map<string, HandledBatch> {
-    this.#openGroup = undefined;
+    this.#mutableGroup = undefined;
     return new Map(this.senders);
   }
 
+  /** Returns the results of a sender's last batch as they are stored: with the replies, but without the states. */
   findStoredResults(sender: string): readonly EventResult[] {
     const lastBatch = this.senders.get(sender);
     return lastBatch?.answer.map((_, index) => ({ reply: lastBatch.replies?.[index] })) ?? [];
   }
 
-  /** Finds a request that its process has sent before. One that later requests have overtaken must not run any more. */
+  /**
+   * Returns the outcome and the reply of a retried request, or undefined if the request is new. A request from before
+   * the process's last group must not run any more, and gets the outcome `away`, which means unknown.
+   */
   findRequest({
     sender,
     number,
@@ -101,9 +112,11 @@ export class RecentBatches {
     return after === undefined || (this.senders.get(sender)?.number ?? 0) >= after;
   }
 
+  /** Records a handled batch in place of its sender's previous one. */
   add(sender: string, number: number, outcomes: readonly EventOutcome[], results?: readonly EventResult[]): void {
     const batch = { number, atMs: this.#clock.now(), ...encodeOutcomes(outcomes) };
-    if (isRequestSender(sender)) this.#removeRequests();
+    // Only the newest request needs an entry under its own sender id, for its results.
+    if (isRequestSender(sender)) this.#removeRequestSenders();
     this.#set(sender, results === undefined || isRequestSender(sender) ? batch : withReplies(batch, results));
     if (results === undefined) return;
     this.#results ??= new Map();
@@ -114,30 +127,30 @@ export class RecentBatches {
   addRequest({ sender, first, number }: RequestSequence, outcome: EventOutcome, reply: Uint8Array | undefined): void {
     const lastBatch = this.senders.get(sender);
     if (lastBatch !== undefined && lastBatch.number >= number) return;
-    const group = this.#reopen(lastBatch !== undefined && lastBatch.number >= first ? lastBatch : undefined);
+    const group = this.#toMutableGroup(lastBatch !== undefined && lastBatch.number >= first ? lastBatch : undefined);
     // The outcome of a request that never arrived is unknown (`away`).
     while (first + group.answer.length < number) appendOutcome(group, 'away');
     appendOutcome(group, outcome);
     group.number = number;
     group.atMs = this.#clock.now();
     if (reply !== undefined) {
-      this.#openGroupReplyBytes += reply.length;
+      this.#mutableGroupReplyBytes += reply.length;
       group.replies ??= {};
-      group.replies[number - first] = this.#openGroupReplyBytes > batchRepliesBytesMax ? expiredReply : reply;
+      group.replies[number - first] = this.#mutableGroupReplyBytes > batchRepliesBytesMax ? expiredReply : reply;
     }
     this.#set(sender, group);
   }
 
-  /** Returns a group that continues `stored`, and that may be changed. */
-  #reopen(stored: HandledBatch | undefined): RequestGroup {
-    if (this.#openGroup !== undefined && stored === this.#openGroup) return this.#openGroup;
+  /** Returns `stored` itself if it may be changed in place, and otherwise a copy. Without it, the group is empty. */
+  #toMutableGroup(stored: HandledBatch | undefined): RequestGroup {
+    if (this.#mutableGroup !== undefined && stored === this.#mutableGroup) return this.#mutableGroup;
     const group: RequestGroup = { number: 0, atMs: 0, answer: stored === undefined ? [] : [...stored.answer] };
-    this.#openGroup = group;
-    this.#openGroupReplyBytes = 0;
+    this.#mutableGroup = group;
+    this.#mutableGroupReplyBytes = 0;
     if (stored?.why !== undefined) group.why = { ...stored.why };
     if (stored?.replies === undefined) return group;
     group.replies = { ...stored.replies };
-    for (const { length } of Object.values(stored.replies)) this.#openGroupReplyBytes += length;
+    for (const { length } of Object.values(stored.replies)) this.#mutableGroupReplyBytes += length;
     return group;
   }
 
@@ -155,8 +168,7 @@ export class RecentBatches {
     this.senders.set(sender, batch);
   }
 
-  /** Only the newest request needs an entry of its own, for its results. */
-  #removeRequests(): void {
+  #removeRequestSenders(): void {
     for (const sender of this.senders.keys()) if (isRequestSender(sender)) this.#remove(sender);
   }
 
@@ -170,7 +182,7 @@ export class RecentBatches {
    * @param erases whether the replies, which may contain the actor's data, must go too
    */
   onActorDeleted(erases: boolean): void {
-    this.#removeRequests();
+    this.#removeRequestSenders();
     this.#results = undefined;
     this.#lastRequestSender = undefined;
     this.#lastRequestResults = undefined;
@@ -181,6 +193,7 @@ export class RecentBatches {
     }
   }
 
+  /** Drops expired senders and those that will not retry, oldest first, until `retainedSendersMin` are left. */
   evictOldSenders(): void {
     for (const [sender, { atMs }] of this.senders) {
       if (this.senders.size <= retainedSendersMin) return;
@@ -190,7 +203,7 @@ export class RecentBatches {
     }
   }
 
-  /** How much longer a retry may arrive. */
+  /** How much longer these entries are needed, because a retry may still arrive. */
   get neededForMs(): number {
     let longestMs = 0;
     for (const [sender, { atMs }] of this.senders) longestMs = Math.max(longestMs, this.#neededForMs(sender, atMs));
@@ -214,6 +227,7 @@ const appendOutcome = (group: RequestGroup, outcome: EventOutcome): void => {
   group.answer.push(outcome === true);
 };
 
+/** Adds the replies to a batch. Those beyond the size limit are replaced by the empty sentinel `expiredReply`. */
 const withReplies = (batch: HandledBatch, results: readonly EventResult[]): HandledBatch => {
   const replies: Record<string, Uint8Array> = {};
   let bytes = 0;

@@ -35,6 +35,7 @@ interface Scan {
 }
 
 interface Sweep {
+  /** The origins (sender id and sequence number) that will never be resent, until `takeSettled` returns them. */
   settled: readonly EventOrigin[];
   /** The number of senders that were still needed. It is undefined while the sweep is running. */
   retainedCount?: number;

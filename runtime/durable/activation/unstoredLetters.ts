@@ -19,7 +19,9 @@ const backlogBytesMax = 100_000;
 
 export interface UnstoredLettersOptions {
   readonly clock: Clock;
+  /** Reports dead letters that cannot be stored for a long time. */
   readonly waits: WaitMonitor;
+  /** Writes to the dead-letter queue. */
   readonly store: (letters: readonly NewDeadLetter[]) => Promise<void>;
   /** Called when the list has changed and must be committed. */
   readonly onChange: () => void;
@@ -78,6 +80,7 @@ export class UnstoredLetters {
     this.#letters = [];
   }
 
+  /** Starts storing the letters, unless an attempt is running or scheduled. */
   flush(): void {
     if (!this.#isStoring && !this.isEmpty && this.#nextAttempt?.isPending !== true) void this.#storeAll();
   }
@@ -123,7 +126,7 @@ export class UnstoredLetters {
     this.#wait = undefined;
   }
 
-  /** Stops storing, because the activation has ended. The next activation continues with the committed letters. */
+  /** Stops storing, because the actor is leaving memory. When it is next loaded, the committed letters are stored. */
   close(): void {
     this.#isClosed = true;
     this.#nextAttempt?.cancel();

@@ -3,6 +3,9 @@
  *
  * Several services may store actors under the same definition name, each in its own namespace, so results are collected
  * per service. An actor that could not resume is called *stuck*.
+ *
+ * In a `StoredItem`, `actor` is the definition's name with its namespace. An item of the kind `record` is one keyed
+ * actor, and its `name` is the escaped key.
  */
 import { decodeCborKeepingBigints } from '../../../bus/codec.ts';
 import { errorText } from '../../../protocol/errors.ts';
@@ -128,6 +131,7 @@ const readDefinitionName = ({ kind, actor, data }: StoredItem): string | undefin
 const isDurableJob = ({ kind, data }: StoredItem): boolean =>
   kind === 'record' && tryDecodeRecord(data)?.entries[attemptingProcessesKey] !== undefined;
 
+/** Counts an actor, and files its key as stuck or, if all its findings are warnings, under each warning. */
 const addActor = (service: ServiceCheckResult, key: string, findings: readonly Finding[]): void => {
   const addKey = (byReason: KeysByReason, why: string): void => {
     const keys = byReason.get(why) ?? [];

@@ -5,8 +5,11 @@
  * - With `replaces`, the backup's namespaces *return* to the backup.
  * - If the server has lost data, it *repairs* the lost parts and leaves all others alone.
  *
- * Everything is checked first. A marker then blocks the applications until the last write (`storage/restoreMarker.ts`),
+ * Everything is checked first. A stored note, the *marker*, then keeps applications from starting until the last write,
  * and tells a repeated run what the first one had found.
+ *
+ * Here, `actor` is the name of an actor definition. An item of the kind `record` is a keyed actor's state, `past` is a
+ * history segment, and `letter` is a dead letter. A `Summary` is an inventory of a backup's or a target's items.
  */
 import { ownValue } from '../../../protocol/ownValue.ts';
 import type { StoredItem } from '../../../storage/actorStorage.ts';
@@ -82,6 +85,7 @@ class Restore {
     return markers;
   }
 
+  /** Compares the backup with the target. @throws if the restore would delete actors without permission */
   async #compare(): Promise<Comparison> {
     const { place, replaces, deletesExtra } = this.#settings;
     const comparison = new Comparison(this.#backup, await this.#target.survey(), this.#target);
@@ -113,6 +117,7 @@ class Restore {
     if (replaces) await writer.deleteExtra();
     else
       for (const [actor, { histories }] of definitions) {
+        // An empty history item asks whether the histories of this definition are going to be restored.
         const probe = { kind: 'past', actor, name: '', data: new Uint8Array() } as const;
         if (await this.#isNeeded(probe, marker, comparison))
           await writer.clearHistories(target.nameOf(actor), histories);
@@ -153,6 +158,7 @@ class Restore {
     const { kind, actor, name } = item;
     if (kind === 'shards' || kind === 'store' || kind === 'entry') return false;
     if (replaces) return true;
+    // This is true for an existing actor, false for what is left of a deleted one, and undefined if there is no record.
     const isStoredActor = kind === 'record' ? stored.get(this.#target.nameOf(actor)).records.get(name) : undefined;
     // The remnant of a deleted actor must not replace a living one.
     if (lostSources === undefined) return !isStoredActor || isActorState(item);

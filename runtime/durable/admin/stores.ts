@@ -46,10 +46,10 @@ export const clusterOf = (login: ServerOptions | undefined): string => login?.cl
 export const openServer = async (
   servers: string,
   login: ServerOptions | undefined,
-  node: string,
+  clientName: string,
   clock: Clock,
 ): Promise<{ readonly broker: Broker; readonly close: () => void }> => {
-  const jetStream = new SharedJetStream({ ...login, servers, node, waitsForServer: false }, clock);
+  const jetStream = new SharedJetStream({ ...login, servers, node: clientName, waitsForServer: false }, clock);
   return { broker: await openBroker(jetStream, clock), close: () => jetStream.close() };
 };
 
@@ -60,12 +60,12 @@ export async function* readServerItems(
   clock: Clock,
   options: ReadItemsOptions = {},
 ): AsyncGenerator<StoredItem> {
-  const checkRestores = async (): Promise<void> => {
+  const checkNoRestoreIsUnfinished = async (): Promise<void> => {
     if ((await new RestoreMarkers(broker, cluster).find()).length > 0) throw new RestoreUnfinishedError('this server');
   };
-  await checkRestores();
+  await checkNoRestoreIsUnfinished();
   yield* withInlinePages(readSharedItems(broker, cluster, clock, options));
-  await checkRestores();
+  await checkNoRestoreIsUnfinished();
   yield* readShardCounts(broker, cluster, clock);
 }
 
@@ -86,6 +86,7 @@ export const openItemSource = async (
     const clock = createClock();
     const broker = new JetStreamBroker(connection, { replicas: 1, domain: login.domain }, clock);
     async function* items(): AsyncGenerator<StoredItem> {
+      // The spool buffers the records in a temporary file instead of in memory.
       const { spool, close } = openFileSpool();
       try {
         yield* readServerItems(broker, clusterOf(login), clock, { cut, spool });

@@ -56,7 +56,7 @@ export class DeploymentPass {
   #unfinishedPassCount = 0;
   /** Counts the changes of ownership, each of which may hide actors from a running pass. */
   #ownershipChangeCount = 0;
-  #isWanted = false;
+  #hasPartitions = false;
   /** The progress of the running pass. */
   #progress: Progress | undefined;
 
@@ -76,13 +76,13 @@ export class DeploymentPass {
   /** Must be called whenever a partition is acquired, paused or given up. */
   onOwnershipChanged(hasPartitions: boolean): void {
     this.#ownershipChangeCount++;
-    this.#isWanted = hasPartitions;
+    this.#hasPartitions = hasPartitions;
     if (hasPartitions) this.#schedule();
     else for (const timeout of [this.#nextPass, this.#nextReport]) timeout.cancel();
   }
 
   #schedule(): void {
-    if (!this.#isWanted || this.#options.placement.deployment.isApplied) return;
+    if (!this.#hasPartitions || this.#options.placement.deployment.isApplied) return;
     if (this.#progress === undefined && !this.#nextPass.isPending)
       this.#nextPass.start(backoffMs(this.#unfinishedPassCount, passBackoff), () => void this.#run());
   }
@@ -93,7 +93,7 @@ export class DeploymentPass {
     const isFinished =
       isOwnershipSettled() &&
       (await this.#runPass().catch((error: unknown) => {
-        if (this.#isWanted) reporter.failed('scan', error);
+        if (this.#hasPartitions) reporter.failed('scan', error);
         return false;
       }));
     this.#progress = undefined;
@@ -117,7 +117,7 @@ export class DeploymentPass {
     if (progress.failed > 0 || changeCount !== this.#ownershipChangeCount || !isOwnershipSettled()) return false;
     const { read, updated, incompatible } = progress;
     world.log.info('deployment_applied', { unit: id, read, updated });
-    // Without the marker, the next start looks at the incompatible actors again, perhaps with a corrected migration.
+    // If the signature is not stored, the next start checks the incompatible actors again, perhaps after a correction.
     if (incompatible === 0) deployment.markApplied();
     else world.log.warn('deployment_incomplete', { unit: id, count: incompatible });
     return true;
@@ -145,8 +145,9 @@ export class DeploymentPass {
     return tokens;
   }
 
+  /** One of the concurrent workers, which all take tokens from the same queue. */
   async #updateAll(queue: Iterator<string>, progress: Progress): Promise<void> {
-    for (let next = queue.next(); next.done !== true && this.#isWanted; next = queue.next()) {
+    for (let next = queue.next(); next.done !== true && this.#hasPartitions; next = queue.next()) {
       try {
         await this.#options.update(next.value);
         progress.updated++;

@@ -100,8 +100,8 @@ export class TaskDrainer {
 }
 
 /**
- * Returns whether an event type may lead into a state that invokes something. A wrong guess is harmless: it either delays
- * an event, or starts a task that is then waited for.
+ * Returns a function that tells whether an event type may lead into a state that invokes something. A wrong guess is
+ * harmless: it either delays an event, or starts a task that is then waited for.
  */
 export const createTaskStartPredicate = (machine: AnyStateMachine): ((type: string) => boolean) => {
   const nodes = stateNodesOf(machine.root);

@@ -2,8 +2,8 @@
  * Carries requests to keyed actors that run in other processes, with batching and congestion control. An actor is
  * identified by its *token* (its escaped key). Keys are grouped into *partitions*, each with one *owner* process.
  *
- * The requests of one event-loop turn that have the same destination share one message, called a bundle. Each destination
- * also has a congestion window, as in TCP: the number of requests in flight shrinks when replies are slow. Further requests
+ * The requests of one event-loop turn that have the same destination share one message, called a bundle. Each
+ * destination also has a congestion window, as in TCP: fewer requests are in flight when replies are slow. The others
  * wait here, where their timeout has not started. An overloaded owner therefore receives no storm of resends.
  *
  * A destination is at first a single partition. Partitions that turn out to have the same owner then share a destination. A
@@ -43,7 +43,7 @@ const slowRoundTripMs = 500;
 const blockedActorsMax = 64;
 const noReply = new Uint8Array();
 
-/** What all attempts of one request share. */
+/** The retry state that all attempts of one request share. */
 export interface Attempts {
   /** The time that they have spent queued for a busy but responsive owner, which does not count towards the timeout. */
   queuedMs: number;
@@ -101,6 +101,7 @@ export class Forwarder {
     return new Destination(this.#options, this.#blockedTokens, (route, owner) => this.#routeToOwner(route, owner));
   }
 
+  /** Moves a partition to the destination of its owner, once a reply has named that owner. */
   #routeToOwner(route: Route, owner: string): void {
     if (route.shared?.owner === owner) return;
     const existingRoute = [...this.#routes.values()].find(({ shared }) => shared?.owner === owner);
@@ -136,6 +137,7 @@ class Destination {
     }
   }
 
+  /** Sends as many queued requests as the congestion window allows, at the end of this event-loop turn. */
   #schedule(): void {
     if (this.#isScheduled || this.#queue.size === 0) return;
     this.#isScheduled = true;
@@ -148,7 +150,7 @@ class Destination {
     });
   }
 
-  /** Fails a request that has been held up for too long, for example because this process was paused. */
+  /** Returns whether a request may be sent. It fails one that was held up too long, as in a paused process. */
   #admit(request: ForwardedRequest): boolean {
     if (request.attempts?.admit() !== false) return true;
     request.reject(new UnitStateError(this.#options.id, 'did not reply while the request could be retried'));
@@ -168,6 +170,7 @@ class Destination {
     return requests;
   }
 
+  /** Sends requests in one message, and adjusts the congestion window to its round-trip time. */
   async #send(requests: readonly [ForwardedRequest, ...ForwardedRequest[]]): Promise<void> {
     const { clock, id } = this.#options;
     const sentMs = clock.elapsed();
@@ -219,6 +222,8 @@ class Destination {
       const { owner, replies } = decodeBundleReply(response) ?? {
         replies: requests.map(({ route }): BundledReply => (route === requests[0].route ? response : noReply)),
       };
+      // Instead of its bytes, a reply can be `large` (it did not fit into the bundle), `unfinished` (the actor took too
+      // long) or empty (the request must be retried). A response that is not a bundle applies to the first partition.
       // An unfinished actor is marked as blocked only if other requests in its bundle have finished. Otherwise, the
       // whole owner process is slow.
       const hasProgress = replies.some((reply) => reply !== 'unfinished');

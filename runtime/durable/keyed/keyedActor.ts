@@ -50,6 +50,7 @@ import type { BatchResult } from './rpc.ts';
 export interface KeyedHost extends MachineHost {
   /** The id of the supervised child, `<process>/<name>`. */
   readonly id: string;
+  /** Tells whether a sender may still retry its last batch to this actor. */
   readonly senderStatusOf: (sender: string, token: string) => SenderStatus;
   /** Logs that an actor's task was still running when the actor had to stop. */
   readonly reportInterrupted: (id: string) => void;
@@ -134,6 +135,7 @@ export class KeyedActor implements DrainableActor {
     if (this.activation.runner === undefined) this.#committedDueMs = Math.min(dueMs, this.#committedDueMs ?? dueMs);
   }
 
+  /** Returns a promise that resolves when the queued events are committed, or undefined if nothing is in progress. */
   whenDispatched(): Promise<unknown> | undefined {
     // The rejection can be ignored: the failure has been reported, and has ended the activation.
     return this.activation.isSettled ? undefined : this.activation.execute(() => undefined).catch(() => undefined);
@@ -147,11 +149,12 @@ export class KeyedActor implements DrainableActor {
     // `Object.assign` is faster than a spread here. On Node.js 20, adding fields after a spread creates a hidden class
     // per object.
     const batch = Object.assign({}, wireBatch, { sender, traces, events });
-    const reply = (
+    const toBatchResult = (
       outcomes: readonly EventOutcome[],
       machine: KeyedMachine | undefined,
       error?: Error,
     ): BatchResult => {
+      // If an outbox event was ignored, let its sender check whether another version of the machine would handle it.
       if (wireBatch.origins !== undefined && outcomes.includes(false))
         return {
           outcomes,
@@ -164,7 +167,7 @@ export class KeyedActor implements DrainableActor {
         return { outcomes, isReused: true };
       return { outcomes, results: this.#resultsOf(machine, batch, outcomes) };
     };
-    return this.activation.handle(batch, { reply, waiter });
+    return this.activation.handle(batch, { reply: toBatchResult, waiter });
   }
 
   /**
@@ -207,6 +210,7 @@ export class KeyedActor implements DrainableActor {
     });
   }
 
+  /** Reads the committed state from storage, because the state in memory is ahead of it. */
   async #readStoredView(): Promise<unknown> {
     const { definition } = this.#host;
     const { data } = (await this.#loader.load(this.token, () => {})) ?? {};
@@ -249,6 +253,7 @@ export class KeyedActor implements DrainableActor {
     this.#checkIdleAfter(0);
   }
 
+  /** Deletes a remnant that is no longer needed. If only its evidence is still needed, it checks again later. */
   #expireRemnant(record: ActorRecord): void {
     if (record.hasUndelivered || record.crashMarks.hasSuspects) return;
     const neededForMs = record.evidenceNeededForMs;
@@ -347,6 +352,7 @@ export class KeyedActor implements DrainableActor {
     throw new UnreadableRecordError(this.#id, errorText(error), { isTemporary: false });
   }
 
+  /** Gives access to the *pages* beside the record, which hold the older request ids and replies of a busy actor. */
   #createPageStorage(loader: RecordLoader, checkActive: () => void): PageStorage {
     const { partition, token } = this;
     const { world } = this.#host;
@@ -378,6 +384,7 @@ export class KeyedActor implements DrainableActor {
     world.log.error('store_entry_damaged', { key: this.#id, reason });
   }
 
+  /** Commits the record, or deletes it if `record` is undefined, and then announces a changed state. */
   #write({ record, erases, pages }: PendingRecord<RecordSnapshot>, { dueMs, waiter }: CommitDetails): Promise<void> {
     const pagedBytes = this.activation.runner?.record.requests.pagedBytes ?? 0;
     const data = record && encodeRecord(record, commitLimitOf(this.#host.world) - pagedBytes);

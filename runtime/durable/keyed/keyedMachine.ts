@@ -1,6 +1,10 @@
 /**
  * Runs the machine of one keyed actor. A keyed actor has no supervisor of its own: after a crash, the next event starts
  * it again from the last good state, and so does a backoff timer if that state has timers or tasks.
+ *
+ * The class is an adapter with two sides. The activation loop, which loads and commits the actor's record, calls its
+ * `Runner` methods, such as `prepare` and `dispatch`. An `Instance`, which is one run of the machine from its start to
+ * its exit, reports back through the `ChildHooks` and `KeyedTransaction` methods.
  */
 
 import type { AnyEventObject } from 'xstate';
@@ -84,15 +88,16 @@ const timerRestartsMax = 16;
 export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
   readonly kind = 'keyed';
   record: ActorRecord;
+  /** Reads the machine's state, timers and tasks from `record`, without running it. */
   stored: StoredMachine;
   readonly #options: KeyedMachineOptions;
-  /** The running incarnation of the machine, if there is one. */
+  /** The current run of the machine, if there is one. */
   #instance: Instance | undefined;
   #recovery: Recovery<KeyedMachine> | undefined;
   /** Whether the previous owner hung while it started this new actor. */
   #hungAtStart = false;
   #consecutiveFailures = 0;
-  /** Why the last incarnation exited, which explains a failed start. */
+  /** Why the last instance exited, which explains a failed start. */
   #lastExit: ExitReason | undefined;
   #currentDispatch: CurrentDispatch | undefined;
   /** The encoded input of the request that is creating, or has created, the actor. */
@@ -133,7 +138,7 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
     return (exists || this.#consecutiveFailures > 0) && finalState === undefined && this.dueMs !== undefined;
   }
 
-  /** Must be called once after loading, if the previous owner has crashed. */
+  /** Looks for a timer or task that may have crashed the previous owner. Call it once after loading. */
   planRecovery(): void {
     const { host, activation, partition, id, token, scheduleStart } = this.#options;
     this.#recovery = planRecovery({
@@ -180,6 +185,7 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
     this.stored.input = input;
   }
 
+  /** Dispatches one event. With `wantsResult`, it also returns the encoded reply and the resulting state. */
   dispatch(event: AnyEventObject, id: string, wantsResult = false): RunnerResult {
     if (!wantsResult) return this.#dispatch(event, id, undefined);
     const reply = new PendingReply(this.#options.host.definition, event);
@@ -193,6 +199,7 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
     return { outcome, error: dispatchResult.error, result: { reply: reply.data, view } };
   }
 
+  /** Computes the error for a request to an actor that has finished, from its final state. */
   #rejectForFinishedActor(reply: PendingReply): void {
     const { host, id } = this.#options;
     try {
@@ -224,6 +231,7 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
     return this.record.finalState === undefined ? toCrashResult(this.#lastExit) : { outcome: 'stopped' };
   }
 
+  /** Returns the final or the current state, and starts the machine if necessary. @throws if it cannot start */
   view(): MachineView {
     const { finalState } = this.record;
     const { host, id } = this.#options;
@@ -354,6 +362,7 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
     this.#onExited(reason, this.#instance?.crashError);
   }
 
+  /** Accepts or discards the instance's last dispatch. After a crash, it schedules a restart. */
   #onExited(reason: ExitReason, error: unknown): void {
     const { host, id, activation, partition, scheduleStart } = this.#options;
     const { log, metrics, random } = host.world;
@@ -387,6 +396,7 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
 
   // ── KeyedTransaction ──────────────────────────────────────────────────────
 
+  /** Adds the history steps and the outgoing events of a successful dispatch to the next commit. */
   acceptDispatch(): void {
     this.record.history?.recordSuccess();
     this.record.acceptDispatch();
@@ -423,8 +433,10 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
   }
 
   /**
-   * An action runs again only if its event is retried, so its key is derived from the event's id. A task restarts from
-   * the stored state, so its key is random and is committed before the task receives it.
+   * Returns the idempotency key of an effect. An action runs again only if its event is retried, so its key is derived
+   * from the event's id. A task restarts from the stored state, so its key is random and is committed before its use.
+   * @param task the task's path, or undefined for an action
+   * @param isResumed whether the task had already started before a restart, and so keeps its key
    */
   async getIdempotencyKey(task: string | undefined, isResumed: boolean): Promise<string> {
     const dispatch = this.#currentDispatch;

@@ -26,9 +26,9 @@ interface StorageClient<T> {
   readonly join: (storage: ActorStorage, storageId: string) => Promise<T>;
 }
 
-export const openKeyedStorage = <T>(settings: KeyedSettings, user: StorageClient<T>): Promise<T> => {
-  const { id, world, monitor, join } = user;
-  if (hasBroker(world)) return withBroker(world, (broker) => openSharedStorage(broker, settings, user));
+export const openKeyedStorage = <T>(settings: KeyedSettings, client: StorageClient<T>): Promise<T> => {
+  const { id, world, monitor, join } = client;
+  if (hasBroker(world)) return withBroker(world, (broker) => openSharedStorage(broker, settings, client));
   const { store, clock, random, log } = world;
   const { definition, historyMs, runsHere } = settings;
   if (!runsHere) log.warn('runs_here_ignored', { unit: id });
@@ -37,8 +37,8 @@ export const openKeyedStorage = <T>(settings: KeyedSettings, user: StorageClient
   return join(createLocalActorStorage(options), `local:${id}`);
 };
 
-const openSharedStorage = async <T>(broker: Broker, settings: KeyedSettings, user: StorageClient<T>): Promise<T> => {
-  const { world, monitor, isWanted, join } = user;
+const openSharedStorage = async <T>(broker: Broker, settings: KeyedSettings, client: StorageClient<T>): Promise<T> => {
+  const { world, monitor, isWanted, join } = client;
   const { clock, random, bus } = world;
   const { historyMs } = settings;
   const { checkIsRestored, createSharedActorStorage } = await import('../../../storage/distributed/actorStorage.ts');
@@ -49,7 +49,7 @@ const openSharedStorage = async <T>(broker: Broker, settings: KeyedSettings, use
       isWanted,
       isTransient: (error) => isBrokerFailure(error, 'timeout'),
     });
-  const address = { cluster: bus.cluster, name: await retryOnTimeout(() => resolveName(broker, settings, user)) };
+  const address = { cluster: bus.cluster, name: await retryOnTimeout(() => resolveName(broker, settings, client)) };
   const restoreGeneration = await retryOnTimeout(() => checkIsRestored(broker, address));
   const history = historyMs === undefined ? undefined : { maxAgeMs: historyMs, updates: true };
   const options = { broker, address, clock, random, history, shards: settings.shards, observer: monitor };

@@ -3,7 +3,8 @@
  * routes each request to the process that owns its key.
  *
  * A *token* is a key that is escaped for use in subjects and store keys. Keys are grouped into *partitions*, and the
- * *placement* knows which partitions this process owns.
+ * *placement* knows which partitions this process owns. An event's *outcome* is true (handled), false (ignored) or the
+ * reason for its dead letter. The reason `away` means that no acknowledgement arrived in time.
  */
 import type { AnyEventObject } from 'xstate';
 import { randomId } from '../../../protocol/bytes.ts';
@@ -82,7 +83,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   readonly #failureLog: BurstLog;
   readonly #hangWatch: HangWatchdog;
   readonly #watchers: Watchers;
-  readonly #waits: WaitMonitor;
+  readonly #waitMonitor: WaitMonitor;
   readonly #router: KeyedRouter;
   /** Outbox events have a router of their own, because they may wait for days and must not delay other events. */
   readonly #outboxRouter: KeyedRouter;
@@ -110,7 +111,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     this.#monitor = new StorageMonitor(context.world, context.id, settings.definition.name);
     this.#failureLog = createBurstLog(log, clock, failureLogWindowMs);
     this.#hangWatch = new HangWatchdog(context.id);
-    this.#waits = new WaitMonitor(context.world, context.id, settings.definition.name);
+    this.#waitMonitor = new WaitMonitor(context.world, context.id, settings.definition.name);
     this.#watchers = new Watchers({
       definition: settings.definition,
       reporter: this.#monitor,
@@ -167,7 +168,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
         poisonIsolator: getPoisonMessageIsolator(world.clock),
         senderSweep,
         senderStatusOf: (sender, token) => this.#senderStatusOf(sender, token),
-        waits: this.#waits,
+        waits: this.#waitMonitor,
         timeSlices: new TimeSlices(world.clock),
         hangWatch: this.#hangWatch,
         openHistory:
@@ -223,6 +224,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     }
     this.#openResources = resources;
     this.#watchers.attach(placement.records);
+    // `standIn` tells the watchdog thread where to report a hung dispatch while this thread is blocked.
     if (this.#settings.runsHere || !hasBroker(world))
       this.#hangWatch.start(this.#settings.hungAfterMs, placement.standIn, world.log);
     if (this.#settings.subject !== undefined) this.#stopServing = serveKeyed(this, this.#settings.subject, world);
@@ -234,6 +236,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     return this.#openResources;
   }
 
+  /** An id that is equal in all processes that share these actors. Undefined until the storage is open. */
   get storageId(): string | undefined {
     return this.#openResources?.storageId;
   }
@@ -256,6 +259,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     return this.#resources.deadLetters;
   }
 
+  /** Returns the status that `isochron tree` shows: how many actors are in memory, and what is holding any up. */
   view(): ChildView {
     const activeActors = this.#openResources?.actors.active ?? [];
     const unreadableReasons = activeActors.flatMap(({ unreadable }) => unreadable ?? []);
@@ -265,9 +269,10 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
       unreadableReasons[0] === undefined
         ? text
         : `${text}; ${waitingStatusText(unreadableReasons.length, unreadableReasons[0])}`;
-    return { state: this.#waits.describe(state), mailbox: 0, isolation: 'inline', pid: null };
+    return { state: this.#waitMonitor.describe(state), mailbox: 0, isolation: 'inline', pid: null };
   }
 
+  /** Sends an event, and resolves with true once it has been handled and the resulting state is committed. */
   send(token: string, key: string, event: AnyEventObject): Promise<boolean> {
     return this.request(token, key, event).then((outcome) => outcome === true);
   }
@@ -323,20 +328,24 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     return existed;
   }
 
+  /** Adds a dead letter to the next commit of an actor that is running in this process. */
   addDeadLetter(token: string, letter: FailedEvent): void {
     this.#resources.actors.addDeadLetter(token, letter);
   }
 
+  /** Makes a graceful stop wait for this promise, so that a request that is waiting for a state gets its reply. */
   finishBeforeStop(wait: Promise<unknown>): void {
     const remove = (): boolean => this.#waitingRequests.delete(wait);
     this.#waitingRequests.add(wait);
     wait.then(remove, remove);
   }
 
+  /** Sets or removes the observer of an actor's committed states and, with `wantsEmitted`, of its emitted events. */
   watchKey(token: string, observer: Observer | undefined, wantsEmitted = false): void {
     this.#watchers.set(token, observer, wantsEmitted);
   }
 
+  /** Passes an encoded event to the router, with the current trace context. */
   #enqueue(...[token, key, encoded, sendOptions]: Parameters<KeyedRouter['send']>): Promise<EventOutcome> {
     const traceparent = currentCarrier(this.#context.world.tracing);
     const options = traceparent === undefined ? sendOptions : { ...sendOptions, traceparent };

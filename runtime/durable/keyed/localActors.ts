@@ -27,7 +27,7 @@ import { encodeRefusal, type Request, serveForwarded, type WaiterFactory } from 
  * Limits concurrent wake-ups. After a start, thousands of actors may be due at once, and their reads would time out.
  */
 const concurrentWakesMax = 128;
-/** An actor that is due while its partition is paused or closed is checked again after this delay. */
+/** An actor that is due while its partition is paused or being drained is checked again after this delay. */
 const pausedRetryMs = 1_000;
 
 interface OwnedActors {
@@ -51,6 +51,7 @@ export class LocalActors implements PlacementListener {
   readonly #reporter: FailureReporter;
   readonly #partitions = new Map<Partition, OwnedActors>();
   readonly #wakeQueue = new Fifo<{ readonly partition: Partition; readonly token: string }>();
+  /** Whether an event of this type may start a task. */
   readonly #mayStartTask: (type: string) => boolean;
   /** When this process has to be done with all tasks, because it is stopping. */
   #stopDeadlineMs = Number.POSITIVE_INFINITY;
@@ -82,10 +83,14 @@ export class LocalActors implements PlacementListener {
     record?.letters.add(this.#host.deadLetters.encode(record.key, [letter]));
   }
 
-  /** Serves a request for an actor of an owned partition. @throws synchronously if the partition is being released */
+  /**
+   * Serves a request for an actor of an owned partition: `handle` dispatches a batch of events, `look` reads the state,
+   * and `forget` deletes the actor.
+   * @throws synchronously if the partition is being released
+   */
   serve(partition: Partition, request: Request, waiter?: WaiterFactory): Promise<unknown> {
     if (
-      this.#isClosed(partition) &&
+      this.#rejectsNewTasks(partition) &&
       request.do === 'handle' &&
       request.events.some(({ type }) => this.#mayStartTask(type))
     )
@@ -128,6 +133,7 @@ export class LocalActors implements PlacementListener {
     void serveBundle(bundledRequests, owner.processId, this.#host.world.clock, serve).then(respond);
   }
 
+  /** Encodes the response that tells another process why an actor's stored state is unusable. */
   encodeRefusal(reason: string): Uint8Array {
     return encodeRefusal(reason);
   }
@@ -176,6 +182,7 @@ export class LocalActors implements PlacementListener {
     return this.#deploymentPass?.status;
   }
 
+  /** Briefly activates an actor, so that it stores the migrated state and the schedules of the new definition. */
   async #followDeployment(partition: Partition | undefined, token: string): Promise<void> {
     const partitionActors = partition && this.#partitions.get(partition);
     const wasActive = partitionActors?.active.has(token) === true;
@@ -192,6 +199,7 @@ export class LocalActors implements PlacementListener {
     return Math.round(clock.now() - elapsedMs + (this.#acquiredElapsedMs.get(partition) ?? elapsedMs));
   }
 
+  /** Starts serving a partition, and schedules the wake-ups of its stored actors. */
   acquired(partition: Partition): void {
     this.#acquiredElapsedMs.set(partition, partition.clock.elapsed());
     this.#deploymentPass?.onOwnershipChanged(true);
@@ -244,6 +252,7 @@ export class LocalActors implements PlacementListener {
     await Promise.all([...this.#partitions.keys()].map((partition) => this.finishTasks(partition)));
   }
 
+  /** Resolves when a partition's running tasks have finished or the time is up, so that it can be handed over. */
   async finishTasks(partition: Partition): Promise<void> {
     const partitionActors = this.#partitions.get(partition);
     if (partitionActors === undefined) return;
@@ -257,7 +266,7 @@ export class LocalActors implements PlacementListener {
   }
 
   /** Whether the partition is being drained, and turns away events that could start a task. */
-  #isClosed(partition: Partition): boolean {
+  #rejectsNewTasks(partition: Partition): boolean {
     return this.#partitions.get(partition)?.drainer?.isClosed === true;
   }
 
@@ -281,6 +290,7 @@ export class LocalActors implements PlacementListener {
     for (const actor of this.#releasingActors.get(partition) ?? []) actor.abort();
   }
 
+  /** Pauses the actors of a partition whose ownership is in doubt, until `resumed` or `lost` is called. */
   paused(partition: Partition): void {
     this.#deploymentPass?.onOwnershipChanged(this.#partitions.size > 0);
     for (const actor of this.#partitions.get(partition)?.active.values() ?? []) actor.activation.pause();
@@ -293,6 +303,7 @@ export class LocalActors implements PlacementListener {
   /** The actors of partitions that are being released. They are aborted if the partition is lost before that is done. */
   readonly #releasingActors = new WeakMap<Partition, readonly KeyedActor[]>();
 
+  /** Stops serving a partition, and returns its active actors, which the caller must end. */
   #removePartition(partition: Partition): readonly KeyedActor[] {
     const partitionActors = this.#partitions.get(partition);
     if (partitionActors === undefined) return [];
@@ -310,12 +321,13 @@ export class LocalActors implements PlacementListener {
     this.#runningWakeCount++;
     for (let next = this.#wakeQueue.take(); next !== undefined; next = this.#wakeQueue.take()) {
       const { partition, token } = next;
-      if (partition.isHeld && !this.#isClosed(partition)) await this.#activate(partition, token, keyOf(token))?.wake();
+      if (partition.isHeld && !this.#rejectsNewTasks(partition)) await this.#activate(partition, token, keyOf(token))?.wake();
       else this.#partitions.get(partition)?.dueTimes.set(token, partition.clock.now() + pausedRetryMs);
     }
     this.#runningWakeCount--;
   }
 
+  /** Returns the actor in memory, and creates it if necessary. Returns undefined if the partition is not owned. */
   #activate(partition: Partition, token: string, key: string): KeyedActor | undefined {
     const partitionActors = this.#partitions.get(partition);
     const active = partitionActors?.active.get(token);

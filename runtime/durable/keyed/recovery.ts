@@ -40,8 +40,8 @@ export interface RecoveryOptions<R extends Runner> {
 }
 
 /**
- * Quarantines the due timers and tasks that have proved to be poison. Returns a `Recovery` for the next due one, if
- * any.
+ * Quarantines the due timers and tasks that have blocked a process (`hung`) or crashed several (`deadly`), which turns
+ * them into dead letters. Returns a `Recovery` for the next due one, if any.
  */
 export const planRecovery = <R extends Runner>(options: RecoveryOptions<R>): Recovery<R> | undefined => {
   const { activation, runner, stored, ownership, id, token } = options;
@@ -112,6 +112,7 @@ export class Recovery<R extends Runner> {
     }
   }
 
+  /** Removes the crash mark once the suspect has finished or has run long enough, and then ends the trial. */
   async #awaitTrialEnd(): Promise<void> {
     const { activation, runner, stored, ownership } = this.#options;
     const { crashMarks } = runner.record;
@@ -125,6 +126,7 @@ export class Recovery<R extends Runner> {
     this.cancel();
   }
 
+  /** Ends the trial, so that neither `run` nor the next trial group waits for it. */
   cancel(): void {
     this.#trialStarted.resolve(false);
     this.#trialFinished.resolve();

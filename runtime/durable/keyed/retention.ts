@@ -47,7 +47,7 @@ export interface SweepOptions {
   readonly clock: Clock;
   readonly reporter: FailureReporter;
   /**
-   * Returns the stored marker that says whether `keepMs` has been applied to the partitions that this process now owns.
+   * Returns the stored flag that says whether `keepMs` has been applied to the partitions that this process now owns.
    */
   readonly getRetention?: () => ScanMarker | undefined;
   readonly scan: RecordSource['scanOnce'];
@@ -102,6 +102,7 @@ export class RetentionSweep {
     }
   }
 
+  /** Calls `onDue` if the record is that of a finished actor whose stored expiry is later than `keepMs` allows. */
   #checkRecord(token: string, data: Uint8Array): void {
     const { keepMs, clock, onDue } = this.#options;
     const stored = isPageToken(token) ? undefined : readRetention(data);

@@ -5,8 +5,9 @@
  * ones are resent in order (go-back-N).
  *
  * Terms: a *token* is an actor's escaped key. A *call* is an event whose sender wants a reply or the resulting state. A
- * `StoredEvent` comes from another actor's outbox, and is identified by its *origin* (activation/deduplication.ts). The
- * outcome `away` means that no acknowledgement arrived, so the event may or may not have been handled.
+ * `StoredEvent` comes from another actor's outbox, and is identified by its *origin* (activation/deduplication.ts). An
+ * event's *outcome* is true (handled), false (ignored) or the reason for its dead letter. The reason `away` means that
+ * no acknowledgement arrived, so the event may or may not have been handled.
  */
 
 import type { AnyEventObject } from 'xstate';
@@ -53,6 +54,7 @@ interface QueuedEvent {
 }
 
 interface Call extends Pick<Batch, 'fingerprint' | 'input'> {
+  /** Identifies the caller, whose request ids are kept apart from those of other callers. */
   readonly scope: string;
   /** Receives the result of the event's batch, and the event's index in it. */
   readonly onResult: (result: BatchResult, index: number) => void;
@@ -99,6 +101,7 @@ export class KeyedRouter {
   readonly #queues = new Map<string, Fifo<QueuedEvent>>();
   /** The tokens of the actors that count towards `firstBatchesInFlightMax`. */
   readonly #tokensSendingFirstBatch = new Set<string>();
+  /** The actors whose first batch is waiting for a free slot. */
   readonly #waitingActors = new Fifo<{ token: string; key: string; queue: Fifo<QueuedEvent> }>();
   /**
    * The last acknowledged outbox event, by receiver and then by sender. Once the sender has committed the
@@ -211,14 +214,15 @@ export class KeyedRouter {
   }
 
   /**
-   * Frees this actor's slot under `firstBatchesInFlightMax`, if it holds one, and starts sending to the next waiting actor.
+   * Frees this actor's slot under `firstBatchesInFlightMax`, if it holds one, and gives it to the next waiting actor.
    */
   #releaseFirstBatchSlot(token: string): void {
     const next = this.#tokensSendingFirstBatch.delete(token) ? this.#waitingActors.take() : undefined;
     if (next !== undefined) void this.#sendAll(next.token, next.key, next.queue);
   }
 
-  #settle({ resolve, bytes, earlierDrain }: QueuedEvent, outcome: EventOutcome): void {
+  /** Gives an event its outcome, and stops counting it as pending. */
+  #complete({ resolve, bytes, earlierDrain }: QueuedEvent, outcome: EventOutcome): void {
     resolve(outcome);
     this.#admission.remove(bytes);
     const drained = this.#pendingDrain;
@@ -227,16 +231,17 @@ export class KeyedRouter {
 
   #succeed(queued: QueuedEvent, result: BatchResult, index: number): void {
     queued.call?.onResult(result, index);
-    this.#settle(queued, result.outcomes[index] ?? false);
+    this.#complete(queued, result.outcomes[index] ?? false);
   }
 
   #fail(queued: QueuedEvent, reason: DeliveryFailure): void {
     if (queued.stored === undefined || reason === 'unsendable') this.#onUndelivered(queued.event, reason);
-    this.#settle(queued, reason);
+    this.#complete(queued, reason);
   }
 
   /**
-   * Sends events as one batch and settles them. A batch that is too large is split in half.
+   * Sends events as one batch and gives them their outcomes. A batch that is too large is split in half. Resolves with
+   * the reason if the batch failed as a whole.
    * @param first the number of the first event, which stays the same if the batch is split
    */
   async #sendBatch(
@@ -262,15 +267,18 @@ export class KeyedRouter {
       await this.#sendBatch(token, key, queued.slice(half), first + half);
       return undefined;
     }
-    // A batch of outbox events is abandoned when one of its senders moves to another process. Resend the other senders'
-    // events right away, so that later events do not overtake them.
+    // A batch of outbox events is abandoned when one of its senders moves to another process. Resend the events of the
+    // senders that are still here (`mayLeave`) right away, so that later events do not overtake them.
     const resendableEvents =
       result === 'away' && !this.#isClosed ? queued.filter((queuedEvent) => queuedEvent.stored?.mayLeave) : [];
     for (const queuedEvent of queued) if (!resendableEvents.includes(queuedEvent)) this.#fail(queuedEvent, result);
     return resendableEvents.length > 0 ? this.#sendBatch(token, key, resendableEvents, first) : result;
   }
 
-  /** Sends requests with ids. Each is a batch of its own, and all of them share the actor's next commit. */
+  /**
+   * Sends requests with ids. Each is a batch of its own, and all of them share the actor's next commit. Resolves with
+   * the reason if some of them remain unanswered.
+   */
   async #sendRequests(
     token: string,
     key: string,
@@ -447,6 +455,7 @@ const estimatedBytesOf = (value: unknown): number => {
 const fencesOf = (stored: readonly StoredEvent[]): Fences =>
   Object.fromEntries(stored.flatMap(({ fence }) => (fence === undefined ? [] : [[fence.of, fence.number]])));
 
+/** Asks each sender whose fencing token was rejected to get one above the receiver's highest, which is in `fences`. */
 const renewFences = async (stored: readonly StoredEvent[], fences: Fences): Promise<void> => {
   for (const fence of new Set(stored.map((queuedEvent) => queuedEvent.fence))) {
     const highestFence = fence && fences[fence.of];

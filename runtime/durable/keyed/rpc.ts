@@ -1,8 +1,11 @@
 /**
- * The wire format of the requests that one process forwards to the owner of a keyed actor, and of their replies.
+ * The RPC between a process that uses a keyed actor (the *caller*) and the process that runs it (the *owner*). The
+ * caller's side is `forwardRequest`, and the owner's side is `serveForwarded`.
  *
- * The field `do` selects the operation: `handle` dispatches a batch, `look` reads the state, and `forget` deletes the
- * actor.
+ * The caller sends a `Request`, whose field `do` selects the operation: `handle` dispatches a batch of events, `look`
+ * reads the state, and `forget` deletes the actor. The operation's return value is its *result*. The owner sends a
+ * `WireResponse` back, which carries either that result or an error. Its field names are fixed, because different
+ * releases exchange it.
  */
 import type { AnyEventObject } from 'xstate';
 import { z } from 'zod';
@@ -18,11 +21,14 @@ import { decodeOutcomes, type EncodedOutcomes, encodeOutcomes } from '../activat
 import { RecordTooLargeError, recordBytesMax, UnreadableRecordError } from '../record.ts';
 import type { Attempts, Forwarder } from './forwarder.ts';
 
-/** The result of a batch. */
+/** The result of the operation `handle`. */
 export interface BatchResult {
-  /** The outcome of each event, in order. */
+  /** For each event: true if it was handled, false if it was ignored, or the reason why it is a dead letter. */
   readonly outcomes: readonly EventOutcome[];
-  /** The results of requests. Releases up to 0.4 omit them. */
+  /**
+   * For each event, the actor's own `reply` and the resulting state (`view`), if the batch has `wantsResults`. Releases
+   * up to 0.4 omit them.
+   */
   readonly results?: readonly EventResult[] | undefined;
   /** Whether the request id was already used for a different event. If so, the outcome is that of the earlier event. */
   readonly isReused?: boolean | undefined;
@@ -73,16 +79,17 @@ const requestSchema = z.discriminatedUnion('do', [
 
 /** The capabilities of the caller. Release 0.3 omits these fields. */
 interface CallerCapabilities {
-  /** Whether the caller understands the error replies `waits` and `startFailure`. */
+  /** Whether the caller understands the error responses `waits` and `startFailure`. */
   readonly takesReasons?: boolean;
   /** The caller's process id, to which the server sends the acknowledgement of the commit. */
   readonly hearer?: string;
 }
 
-type Reply =
+type WireResponse =
   | {
+      /** For `handle`, whether each event was handled. For `look`, the state. For `forget`, whether it existed. */
       readonly result: unknown;
-      /** The reasons for events that became dead letters. Release 0.3 omits it. */
+      /** The reasons for events that became dead letters, by event index. Release 0.3 omits it. */
       readonly why?: EncodedOutcomes['why'];
       readonly results?: BatchResult['results'];
       readonly isReused?: BatchResult['isReused'];
@@ -93,13 +100,13 @@ type Reply =
        */
       readonly storedAs?: string;
     }
-  /** The owner cannot read the stored state, for this reason. */
+  /** The owner cannot read the stored state, so the actor waits for a process that can. The value is the reason. */
   | { readonly waits: string }
   /** A read had to start the machine, which crashed. The value is the reason. */
   | { readonly startFailure: string }
   /** The batch made the record too large, and `bytes` is the size that it reached. Smaller batches may succeed. */
   | { readonly bytes: number }
-  /** The batch has a stale fencing token. */
+  /** The batch's sender has been replaced by a newer process. The value holds the newer fencing tokens. */
   | { readonly overtaken: Fences };
 
 /**
@@ -109,9 +116,9 @@ type Reply =
 export type WaiterFactory = (result: BatchResult) => CommitWaiter;
 
 /**
- * Forwards a request to the owner of an actor.
+ * Forwards a request to the owner of an actor, and resolves with the operation's result once that is committed.
  * @param id the actor's id
- * @throws if there is no reply, or the reply is an error
+ * @throws if there is no response, or the response is an error
  */
 export const forwardRequest = async (
   { placement, forwarder }: { readonly placement: Placement; readonly forwarder: Forwarder },
@@ -120,13 +127,13 @@ export const forwardRequest = async (
   attempts?: Attempts,
 ): Promise<unknown> => {
   const data = encodePlain({ takesReasons: true, hearer: placement.processId, ...request });
-  const reply = decodeCborKeepingBigints(await forwarder.forward(request.token, data, attempts)) as Reply;
-  if ('waits' in reply) throw new UnreadableRecordError(id, reply.waits, { isTemporary: true });
-  if ('startFailure' in reply) throw new MachineStartError(id, reply.startFailure);
-  if ('bytes' in reply) throw new RecordTooLargeError(request.key, reply.bytes);
-  if ('overtaken' in reply) throw new StaleFenceError(reply.overtaken);
-  if (reply.storedAs !== undefined) await placement.committed(reply.storedAs);
-  const { result, why, results, isReused, handlers } = reply;
+  const response = decodeCborKeepingBigints(await forwarder.forward(request.token, data, attempts)) as WireResponse;
+  if ('waits' in response) throw new UnreadableRecordError(id, response.waits, { isTemporary: true });
+  if ('startFailure' in response) throw new MachineStartError(id, response.startFailure);
+  if ('bytes' in response) throw new RecordTooLargeError(request.key, response.bytes);
+  if ('overtaken' in response) throw new StaleFenceError(response.overtaken);
+  const { result, why, results, isReused, handlers, storedAs: pendingWriteId } = response;
+  if (pendingWriteId !== undefined) await placement.committed(pendingWriteId);
   if (request.do !== 'handle') return result;
   return {
     outcomes: decodeOutcomes({ answer: result as readonly boolean[], why }),
@@ -136,45 +143,45 @@ export const forwardRequest = async (
   } satisfies BatchResult;
 };
 
-/** Encodes the reply that says why this process cannot use an actor's stored state. */
-export const encodeRefusal = (errorReply: string): Uint8Array => encodePlain({ waits: errorReply } satisfies Reply);
+/** Encodes the response that says why this process cannot use an actor's stored state. */
+export const encodeRefusal = (reason: string): Uint8Array => encodePlain({ waits: reason } satisfies WireResponse);
 
-/** Serves a forwarded request. An empty reply makes the caller retry. */
+/** Decodes a forwarded request, executes it with `run`, and responds once. An empty response makes the caller retry. */
 export const serveForwarded = async (
   data: Uint8Array,
-  respond: (answer?: Uint8Array) => void,
+  respond: (response?: Uint8Array) => void,
   run: (request: Request, waiter?: WaiterFactory) => Promise<unknown>,
 ): Promise<void> => {
   // An empty message only checks whether this process is still connected.
   if (data.length === 0) return;
-  const reply = (answer: Reply): void => respond(encodeWithinLimit(answer));
+  const send = (response: WireResponse): void => respond(encodeWithinLimit(response));
   let receivedRequest: (Request & CallerCapabilities) | undefined;
-  let hasReplied = false;
+  let hasResponded = false;
   try {
     receivedRequest = decodeCborKeepingBigints(data) as Request & CallerCapabilities;
     const { hearer: processId } = receivedRequest;
     const waiter: WaiterFactory = (batchResult) => ({
       processId: processId ?? '',
       onSent: (storedAs) => {
-        hasReplied = true;
-        reply({ ...toReply(batchResult), storedAs });
+        hasResponded = true;
+        send({ ...toBatchResponse(batchResult), storedAs });
       },
     });
     const result = await run(
       requestSchema.parse(receivedRequest) as Request,
       processId === undefined ? undefined : waiter,
     );
-    if (!hasReplied) reply(receivedRequest.do === 'handle' ? toReply(result as BatchResult) : { result });
+    if (!hasResponded) send(receivedRequest.do === 'handle' ? toBatchResponse(result as BatchResult) : { result });
   } catch (error) {
-    if (hasReplied) return;
-    const errorReply = receivedRequest && toErrorReply(receivedRequest, error);
-    if (errorReply === undefined) respond();
-    else reply(errorReply);
+    if (hasResponded) return;
+    const errorResponse = receivedRequest && toErrorResponse(receivedRequest, error);
+    if (errorResponse === undefined) respond();
+    else send(errorResponse);
   }
 };
 
-/** Builds the reply to a batch. Views are nested CBOR, so that a caller that never reads them need not decode them. */
-const toReply = ({ outcomes, results, isReused, handlers }: BatchResult): Reply => {
+/** Builds the response to a batch. Views are nested CBOR, so that a caller need not decode those that it ignores. */
+const toBatchResponse = ({ outcomes, results, isReused, handlers }: BatchResult): WireResponse => {
   const { answer: result, why } = encodeOutcomes(outcomes);
   if ((why ?? results ?? isReused ?? handlers) === undefined) return { result };
   const encodedResults = results?.map(({ reply, view }) => ({
@@ -185,23 +192,24 @@ const toReply = ({ outcomes, results, isReused, handlers }: BatchResult): Reply 
 };
 
 /**
- * Encodes a reply, and drops views until it fits into one message. A caller whose view was dropped reads the state
+ * Encodes a response, and drops views until it fits into one message. A caller whose view was dropped reads the state
  * separately.
  */
-const encodeWithinLimit = (reply: Reply): Uint8Array => {
-  const data = encodePlain(reply);
-  if (data.length <= recordBytesMax || !('results' in reply)) return data;
-  const results = reply.results ?? [];
+const encodeWithinLimit = (response: WireResponse): Uint8Array => {
+  const data = encodePlain(response);
+  if (data.length <= recordBytesMax || !('results' in response)) return data;
+  const results = response.results ?? [];
   const firstViewIndex = results.findIndex(({ view }) => view !== undefined);
   if (firstViewIndex < 0) return data;
   return encodeWithinLimit({
-    ...reply,
+    ...response,
     results: results.with(firstViewIndex, { reply: results[firstViewIndex]?.reply }),
   });
 };
 
-const toErrorReply = (receivedRequest: Request & CallerCapabilities, error: unknown): Reply | undefined => {
-  // A caller without `takesReasons` would mistake this reply for a result.
+/** Returns the response for an error that the caller can act on, and undefined if the caller should simply retry. */
+const toErrorResponse = (receivedRequest: Request & CallerCapabilities, error: unknown): WireResponse | undefined => {
+  // A caller without `takesReasons` would mistake the next two responses for a result.
   if (error instanceof UnreadableRecordError && receivedRequest.takesReasons === true)
     return { waits: String(error.details.why) };
   if (error instanceof MachineStartError && receivedRequest.do === 'look' && receivedRequest.takesReasons === true)

@@ -57,6 +57,7 @@ const withRenamedEntry = (entries: KeyedRecord['entries'], from: string, to: str
   return value === undefined ? otherEntries : { ...otherEntries, [to]: encodeEntry(to, to, value) };
 };
 
+/** Converts a stored singleton to the common format. `handled` is the sequence number of its last inbox event. */
 export const toActorRecord = (name: string, { handled, entries: stored }: SingletonRecord): KeyedRecord => {
   const { [legacyAttemptCountKey]: _, ...entries } = withoutFailures(stored);
   const senders = { [inboxSender]: { number: handled, atMs: 0, answer: [true] } };

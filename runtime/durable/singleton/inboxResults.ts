@@ -54,11 +54,11 @@ const resultsBySystem = new WeakMap<object, Map<string, InboxResults>>();
 export class InboxResults {
   readonly #listeners = new Set<(record: SingletonRecord, view: MachineView) => void>();
 
-  /** All incarnations of a child share one instance, because a queued event outlives a restart. */
-  static of({ id, reach }: ProgramContext): InboxResults {
-    const byId = resultsBySystem.get(reach) ?? new Map<string, InboxResults>();
+  /** Returns the instance for a supervised child. It survives the child's restarts, because a queued event does too. */
+  static of({ id, reach: systemRouter }: ProgramContext): InboxResults {
+    const byId = resultsBySystem.get(systemRouter) ?? new Map<string, InboxResults>();
     const results = byId.get(id) ?? new InboxResults();
-    resultsBySystem.set(reach, byId.set(id, results));
+    resultsBySystem.set(systemRouter, byId.set(id, results));
     return results;
   }
 

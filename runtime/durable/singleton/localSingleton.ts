@@ -1,6 +1,10 @@
 /**
- * A singleton without NATS. Its events come from the supervisor's mailbox and from outboxes, and its record is a group of
- * ordinary entries in the process's store, exactly where a plain durable actor keeps its state.
+ * Runs a singleton without NATS, as a supervised child. Its events come from the supervisor's mailbox (`deliver`) and
+ * from the transactional outboxes of other actors (`receive`). Its *record*, which is everything that is stored for it,
+ * is a group of ordinary entries in the process's store, exactly where a plain durable actor keeps its state.
+ *
+ * One `LocalSingleton` is one *incarnation*: a run of the child from its start to its exit. It wraps a
+ * `SingletonActor`, which dispatches the events to the machine and commits the record.
  */
 
 import type { AnyEventObject } from 'xstate';
@@ -46,8 +50,8 @@ export class LocalSingleton implements ChildHandle {
   /** The mailbox events that have been taken but are not committed yet. */
   readonly #uncommittedEvents: { readonly event: AnyEventObject }[] = [];
   /**
-   * The ids of received outbox events. Each is kept until its sender has committed the acknowledgement, after which its
-   * deduplication entry can be dropped.
+   * The ids (origins) of received outbox events. Each is kept until it is *settled*: its sender has committed the
+   * acknowledgement and will never resend it, so its deduplication entry can be dropped.
    */
   #receivedOrigins: readonly StoredEvent['origin'][] = [];
   #isKilled = false;
@@ -60,12 +64,15 @@ export class LocalSingleton implements ChildHandle {
     this.id = id;
     this.#settings = settings;
     this.#store = new LocalSingletonStore(store, id);
-    const candidates = this.#store.adopt();
-    if (candidates.length > 0) world.log.warn('singleton_state_ambiguous', { unit: id, names: candidates.join(', ') });
+    // Take over a record that is stored under another process name. If several could be meant, none is taken over.
+    const ambiguousNames = this.#store.adopt();
+    if (ambiguousNames.length > 0)
+      world.log.warn('singleton_state_ambiguous', { unit: id, names: ambiguousNames.join(', ') });
     this.#monitor = new StorageMonitor(world, id, definition.name);
     this.#sender = randomId(random);
     const processId = processIds.get(store) ?? this.#sender;
     processIds.set(store, processId);
+    // Only one process can open a local store, so it always owns the actor, and every other process id is a dead one.
     const ownership: Ownership = {
       clock,
       processId,
@@ -77,7 +84,7 @@ export class LocalSingleton implements ChildHandle {
     this.deadLetters = {
       letters: deadLetters,
       definition,
-      request: (_token, _key, event, sender) => this.#resend(event, sender),
+      request: (_token, _key, event, sender) => this.#resendDeadLetter(event, sender),
     };
     this.#actor = new SingletonActor({
       ...settings,
@@ -91,6 +98,7 @@ export class LocalSingleton implements ChildHandle {
     });
   }
 
+  /** Starts the actor, and arranges for its exit to be reported to the supervisor. */
   start(): void {
     const { hooks } = this.#settings;
     void this.#actor.ended.then(async (reason) => {
@@ -107,16 +115,19 @@ export class LocalSingleton implements ChildHandle {
     this.#actor.start();
   }
 
+  /** The inner child that runs the state machine. Undefined until it has been created. */
   get machine(): ChildHandle | undefined {
     return this.#actor.machine;
   }
 
+  /** Returns the status that `isochron tree` shows, including anything for which events have been waiting long. */
   view(): ChildView {
     const { isolation } = this.#settings.limits;
     const view = this.machine?.view() ?? { state: 'starting', mailbox: 0, isolation, pid: null };
     return { ...view, state: this.#actor.waits.describe(view.state) };
   }
 
+  /** Returns the machine's state. Unless the store is failing, it first waits for the events delivered so far. */
   look(): MachineView | Promise<MachineView> {
     return andThen(this.#store.isFailing ? undefined : this.#waitForUncommitted(), () => {
       const view = this.machine?.look?.();
@@ -128,7 +139,7 @@ export class LocalSingleton implements ChildHandle {
   /** Waits for the events that have been taken from the mailbox. An exit ends the wait too. */
   #waitForUncommitted(): Awaitable<unknown> {
     if (this.#uncommittedEvents.length === 0) return undefined;
-    // The empty batch is rejected only if the activation has ended, which `start` reports as this child's exit.
+    // An empty batch queues behind them. It is rejected only if the actor has ended, which `start` reports.
     return this.#actor.handle(this.#createBatch()).catch(() => undefined);
   }
 
@@ -141,25 +152,29 @@ export class LocalSingleton implements ChildHandle {
     return this.#uncommittedEvents.length;
   }
 
-  /** An inline machine has handled and committed the event when this returns, unless the store is failing. */
+  /**
+   * Delivers an event from the mailbox. A machine on this thread has handled and committed it when this returns, unless
+   * the store is failing. Returns whether the event was handled, and also true while its outcome is still unknown.
+   */
   deliver(event: AnyEventObject): boolean {
     const actor = this.#actor;
     const { hooks } = this.#settings;
     const pendingEvent = { event };
-    const settle = (outcome: EventOutcome): void => hooks.settled?.(event, typeof outcome === 'boolean');
+    // A boolean outcome means handled or ignored, and a string is the reason for a dead letter.
+    const reportOutcome = (outcome: EventOutcome): void => hooks.settled?.(event, typeof outcome === 'boolean');
     actor.lastOutcome = undefined;
     const pendingOutcome = actor.handle(this.#createBatch(event));
     if (actor.lastOutcome !== undefined && !this.#store.isFailing) {
-      // A failure after the dispatch ends the activation, and is reported as its exit.
+      // The dispatch was synchronous. A failure after it ends the actor, and is reported as this child's exit.
       pendingOutcome.catch(() => undefined);
-      settle(actor.lastOutcome);
+      reportOutcome(actor.lastOutcome);
       return actor.lastOutcome === true;
     }
     this.#uncommittedEvents.push(pendingEvent);
     pendingOutcome.then(
       (outcome) => {
         this.#uncommittedEvents.splice(this.#uncommittedEvents.indexOf(pendingEvent), 1);
-        settle(outcome);
+        reportOutcome(outcome);
         hooks.handled?.();
       },
       // On failure, the event stays in `#uncommittedEvents`, and is returned to the mailbox when this child exits.
@@ -171,7 +186,8 @@ export class LocalSingleton implements ChildHandle {
   /** Handles an outbox event. Resolves with whether it was handled, or with undefined if the outbox must retry. */
   async receive(stored: StoredEvent): Promise<boolean | undefined> {
     const { event, origin, traceparent = '' } = stored;
-    if (this.#actor.hasFinished && this.#settings.context.completion !== 'repeat') {
+    const isPermanentlyFinished = this.#actor.hasFinished && this.#settings.context.completion !== 'repeat';
+    if (isPermanentlyFinished) {
       const name = singletonNameOf(this.id);
       await this.deadLetters.letters.addOrThrow(name, name, [toStoppedDeadLetter(stored)]);
       this.#settings.hooks.undelivered?.(event, 'stopped');
@@ -199,8 +215,8 @@ export class LocalSingleton implements ChildHandle {
     );
   }
 
-  #resend(event: AnyEventObject, sender = this.#sender): Promise<EventOutcome> {
-    // If the activation ends first, the outcome is unknown and the dead letter stays.
+  #resendDeadLetter(event: AnyEventObject, sender = this.#sender): Promise<EventOutcome> {
+    // If the actor ends first, the outcome is `away`, which means unknown, and the dead letter stays.
     return this.#actor.handle({ sender, number: 1, events: [event] }).catch(() => 'away');
   }
 
@@ -208,7 +224,10 @@ export class LocalSingleton implements ChildHandle {
     return { sender: this.#sender, number: ++this.#batchCount, events };
   }
 
-  /** While the store fails, the machine keeps its state in memory, and nothing is acknowledged or sent. */
+  /**
+   * Writes the record, and retries until that succeeds or this child is killed. Meanwhile, the machine keeps its state
+   * in memory, and nothing is acknowledged or sent.
+   */
   #write({ record }: PendingRecord): Awaitable<void> {
     const entries = record?.entries ?? {};
     const oversizedEntry = Object.values(entries).find(({ length }) => length > valueBytesMax + checksumBytes);

@@ -4,6 +4,9 @@
  *
  * The *origin* of an outbox event is its sender id and sequence number. A *settlement* tells the singleton that an
  * origin will never be resent, so that it can drop the deduplication entry (activation/deduplication.ts).
+ *
+ * An event that is not appended gets a dead-letter reason instead. `away` means that the inbox was unreachable or did
+ * not acknowledge it, `overflow` that the inbox is full, and `unreadable` that the server has lost the inbox.
  */
 
 import type { AnyEventObject } from 'xstate';
@@ -66,6 +69,7 @@ const settledIdsPerEventMax = 16;
  */
 const settledOriginsMax = 64;
 
+/** The space in an inbox message that is reserved for its headers. */
 const headerBytes = 1_024;
 /**
  * How long a read waits for the singleton's first committed state. It exceeds the time for a takeover from a killed
@@ -82,7 +86,9 @@ interface OpenedStorage {
 
 export class SharedSingleton implements ChildHandle {
   readonly id: string;
+  /** The final state, if the machine has finished in this process. */
   finalView: MachineView | undefined;
+  /** The last state that any process has committed, in its stored form. */
   storedState: PersistedState | undefined;
   deadLetters: DeadLetterSource | undefined;
   readonly #settings: SingletonSettings;
@@ -105,6 +111,7 @@ export class SharedSingleton implements ChildHandle {
   #storage: OpenedStorage | undefined;
   #actor: SingletonActor | undefined;
   #hangWatch: HangWatchdog | undefined;
+  /** Whether this process is claiming or running the actor. */
   #isRunning = false;
   #committedView: MachineView | undefined;
   #observer: Observer | undefined;
@@ -141,6 +148,7 @@ export class SharedSingleton implements ChildHandle {
     );
   }
 
+  /** Opens the singleton's state, inbox and dead letters on the server, and starts competing for the lease. */
   async #open(broker: Broker): Promise<OpenedStorage> {
     const { world } = this.#context;
     const { clock, random, identity, bus, service } = world;
@@ -184,7 +192,7 @@ export class SharedSingleton implements ChildHandle {
 
   /**
    * Starts the hang watchdog for an inline actor. An isolated actor has its own watchdog, and cannot block the lease
-   * renewal.
+   * renewal. `standIn` tells the watchdog thread where to report a hung dispatch while this thread is blocked.
    */
   #startHangWatch({ standIn }: SingletonStore): void {
     const { isolation, hungAfterMs = hungAfterMsDefault } = this.#settings.limits;
@@ -193,6 +201,7 @@ export class SharedSingleton implements ChildHandle {
     this.#hangWatch.start(hungAfterMs, standIn.settings, this.#context.world.log);
   }
 
+  /** Returns the status that `isochron tree` shows: the machine's state, or the process in which it runs. */
   view(): ChildView {
     const state = this.#isRunning ? (this.#actor?.machine?.view().state ?? 'starting') : this.#describeHolder();
     return {
@@ -280,6 +289,7 @@ export class SharedSingleton implements ChildHandle {
     return reason;
   }
 
+  /** Passes one inbox event to the actor, and resolves once its effect is committed. */
   async #handle(actor: SingletonActor, { seq, data, id, traceparent = '', settled = [id] }: InboxEvent): Promise<void> {
     const event = decodeValue(decodeEntry(eventKey, data, () => {})) as AnyEventObject | undefined;
     if (event === undefined) this.#settings.hooks.undelivered?.({ type: 'unreadable' }, 'malformed');
@@ -327,8 +337,8 @@ export class SharedSingleton implements ChildHandle {
   }
 
   /**
-   * Appends an event from the supervisor's mailbox to the inbox. Only events that an earlier incarnation returned
-   * arrive this way.
+   * Appends an event from the supervisor's mailbox to the inbox. Only events that this child returned unprocessed
+   * before a restart arrive this way.
    */
   deliver(event: AnyEventObject): void {
     void this.entrust(event);
@@ -363,6 +373,7 @@ export class SharedSingleton implements ChildHandle {
     return this.#reportOutcome(event, outcome);
   }
 
+  /** Removes and returns the received origins that will never be resent, as many as one inbox message may list. */
   #takeSettledOrigins(): readonly StoredEvent['origin'][] {
     const settled: StoredEvent['origin'][] = [];
     for (const origin of this.#receivedOrigins.values()) {
@@ -379,6 +390,7 @@ export class SharedSingleton implements ChildHandle {
     return outcome === true;
   }
 
+  /** Appends an event, and resolves with the first committed state that this process sees after its dispatch. */
   async sendAndRead(event: AnyEventObject, signal: AbortSignal): Promise<MachineView> {
     const pendingSequence = this.#append(event).then((outcome) => {
       if (typeof outcome === 'number') return outcome;
@@ -401,7 +413,11 @@ export class SharedSingleton implements ChildHandle {
     return typeof outcome === 'number' || outcome;
   }
 
-  /** Resolves with the event's sequence number in the inbox. */
+  /**
+   * Appends an event to the inbox. Resolves with its sequence number, or with the reason why that failed.
+   * @param id the id by which a repeated event is recognised
+   * @param settled the ids of earlier events that will never be resent
+   */
   async #append(
     event: AnyEventObject,
     id?: string,

@@ -1,6 +1,6 @@
 /**
- * One activation of a singleton. It runs the machine in any isolation, and reports the machine's exit only after the last
- * change is committed.
+ * One activation of a singleton, which is a period in which this process runs it. The machine may run inline, in a
+ * thread or in a child process. Its exit is reported only after the last change is committed.
  *
  * The class is an adapter with two sides. The activation loop calls its `Runner` methods, such as `dispatch`. The
  * machine marks the end of each dispatch through its `SingletonTransaction` methods, and reports its lifecycle through
@@ -44,6 +44,7 @@ import { type KeyedRecord, RecordTooLargeError, toKeyedRecord } from '../record.
 export interface SingletonSettings {
   readonly definition: AnyDefinition;
   readonly limits: Pick<ActorIncarnationOptions, 'isolation' | 'heapMb' | 'hungAfterMs' | 'input'>;
+  /** The number that tells this run of the supervised child from those before and after a restart. */
   readonly incarnation: number;
   readonly context: ProgramContext;
   /** The hooks of the supervisor. */
@@ -73,6 +74,7 @@ const outboxPollMs = 50;
 export class SingletonActor implements Runner, SingletonTransaction, ChildHooks {
   readonly kind = 'singleton';
   readonly record: ActorRecord;
+  /** Reports events that are held up for a long time, for example by a full store. */
   readonly waits: WaitMonitor;
   /** The machine is always running, so nothing has to wake it. */
   readonly dueMs = undefined;
@@ -186,11 +188,11 @@ export class SingletonActor implements Runner, SingletonTransaction, ChildHooks 
    * by an action.
    */
   get #runningEffect(): string | undefined {
-    return this.#incarnation?.effect;
+    return this.#runnableMachine?.effect;
   }
 
   /** The machine, unless it is only the stub of a singleton that has already finished. */
-  get #incarnation(): Instance | IsolatedChild | undefined {
+  get #runnableMachine(): Instance | IsolatedChild | undefined {
     const { machine } = this;
     return machine instanceof Instance || machine instanceof IsolatedChild ? machine : undefined;
   }
@@ -238,12 +240,13 @@ export class SingletonActor implements Runner, SingletonTransaction, ChildHooks 
     this.#ended.resolve(undefined);
   }
 
+  /** Makes the activation loop wait until the machine has started or exited. */
   prepare(): Awaitable<void> {
     return this.#startup?.promise;
   }
 
   dispatch(event: AnyEventObject, id: string): Awaitable<DispatchResult> {
-    const machine = this.#incarnation;
+    const machine = this.#runnableMachine;
     if (machine instanceof Instance && this.#options.ownership.isHeld) machine.fireOverdue();
     // Check the lease explicitly: if the process was suspended, the lease may have expired before its timer could fire.
     if (this.#isEnding || !this.#options.ownership.isHeld || machine === undefined) throw this.#eventNotStartedError;
@@ -274,6 +277,7 @@ export class SingletonActor implements Runner, SingletonTransaction, ChildHooks 
     this.#options.onStarted?.();
   }
 
+  /** This hook and the next two pass the machine's state changes on to the supervisor. */
   changed(state: string): void {
     this.#options.hooks.changed?.(state);
   }
@@ -292,6 +296,7 @@ export class SingletonActor implements Runner, SingletonTransaction, ChildHooks 
     this.exited({ type: 'normal' });
   }
 
+  /** Called after a successful dispatch. It commits the dispatch, together with the events that it has sent. */
   acceptDispatch(): void {
     this.record.acceptDispatch();
     this.#activation.flush();
@@ -307,6 +312,7 @@ export class SingletonActor implements Runner, SingletonTransaction, ChildHooks 
     this.record.acceptDispatch();
   }
 
+  /** Called when a machine in another thread or process has handled an event. */
   handled(): void {
     this.record.acceptDispatch();
   }
@@ -319,6 +325,7 @@ export class SingletonActor implements Runner, SingletonTransaction, ChildHooks 
     if (this.machine?.inFlight !== undefined && this.#currentDispatch === undefined) this.record.acceptDispatch();
   }
 
+  /** Stops accepting events, because the machine is about to exit. */
   ending(): void {
     if (!this.#isEnding) this.#options.onEnding();
     this.#isEnding = true;
@@ -346,6 +353,7 @@ export class SingletonActor implements Runner, SingletonTransaction, ChildHooks 
     void this.#finish(reason);
   }
 
+  /** Commits what is left after the machine's exit, and then resolves `ended`. */
   async #finish(reason: ExitReason): Promise<void> {
     const activation = this.#activation;
     const { clock } = this.#options.ownership;

@@ -2,7 +2,8 @@
  * The table that makes requests with an id idempotent. A caller may retry a request hours later and after a restart, so
  * its outcome and reply are committed with the state. The table is two queues: fixed-size rows, and their replies.
  *
- * A *row* describes one request (requestRow.ts). Its *tag* identifies the caller's scope (requestScopes.ts).
+ * A *row* describes one request (requestRow.ts). Requests are looked up by their *sender id*, which consists of the
+ * hash of the request id and a *tag*. The tag identifies the caller, whose ids are kept apart from those of others.
  */
 import type { EventOutcome } from '../../../core/messaging/deadLetterQueue.ts';
 import { expiredReply, idHashOf, repliesBytesMax, scopeTagOf } from '../outcomes.ts';
@@ -120,11 +121,13 @@ export class RequestTable {
     this.#replyBytes = this.#sumReplyBytesFrom(0);
   }
 
+  /** Returns true if the request was handled, false if it was refused, its dead-letter reason, or undefined if new. */
   outcomeOf(sender: string): EventOutcome | undefined {
     const row = this.#findRow(sender);
     return row === undefined ? undefined : outcomesByCode[readNumber(this.#rows, row + outcomeOffset, 1)];
   }
 
+  /** Returns what is stored about a request. A reply that was evicted or must be withheld is `expiredReply`. */
   detailsOf(sender: string): RequestDetails {
     const row = this.#findRow(sender);
     if (row === undefined) return {};
@@ -137,6 +140,7 @@ export class RequestTable {
     return { fingerprint, reply: this.#replyQueue.bytes.subarray(start, start + length) };
   }
 
+  /** Records a request, and evicts the oldest rows and replies beyond the limits. */
   add(sender: string, outcome: EventOutcome, { fingerprint = 0, reply }: RequestDetails = {}): void {
     const { hash, displacedHash, tag } = parseSender(sender);
     copyBytes(this.#findHash(hash) === undefined ? hash : displacedHash, 0, scratchRow, 0, hashBytes);
@@ -155,6 +159,7 @@ export class RequestTable {
     this.#replyQueue.truncate(Math.min(this.#replyBytes, repliesBytesMax));
   }
 
+  /** Whether a queue's tail, which is the part inside the record, has grown long enough to move to a page. */
   get hasLongTail(): boolean {
     return this.#rowQueue.hasLongTail || this.#replyQueue.hasLongTail;
   }
@@ -172,7 +177,7 @@ export class RequestTable {
     return encodeInline({ rows: this.#rows, replies: this.#replyQueue.bytes });
   }
 
-  /** Finds the request with this id in this scope. */
+  /** Returns the offset of the request's row. A row of an unknown caller matches any caller with the same id. */
   #findRow(sender: string): number | undefined {
     const { hash, displacedHash, tag } = parseSender(sender);
     const row = this.#findHash(hash);

@@ -1,6 +1,9 @@
 /**
- * Restores a backup of actors into a SQLite database. A database holds one service, so namespaces are stripped from
- * actor names. Only a server can lose part of its data, so the methods for such losses do nothing here.
+ * The SQLite side of restoring a backup of actors. The restore itself (restoreRecords.ts) calls these methods, which
+ * also exist for a NATS server. A database holds one service, so namespaces are stripped from definition names.
+ *
+ * A `Summary` is an inventory of what a backup or a database contains. A *marker* is a stored note that a restore is
+ * unfinished, which keeps applications from starting.
  */
 import { compareBytes } from '../../../../protocol/bytes.ts';
 import type { ActorStorage, StoredItem } from '../../../../storage/actorStorage.ts';
@@ -31,34 +34,38 @@ import {
 } from './target.ts';
 
 /** @throws UnsuitableTargetError if two parts of the backup would get the same keys */
-const checkForCollisions = (place: string, backup: Summary): void => {
-  const actorsByName = new Map<string, string>();
-  const entries = new Map<string, { readonly actor: string; readonly entry: Uint8Array }>();
-  for (const [actor, { records, singletons, letters }] of backup.definitions) {
+const checkForCollisions = (path: string, backup: Summary): void => {
+  const qualifiedNames = new Map<string, string>();
+  /** The entries that singletons have written outside their own keys, which all end up in the same store. */
+  const sharedEntries = new Map<string, { readonly writer: string; readonly entry: Uint8Array }>();
+  for (const [qualifiedName, { records, singletons, letters }] of backup.definitions) {
     if (records.size + singletons.size + letters.size === 0) continue;
-    const name = withoutNamespace(actor);
-    const otherActor = actorsByName.get(name);
-    if (otherActor !== undefined)
+    const name = withoutNamespace(qualifiedName);
+    const otherName = qualifiedNames.get(name);
+    if (otherName !== undefined)
       throw new UnsuitableTargetError(
-        place,
-        `a database has no namespaces, so '${otherActor}' and '${actor}' would overwrite each other. Restore it to a NATS server`,
+        path,
+        `a database has no namespaces, so '${otherName}' and '${qualifiedName}' would overwrite each other. ` +
+          'Restore it to a NATS server',
       );
-    actorsByName.set(name, actor);
+    qualifiedNames.set(name, qualifiedName);
     for (const stored of singletons.values())
       for (const [key, entry] of Object.entries(toActorRecord(name, { handled: 0, entries: stored }).entries)) {
         if (isOwnKey(name, key)) continue;
-        const other = entries.get(key);
+        const other = sharedEntries.get(key);
         if (other !== undefined && compareBytes(other.entry, entry) !== 0)
           throw new UnsuitableTargetError(
-            place,
-            `singletons share one store there, but '${other.actor}' and '${actor}' have different values for '${key}'`,
+            path,
+            `singletons share one store there, but '${other.writer}' and '${qualifiedName}' ` +
+              `have different values for '${key}'`,
           );
-        entries.set(key, { actor, entry });
+        sharedEntries.set(key, { writer: qualifiedName, entry });
       }
   }
 };
 
 export class DatabaseTarget implements RestoreTarget {
+  /** Returns the name under which the database stores a definition of the backup. */
   readonly nameOf = withoutNamespace;
   readonly #settings: RestoreSettings;
   readonly #backup: Summary;
@@ -72,6 +79,7 @@ export class DatabaseTarget implements RestoreTarget {
     this.#store = settings.store ?? openApplicationStore(settings.place);
   }
 
+  /** There is nothing left to check, because the constructor has rejected an unsuitable backup and a busy database. */
   async check(): Promise<void> {}
 
   async readMarkers(): Promise<readonly RestoreMarker[]> {
@@ -79,18 +87,22 @@ export class DatabaseTarget implements RestoreTarget {
     return typeof text === 'string' ? [restoreMarkerSchema.parse(JSON.parse(text))] : [];
   }
 
+  /** Marks the restore as unfinished, or as finished if `marker` is undefined. */
   async writeMarker(marker: RestoreMarker | undefined): Promise<void> {
     if (marker === undefined) this.#store.delete(restoreMarkerKey);
     // Any later restore covers the whole file, whatever its namespaces are.
     else this.#store.put(restoreMarkerKey, JSON.stringify({ ...marker, namespaces: [] }));
   }
 
+  /** Only a server can lose part of its data, so a database has no losses to repair. */
   async findLosses(): Promise<undefined> {}
 
+  /** Runs before the first write. It resets the deduplication of dead letters, because old events may fail again. */
   async prepare(): Promise<void> {
     clearDeadLetterIds(this.#store);
   }
 
+  /** Lists what the database already contains. */
   survey(): Promise<Summary> {
     const store = this.#store;
     async function* items(): AsyncGenerator<StoredItem> {
@@ -100,6 +112,7 @@ export class DatabaseTarget implements RestoreTarget {
     return Summary.of(items());
   }
 
+  /** Whether an item was in a lost part of the storage, which a database never has. */
   async wasLost(): Promise<boolean> {
     return false;
   }
@@ -109,22 +122,30 @@ export class DatabaseTarget implements RestoreTarget {
     return createLocalActorStorage({ store: this.#store, clock, random, name, reporter: noopStorageObserver });
   }
 
+  /** Replaces a singleton's entries with those of the backup. Its queued events get `restoreId` as their sender. */
   async writeSingleton(item: StoredItem, restoreId: string): Promise<void> {
-    const singleton = new LocalSingletonStore(this.#store, `${item.name}/${withoutNamespace(item.actor)}`);
-    singleton.read();
+    const { name: processName, actor: qualifiedName } = item;
+    const singleton = this.#openSingleton(processName, withoutNamespace(qualifiedName));
     singleton.write(prepareSingletonRestore(item, restoreId, { hasInbox: false }).entries);
   }
 
-  async deleteSingleton(actor: string, processName: string): Promise<void> {
-    const singleton = new LocalSingletonStore(this.#store, `${processName}/${actor}`);
-    singleton.read();
-    singleton.write({});
+  async deleteSingleton(name: string, processName: string): Promise<void> {
+    this.#openSingleton(processName, name).write({});
   }
 
+  #openSingleton(processName: string, name: string): LocalSingletonStore {
+    const singleton = new LocalSingletonStore(this.#store, `${processName}/${name}`);
+    // Reading tells the store which entries exist, so that its next `write` deletes those that it is not given.
+    singleton.read();
+    return singleton;
+  }
+
+  /** Writes the application's own entries (`world.store`). If `replaces`, it deletes those that the backup lacks. */
   writeEntries(replaces: boolean): void {
     const store = this.#store;
     const { entries } = this.#backup;
     if (entries === undefined) return;
+    // The entries of a cluster node include its secret keys and its term, which must not return to an earlier state.
     if (isNodeStore(store)) {
       if (entries.size > 0)
         this.#settings.onWarning?.(

@@ -1,4 +1,9 @@
-/** Compares a backup with the target of a restore, and refuses what the operator has not asked for. */
+/**
+ * Compares a backup with the target of a restore, and refuses what the operator has not asked for.
+ *
+ * A `Summary` is an inventory of either side, by definition name (`actor`). Its `records` map each escaped key
+ * (`token`) to true for an actor, and to false for what is left of a deleted one.
+ */
 import { compareBytes } from '../../../../protocol/bytes.ts';
 import { IsochronError } from '../../../../protocol/errors.ts';
 import { unknownProcessName } from '../../../../storage/embedded/singletonStore.ts';

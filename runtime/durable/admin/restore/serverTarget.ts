@@ -3,6 +3,8 @@
  *
  * Here, `actor` is the name of an actor definition, including its namespace, and a *token* is one actor's escaped key.
  * A *loss* is a stream or subject (its *source*) whose acknowledged writes the server no longer has.
+ * A `Summary` is an inventory of what a backup or a server contains. A *marker* is a stored note that a restore is
+ * unfinished, which keeps applications from starting.
  */
 import type { ActorStorage, SingletonItem, StoredItem } from '../../../../storage/actorStorage.ts';
 import { type Broker, BrokerError, undefinedIfMissing } from '../../../../storage/broker.ts';
@@ -47,7 +49,7 @@ const framingBytes = 1_500;
 const noData = new Uint8Array();
 
 /** `survey` needs a record's data only to recognise the remnant of a deleted actor, so all other data is dropped. */
-const spool: Spool = (data) => {
+const retainOnlyRemnants: Spool = (data) => {
   const copy = isRemnant(data) ? Uint8Array.from(data) : noData;
   return () => copy;
 };
@@ -80,6 +82,7 @@ export class ServerTarget implements RestoreTarget {
     return new ServerTarget(broker, close, settings, backup);
   }
 
+  /** A server stores each definition under the same name as the backup. */
   nameOf(actor: string): string {
     return actor;
   }
@@ -90,6 +93,7 @@ export class ServerTarget implements RestoreTarget {
 
   readonly #isInScope = (actor: string): boolean => this.#backup.namespaces.includes(layout.namespaceOf(actor));
 
+  /** @throws if the backup does not fit the server, or if processes are running actors that the restore would change */
   async check(): Promise<void> {
     const { place, clock, replaces } = this.#settings;
     const { maxPayload } = this.#broker;
@@ -138,6 +142,7 @@ export class ServerTarget implements RestoreTarget {
     return losses;
   }
 
+  /** Returns the lost sources of each definition in the backup, or undefined if the server has lost nothing. */
   async findLosses(): Promise<RestoreMarker['lostSources']> {
     const losses = await this.#findLosses({ accepts: false });
     if (losses.length === 0) return undefined;
@@ -155,7 +160,7 @@ export class ServerTarget implements RestoreTarget {
   }
 
   /** Returns a definition's address with its stored shard count and stream layout. */
-  async #resolve(actor: string) {
+  async #resolveAddress(actor: string) {
     const known = this.#addresses.get(actor);
     if (known !== undefined) return known;
     const registry = new LayoutRegistry(this.#broker, this.#addressOf(actor), this.#settings.clock);
@@ -179,6 +184,7 @@ export class ServerTarget implements RestoreTarget {
     return { letter: letters.config.name, past: past.config.name };
   }
 
+  /** Runs before the first write. It makes the streams with losses writable again, and sets the shard counts. */
   async prepare({ shardCounts }: RestoreMarker): Promise<void> {
     const { clock, random } = this.#settings;
     const broker = this.#broker;
@@ -191,12 +197,14 @@ export class ServerTarget implements RestoreTarget {
     }
   }
 
+  /** Lists what the server already has of the backup's definitions or, with `replaces`, of its namespaces. */
   survey(): Promise<Summary> {
     const { replaces, clock } = this.#settings;
     const includes = replaces ? this.#isInScope : (actor: string) => this.#backup.definitions.has(actor);
-    return Summary.of(readSharedItems(this.#broker, this.#cluster, clock, { spool, includes }));
+    return Summary.of(readSharedItems(this.#broker, this.#cluster, clock, { spool: retainOnlyRemnants, includes }));
   }
 
+  /** Whether a backup item was in one of the lost `sources`, and is therefore a candidate for repair. */
   async wasLost({ kind, actor, name: token }: StoredItem, sources: readonly string[]): Promise<boolean> {
     if (sources.length === 0) return false;
     if (kind === 'letter' || kind === 'past') return sources.includes((await this.#sideStreamsOf(actor))[kind]);
@@ -206,7 +214,7 @@ export class ServerTarget implements RestoreTarget {
       const state = await bucket.get(stateKey(this.#addressOf(actor))).catch(undefinedIfMissing);
       return state?.value === undefined && sources.some((source) => !sideStreams.includes(source));
     }
-    const address = await this.#resolve(actor);
+    const address = await this.#resolveAddress(actor);
     const shard = layout.shardOf(token, address);
     const names = commitLogNames.shardNames(address, shard);
     const [stream, subject] = address.usesCommitLog
@@ -217,6 +225,7 @@ export class ServerTarget implements RestoreTarget {
       : [stream];
     if (!shardSources.some((source) => sources.includes(source))) return false;
     const message = await this.#broker.stream(stream).last(subject).catch(undefinedIfMissing);
+    // A tombstone shows that the actor was deliberately deleted.
     return message?.header(tombstoneHeader) === undefined;
   }
 
@@ -286,6 +295,7 @@ export class ServerTarget implements RestoreTarget {
     }
   }
 
+  /** A server has no `world.store`. This only warns if no singleton has received a copy of the backup's entries. */
   writeEntries(): void {
     const count = this.#backup.entries?.size ?? 0;
     if (count > 0 && ![...this.#backup.definitions.values()].some(({ singletons }) => singletons.size > 0))

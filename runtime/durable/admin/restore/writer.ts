@@ -94,7 +94,7 @@ export class RestoreWriter {
       for (const name of singletons.keys())
         if (!backup.singletons.has(name)) await this.#target.deleteSingleton(actor, name);
       for (const name of records.keys())
-        if (!backup.records.has(name)) await this.#writeRecord({ actor, name, data: undefined });
+        if (!backup.records.has(name)) await this.#queueRecord({ actor, name, data: undefined });
       for (const token of letters.keys()) await (await this.#storageOf(actor)).deadLetters.removeAll(token);
       letters.clear();
       await this.#removeHistories(actor, [...histories]);
@@ -116,18 +116,22 @@ export class RestoreWriter {
     );
   }
 
+  /**
+   * Writes a keyed actor's record, a singleton, a history segment (`past`), or a dead letter that the target lacks.
+   * Records are buffered until `flush`.
+   */
   async write(item: StoredItem): Promise<void> {
     const { kind, name, data } = item;
     const actor = this.#target.nameOf(item.actor);
     const id = randomId(this.#settings.random);
-    if (kind === 'record') await this.#writeRecord({ ...item, actor });
+    if (kind === 'record') await this.#queueRecord({ ...item, actor });
     else if (kind === 'singleton') await this.#target.writeSingleton(item, id);
     else if (kind === 'past') await (await this.#storageOf(actor)).history.add(name, data);
     else if (kind === 'letter' && !this.#comparison.stored.get(actor).letters.get(name)?.has(hashOf(data)))
       await (await this.#storageOf(actor)).deadLetters.add(name, [{ id, data }]);
   }
 
-  async #writeRecord(record: RecordWrite): Promise<void> {
+  async #queueRecord(record: RecordWrite): Promise<void> {
     if (this.#pendingRecords.push(record) >= batchSize) await this.flush();
   }
 

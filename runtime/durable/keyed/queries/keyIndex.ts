@@ -32,6 +32,7 @@ export class KeyIndex implements RecordVisitor {
     this.#readSummary = createListReader(definition);
   }
 
+  /** Called by a scan for each stored record. The pages that belong to a record are not actors, and are skipped. */
   set(token: string, data: Uint8Array): void {
     if (isPageToken(token)) return;
     const actor = this.#summarize(token, data);

@@ -59,10 +59,13 @@ export const readRecordEntry = (
  */
 export interface RecordMatch {
   readonly findings: readonly Finding[];
+  /** The state of an actor that has not finished. */
   readonly running?: PersistedState | undefined;
+  /** The final state of an actor that has finished. */
   readonly done?: VisibleState;
 }
 
+/** Migrates a record's state in memory, and lists what keeps it from fitting the current machine (`findings`). */
 export const matchRecord = (
   definition: NamedDefinition,
   token: string,
@@ -172,6 +175,7 @@ export const createListReader = (
 
 type Fields = Readonly<Record<string, unknown>>;
 
+/** The slow path of a list: it decodes and matches the whole record, and returns the fields that this may change. */
 const matchListedActor = (definition: AnyDefinition, token: string, data: Uint8Array): Partial<ListedActor> => {
   const { findings, running, done } = matchRecord(definition, token, decodeRecord(data));
   const { value = null, context } = done ?? running ?? {};
@@ -204,6 +208,7 @@ const shapeKeyOf = (entry: CborItem, state: CborItem, { status, value, fields }:
   return outline;
 };
 
+/** A `JSON.stringify` replacer that omits the values that differ between actors of the same shape. */
 const withoutActorData = (name: string, part: unknown): unknown => {
   if (name === 'event') return (part as Fields).type;
   if (name === 'context') return Object.keys(part ?? {});
