@@ -91,7 +91,7 @@ const measure = async (
     for (let i = 0; i < count; i++) yield createRecord(i);
   };
   const startMs = performance.now();
-  const restoreTarget = { place: url, replaces: true, clock: createClock(), random: createRandom() };
+  const restoreTarget = { location: url, replaces: true, clock: createClock(), random: createRandom() };
   await restoreItems(items, restoreTarget);
   const importRate = count / ((performance.now() - startMs) / 1_000);
   logProgress(`${count} actors are stored`);

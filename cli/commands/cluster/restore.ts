@@ -83,7 +83,7 @@ const restoreActors = async (context: Context, file: string, args: Arguments<'re
   if (namespace !== undefined && !/^[\w-]{1,32}$/.test(namespace))
     throw new UsageError('--namespace must be at most 32 letters, digits or - _');
   const actors = await restoreItems(() => readInNamespace(file, namespace), {
-    place: storeLocation,
+    location: storeLocation,
     login: server,
     replaces: replacesExisting,
     deletesExtra: args.deleteExtra,

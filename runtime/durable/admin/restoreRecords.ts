@@ -30,7 +30,7 @@ export const restoreItems = async (
   settings: RestoreSettings,
 ): Promise<number> => {
   const backup = await Summary.of(items());
-  const target = isServerUrl(settings.place)
+  const target = isServerUrl(settings.location)
     ? await ServerTarget.open(settings, backup)
     : new DatabaseTarget(settings, backup);
   try {
@@ -54,12 +54,12 @@ class Restore {
 
   async run(items: () => AsyncIterable<StoredItem>): Promise<number> {
     const target = this.#target;
-    const { place, replaces } = this.#settings;
+    const { location, replaces } = this.#settings;
     const unfinished = await this.#findUnfinished();
     const lostSources = await target.findLosses();
     // A target that has lost data or is half restored cannot be read before `prepare`.
     const firstComparison = unfinished.length === 0 && lostSources === undefined ? await this.#compare() : undefined;
-    if (!replaces) firstComparison?.checkAbsent(place);
+    if (!replaces) firstComparison?.checkAbsent(location);
     const marker = (!replaces && unfinished[0]) || this.#createMarker(lostSources, firstComparison);
     await target.writeMarker(marker);
     await target.prepare(marker);
@@ -72,24 +72,24 @@ class Restore {
 
   /** @throws RestoreUnfinishedError unless this restore continues or supersedes the unfinished ones */
   async #findUnfinished(): Promise<readonly RestoreMarker[]> {
-    const { place, replaces } = this.#settings;
+    const { location, replaces } = this.#settings;
     const { id, namespaces } = this.#backup;
     const markers = await this.#target.readMarkers();
     for (const marker of markers) {
-      if (!replaces && marker.replaces) throw new RestoreUnfinishedError(place, 'Run it again with --replace');
+      if (!replaces && marker.replaces) throw new RestoreUnfinishedError(location, 'Run it again with --replace');
       if (!replaces && marker.backupId !== id)
-        throw new RestoreUnfinishedError(place, 'Run it again with the same backup, or add --replace');
+        throw new RestoreUnfinishedError(location, 'Run it again with the same backup, or add --replace');
       if (marker.namespaces.some((namespace) => !namespaces.includes(namespace)))
-        throw new RestoreUnfinishedError(place, 'It covers namespaces that this backup lacks, so finish it first');
+        throw new RestoreUnfinishedError(location, 'It covers namespaces that this backup lacks, so finish it first');
     }
     return markers;
   }
 
   /** Compares the backup with the target. @throws if the restore would delete actors without permission */
   async #compare(): Promise<Comparison> {
-    const { place, replaces, deletesExtra } = this.#settings;
+    const { location, replaces, deletesExtra } = this.#settings;
     const comparison = new Comparison(this.#backup, await this.#target.survey(), this.#target);
-    if (replaces && !deletesExtra) comparison.checkNoExtraActors(place);
+    if (replaces && !deletesExtra) comparison.checkNoExtraActors(location);
     return comparison;
   }
 

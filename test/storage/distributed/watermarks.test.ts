@@ -236,7 +236,8 @@ describe('a server is lost with the watermarks, one log stream and the record st
     async function* readBackup() {
       yield* backup;
     }
-    const target = { place: 'nats://memory', broker: connect(), clock: clock.clockOf(), random: createSeededRandom(9) };
+    const random = createSeededRandom(9);
+    const target = { location: 'nats://memory', broker: connect(), clock: clock.clockOf(), random };
     await settle(restoreItems(readBackup, { ...target, replaces }));
     expect(await addToAll()).toEqual(keys.map(() => 2));
   });

@@ -73,10 +73,10 @@ export class DatabaseTarget implements RestoreTarget {
 
   /** @throws UnsuitableTargetError before the file is created, or StoreError if another process is using it */
   constructor(settings: RestoreSettings, backup: Summary) {
-    checkForCollisions(settings.place, backup);
+    checkForCollisions(settings.location, backup);
     this.#settings = settings;
     this.#backup = backup;
-    this.#store = settings.store ?? openApplicationStore(settings.place);
+    this.#store = settings.store ?? openApplicationStore(settings.location);
   }
 
   /** There is nothing left to check, because the constructor has rejected an unsuitable backup and a busy database. */

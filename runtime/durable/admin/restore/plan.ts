@@ -18,20 +18,20 @@ export const formatKeys = (keys: readonly string[]): string =>
   (keys.length > keysShownMax ? ` and ${keys.length - keysShownMax} more` : '');
 
 class ActorsExistError extends IsochronError {
-  constructor(place: string, keys: readonly string[]) {
-    super('STATES_THERE', 409, `${place} already has a state for ${keys.length} of these keys: ${formatKeys(keys)}`, {
-      details: { place, count: keys.length },
-    });
+  constructor(location: string, keys: readonly string[]) {
+    const message = `${location} already has a state for ${keys.length} of these keys: ${formatKeys(keys)}`;
+    super('STATES_THERE', 409, message, { details: { place: location, count: keys.length } });
   }
 }
 
 class ExtraActorsError extends IsochronError {
-  constructor(place: string, keys: readonly string[]) {
+  constructor(location: string, keys: readonly string[]) {
     super(
       'EXTRA_ACTORS',
       409,
-      `returning ${place} to the backup would delete the actors that the backup lacks: ${formatKeys(keys)}. Add --delete-extra to delete them`,
-      { details: { place, count: keys.length } },
+      `returning ${location} to the backup would delete the actors that the backup lacks: ${formatKeys(keys)}. ` +
+        'Add --delete-extra to delete them',
+      { details: { place: location, count: keys.length } },
     );
   }
 }
@@ -61,7 +61,7 @@ export class Comparison {
   }
 
   /** @throws if the target has any of the backup's actors, or another value for one of its entries */
-  checkAbsent(place: string): void {
+  checkAbsent(location: string): void {
     const keys: string[] = [];
     for (const [actor, { records, singletons }] of this.#definitions) {
       const stored = this.stored.get(actor);
@@ -70,11 +70,11 @@ export class Comparison {
     }
     for (const [key, entry] of this.#backup.entries ?? [])
       if (compareBytes(this.stored.entries?.get(key) ?? entry, entry) !== 0) keys.push(key);
-    if (keys.length > 0) throw new ActorsExistError(place, keys);
+    if (keys.length > 0) throw new ActorsExistError(location, keys);
   }
 
   /** @throws if the target has actors that the backup lacks */
-  checkNoExtraActors(place: string): void {
+  checkNoExtraActors(location: string): void {
     const keys: string[] = [];
     for (const [actor, { records, singletons }] of this.stored.definitions) {
       const backup = this.backupOf(actor);
@@ -84,6 +84,6 @@ export class Comparison {
         if (!isSameSingleton(name, backup.singletons))
           keys.push(name === unknownProcessName ? actor : `${name}/${actor}`);
     }
-    if (keys.length > 0) throw new ExtraActorsError(place, keys);
+    if (keys.length > 0) throw new ExtraActorsError(location, keys);
   }
 }

@@ -78,7 +78,7 @@ export class ServerTarget implements RestoreTarget {
   static async open(settings: RestoreSettings, backup: Summary): Promise<ServerTarget> {
     const { broker, close } = settings.broker
       ? { broker: settings.broker, close: ignore }
-      : await openServer(settings.place, settings.login, 'restore', settings.clock);
+      : await openServer(settings.location, settings.login, 'restore', settings.clock);
     return new ServerTarget(broker, close, settings, backup);
   }
 
@@ -95,19 +95,19 @@ export class ServerTarget implements RestoreTarget {
 
   /** @throws if the backup does not fit the server, or if processes are running actors that the restore would change */
   async check(): Promise<void> {
-    const { place, clock, replaces } = this.#settings;
+    const { location, clock, replaces } = this.#settings;
     const { maxPayload } = this.#broker;
     for (const [actor, { singletons, itemBytesMax }] of this.#backup.definitions) {
       if (singletons.size > 1)
         throw new UnsuitableTargetError(
-          place,
+          location,
           `it has states of '${actor}' under several system names (${[...singletons.keys()].join(', ')}), and a server holds only one`,
         );
       const singletonBytes = Math.max(0, ...[...singletons.values()].map(bytesOf));
       const bytes = Math.max(itemBytesMax, singletonBytes);
       if (bytes + framingBytes > maxPayload || singletonBytes > singletonBytesMax)
         throw new UnsuitableTargetError(
-          place,
+          location,
           `'${actor}' has a record of ${bytes} bytes, which does not fit into a message (max_payload is ${maxPayload})`,
         );
     }
@@ -115,7 +115,7 @@ export class ServerTarget implements RestoreTarget {
     const actors = new Set([...this.#backup.definitions.keys(), ...otherActors.filter(this.#isInScope)]);
     const addresses = [...actors].map((name) => this.#addressOf(name));
     const [runningActor] = await findRunningActors(this.#broker, addresses, clock);
-    if (runningActor !== undefined) throw new ActorsRunningError(place, runningActor);
+    if (runningActor !== undefined) throw new ActorsRunningError(location, runningActor);
   }
 
   readMarkers(): Promise<readonly RestoreMarker[]> {

@@ -12,9 +12,9 @@ import type { Summary } from './summary.ts';
 
 export interface RestoreSettings {
   /** The server URL, or the path of a database. */
-  readonly place: string;
+  readonly location: string;
   readonly login?: ServerOptions | undefined;
-  /** An open broker or store to use instead of `place`. */
+  /** An open broker or store to use instead of `location`. */
   readonly broker?: Broker;
   readonly store?: Store;
   /** Whether to overwrite the target's actors with those of the backup (`--replace`). */
@@ -52,14 +52,16 @@ export interface RestoreTarget {
 }
 
 export class ActorsRunningError extends IsochronError {
-  constructor(place: string, actor: string) {
-    super('PROGRAMS_RUN', 409, `processes at ${place} are running '${actor}': stop them first`, { details: { actor } });
+  constructor(location: string, actor: string) {
+    const message = `processes at ${location} are running '${actor}': stop them first`;
+    super('PROGRAMS_RUN', 409, message, { details: { actor } });
   }
 }
 
 export class UnsuitableTargetError extends IsochronError {
-  constructor(place: string, reason: string) {
-    super('RESTORE_UNSUITABLE', 422, `${place} cannot hold this backup: ${reason}`, { details: { place } });
+  constructor(location: string, reason: string) {
+    const message = `${location} cannot hold this backup: ${reason}`;
+    super('RESTORE_UNSUITABLE', 422, message, { details: { place: location } });
   }
 }
 
@@ -76,11 +78,11 @@ const claimTimeoutMs = 60_000;
 
 /** Polls `find` until it returns a value. @throws ActorsRunningError after the timeout */
 export const waitForOwnership = async <T>(
-  { clock, place }: RestoreSettings,
+  { clock, location }: RestoreSettings,
   actor: string,
   find: () => T | undefined,
 ): Promise<T> => {
   const result = await pollUntil<T>(clock, find, { intervalMs: pollMs, timeoutMs: claimTimeoutMs });
-  if (result === undefined) throw new ActorsRunningError(place, actor);
+  if (result === undefined) throw new ActorsRunningError(location, actor);
   return result;
 };

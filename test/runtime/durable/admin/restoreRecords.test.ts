@@ -64,7 +64,7 @@ const createTarget = (kind: 'a database' | 'a server') => {
   const network = memoryNetwork();
   const { clock, random, connect, settled } = network;
   const store = createMemoryStore();
-  const place = kind === 'a server' ? { place: 'nats://memory', broker: connect() } : { place: 'memory', store };
+  const place = kind === 'a server' ? { location: 'nats://memory', broker: connect() } : { location: 'memory', store };
   const read = () =>
     settled(collect(kind === 'a server' ? readServerItems(connect(), 'local', clock) : readDatabaseItems(store)));
   return {
@@ -122,7 +122,7 @@ describe.each(['a database', 'a server'] as const)('in %s', (kind) => {
 
 test('a database whose restore is unfinished cannot be backed up', slow, async () => {
   const place = join(temporaryDirectory(), 'actors.sqlite');
-  const settings = { place, replaces: false, clock: createClock(), random: createSeededRandom(1) };
+  const settings = { location: place, replaces: false, clock: createClock(), random: createSeededRandom(1) };
   await expect(restoreItems(readerOf([record('a')], 1), settings)).rejects.toThrow('interrupted');
   await expect(openItemSource(place)).rejects.toMatchObject({ code: 'RESTORE_UNFINISHED' });
 });

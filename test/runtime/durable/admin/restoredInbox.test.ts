@@ -32,7 +32,7 @@ async function* backup(): AsyncGenerator<StoredItem> {
 test('the order is kept on a broker', async () => {
   const { clock, settle, start, connect } = createDeployment();
   await settle(
-    restoreItems(backup, { ...settings, place: 'nats://memory', broker: connect(), clock: clock.clockOf() }),
+    restoreItems(backup, { ...settings, location: 'nats://memory', broker: connect(), clock: clock.clockOf() }),
   );
   const { system } = await start(children);
   await clock.advance(5_000);
@@ -41,7 +41,7 @@ test('the order is kept on a broker', async () => {
 
 test('the order is kept in SQLite', async () => {
   const store = join(temporaryDirectory(), 'app.db');
-  await restoreItems(backup, { ...settings, place: store, clock: createClock() });
+  await restoreItems(backup, { ...settings, location: store, clock: createClock() });
   const system = await createSystem({
     store,
     tree: defineSupervisor({ name: 'app', strategy: 'one_for_one', children }),

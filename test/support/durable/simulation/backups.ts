@@ -56,7 +56,7 @@ const restore = (backup: Backup, environment: Environment, replaces: boolean, in
     yield* backup.items.slice(0, isInterrupted ? interruptAfter : undefined);
     if (isInterrupted) throw new Error('interrupted');
   }
-  const settings = { place: 'nats://memory', broker: connect(), clock: clock.clockOf(), random };
+  const settings = { location: 'nats://memory', broker: connect(), clock: clock.clockOf(), random };
   return settled(restoreItems(items, { ...settings, replaces, deletesExtra: true }));
 };
 
