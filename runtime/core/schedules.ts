@@ -52,7 +52,7 @@ export const timesOf = <State extends ScheduleState>(
 interface ScheduleOwner {
   readonly definition: { readonly name: string };
   readonly id: string;
-  /** When the current definition took over, if that was before this incarnation started. */
+  /** When the current definition took over, if that was before this run of the actor started. */
   readonly deployedAtMs: number | undefined;
   /** Returns the machine's current snapshot. */
   look(): ScheduleState & { readonly status: string };
@@ -128,7 +128,7 @@ export class ScheduleRunner {
       state,
       previous: previousSchedules,
       nowMs,
-      // The first state of an incarnation is the one that the stored schedules were derived from.
+      // The first state after a start is the one that the stored schedules were derived from.
       deployedAtMs: this.#lastState === undefined ? (this.#owner.deployedAtMs ?? nowMs) : undefined,
     });
     this.#lastState = state;

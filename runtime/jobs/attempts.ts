@@ -46,6 +46,7 @@ export class RunningJobs {
     await Promise.all([...this.#jobs].map((job) => job.release()));
   }
 
+  /** Tracks a job while it runs. One that was running during two crashes waits for other such jobs to end. */
   async run<T>(job: JobAttempts, run: () => Promise<T>): Promise<T> {
     this.#jobs.add(job);
     try {
@@ -74,7 +75,7 @@ interface JobAttemptsOptions extends Pick<ActorWorld, 'clock' | 'store'> {
   readonly runningJobs: RunningJobs;
 }
 
-/** The attempts of one job, for one incarnation of its actor. */
+/** The attempts of one job, for one run of its actor. */
 export class JobAttempts {
   readonly #options: JobAttemptsOptions;
   #isFirstAttempt = false;
@@ -163,6 +164,7 @@ export class JobAttempts {
     if (wasStarted) await this.#send({ type: 'release', by: this.#liveness?.processId, atMs: clock.now() });
   }
 
+  /** Resolves once the attempt is committed, and retries until then or until the signal aborts. */
   async #recordAttempt(signal: AbortSignal): Promise<void> {
     const { clock, key, actors } = this.#options;
     const nextCounts = this.#isFirstAttempt ? undefined : this.#nextCounts();

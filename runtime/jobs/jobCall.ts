@@ -69,6 +69,7 @@ export class JobCall {
     else this.#cleanups.push(release);
   }
 
+  /** Marks the call as ended. Returns false if it had already ended. */
   #end(outcome: JobCallOutcome): boolean {
     if (this.state === 'settled') return false;
     this.state = 'settled';

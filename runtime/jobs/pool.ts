@@ -89,6 +89,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
     return this.#context.world.clock;
   }
 
+  /** The keyed actors that store the durable jobs. Undefined if the pool has no `keepMs`. */
   get byKey(): KeyedActors | undefined {
     return this.#durableJobs?.byKey;
   }
@@ -104,7 +105,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
       exited: (reason) => {
         this.#areDurableJobsUp = false;
         this.#beginExit(reason);
-        this.#reportExit();
+        this.#reportExitIfComplete();
       },
       undelivered: (event, reason) => this.#hooks.undelivered?.(event, reason),
     };
@@ -177,6 +178,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
     });
   }
 
+  /** Resolves when the queue has free capacity. */
   room(): Promise<void> {
     return this.#queue.waitForCapacity();
   }
@@ -221,6 +223,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
     }
   }
 
+  /** Rejects a call. If it is running, its signal is aborted, and its worker is killed unless it ends in time. */
   #cancel(call: JobCall, reason: unknown): void {
     const wasRunning = call.state === 'running';
     this.#queue.remove(call);
@@ -237,6 +240,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
     });
   }
 
+  /** Called when a worker or the storage of durable jobs is up. The pool has started once all of them are. */
   onWorkerUp(): void {
     const isStorageReady = this.#durableJobs === undefined || this.#areDurableJobsUp;
     if (this.#state.phase === 'starting' && isStorageReady && this.#workers.every(({ isUp }) => isUp)) {
@@ -270,7 +274,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
     if (call !== undefined) this.#onCallInterrupted(call, reason);
     if (this.#state.phase === 'starting') this.#beginExit(reason);
     else if (this.#state.phase === 'running') this.#restartWorker(worker, reason, call !== undefined);
-    this.#reportExit();
+    this.#reportExitIfComplete();
   }
 
   #onCallInterrupted(call: JobCall, reason: ExitReason): void {
@@ -329,13 +333,13 @@ export class JobPool implements ChildHandle, WorkerHooks {
       return;
     }
     this.#beginExit({ type: 'shutdown' });
-    this.#reportExit();
+    this.#reportExitIfComplete();
   }
 
   kill(): void {
     this.#beginExit({ type: 'killed', signal: 'SIGKILL' });
     for (const worker of this.#workers) worker.kill();
-    this.#reportExit();
+    this.#reportExitIfComplete();
   }
 
   #beginExit(reason: ExitReason): void {
@@ -352,7 +356,8 @@ export class JobPool implements ChildHandle, WorkerHooks {
     for (const worker of this.#workers) if (worker.call === undefined) worker.stop();
   }
 
-  #reportExit(): void {
+  /** Reports the exit to the supervisor if it has begun, and all workers and the durable jobs have stopped. */
+  #reportExitIfComplete(): void {
     const { phase, exit } = this.#state;
     if (phase !== 'ending' || this.#areDurableJobsUp || this.#workers.some(({ hasExited }) => !hasExited)) return;
     this.#state = { phase: 'exited', exit };

@@ -33,12 +33,14 @@ export class Worker implements ChildHooks {
   readonly #options: WorkerOptions;
   readonly #hooks: WorkerHooks;
   readonly #router: ActorRouter;
+  /** The actor that currently runs the jobs, inline or in a thread or process. */
   #unit: ChildHandle | undefined;
   #isUp = false;
   /** The span of the current attempt, if there is tracing. */
   #span: { readonly traceparent: string | undefined; readonly end: (error: string | undefined) => void } | undefined;
   /** The call that the worker is running, or is about to run. */
   call: JobCall | undefined;
+  /** How many times the worker has been started. */
   incarnation = 0;
   /**
    * The number of consecutive times that the worker has exited for a reason other than a job, such as a failed start.

@@ -135,7 +135,7 @@ export class Observers {
       const view = await this.#readView(id);
       if (view !== undefined) publisher.publishState(view);
     } catch (error) {
-      // The actor has already exited again. The next incarnation is published instead.
+      // The actor has already exited again. Its state is published after its next start instead.
       this.#world.log.debug('actor_not_shown', { unit: id, error: errorText(error) });
     }
   }
@@ -148,6 +148,7 @@ export class Observers {
     lease.release();
   }
 
+  /** Tells a child about its current observers, after one was added or removed. */
   #updateObservers(id: string): void {
     const wantsEmitted = [...(this.#watchers.get(id) ?? [])].some((observer) =>
       this.#emittedEventObservers.has(observer),

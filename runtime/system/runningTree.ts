@@ -108,6 +108,7 @@ export class RunningTree {
     return mayBeMistaken ? directory.idOfDurable(name, nameOrKey) : directory.idOfOwn(name, nameOrKey);
   }
 
+  /** Returns the object through which the actor with this id is sent events and read, if there is such an actor. */
   resolve(id: string): Destination | undefined {
     return this.directory.resolve(id);
   }

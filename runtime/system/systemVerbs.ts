@@ -3,6 +3,7 @@
  * `live.watch`). Every requested change is written to the audit log.
  *
  * The bus calls an RPC method a "verb". An actor's `operable` list names the event types that operators may send to it.
+ * A child's `unit` is its running instance, and is undefined while the child is down.
  */
 
 import { isDeepStrictEqual } from 'node:util';
@@ -65,6 +66,7 @@ export const serveSystemMethods = (
 ): readonly (() => void)[] => {
   const { bus, clock, log } = world;
   const usageMeter = new UsageMeter(clock);
+  /** A background request omits the readiness checks and the event loop lag. */
   const describeTree = (isBackground = false): TreeNode => {
     if (isBackground) return { ...tree.tree(), nowMs: clock.now() };
     const lagMs = loopLagMs?.();
@@ -235,6 +237,7 @@ const handleDelete = async (tree: RunningTree, { id, key }: VerbRequest<'actor.d
   return { deleted: await actors.forget(token, key), deadLetters };
 };
 
+/** Reads an actor's state. A keyed actor is read from storage, unless the request asks to activate it. */
 const handleSnapshot = async (
   tree: RunningTree,
   world: World,
@@ -353,7 +356,7 @@ const describeMachine = (
   return { name, machine, operable };
 };
 
-/** Returns the incarnation that runs a child's machine, unwrapping a singleton if necessary. */
+/** Returns the instance that runs a child's machine, unwrapping a singleton if necessary. */
 const findMachineHandle = (tree: RunningTree, id: string) => {
   const unit = tree.child(id).current?.unit;
   return unit?.machine ?? unit;

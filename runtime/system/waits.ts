@@ -130,7 +130,8 @@ export const waitFor = <T>(
     const idleTimer = new Timeout(clock);
     const failIfIdle = async (reason: ExitReason): Promise<void> => {
       // If the actor cannot be queried, for example during another restart, it does not count as idle.
-      if (await tree.rests(id).catch(() => false)) wait.fail(new ActorEndedError(id, reason));
+      const isIdle = await tree.rests(id).catch(() => false);
+      if (isIdle) wait.fail(new ActorEndedError(id, reason));
       else if (!wait.isSettled) startIdleTimer(reason);
     };
     const startIdleTimer = (reason: ExitReason): void => idleTimer.start(idleTimeoutMs, () => void failIfIdle(reason));
@@ -158,6 +159,7 @@ export const waitFor = <T>(
         }
         // Compare the code, because errors from a thread or process lose their class.
         if (!(error instanceof IsochronError && error.code === 'UNIT_STATE')) return wait.fail(error);
+        // The actor is not running. `downFor` returns its exit reason only if it will not restart.
         const exitReason = tree.downFor(id);
         if (exitReason !== undefined) wait.fail(new ActorEndedError(id, exitReason));
       }
@@ -180,8 +182,8 @@ export const waitFor = <T>(
   });
 
 /**
- * Sends an event and waits for the first later state that yields a reply. The wait fails if the incarnation that
- * received the event exits, even if it restarts, because events are never redelivered.
+ * Sends an event and waits for the first later state that yields a reply. The wait fails if the actor exits after
+ * it received the event, even if it restarts, because events are never redelivered.
  */
 export const ask = <T>(
   tree: RunningTree,

@@ -12,7 +12,7 @@ import { findConstantFields } from './inputDependence.ts';
 import { assignedFieldsOf, evaluateAssignedFields, hasAssignFunction } from './machineActions.ts';
 import { outlinePrefixOf, wasAssignedField } from './outline.ts';
 
-/** Limits the search in `findFieldNamesForSignature`. Each further name doubles both its cost and the chance of a false match. */
+/** Limits the search below. Each further name doubles both its cost and the chance of a false match. */
 const candidateNamesMax = 8;
 
 /**
@@ -84,6 +84,7 @@ export const matchContext = (
   return addNewFields(machine, { stored, fields, droppedName }, { except, hasInput }, report);
 };
 
+/** Returns the stored fields that are neither in the initial context nor in `assignedNames`. */
 const findUndeclaredNames = (machine: AnyStateMachine, stored: Fields, assignedNames: readonly string[]): string[] => {
   const { values = {} } = initialContextOf(machine);
   return Object.keys(stored).filter((name) => !Object.hasOwn(values, name) && !assignedNames.includes(name));
@@ -121,7 +122,9 @@ const reportUnusedFields = (machine: AnyStateMachine, stored: Fields, report: Re
 
 interface OutdatedContext {
   readonly stored: Fields;
+  /** The stored signature of the field names. */
   readonly fields: string | undefined;
+  /** A stored field that an `assign` used to set, and that a new field may therefore replace. */
   readonly droppedName: string | undefined;
 }
 

@@ -5,6 +5,9 @@
  * *origin* is the stored fingerprint of that declaration (declarations.ts). The stored list `spent` holds work that has
  * completed although its state is still active.
  *
+ * A mismatch is reported with a severity. With `unreadable` or `ambiguous`, the actor cannot resume from the state.
+ * With `stalled`, it resumes but may wait forever. With `warning`, it resumes from a partly unverified state.
+ *
  * Releases up to 0.5 stored neither origins nor `spent`, so a newly declared timer looks like a timer that has fired. A
  * state from such a release resumes if that release would have resumed it, and any mismatch is only reported,
  * unless a pending deadline would be lost.
@@ -99,6 +102,7 @@ class TreeMatcher {
     });
   }
 
+  /** Updates the paths in timers and actor refs, for children whose ids have changed. */
   #withMovedChildren(state: PersistedState): PersistedState {
     if (this.#movedChildren.size === 0) return state;
     const currentPathOf = (path: ActorPath): ActorPath =>
@@ -112,6 +116,7 @@ class TreeMatcher {
     return moveRefs({ ...state, ...(timers && { timers }) }, currentPathOf);
   }
 
+  /** Translates the stored state of one machine, and recursively those of its children. */
   #matchTreeNode(level: MachineTreeNode, stored: StoredMachineState): StoredMachineState {
     const { machine, resolver, storedPath, isLegacy, report } = level;
     const isRoot = storedPath.length === 0;
@@ -195,6 +200,7 @@ class TreeMatcher {
     });
   }
 
+  /** Checks that a child's logic still exists. If it is a machine, its stored state is translated too. */
   #matchChild(parent: MachineTreeNode, child: PersistedChild, storedId: string): PersistedChild {
     const storedPath = [...parent.storedPath, storedId];
     const path = [...parent.path, child.id];
@@ -221,6 +227,7 @@ class TreeMatcher {
   }
 }
 
+/** Reports a pending timer or a running child for which the current machine has no declaration. */
 const reportUndeclaredWork = (
   { isLegacy, report }: MachineTreeNode,
   { id, source, origin }: StoredTimerOrChild,
@@ -233,6 +240,7 @@ const reportUndeclaredWork = (
   else if (isLegacy) report('warning', reason);
 };
 
+/** Reports an `after` or `invoke` of an active state that has no stored work, and so would never start. */
 const reportUnstartedDeclaration = (
   { isLegacy, report }: MachineTreeNode,
   { kind, id, source, path, exitsState }: Declaration,
@@ -249,6 +257,7 @@ const reportUnstartedDeclaration = (
   );
 };
 
+/** Gives a stored child the id and the logic of the `invoke` that it was paired with. */
 const applyDeclaration = (
   child: PersistedChild,
   { id, source, systemId, syncSnapshot = false }: Declaration,
@@ -279,6 +288,7 @@ const matchEntryOrder = (
   });
 };
 
+/** Translates the state ids that XState's history states remember, and drops those that no longer exist. */
 const matchHistory = (
   { machine, resolver, isLegacy, report }: MachineTreeNode,
   history: PersistedState['history'],

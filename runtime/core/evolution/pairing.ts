@@ -145,10 +145,12 @@ export const matchToDeclarations = (
   };
   const storedSiblings = (target: Declaration) => candidates.filter((stored) => sameState(stored, target));
   const declaredSiblings = (stored: Candidate) => declared.filter((target) => sameState(stored, target));
+  /** Whether each stored item of the state has a declaration at its position, and is not paired with another one. */
   const isLayoutUnchanged: PairingRule = (stored, target) =>
     storedSiblings(target).every((sibling) =>
       declaredSiblings(stored).some((rival) => samePosition(sibling, rival) && (pairs.get(sibling) ?? rival) === rival),
     );
+  /** Returns the state's stored items (`before`) and declarations (`now`) that these rules cannot tell apart. */
   const findLookalikes = (stored: Candidate, target: Declaration, ...rules: readonly PairingRule[]) => ({
     before: storedSiblings(target).filter((sibling) => rules.every((rule) => rule(sibling, target))),
     now: declaredSiblings(stored).filter((rival) => rules.every((rule) => rule(stored, rival))),
@@ -158,6 +160,7 @@ export const matchToDeclarations = (
     const { before, now } = findLookalikes(stored, target, sameName, sameHandlers);
     return before.length === now.length && before.every((twin) => now.some((rival) => samePosition(twin, rival)));
   };
+  /** Whether the transitions identify the work, because no other timer or invoke of its state has the same ones. */
   const hasDistinctHandlers: PairingRule = (stored, target) => {
     const { before, now } = findLookalikes(stored, target, sameHandlers);
     return target.hasNamedHandlers && before.length === 1 && now.length === 1;

@@ -53,6 +53,7 @@ export const reportSkippedSteps = (configuration: Configuration, report: ReportF
 const nameOf = ({ path }: AnyStateNode): string =>
   path.length === 0 ? 'the machine' : `the state '${path.join('.')}'`;
 
+/** Reports an `always` or `onDone` that the stored state already enables, but that a restore does not take. */
 const reportEnabledTransition = (
   configuration: Configuration,
   node: AnyStateNode,
@@ -109,6 +110,7 @@ const findEnabledBranch = (
   }
 };
 
+/** Returns the children that an action spawns. Those of an `assign` are known only if its function may run. */
 const spawnsOf = (action: BuiltInAction, { isCheck }: Configuration): readonly Spawn[] => {
   if (action.type !== 'xstate.assign') return [{ src: action.src, id: action.id }];
   return isCheck ? evaluateAssign(action).spawns : [];
@@ -132,6 +134,7 @@ const isChildStored = (configuration: Configuration, { src, id }: Spawn): boolea
   return storedCount >= spawns.filter((spawn) => spawn.src === src).length;
 };
 
+/** Reports the children that a state's entry actions spawn, but that are not stored. */
 const reportMissingChildren = (configuration: Configuration, node: AnyStateNode, report: ReportFinding): void => {
   const { spent = [] } = configuration;
   for (const action of spawningEntryActionsOf(node)) {
@@ -148,6 +151,7 @@ const reportMissingChildren = (configuration: Configuration, node: AnyStateNode,
   }
 };
 
+/** Reports the events that a state's entry actions raise or schedule, but that the stored actor has missed. */
 const reportUnsentEvents = (configuration: Configuration, node: AnyStateNode, report: ReportFinding): void => {
   const { states, timers, spent = [] } = configuration;
   for (const action of sendingEntryActionsOf(node)) {

@@ -71,6 +71,7 @@ type InstancePhase =
 
 /** A call of `dispatch` that is in progress. */
 interface Delivery {
+  /** Is called before and after the event is handled, for example to compute a reply. */
   readonly listener: DeliveryListener | undefined;
   /** The event as the machine receives it, which `accepts` may have transformed. */
   event: AnyEventObject | undefined;
@@ -83,6 +84,7 @@ interface Delivery {
 export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner {
   readonly id: string;
   readonly definition: AnyDefinition;
+  /** When this definition took over a stored actor. New and edited schedules start then. */
   readonly deployedAtMs: number | undefined;
   /** The event being handled, for crash reports. */
   currentEvent: AnyEventObject | undefined;
@@ -147,6 +149,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   // ── Starting and restoring ───────────────────────────────────────────────
 
+  /** Starts the machine and its subscriptions, and then tells the supervisor, unless the instance has exited. */
   start(): void {
     for (const event of this.#deferredEvents?.takePoisonMessages() ?? []) this.#reportDeadLetter(event, 'deadly');
     this.#startMachine();
@@ -293,6 +296,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     return toDispatchResult(delivery.isOverflow ? 'overflow' : outcome);
   }
 
+  /** Validates and dispatches an event. Returns whether it was handled, or the reason for its dead letter. */
   #deliver(rawEvent: AnyEventObject, activity?: AnyActorRef, delivery?: Delivery): EventOutcome {
     this.catchUp(rawEvent);
     if (!this.#isOpen) return 'stopped';
@@ -429,6 +433,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     }
   }
 
+  /** Returns the status that the supervisor displays. `look` returns the full snapshot. */
   view(): ChildView {
     return { state: stateText(this.#parts.engine.view().value), mailbox: 0, isolation: 'inline', pid: null };
   }
@@ -483,6 +488,10 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     this.#finish('ended', { type: 'killed', signal: 'SIGKILL' });
   }
 
+  /**
+   * Handles an error from the actor's code. The instance exits, unless `start` can still recover from a failed restore.
+   * @param isRejection whether the error is an unhandled promise rejection, which the log then mentions
+   */
   crash(error: unknown, isRejection = false): void {
     if (this.#phase === 'restoring') {
       this.#phase = 'unrestorable';
@@ -552,6 +561,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     return this.#parts.scope;
   }
 
+  /** Whether this instance saves its state after each dispatch. */
   get isSaved(): boolean {
     return this.#stateSaver !== undefined;
   }
@@ -560,6 +570,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     return this.#dispatchDepth > 0;
   }
 
+  /** Called for an interrupted task that cannot be retried and has no `onError` handler. */
   onTaskAbandoned(event: AnyEventObject): void {
     this.#environment.log.error('work_abandoned', { child: String(event.actorId) });
     this.#reportDeadLetter(event, 'crashed', errorText(event.error));
@@ -573,10 +584,12 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     return this.#observer !== undefined;
   }
 
+  /** Whether the engine must report emitted events: to an observer, or for a keyed actor to store them. */
   get wantsEmitted(): boolean {
     return this.isObserved || this.#environment.keyed !== undefined;
   }
 
+  /** Called by the engine for each transition and each emitted event. */
   observe(...observation: Parameters<Observer>): void {
     const [event, , , isEmitted] = observation;
     if (isEmitted === true) this.#environment.keyed?.emit(event);
@@ -671,10 +684,12 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     this.#reportDeadLetter(lostOutputEvent(error), 'crashed', errorText(error));
   }
 
+  /** Returns how long the machine has been in its current state. */
   stateMs(): number {
     return this.#status.stateMs();
   }
 
+  /** Logs an error from a cleanup step, which must not keep the other steps from running. */
   releaseFailed(error: unknown): void {
     this.#environment.log.warn('release_failed', { error: errorText(error) });
   }
@@ -683,6 +698,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     return this.#parts.engine.isResuming;
   }
 
+  /** Returns true, once for each job, if a task whose dead letter was resent should run this failed job again. */
   claimJobRetry(job: string): boolean {
     return this.#parts?.engine.claimJobRetry(job) === true;
   }
@@ -722,6 +738,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     );
   }
 
+  /** Decides what becomes of the deferred events at the exit. One that crashed the actor becomes a dead letter. */
   #closeDeferred(deferred: DeferredEvents, reason: ExitReason): void {
     if (reason.type === 'error' && deferred.replaying !== undefined)
       this.#reportDeadLetter(deferred.replaying, 'crashed', reason.message);

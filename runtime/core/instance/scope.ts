@@ -150,6 +150,7 @@ export class Scope implements Clock {
     return this.#startTimer({}, delayMs, run);
   }
 
+  /** Starts a timer that `close` cancels. If it is already overdue, the owner first fires all overdue ones in order. */
   #startTimer(handle: Timer, delayMs: number, run: () => void, isOverdue = false): Timer {
     const baseTimer = this.#baseClock.after(delayMs, () => {
       if (isOverdue) this.#owner.fireOverdue?.();

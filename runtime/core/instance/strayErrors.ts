@@ -52,15 +52,15 @@ export const installCrashHandlers = (onUnattributed: (error: unknown) => void): 
 
 /** Node calls this for every uncaught error, then ends the process unless there is an `uncaughtException` listener. */
 const onUncaught = (error: unknown, origin: NodeJS.UncaughtExceptionOrigin): void => {
-  const incarnation = currentAttributionTarget();
+  const culpritActor = currentAttributionTarget();
   const isRejection = origin === rejectionEvent;
-  if (incarnation === undefined) {
+  if (culpritActor === undefined) {
     if (isRejection && usesRejectingContext && process.listenerCount('uncaughtException') === 0) printRejectionHint();
     return;
   }
   // An empty one-time listener stops Node from terminating the process for this error.
   if (!process.hasUncaughtExceptionCaptureCallback()) process.once('uncaughtException', () => {});
-  incarnation.crash(unwrapRejectionReason(error), isRejection);
+  culpritActor.crash(unwrapRejectionReason(error), isRejection);
 };
 
 /**
@@ -96,9 +96,9 @@ const unwrapRejectionReason = (error: unknown): unknown =>
  */
 
 const onRejected = (reason: unknown): void => {
-  const incarnation = currentAttributionTarget();
-  if (incarnation === undefined) stopListening();
-  else incarnation.crash(reason, /* isRejection */ true);
+  const culpritActor = currentAttributionTarget();
+  if (culpritActor === undefined) stopListening();
+  else culpritActor.crash(reason, /* isRejection */ true);
 };
 
 const updateRejectionListener = (): void => {

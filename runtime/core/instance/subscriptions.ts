@@ -120,6 +120,7 @@ export class Subscriptions {
     if (release !== undefined) scope.addCleanup(release);
   }
 
+  /** Sets up one entry of `serves`, which is an application-defined RPC method or message type. */
   #serve(binding: HandlerBinding): void {
     if ('verb' in binding)
       this.#serveMethod(binding.verb.name, binding.answer as AnyRequestHandler | AnyEventBasedHandler, binding.verb);
@@ -160,10 +161,12 @@ export class Subscriptions {
     const handler = (message: BusMessage): void => {
       if (this.#parts.scope.open) this.#subscriber.guard(() => this.#receive(topic, receiver, message));
     };
+    // A topic with the mode `say` is broadcast, and any other is addressed to this node.
     const listen = () => (spec.mode === 'say' ? bus.hear(topic, handler) : bus.receive(topic, handler));
     this.#parts.scope.addCleanup(runUnattributed(listen));
   }
 
+  /** Lets a receiver map a message to an event for the actor. The receiver may also skip or reject the message. */
   #receive(topic: string, receiver: AnyReceiver, message: BusMessage): void {
     const event = this.#callReceiver(receiver, message);
     if (event === undefined) return;
@@ -263,7 +266,7 @@ export class Subscriptions {
     // Register the request like an effect, so that the caller gets an error immediately if the incarnation exits.
     const requestController = new AbortController();
     scope.beginEffect(requestController);
-    const waitForReply = (signal: AbortSignal) => this.#replyTo(requestHandler, request, event, signal);
+    const waitForReply = (signal: AbortSignal) => this.#deliverAndAwaitReply(requestHandler, request, event, signal);
     try {
       const reply = await deadline(scope, requestHandler.withinMs, waitForReply, {
         what: verb,
@@ -283,7 +286,8 @@ export class Subscriptions {
     }
   }
 
-  #replyTo(
+  /** Delivers the event, and resolves with the first value other than undefined that the handler's `reply` returns. */
+  #deliverAndAwaitReply(
     requestHandler: AnyEventBasedHandler,
     request: BusRequest,
     event: AnyEventObject,

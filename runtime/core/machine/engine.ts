@@ -259,6 +259,7 @@ export class Engine {
   /**
    * Plans how to apply the resent dead letter of a task or a timer. Returns undefined if resending would have no
    * effect.
+   * @param matchesById whether any failed task may be found by the id in the event's type
    */
   planRepair(event: AnyEventObject, matchesById: boolean, idempotent: IdempotentTasks = []): Repair | undefined {
     return planRepair(event, { root: this.#actor, state: this.state, idempotent, matchesById });
@@ -289,7 +290,7 @@ export class Engine {
     return retriedTask !== undefined;
   }
 
-  /** @param source the activity that sent the event */
+  /** Sends an event to the root machine. @param source the activity that sent the event */
   send(event: AnyEventObject, source?: AnyActorRef): void {
     if (source !== undefined) this.cause ??= { source, target: this.#actor, event };
     this.#actor.send(event);

@@ -1,4 +1,4 @@
-/** The saved state of a machine, which a supervisor or a store passes from one incarnation to the next. */
+/** The saved state of a machine, which a supervisor or a store passes from one run (incarnation) to the next. */
 import type { AnyEventObject } from 'xstate';
 
 /** The backoff of a task or a timer that has crashed its actor. */

@@ -70,7 +70,7 @@ export interface Addressee {
   readonly id: string;
   /** The definition's name. It is used as the metric label, because there may be too many ids. */
   readonly actor: string;
-  /** The incarnation that received the message or would have, or 0 before the first start. */
+  /** The number of the child's run that received the message or would have, or 0 before the first start. */
   readonly incarnation: number;
 }
 

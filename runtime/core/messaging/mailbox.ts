@@ -250,6 +250,7 @@ export class Mailbox {
     resolveSend(false);
   }
 
+  /** Reports a dead letter, and returns false as the result of its `send`. */
   #deadLetter(event: AnyEventObject, reason: DeadLetterReason): false {
     this.#host.undelivered(event, reason);
     this.#host.settle?.(event, false);
@@ -288,6 +289,7 @@ export class Mailbox {
   /** Returns false if the message could not be delivered or was not handled. */
   #handle(receiver: EventHandler, event: AnyEventObject, waitedMs: number, trace: TraceContext | undefined): boolean {
     receiver.catchUp?.(event);
+    // If an overdue timer has ended the incarnation, keep the message for the next one.
     if (this.#receiver !== receiver) {
       this.requeue([event]);
       this.#schedule();

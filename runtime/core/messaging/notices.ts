@@ -1,6 +1,6 @@
 /**
  * Notices report actor lifecycle events and dead letters to the application and to other actors, like Erlang's
- * monitors.
+ * monitors. An `incarnation` is the number of one run of an actor, and increases with each restart.
  */
 import type { AnyEventObject, AnyStateMachine, EventFromLogic } from 'xstate';
 import type { ExitReason } from '../child/exitReason.ts';

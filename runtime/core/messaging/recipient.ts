@@ -109,6 +109,7 @@ export const throwRequestUnavailable = (): never => {
   throw new TypeError('`request` is available to inline actors only: from a thread or process, use `send`');
 };
 
+/** The sending actor, for one incarnation: a run from its start to its exit. */
 interface SendingIncarnation {
   readonly id: string;
   readonly router: ActorRouter;

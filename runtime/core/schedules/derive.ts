@@ -36,6 +36,7 @@ export const deriveSchedules = (times: EventSchedules, derivation: Derivation): 
     withDefinitionErrors(derivation.actorName, type, () => deriveForEvent(type, time, derivation)),
   );
 
+/** Returns one event type's schedules. An unchanged one is kept, and a new one inherits from the one it replaces. */
 const deriveForEvent = (
   type: string,
   time: NonNullable<EventSchedules[string]>,

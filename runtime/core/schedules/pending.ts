@@ -1,6 +1,7 @@
 /**
  * The schedules (cron patterns or dates) that an actor is waiting for, and their stored form. A *fixed* schedule is
- * written in the actor's definition, and a *computed* one comes from a function of its state.
+ * written in the actor's definition, and a *computed* one comes from a function of its state. The parameter `times` is
+ * the definition's `every` option, which maps event types to schedules.
  *
  * Format: the entry `actor.<id>.every` maps the event type of each fixed schedule to its `sinceMs`, and its field
  * `$patterns` holds the rest of each `PendingSchedule`. Releases up to 0.6 drop that field, and a schedule without it is
@@ -50,7 +51,7 @@ export const withoutFutureTimes = (schedules: readonly PendingSchedule[], nowMs:
     ? schedules.map((schedule) => (isFromWrongClock(schedule, nowMs) ? { ...schedule, sinceMs: nowMs } : schedule))
     : schedules;
 
-/** Returns `Infinity` if the schedule has no further occurrence. */
+/** Returns when the schedule's next event is due, or `Infinity` if it has no further occurrence. */
 export const nextDueMs = (schedule: PendingSchedule, nowMs: number): number => {
   if (schedule.missedMs !== undefined) return Math.min(schedule.missedMs, nowMs);
   const nextAfter = (afterMs: number): number => nextOccurrenceAfter(schedule, afterMs) ?? Number.POSITIVE_INFINITY;

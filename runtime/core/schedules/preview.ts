@@ -28,7 +28,9 @@ interface StoredActorSite {
 }
 
 interface SchedulePreview {
+  /** The stored schedules. */
   readonly previous: readonly PendingSchedule[];
+  /** The schedules that this definition yields for the stored state. */
   readonly current: readonly PendingSchedule[];
   /** Whether a start of the actor may store other schedules. */
   readonly isChanged: boolean;

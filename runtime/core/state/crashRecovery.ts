@@ -1,5 +1,5 @@
 /**
- * Decides what happens to the task or the timer that caused a crash. The next incarnation resumes from the last good
+ * Decides what happens to the task or the timer that caused a crash. The restarted actor resumes from the last good
  * state, in which the cause is still pending. Left as it is, it would repeat a side effect and crash the actor
  * endlessly.
  */
@@ -88,6 +88,7 @@ export const planCrashRecovery = (
   return recovery === 'retry' || retry.failures > 1 ? { captured } : { captured, deadLetter };
 };
 
+/** Returns the event to store for a task that has crashed its actor, so that an operator can resend it. */
 const deadLetterEventOf = (
   { actor, path }: CapturedChild,
   { error, handling, isUnstorable }: Crash,

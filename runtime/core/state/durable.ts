@@ -1,7 +1,8 @@
 /**
- * Stores the state of a durable actor after each dispatch that changes it, so that the next incarnation resumes from
- * there (docs/durable.md). If a state cannot be restored, the actor either refuses to start, or starts from scratch and
- * keeps the old state under another key.
+ * Stores the state of a durable actor after each dispatch that changes it, so that it resumes from there after a
+ * restart (docs/durable.md). If a state cannot be restored, the actor either refuses to start, or starts from scratch.
+ * The old state is then *set aside*: it is archived under the key `actor.<id>.rejected`, from which a rollback can
+ * recover it. A set-aside state is an *original* if the actor had to abandon it and start from scratch.
  *
  * Format: the entry `actor.<id>` holds `{version, state}`. `version` is that of the definition, and `state` is a
  * `PersistedState` (restore.ts), encoded as values.ts describes. Releases up to 0.4 wrote only its fields `value`,
@@ -56,7 +57,7 @@ export interface StagingStore extends Store {
 
 const isStaging = (store: Store): store is StagingStore => 'stage' in store;
 
-/** A previously rejected state that this definition can resume from, together with its migrated form. */
+/** A set-aside state that this definition can resume from, together with its migrated form. */
 interface UsableState {
   readonly entry: SetAsideState;
   readonly state: PersistedState;
@@ -124,7 +125,7 @@ export class DurableState {
     for (const { why: reason } of findings)
       if (isFirstReport(this.#definition, reason)) log.warn('state_mismatch', { why: reason });
     if (state !== undefined && keys !== undefined) this.#stagedIdempotencyKeys = currentIdempotencyKeys(state, keys);
-    return this.#recoverRejectedState(state) ?? state;
+    return this.#recoverSetAsideState(state) ?? state;
   }
 
   /**
@@ -155,6 +156,7 @@ export class DurableState {
     return usableStates.find(({ entry }) => this.#isRollbackTo(entry)) ?? usableStates.at(-1);
   }
 
+  /** Whether this deployment is a recent rollback to the version that wrote this original state. */
   #isRollbackTo({ isOriginal = false, stored, atMs }: SetAsideState): boolean {
     const isRecent = this.#world.clock.now() - atMs < rollbackWindowMs;
     return isOriginal && isRecent && storedVersionOf(stored) === this.#options.version;
@@ -165,7 +167,7 @@ export class DurableState {
    * them. Without that function, the set-aside state is used only in a rollback.
    * @throws what `recover` throws, in which case nothing is changed
    */
-  #recoverRejectedState(current: PersistedState | undefined): PersistedState | undefined {
+  #recoverSetAsideState(current: PersistedState | undefined): PersistedState | undefined {
     const usableState = this.#findUsableState();
     if (usableState === undefined) return undefined;
     const { recover, unreadable } = this.#options;
@@ -335,6 +337,7 @@ export class DurableState {
     return new StateUnreadableError(this.#key.slice(keyPrefix.length), reason);
   }
 
+  /** Reads the stored state, and migrates it. `findings` lists what does not fit the current machine. */
   #read(keys: TaskKeys | undefined): StateMatch {
     const { store } = this.#world;
     try {
@@ -368,19 +371,19 @@ export class DurableState {
       isFromScratch === true &&
       matchForRestore(this.#definition, deepCopy(stateWrittenAfterRollback) as Partial<StateEntry>).state !== undefined;
     const resumedState = isMigrated ? stateWrittenAfterRollback : retainedState;
-    const stored = isMigrated ? retainedState : stateWrittenAfterRollback;
+    const unusedState = isMigrated ? retainedState : stateWrittenAfterRollback;
     const isOriginal = isFromScratch === true && !isMigrated;
     const newestState = {
       why: 'an earlier version ran',
       atMs: clock.now(),
-      stored,
+      stored: unusedState,
       isRecoverable: isOriginal,
       isOriginal,
     };
     if (!isMigrated) log.warn('state_resumed', { version: this.#options.version, key: `${this.#key}.rejected` });
     store.putAll({
       [this.#key]: resumedState,
-      ...(stored !== null && setAsideEntries(this.#key, readSetAside(store, this.#key), newestState)),
+      ...(unusedState !== null && setAsideEntries(this.#key, readSetAside(store, this.#key), newestState)),
     });
     store.delete(key);
     return resumedState as Partial<StateEntry>;

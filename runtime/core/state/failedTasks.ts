@@ -25,6 +25,7 @@ type RerunListener = (task: AnyActorRef) => void;
 export type Repair =
   /** Starts the failed tasks again, and returns false if none could be started. */
   | { readonly rerun: (onRerun: RerunListener) => boolean }
+  /** Delivers the event to `target`. If it is the result of a task, `completedTask` is marked as done first. */
   | { readonly target: AnyActorRef; readonly event: AnyEventObject; readonly completedTask?: AnyActorRef | undefined };
 
 export interface RepairOptions {
@@ -46,7 +47,7 @@ export const applyRepair = (repair: Repair, onRerun: RerunListener): boolean => 
 /** Splits the event type of a child's result into `done` or `error`, and the child's id. */
 const resultPattern = /^xstate\.(done|error)\.actor\.(.+)$/s;
 
-/** Returns undefined if the machine is no longer waiting for this event. */
+/** Plans what a resent dead letter does. Returns undefined if the machine is no longer waiting for this event. */
 export const planRepair = (event: AnyEventObject, options: RepairOptions): Repair | undefined => {
   const { root, state } = options;
   const captured = state.capture(undefined);

@@ -122,7 +122,8 @@ export class MachineState {
   }
 
   /**
-   * Records that a child must not run again by itself. With `report`, its parent is notified after the restart.
+   * Records that a child must not run again by itself. With `report`, its parent is notified after the restart,
+   * and with `drop` it is not.
    * @param letter the event type of its dead letter
    */
   markFailed(

@@ -151,6 +151,7 @@ export class Restoration {
       for (const grandchild of childrenOf(stored)) this.#createChild(grandchild, child);
   }
 
+  /** Replaces the stored refs in a value with the restored actors. `owner` is the path of the value's machine. */
   #resolveRefs<T>(value: T, owner: ActorPath): T {
     return restoreRefs(value, ({ id, path = [...owner, id], isStopped }: StoredRef) => {
       const actor = isStopped === true ? undefined : this.#actorsByPath.get(pathKey(path));
@@ -233,6 +234,7 @@ export class Restoration {
     }
   }
 
+  /** Whether `restore.idempotent` lists this child, or an ancestor that was invoked and not spawned. */
   #isIdempotent(child: RestoredChild): boolean {
     const { idempotent } = this.#stateToRestore;
     if (idempotent === true) return true;
@@ -268,6 +270,7 @@ export class Restoration {
     });
   }
 
+  /** Starts interrupted work again. Work that cannot run again is stopped with an `InterruptedError`. */
   #restart(child: RestoredChild, host: RestorationHost): void {
     const { stored, actor, isPlaceholder } = child;
     if (!this.#isStillActive(child)) return;

@@ -111,8 +111,9 @@ export class StateSaver {
   }
 
   /**
-   * Amends the last good state after a crash, so that the next incarnation does not simply repeat what caused it. It returns
-   * undefined if there is nothing to amend.
+   * Amends the last good state after a crash, so that the restarted actor does not simply repeat what caused it. It
+   * returns undefined if there is nothing to amend.
+   * @param handling the event that the machine was handling
    */
   onCrashed(engine: Engine, error: unknown, handling: AnyEventObject | undefined): CrashRecoveryPlan | undefined {
     const { cause } = engine;
@@ -132,7 +133,7 @@ export class StateSaver {
     this.#save(engine, this.#lastGoodState);
   }
 
-  /** Returns the last good state. */
+  /** Returns the last good state in its stored form. It writes nothing. */
   persist(engine: Engine): PersistedState | undefined {
     return (
       this.#lastGoodState &&

@@ -122,6 +122,7 @@ export class StateWriter {
     });
   }
 
+  /** Serialises the children of one machine, which is the root if `parent` is undefined. */
   #serializeChildren(parent: CapturedChild | undefined): Record<'running' | 'finished', readonly PersistedChild[]> {
     const children = this.#captured.children.filter((child) => child.parent === parent);
     const activeChildren = children.filter(isActive).map((child) => ({
@@ -163,6 +164,7 @@ export class StateWriter {
     return { ...work, failure: isStorable ? failure : { ...failure, hasInput: false, input: undefined } };
   }
 
+  /** Returns a child's identity, with its snapshot and its own children if those are needed and can be stored. */
   #serializeRunningChild(child: CapturedChild): PersistedChild {
     const { actor, path } = child;
     const record = this.#options.records?.get(actor);
@@ -244,6 +246,7 @@ export class StateWriter {
     return this.#options.hasRefs ? serializeRefs(value, (ref) => this.#serializeRef(ref)) : value;
   }
 
+  /** Returns the stored form of a ref, or undefined if a restore could not recreate its actor. */
   #serializeRef(ref: AnyActorRef): StoredRef | undefined {
     if (ref === this.#root) return toStoredRef(ref, { path: [] });
     if (ref.system !== this.#root.system) return undefined;

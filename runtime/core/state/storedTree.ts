@@ -28,6 +28,7 @@ export const machineSnapshotOf = ({ snapshot }: PersistedChild): ChildMachineSna
 export const historyOf = ({ historyValue = {} }: ChildMachineSnapshot): PersistedState['history'] =>
   Object.fromEntries(Object.entries(historyValue).map(([id, nodes]) => [id, nodes.map((node) => node.id)]));
 
+/** Converts a list of children to the map in which a child machine's snapshot holds them. `childrenOf` inverts it. */
 export const nestChildren = (children: readonly PersistedChild[]): ChildMachineSnapshot['children'] =>
   Object.fromEntries(children.map(({ id, source, ...rest }) => [id, { src: source, ...rest }]));
 

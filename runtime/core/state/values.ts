@@ -127,6 +127,7 @@ class Encoder {
     return Buffer.isBuffer(bytes) ? wrapWithExactType('Buffer', copy) : copy;
   }
 
+  /** Encodes everything except strings, booleans, ordinary numbers, null, arrays and ordinary plain objects. */
   #encodeSpecial(value: unknown, depth: number): unknown {
     this.bytesMax += tagBytesMax;
     if (value === undefined) return encodedUndefined;
@@ -186,6 +187,7 @@ class Encoder {
     }
   }
 
+  /** Wraps a plain object that `needsEscaping`. Fields whose names CBOR would change go into the list `entries`. */
   #encodeTaggedObject(object: Fields, depth: number): Fields {
     this.bytesMax = Number.POSITIVE_INFINITY;
     const names = Object.keys(object);
