@@ -69,6 +69,7 @@ class Guest {
     this.#processes = new GuestSubprocesses(port, this.#guestWorld.world.clock);
     // Every uncaught error here comes from this actor.
     installCrashHandlers((error) => this.#crash(error));
+    // If the actor's code calls `process.exit()`, tell the host whether an event was being handled.
     process.once('exit', () => {
       if (!this.#hasExited) port.send({ type: 'leaves', began: this.#isHandlingEvent });
     });
@@ -135,6 +136,7 @@ class Guest {
     };
   }
 
+  /** Sends an event to another actor, through the singleton's outbox if that takes it. */
   #send(callId: number, id: string, event: AnyEventObject): void {
     if (this.#outbox?.accepts(id, event)) this.#outbox.add(callId, id, event, this.#instance?.isDispatching === true);
     else this.#port.send({ type: 'send', call: callId, id, event });
@@ -290,6 +292,7 @@ class Guest {
     });
   }
 
+  /** Sends the last metrics, calls `report`, ends the actor's subprocesses and then terminates the guest. */
   #exit(report: () => void): void {
     if (this.#hasExited) return;
     this.#hasExited = true;

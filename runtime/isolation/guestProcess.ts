@@ -35,7 +35,7 @@ const writeAll = (bytes: Uint8Array): void => {
 
 /**
  * Terminates this process after the actor's `exit` handlers. `process.exit()` alone would wait for the watchdog thread,
- * which is slow while that thread is still starting, and would delay the next incarnation.
+ * which is slow while that thread is still starting, and would delay the actor's restart.
  */
 const terminate = (): void => {
   process.once('exit', () => void process.kill(process.pid, 'SIGKILL'));

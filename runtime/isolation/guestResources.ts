@@ -39,7 +39,7 @@ export class InFlightEvents {
 
   /**
    * Removes all events and splits them into two lists. Events that the guest may have started to handle must not be
-   * redelivered. The others go to the next incarnation.
+   * redelivered. The others go to the restarted actor.
    */
   takeAll(isolation: 'thread' | 'process'): {
     readonly lostEvents: AnyEventObject[];
@@ -56,6 +56,7 @@ export class InFlightEvents {
     };
   }
 
+  /** Returns how many of the oldest events the guest may have started to handle. */
   #countStarted(isolation: 'thread' | 'process', pendingCount: number): number {
     if (this.#wasHandlingAtExit !== undefined) return this.#wasHandlingAtExit ? 1 : 0;
     // A thread acknowledges each event immediately, but a killed process may have lost its last acknowledgements.

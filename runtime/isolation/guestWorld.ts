@@ -94,6 +94,7 @@ export const callHost = (port: GuestPort, call: SyncCall): unknown => {
   }
 };
 
+/** Returns a copy of an object's data, with methods that call the host's object `port` and block until it replies. */
 const blockingProxy = (guestPort: GuestPort, port: SyncCall['port'], { data, methods }: RemoteObject): object => {
   const call =
     (method: string) =>
@@ -219,8 +220,7 @@ class GuestFacts {
 
 /**
  * Batches metric updates and sends them to the host's registry when the current work is done. Metrics cannot be read in
- * the guest, because a local registry would slow down every start. Unsent updates are lost if the incarnation is
- * killed.
+ * the guest, because a local registry would slow down every start. Unsent updates are lost if the guest is killed.
  */
 class GuestMetrics implements Metrics {
   readonly #clock: Clock;

@@ -102,6 +102,7 @@ export class HostWorld {
     const { method, args, number: callId } = call;
     const target = (this.#world[type] ?? {}) as unknown as Methods;
     try {
+      // `end` cancels an earlier call or subscription, and `answered` is the guest's reply to an incoming request.
       if (method === 'end') this.#cancel(Number(args[0]));
       else if (method === 'answered') this.#requests.settle(Number(args[0]), args[1] as CallResult);
       else if (callId === undefined) target[method]?.(...args);

@@ -207,7 +207,7 @@ export class IsolatedChild implements ChildHandle {
   #observer: Observer | undefined;
   #state = 'starting';
   #phase: GuestPhase = 'running';
-  /** The first exit reason reported by either the guest or the host. */
+  /** The first exit reason reported by the guest or the host. `ignored` means that the actor declined to start. */
   #exitReason: ExitReason | 'ignored' | undefined;
   /** The timeout of the current phase. */
   readonly #phaseTimer: Timeout;
@@ -388,6 +388,7 @@ export class IsolatedChild implements ChildHandle {
     }
   }
 
+  /** Handles the guest's acknowledgement of the oldest event in flight. */
   #onHandled(outcome: EventOutcome = true): void {
     this.#isApplied = false;
     this.#inFlightEvents.acknowledgeOldest();
@@ -409,6 +410,7 @@ export class IsolatedChild implements ChildHandle {
         this.#inFlightEvents.recordExit(message.began);
         this.#onExitReported(message.reason);
         break;
+      // The actor's code has called `process.exit()`. `began` says whether it was handling an event.
       case 'leaves':
         this.#inFlightEvents.recordExit(message.began);
         hooks.ending?.();
@@ -427,6 +429,7 @@ export class IsolatedChild implements ChildHandle {
         this.#onStateChanged(message.state);
         if (message.step !== undefined) hooks.recorded?.(message.step);
         break;
+      // This is the last good state, from which a restart may resume.
       case 'kept':
         hooks.kept?.(message.state);
         break;
@@ -439,6 +442,7 @@ export class IsolatedChild implements ChildHandle {
       case 'send':
         this.#forward(message);
         break;
+      // The guest's watchdog has started, which concerns only the link.
       case 'watched':
         break;
       default:
@@ -512,6 +516,7 @@ export class IsolatedChild implements ChildHandle {
     this.#terminate({ type: 'hung', at: activity });
   }
 
+  /** Kills the guest with this exit reason, unless that is already under way. */
   #terminate(reason: ExitReason): void {
     if (this.#isExiting && this.#phase !== 'exiting') return;
     this.#beginExit(reason);
@@ -582,6 +587,7 @@ export class IsolatedChild implements ChildHandle {
     return toDispatchResult(lostEvents.length === 0 || 'stopped');
   }
 
+  /** Hands back the events that the guest never began. Those that it may have begun become dead letters. */
   #requeueUnhandledEvents(hasCrashed: boolean): void {
     const { hooks, isolation } = this.#options;
     const { lostEvents, unstartedEvents } = this.#inFlightEvents.takeAll(isolation);

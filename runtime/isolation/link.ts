@@ -222,6 +222,7 @@ export class ProcessLink implements GuestLink {
     const child = this.#child;
     const { clock, hungAfterMs } = this.#options;
     child.on('message', (message: MessageToHost) => {
+      // `watched` says that the guest's own watchdog is now running.
       if (message.type === 'watched') this.#startupTimer.cancel();
       this.#hooks.message(prepareReceivedMessage(message));
     });

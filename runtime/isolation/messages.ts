@@ -1,7 +1,7 @@
 /**
  * The protocol between host and guest. The host runs the supervisor, and the guest is the thread or process that runs
- * one incarnation of an actor. Each incarnation has its own connection, so its late messages cannot reach the next one.
- * All messages are plain data that structured clone can copy.
+ * one incarnation (one run) of an actor. Each incarnation has its own connection, so its late messages cannot reach the
+ * next one. All messages are plain data that structured clone can copy.
  */
 
 import { serialize } from 'node:v8';
@@ -134,9 +134,11 @@ export type MessageToHost =
       readonly event: AnyEventObject;
       readonly reason: string;
     }
+  /** The machine's state as text, with the entry for the host's flight recorder. */
   | { readonly type: 'state'; readonly state: string; readonly step?: RecordedStep }
   /** The state after a successful dispatch, from which the next incarnation may resume. */
   | { readonly type: 'kept'; readonly state: PersistedState }
+  /** A dispatch or an emitted event, for the host's observer. `taken` lists the transitions that were taken. */
   | {
       readonly type: 'observed';
       readonly event: AnyEventObject;

@@ -222,7 +222,7 @@ export class Child implements MailboxHost, DirectoryEntry {
     if (this.finalView !== undefined) this.completionPolicy = 'reset';
   }
 
-  /** Returns whether this start reruns a finished durable actor. A `reset` applies to one start only. */
+  /** Returns the policy by which this start reruns a finished durable actor or not. A `reset` applies only once. */
   #takeCompletionPolicy(): CompletionPolicy {
     const { completionPolicy } = this;
     this.finalView = undefined;
@@ -292,6 +292,7 @@ export class Child implements MailboxHost, DirectoryEntry {
     this.current?.end('kill');
   }
 
+  /** Notes that an inline actor did not stop by itself, because its timers or sockets may keep the process alive. */
   #markUnresponsive(): void {
     if ((this.current?.unit?.machine ?? this.current?.unit) instanceof Instance)
       this.directory.unresponsive.add(this.id);
@@ -365,6 +366,7 @@ export class Child implements MailboxHost, DirectoryEntry {
     return this.#world.tracing;
   }
 
+  /** The name of the child's definition. */
   get actor(): string {
     return this.baseDefinition.definition.name;
   }
@@ -431,12 +433,14 @@ export class Incarnation implements ChildHooks, AttributionTarget {
     if (this.#isCurrent) this.child.record(state, event, view);
   }
 
+  /** Called for a state change in another thread or process, which arrives ready for the flight recorder. */
   recorded(step: RecordedStep): void {
     const { child } = this;
     const { details: _, ...summary } = step;
     if (this.#isCurrent) child.recorder.add(child.dynamicOptions === undefined ? step : summary);
   }
 
+  /** Called if the child declines to start, like `ignore` in OTP. */
   ignored(): void {
     const { child, number } = this;
     if (!this.#isCurrent) return;
@@ -499,22 +503,27 @@ export class Incarnation implements ChildHooks, AttributionTarget {
     this.child.undelivered(event, reason, this.number);
   }
 
+  /** Called when the current event has taken effect, so that a later crash does not make it a dead letter. */
   applied(): void {
     if (this.#isCurrent) this.child.mailbox.markApplied();
   }
 
+  /** Called when another thread or process has handled an event, and so has capacity for the next one. */
   handled(): void {
     if (this.#isCurrent && this.child.mailbox.depth > 0) this.child.mailbox.resume();
   }
 
+  /** Called when a singleton has stored an event's effect, or the event has become a dead letter. */
   settled(event: AnyEventObject, isCommitted: boolean): void {
     this.child.settle(event, isCommitted);
   }
 
+  /** Called when the child is exiting. Further events wait in the mailbox for the next incarnation. */
   ending(): void {
     if (this.#isCurrent) this.child.mailbox.detach();
   }
 
+  /** Takes back the events that the child received but never began to handle. */
   returned(events: readonly AnyEventObject[]): void {
     if (this.#isCurrent) this.child.mailbox.requeue(events);
     else
@@ -524,6 +533,7 @@ export class Incarnation implements ChildHooks, AttributionTarget {
       }
   }
 
+  /** Receives the state after a successful dispatch, from which the next incarnation may resume. */
   kept(state: PersistedState): void {
     if (this.#isCurrent && this.child.mayResume) this.child.lastState = state;
   }

@@ -9,7 +9,8 @@
  *
  * In a child's state, `wanted` means that it should be running, and `recycle` that it must stop and start again. A
  * child's group is the set of siblings that the strategy restarts with it. A remedy is the reaction that a failure rule
- * selects.
+ * selects. An incarnation is the number of one run of a child. The restarts of a bulkhead child do not count against
+ * its supervisor's restart intensity.
  */
 
 import type { Isolation } from '../core/child/child.ts';
@@ -192,6 +193,7 @@ const shouldRestart = (exitedChild: ExitedChild): boolean => {
   );
 };
 
+/** Leaves an exited child down. If it is significant, this may shut the supervisor down too. */
 const handlePermanentExit = (state: SupervisorState, exitedChild: ExitedChild): Actions => {
   const removalActions = markDown(state, { ...exitedChild.afterExit, wanted: false, ifStartFails: 'restart' });
   if (!triggersAutoShutdown(state, exitedChild.beforeExit))
@@ -214,6 +216,7 @@ const triggersAutoShutdown = (
   return autoShutdown === 'any' || ![...children].some(isStillActive);
 };
 
+/** Makes the supervisor stop its other children and exit, so that its own supervisor handles the failure. */
 const escalate = (state: SupervisorState, exitedChild: ExitedChild, exitReason: ExitReason): Actions => {
   state.children.put(exitedChild.afterExit);
   beginStop(state, exitReason);

@@ -52,7 +52,7 @@ export interface DestinationChild {
   readonly baseDefinition: ChildDefinition;
   readonly hasKeys: boolean;
   readonly mailbox: Mailbox;
-  /** The running incarnation and its handle, if any. */
+  /** The child's current run, if any. `unit` is its handle. */
   readonly current: { readonly unit: ChildHandle | undefined } | undefined;
   readonly lastExit: ExitReason | undefined;
   readonly finalView: MachineView | undefined;

@@ -93,7 +93,7 @@ export type StartFailurePolicy = 'give up' | 'discard' | 'stay down' | 'restart'
 export interface ChildState {
   readonly rules: ChildRules;
   readonly status: ChildStatus;
-  /** The number of starts so far. An exit that refers to an older incarnation is ignored. */
+  /** The number of starts so far, which identifies the current run. An exit that refers to an older run is ignored. */
   readonly incarnation: number;
   readonly restarts: number;
   /** Whether the child should run. It is false after a permanent exit or a stop command. */
@@ -186,6 +186,7 @@ export type SupervisorAction =
       readonly type: 'report';
       readonly id: string;
       readonly reason: ExitReason;
+      /** What the supervisor has decided. `give up` escalates, and `end group` is an automatic shutdown. */
       readonly next: 'restart' | 'stay down' | 'give up' | 'discard' | 'end group';
     }
   /** The child was removed from the state. */

@@ -105,7 +105,7 @@ export const withoutBackoff = (child: ChildState): ChildState =>
 
 type ChildPredicate = (child: ChildState) => boolean;
 
-/** Whether the child has an incarnation, which is starting, up or stopping. */
+/** Whether the child is starting, up or stopping. */
 export const isRunning: ChildPredicate = ({ status }) =>
   status === 'up' || status === 'starting' || status === 'stopping';
 

@@ -74,6 +74,7 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
     this.#definition = definition;
     this.state = initialState(supervisorRulesOf(definition));
     this.#observer = world.observerOf(id);
+    // With `keep`, a durable actor that has reached its final state stays finished, unless it is a permanent child.
     for (const child of definition.children) this.#register(child).completionPolicy = 'keep';
   }
 
@@ -347,6 +348,7 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
     else log.info('unit_exited', fields);
   }
 
+  /** Records a failure that the tree would otherwise stop showing, because the child or its supervisor is removed. */
   #recordDetachedCrash(name: string, reason: ExitReason): void {
     const child = this.#children.get(name);
     const hasEscalated = reason.type === 'shutdown' && reason.gaveUp !== undefined;
