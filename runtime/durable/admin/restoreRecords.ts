@@ -9,7 +9,7 @@
  * and tells a repeated run what the first one had found.
  *
  * Here, `actor` is the name of an actor definition. An item of the kind `record` is a keyed actor's state, `past` is a
- * history segment, and `letter` is a dead letter. A `Summary` is an inventory of a backup's or a target's items.
+ * history segment, and `letter` is a dead letter. An `Inventory` lists what a backup or a target contains.
  */
 import { ownValue } from '../../../protocol/ownValue.ts';
 import type { StoredItem } from '../../../storage/actorStorage.ts';
@@ -19,7 +19,7 @@ import { isActorState } from './backup.ts';
 import { DatabaseTarget } from './restore/databaseTarget.ts';
 import { Comparison, formatKeys } from './restore/plan.ts';
 import { ServerTarget } from './restore/serverTarget.ts';
-import { hashOf, Summary } from './restore/summary.ts';
+import { hashOf, Inventory } from './restore/inventory.ts';
 import type { RestoreSettings, RestoreTarget } from './restore/target.ts';
 import { RestoreWriter } from './restore/writer.ts';
 import { isServerUrl } from './stores.ts';
@@ -29,7 +29,7 @@ export const restoreItems = async (
   items: () => AsyncIterable<StoredItem>,
   settings: RestoreSettings,
 ): Promise<number> => {
-  const backup = await Summary.of(items());
+  const backup = await Inventory.of(items());
   const target = isServerUrl(settings.location)
     ? await ServerTarget.open(settings, backup)
     : new DatabaseTarget(settings, backup);
@@ -42,11 +42,11 @@ export const restoreItems = async (
 };
 
 class Restore {
-  readonly #backup: Summary;
+  readonly #backup: Inventory;
   readonly #target: RestoreTarget;
   readonly #settings: RestoreSettings;
 
-  constructor(backup: Summary, target: RestoreTarget, settings: RestoreSettings) {
+  constructor(backup: Inventory, target: RestoreTarget, settings: RestoreSettings) {
     this.#backup = backup;
     this.#target = target;
     this.#settings = settings;

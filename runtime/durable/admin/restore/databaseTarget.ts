@@ -2,8 +2,8 @@
  * The SQLite side of restoring a backup of actors. The restore itself (restoreRecords.ts) calls these methods, which
  * also exist for a NATS server. A database holds one service, so namespaces are stripped from definition names.
  *
- * A `Summary` is an inventory of what a backup or a database contains. A *marker* is a stored note that a restore is
- * unfinished, which keeps applications from starting.
+ * An `Inventory` lists what a backup or a database contains. A *marker* is a stored note that a restore is unfinished,
+ * which keeps applications from starting.
  */
 import { compareBytes } from '../../../../protocol/bytes.ts';
 import type { ActorStorage, StoredItem } from '../../../../storage/actorStorage.ts';
@@ -24,7 +24,7 @@ import { openApplicationStore } from '../../../../storage/sqlite/store.ts';
 import type { Store } from '../../../../storage/store.ts';
 import { toActorRecord } from '../../singleton/compat.ts';
 import { prepareSingletonRestore } from '../restoredInbox.ts';
-import { Summary } from './summary.ts';
+import { Inventory } from './inventory.ts';
 import {
   ignore,
   noopStorageObserver,
@@ -34,7 +34,7 @@ import {
 } from './target.ts';
 
 /** @throws UnsuitableTargetError if two parts of the backup would get the same keys */
-const checkForCollisions = (path: string, backup: Summary): void => {
+const checkForCollisions = (path: string, backup: Inventory): void => {
   const qualifiedNames = new Map<string, string>();
   /** The entries that singletons have written outside their own keys, which all end up in the same store. */
   const sharedEntries = new Map<string, { readonly writer: string; readonly entry: Uint8Array }>();
@@ -68,11 +68,11 @@ export class DatabaseTarget implements RestoreTarget {
   /** Returns the name under which the database stores a definition of the backup. */
   readonly nameOf = withoutNamespace;
   readonly #settings: RestoreSettings;
-  readonly #backup: Summary;
+  readonly #backup: Inventory;
   readonly #store: Store;
 
   /** @throws UnsuitableTargetError before the file is created, or StoreError if another process is using it */
-  constructor(settings: RestoreSettings, backup: Summary) {
+  constructor(settings: RestoreSettings, backup: Inventory) {
     checkForCollisions(settings.location, backup);
     this.#settings = settings;
     this.#backup = backup;
@@ -103,13 +103,13 @@ export class DatabaseTarget implements RestoreTarget {
   }
 
   /** Lists what the database already contains. */
-  survey(): Promise<Summary> {
+  survey(): Promise<Inventory> {
     const store = this.#store;
     async function* items(): AsyncGenerator<StoredItem> {
       yield* readLocalItems(store);
       yield* readApplicationEntries(store);
     }
-    return Summary.of(items());
+    return Inventory.of(items());
   }
 
   /** Whether an item was in a lost part of the storage, which a database never has. */

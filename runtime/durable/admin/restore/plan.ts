@@ -1,14 +1,14 @@
 /**
  * Compares a backup with the target of a restore, and refuses what the operator has not asked for.
  *
- * A `Summary` is an inventory of either side, by definition name (`actor`). Its `records` map each escaped key
+ * An `Inventory` lists what either side contains, by definition name (`actor`). Its `records` map each escaped key
  * (`token`) to true for an actor, and to false for what is left of a deleted one.
  */
 import { compareBytes } from '../../../../protocol/bytes.ts';
 import { IsochronError } from '../../../../protocol/errors.ts';
 import { unknownProcessName } from '../../../../storage/embedded/singletonStore.ts';
 import { keyOf } from '../../record.ts';
-import { DefinitionSummary, type Summary } from './summary.ts';
+import { DefinitionInventory, type Inventory } from './inventory.ts';
 import type { RestoreTarget } from './target.ts';
 
 const keysShownMax = 20;
@@ -37,17 +37,17 @@ class ExtraActorsError extends IsochronError {
 }
 
 /** A singleton from a server has no process name, and matches the record of any process. */
-const isSameSingleton = (processName: string, others: DefinitionSummary['singletons']): boolean =>
+const isSameSingleton = (processName: string, others: DefinitionInventory['singletons']): boolean =>
   others.has(processName) || others.has(unknownProcessName) || (processName === unknownProcessName && others.size > 0);
 
 export class Comparison {
   /** What the target had before this run. */
-  readonly stored: Summary;
-  readonly #backup: Summary;
+  readonly stored: Inventory;
+  readonly #backup: Inventory;
   /** The backup's definitions, by their names in the target. */
-  readonly #definitions = new Map<string, DefinitionSummary>();
+  readonly #definitions = new Map<string, DefinitionInventory>();
 
-  constructor(backup: Summary, stored: Summary, target: Pick<RestoreTarget, 'nameOf'>) {
+  constructor(backup: Inventory, stored: Inventory, target: Pick<RestoreTarget, 'nameOf'>) {
     this.stored = stored;
     this.#backup = backup;
     for (const [actor, definition] of backup.definitions)
@@ -56,8 +56,8 @@ export class Comparison {
   }
 
   /** Returns what the backup has of a definition in the target. */
-  backupOf(actor: string): DefinitionSummary {
-    return this.#definitions.get(actor) ?? new DefinitionSummary();
+  backupOf(actor: string): DefinitionInventory {
+    return this.#definitions.get(actor) ?? new DefinitionInventory();
   }
 
   /** @throws if the target has any of the backup's actors, or another value for one of its entries */

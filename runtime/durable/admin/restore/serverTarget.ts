@@ -3,8 +3,8 @@
  *
  * Here, `actor` is the name of an actor definition, including its namespace, and a *token* is one actor's escaped key.
  * A *loss* is a stream or subject (its *source*) whose acknowledged writes the server no longer has.
- * A `Summary` is an inventory of what a backup or a server contains. A *marker* is a stored note that a restore is
- * unfinished, which keeps applications from starting.
+ * An `Inventory` lists what a backup or a server contains. A *marker* is a stored note that a restore is unfinished,
+ * which keeps applications from starting.
  */
 import type { ActorStorage, SingletonItem, StoredItem } from '../../../../storage/actorStorage.ts';
 import { type Broker, BrokerError, undefinedIfMissing } from '../../../../storage/broker.ts';
@@ -26,7 +26,7 @@ import { isRemnant } from '../../record.ts';
 import { singletonBytesMax, toSingletonRecord } from '../../singleton/compat.ts';
 import { prepareSingletonRestore, type SingletonRestoreData } from '../restoredInbox.ts';
 import { clusterOf, openServer } from '../stores.ts';
-import { Summary } from './summary.ts';
+import { Inventory } from './inventory.ts';
 import {
   ActorsRunningError,
   ignore,
@@ -61,12 +61,12 @@ export class ServerTarget implements RestoreTarget {
   readonly close: () => void;
   readonly #broker: Broker;
   readonly #settings: RestoreSettings;
-  readonly #backup: Summary;
+  readonly #backup: Inventory;
   readonly #cluster: string;
   readonly #markers: RestoreMarkers;
   readonly #addresses = new Map<string, layout.ActorAddress & { readonly usesCommitLog: boolean }>();
 
-  private constructor(broker: Broker, close: () => void, settings: RestoreSettings, backup: Summary) {
+  private constructor(broker: Broker, close: () => void, settings: RestoreSettings, backup: Inventory) {
     this.close = close;
     this.#broker = broker;
     this.#settings = settings;
@@ -75,7 +75,7 @@ export class ServerTarget implements RestoreTarget {
     this.#markers = new RestoreMarkers(broker, this.#cluster);
   }
 
-  static async open(settings: RestoreSettings, backup: Summary): Promise<ServerTarget> {
+  static async open(settings: RestoreSettings, backup: Inventory): Promise<ServerTarget> {
     const { broker, close } = settings.broker
       ? { broker: settings.broker, close: ignore }
       : await openServer(settings.location, settings.login, 'restore', settings.clock);
@@ -198,10 +198,10 @@ export class ServerTarget implements RestoreTarget {
   }
 
   /** Lists what the server already has of the backup's definitions or, with `replaces`, of its namespaces. */
-  survey(): Promise<Summary> {
+  survey(): Promise<Inventory> {
     const { replaces, clock } = this.#settings;
     const includes = replaces ? this.#isInScope : (actor: string) => this.#backup.definitions.has(actor);
-    return Summary.of(readSharedItems(this.#broker, this.#cluster, clock, { spool: retainOnlyRemnants, includes }));
+    return Inventory.of(readSharedItems(this.#broker, this.#cluster, clock, { spool: retainOnlyRemnants, includes }));
   }
 
   /** Whether a backup item was in one of the lost `sources`, and is therefore a candidate for repair. */

@@ -8,7 +8,7 @@ import type { Clock } from '../../../../timing/clock.ts';
 import { pollUntil } from '../../../../timing/waiting.ts';
 import type { Random } from '../../../world/world.ts';
 import type { ServerOptions } from '../stores.ts';
-import type { Summary } from './summary.ts';
+import type { Inventory } from './inventory.ts';
 
 export interface RestoreSettings {
   /** The server URL, or the path of a database. */
@@ -40,7 +40,7 @@ export interface RestoreTarget {
   /** Makes the streams that have lost data writable again, and sets the shard counts. */
   prepare(marker: RestoreMarker): Promise<void>;
   /** Reads what the target has in the backup's namespaces. */
-  survey(): Promise<Summary>;
+  survey(): Promise<Inventory>;
   /** Whether an item was in a stream or subject that lost data (`sources`), and was not rewritten or deleted since. */
   wasLost(item: StoredItem, sources: readonly string[]): Promise<boolean>;
   openStorage(actor: string): ActorStorage | Promise<ActorStorage>;

@@ -19,7 +19,7 @@ import { canHavePages, pageToken } from '../../../../storage/tokens.ts';
 import { mayReferToPages, pageSlots } from '../../activation/requests/storedRequests.ts';
 import { tryDecodeRecord } from '../../record.ts';
 import type { Comparison } from './plan.ts';
-import { hashOf } from './summary.ts';
+import { hashOf } from './inventory.ts';
 import { ignore, type RestoreSettings, type RestoreTarget, waitForOwnership } from './target.ts';
 
 const batchSize = 500;

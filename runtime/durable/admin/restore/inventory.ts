@@ -8,7 +8,7 @@ import { namespaceOf } from '../../../../storage/distributed/layout.ts';
 import { isActorState } from '../backup.ts';
 
 /** The items of one actor definition. Those of keyed actors are indexed by token, which is the actor's escaped key. */
-export class DefinitionSummary {
+export class DefinitionInventory {
   /** Whether each record holds an actor, as opposed to the remnant of a deleted one. */
   readonly records = new Map<string, boolean>();
   /** The singleton's entries, by the name of its process. */
@@ -24,31 +24,31 @@ export class DefinitionSummary {
 
 export const hashOf = (data: Uint8Array): string => toHex(sha256(data));
 
-export class Summary {
-  readonly definitions = new Map<string, DefinitionSummary>();
+export class Inventory {
+  readonly definitions = new Map<string, DefinitionInventory>();
   /** The encoded entries of `world.store`. Undefined unless the items are from a database and list them all. */
   entries: Map<string, Uint8Array> | undefined;
   /** A hash of all items, by which a repeated restore recognises the same backup. */
   id = '';
 
-  static async of(items: AsyncIterable<StoredItem>): Promise<Summary> {
-    const summary = new Summary();
+  static async of(items: AsyncIterable<StoredItem>): Promise<Inventory> {
+    const inventory = new Inventory();
     let hash: Uint8Array = new Uint8Array();
     for await (const item of items) {
       hash = sha256(hash, utf8(`${item.kind} ${item.actor} ${item.name} `), item.data);
-      summary.#add(item);
+      inventory.#add(item);
     }
-    summary.id = toHex(hash);
-    return summary;
+    inventory.id = toHex(hash);
+    return inventory;
   }
 
   get namespaces(): readonly string[] {
     return [...new Set([...this.definitions.keys()].map(namespaceOf))];
   }
 
-  /** Returns an empty summary for an unknown definition. */
-  get(actor: string): DefinitionSummary {
-    return this.definitions.get(actor) ?? new DefinitionSummary();
+  /** Returns an empty inventory for an unknown definition. */
+  get(actor: string): DefinitionInventory {
+    return this.definitions.get(actor) ?? new DefinitionInventory();
   }
 
   #add(item: StoredItem): void {
