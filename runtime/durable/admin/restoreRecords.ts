@@ -17,9 +17,9 @@ import { type RestoreMarker, RestoreUnfinishedError } from '../../../storage/res
 import { keyOf } from '../record.ts';
 import { isActorState } from './backup.ts';
 import { DatabaseTarget } from './restore/databaseTarget.ts';
+import { hashOf, Inventory } from './restore/inventory.ts';
 import { Comparison, formatKeys } from './restore/plan.ts';
 import { ServerTarget } from './restore/serverTarget.ts';
-import { hashOf, Inventory } from './restore/inventory.ts';
 import type { RestoreSettings, RestoreTarget } from './restore/target.ts';
 import { RestoreWriter } from './restore/writer.ts';
 import { isServerUrl } from './stores.ts';

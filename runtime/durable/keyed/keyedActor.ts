@@ -161,8 +161,7 @@ export class KeyedActor implements DrainableActor {
           handlers: events.map(({ type }) => handlersSignatureOf(this.#host.definition.machine, type)),
         };
       if (wantsResults !== true) return { outcomes };
-      if (machine === undefined)
-        return { outcomes, results: outcomes.map(() => ({ reply: encodeError(error) })) };
+      if (machine === undefined) return { outcomes, results: outcomes.map(() => ({ reply: encodeError(error) })) };
       if (fingerprint !== undefined && machine.record.isRequestIdReused(sender, fingerprint))
         return { outcomes, isReused: true };
       return { outcomes, results: this.#resultsOf(machine, batch, outcomes) };

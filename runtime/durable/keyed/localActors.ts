@@ -321,7 +321,8 @@ export class LocalActors implements PlacementListener {
     this.#runningWakeCount++;
     for (let next = this.#wakeQueue.take(); next !== undefined; next = this.#wakeQueue.take()) {
       const { partition, token } = next;
-      if (partition.isHeld && !this.#rejectsNewTasks(partition)) await this.#activate(partition, token, keyOf(token))?.wake();
+      if (partition.isHeld && !this.#rejectsNewTasks(partition))
+        await this.#activate(partition, token, keyOf(token))?.wake();
       else this.#partitions.get(partition)?.dueTimes.set(token, partition.clock.now() + pausedRetryMs);
     }
     this.#runningWakeCount--;

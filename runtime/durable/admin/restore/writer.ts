@@ -18,8 +18,8 @@ import { inParallel } from '../../../../storage/distributed/readAll.ts';
 import { canHavePages, pageToken } from '../../../../storage/tokens.ts';
 import { mayReferToPages, pageSlots } from '../../activation/requests/storedRequests.ts';
 import { tryDecodeRecord } from '../../record.ts';
-import type { Comparison } from './plan.ts';
 import { hashOf } from './inventory.ts';
+import type { Comparison } from './plan.ts';
 import { ignore, type RestoreSettings, type RestoreTarget, waitForOwnership } from './target.ts';
 
 const batchSize = 500;

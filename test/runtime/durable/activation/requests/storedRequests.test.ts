@@ -198,7 +198,12 @@ test('a restore deletes the pages of the record that it replaces', { tags: 'slow
   await counts(range(1, 100));
   await process().stop();
   const backup = await settle(collect(withInlinePages(items())));
-  const settings = { location: 'nats://memory', broker: connect(), clock: clock.clockOf(), random: createSeededRandom(9) };
+  const settings = {
+    location: 'nats://memory',
+    broker: connect(),
+    clock: clock.clockOf(),
+    random: createSeededRandom(9),
+  };
   async function* readBackup(): AsyncGenerator<StoredItem> {
     yield* backup;
   }
