@@ -114,6 +114,10 @@ class SimulationRun {
     });
   }
 
+  /**
+   * Connects to the web UI, starts the machine and replays the given inputs.
+   * @param restart called with each `xstate.init` event from the web UI
+   */
   start(
     hub: Pick<ProgramHub, 'join'>,
     name: string,
@@ -124,6 +128,7 @@ class SimulationRun {
     const connection = hub.join(programInfo, (message) => {
       const { event, preview } = message;
       if (event.type === 'xstate.init' && preview === undefined) return restart(event);
+      // Every event is previewed first. `preview` is the id of a preview request, and `reply.found` is the result.
       const reply = this.#recorder.handleMessage({ ...message, preview: preview ?? 0 });
       if (preview !== undefined && reply !== undefined) return connection.resolvePreview(reply);
       // An event that would crash the machine is rejected, so that the simulation can continue.
@@ -146,6 +151,7 @@ class SimulationRun {
     this.#hubConnection?.disconnect();
   }
 
+  /** Records an input, and passes it to the machine at the input's time. */
   #apply(input: MachineInput): void {
     const { atMs, timerId, message } = input;
     this.#nowMs = atMs;

@@ -1,7 +1,11 @@
 /**
  * Holds what applications that use `isochron/inspect` report, within memory limits, and notifies listeners of changes.
- * A run is one execution of such an application (a program). An envelope is one inspection message, and a step is an
- * envelope with a snapshot. An application counts as connected while its inbox, an event stream, is open.
+ *
+ * A *run* is one execution of an application. The protocol calls it a program, so the type `Program` holds a run's id
+ * and its application's name. A run is *connected* while its event stream from this server is open.
+ *
+ * A run sends *reports*, which are batches of *envelopes*. An envelope says that an actor was created, received an
+ * event or has a new snapshot. An envelope with a snapshot is a *step* of that actor's history.
  */
 
 import type {
@@ -16,13 +20,13 @@ import type {
 } from '../../protocol/programs/reports.ts';
 import { PreviewError, UnitNotFoundError, UnitStateError } from '../../runtime/core/errors.ts';
 import { webUiSource } from '../../runtime/inspect/recorder.ts';
-import { runsMax, type StoredRun } from './runStore.ts';
+import { runsMax as runsPerApplicationMax, type StoredRun } from './runStore.ts';
 
 const actorsMax = 10_000;
 /** The limit on all retained data, in characters of JSON. */
 const retainedCharactersMax = 64_000_000;
-/** Limits on the finished runs that are retained, and on the finished actors within each run. */
-const endedRunsMax = 100;
+/** Limits on the disconnected runs that are retained, and on the finished actors within each run. */
+const disconnectedRunsMax = 100;
 const finishedActorsMax = 20;
 /** Limits on the history of one actor, in steps and in characters of JSON. */
 const stepsMax = 2_000;
@@ -34,7 +38,7 @@ interface Run {
   readonly definitions: Map<string, unknown>;
   /** The ids of the finished actors, oldest first. */
   readonly finishedActorIds: Set<string>;
-  /** Sends a message to the application. It is undefined once the application has disconnected. */
+  /** Sends a message to the application. It is undefined unless the run is connected. */
   deliver: ((message: ProgramMessage) => void) | undefined;
   /** The sequence number of the last report. */
   lastReportNumber: number;
@@ -49,7 +53,7 @@ interface Run {
 
 interface RegistryOptions {
   readonly clock: { now(): number };
-  /** Persists a finished run. */
+  /** Persists a run that has ended. */
   readonly persist?: (run: StoredRun) => void;
 }
 
@@ -57,6 +61,7 @@ interface ActorEntry {
   readonly run: Run;
   /** An `@xstate.actor` envelope with the current state. */
   readonly envelope: ProgramEnvelope;
+  /** The size of `envelope`, in characters of JSON. */
   readonly size: number;
 }
 
@@ -68,7 +73,7 @@ interface ActorHistory {
   /** The number of steps so far, including those that were evicted. */
   count: number;
   /** The sender of the last event. It is attached to the snapshot that follows that event. */
-  sender: string | undefined;
+  pendingSender: string | undefined;
 }
 
 export class ProgramRegistry {
@@ -79,9 +84,10 @@ export class ProgramRegistry {
   readonly #histories = new Map<string, ActorHistory>();
   /** Each listener maps to whether it also receives runs restored from disk. */
   readonly #listeners = new Map<(update: Partial<ProgramUpdate>) => void, boolean>();
-  /** Preview requests that are waiting for an application's reply. */
+  /** The preview requests that are waiting for a reply, by their id. The protocol calls that id `preview`. */
   readonly #previews = new Map<number, { readonly run: Run; resolve(result: PreviewReply['found']): void }>();
   #lastPreviewId = 0;
+  /** The size of all retained definitions, actors and steps, in characters of JSON. */
   #size = 0;
 
   constructor(options: RegistryOptions) {
@@ -105,16 +111,17 @@ export class ProgramRegistry {
     return () => void this.#listeners.delete(listener);
   }
 
-  /** Registers a connected application. Returns the function to call when it disconnects. */
+  /** Marks a run as connected. Returns the function to call when it disconnects, which ends the run. */
   join(program: Program, deliver: (message: ProgramMessage) => void): () => void {
     const run = this.#ensureRun(program);
     // A simulation restarts whenever its input changes, so its old runs are not worth keeping.
     if (program.runtime === simulatedRuntime)
-      for (const finishedRun of this.#finishedRuns())
-        if (finishedRun !== run && isSameApplication(finishedRun.program, program)) this.#evictRun(finishedRun);
+      for (const oldRun of this.#disconnectedRuns())
+        if (oldRun !== run && isSameApplication(oldRun.program, program)) this.#evictRun(oldRun);
     Object.assign(run, { deliver, endedAtMs: undefined, end: undefined, isCutOff: undefined, isRestored: false });
     this.#notify({ programs: [summarizeRun(run)] });
     return () => {
+      // The run has reconnected since, or the registry has been closed.
       if (run.deliver !== deliver) return;
       run.deliver = undefined;
       for (const [preview, pendingPreview] of this.#previews)
@@ -123,39 +130,47 @@ export class ProgramRegistry {
     };
   }
 
-  /** Applies a batch of envelopes from an application. `number` counts its reports, so a repeated one is ignored. */
+  /** Applies a run's report and passes it on to the listeners. A report with an old sequence `number` is ignored. */
   report({ program, definitions: reportedDefinitions, end, envelopes, number }: Report): void {
     const run = this.#ensureRun(program);
     if (number !== undefined && number <= run.lastReportNumber) return;
     run.lastReportNumber = number ?? 0;
     run.end = end;
-    const belongsToProgram = (id: string): boolean => id.startsWith(`${program.id}/`);
     const definitions = Object.fromEntries(
-      Object.entries(reportedDefinitions).filter(([key]) => belongsToProgram(key)),
+      Object.entries(reportedDefinitions).filter(([key]) => belongsTo(program, key)),
     );
     this.#addDefinitions(run, definitions);
+    const ownEnvelopes = envelopes.filter(({ actor }) => belongsTo(program, actor));
+    this.#notify({ definitions, envelopes: this.#applyEnvelopes(run, program.name, ownEnvelopes) });
+    this.#enforceLimits(run);
+    // End the run if the application is not connected. Its last report may arrive after the disconnect, and a
+    // short-lived application never opens its event stream at all.
+    if (run.deliver === undefined && (end ?? run.endedAtMs) !== undefined) this.#endRun(run);
+    else this.#evictOldRuns();
+  }
+
+  /** Updates the actors' histories and current states. Returns the envelopes, with each step's number and sender. */
+  #applyEnvelopes(run: Run, applicationName: string, envelopes: readonly ProgramEnvelope[]): ProgramEnvelope[] {
     const latestByActor = new Map<string, ProgramEnvelope>();
     const findActorName = (id: string): string | undefined =>
       (latestByActor.get(id) ?? this.#actors.get(id)?.envelope)?.name;
-    const programSteps: ProgramEnvelope[] = [];
-    for (const envelope of envelopes.filter(({ actor }) => belongsToProgram(actor))) {
+    const annotatedEnvelopes: ProgramEnvelope[] = [];
+    for (const envelope of envelopes) {
       const previous = latestByActor.get(envelope.actor) ?? this.#actors.get(envelope.actor)?.envelope;
-      const step = this.#addStep(envelope, program.name, findActorName);
-      latestByActor.set(envelope.actor, applyEnvelope(previous, step));
-      programSteps.push(step);
+      const isStep = envelope.snapshot !== undefined;
+      if (!isStep) this.#rememberSender(envelope, applicationName, findActorName);
+      const annotated = isStep ? this.#addStep(envelope) : envelope;
+      latestByActor.set(envelope.actor, applyEnvelope(previous, annotated));
+      annotatedEnvelopes.push(annotated);
     }
     for (const [id, envelope] of latestByActor) {
+      // Removing the actor first moves it to the end of the eviction order.
       this.#removeActor(id);
       this.#setActor(id, run, envelope);
       if (isRunning(envelope)) run.finishedActorIds.delete(id);
       else run.finishedActorIds.add(id);
     }
-    this.#notify({ definitions, envelopes: programSteps });
-    this.#enforceLimits(run);
-    // End the run if the application is not connected. Its last report may arrive after the disconnect, and a
-    // short-lived application never opens its event stream at all.
-    if (run.deliver === undefined && (end ?? run.endedAtMs) !== undefined) this.#endRun(run);
-    else this.#evictFinishedRuns();
+    return annotatedEnvelopes;
   }
 
   #addDefinitions({ definitions }: Run, reportedDefinitions: Readonly<Record<string, unknown>>): void {
@@ -166,19 +181,19 @@ export class ProgramRegistry {
   }
 
   /** Adds a run that was read from disk. */
-  restore({ actors, definitions, program, steps, ...outcome }: StoredRun): void {
+  restore({ actors, definitions, program, steps, ...endFields }: StoredRun): void {
     if (this.#runs.has(program.id)) return;
-    const run = Object.assign(this.#ensureRun(program), outcome, { isRestored: true });
+    const run = Object.assign(this.#ensureRun(program), endFields, { isRestored: true });
     this.#addDefinitions(run, definitions);
     for (const envelope of actors) this.#setActor(envelope.actor, run, envelope);
     for (const step of steps) this.#appendToHistory(step);
     for (const [notify, withRestored] of this.#listeners)
       if (withRestored) notify({ programs: [summarizeRun(run)], definitions, envelopes: actors });
     this.#enforceLimits(run);
-    this.#evictFinishedRuns();
+    this.#evictOldRuns();
   }
 
-  /** Persists all active runs, because the server is shutting down. */
+  /** Ends and persists all connected runs, because the server is shutting down. */
   close(): void {
     for (const run of this.#runs.values()) {
       if (run.deliver === undefined) continue;
@@ -191,12 +206,11 @@ export class ProgramRegistry {
     run.endedAtMs = this.#options.clock.now();
     this.#notify({ programs: [summarizeRun(run)] });
     if (run.program.runtime !== simulatedRuntime) this.#options.persist?.(this.#toStoredRun(run, run.endedAtMs));
-    this.#evictFinishedRuns();
+    this.#evictOldRuns();
   }
 
   #toStoredRun({ definitions, end, isCutOff, program }: Run, endedAtMs: number): StoredRun {
-    const belongsToProgram = (id: string): boolean => id.startsWith(`${program.id}/`);
-    const actors = [...this.#actors].flatMap(([id, { envelope }]) => (belongsToProgram(id) ? [envelope] : []));
+    const actors = [...this.#actors].flatMap(([id, { envelope }]) => (belongsTo(program, id) ? [envelope] : []));
     const steps = actors
       .flatMap(({ actor }) => this.#histories.get(actor)?.steps ?? [])
       .map(({ envelope }) => envelope)
@@ -210,26 +224,27 @@ export class ProgramRegistry {
     return (this.#histories.get(id)?.steps ?? []).map(({ envelope }) => envelope);
   }
 
-  /** Adds a step to its actor's history, and returns it with its number and the sender's name. */
-  #addStep(
-    envelope: ProgramEnvelope,
-    program: string,
+  /** Keeps the sender's name for the actor's next step. Without a `source`, the sender is the application itself. */
+  #rememberSender(
+    { actor, source = '' }: ProgramEnvelope,
+    applicationName: string,
     findActorName: (id: string) => string | undefined,
-  ): ProgramEnvelope {
+  ): void {
+    const history = this.#ensureHistory(actor);
+    if (source === '') history.pendingSender = applicationName;
+    else if (source === webUiSource) history.pendingSender = 'web UI';
+    else history.pendingSender = findActorName(source) ?? source;
+  }
+
+  /** Adds a step to its actor's history, and returns it with its number and the sender's name. */
+  #addStep(envelope: ProgramEnvelope): ProgramEnvelope {
     const history = this.#ensureHistory(envelope.actor);
-    const { event, snapshot, source = '' } = envelope;
-    if (snapshot === undefined) {
-      if (source === '') history.sender = program;
-      else if (source === webUiSource) history.sender = 'web UI';
-      else history.sender = findActorName(source) ?? source;
-      return envelope;
-    }
     const step = {
       ...envelope,
       number: history.count + 1,
-      ...(event !== undefined && history.sender !== undefined && { sender: history.sender }),
+      ...(envelope.event !== undefined && history.pendingSender !== undefined && { sender: history.pendingSender }),
     };
-    history.sender = undefined;
+    history.pendingSender = undefined;
     this.#appendToHistory(step);
     return step;
   }
@@ -246,7 +261,7 @@ export class ProgramRegistry {
   }
 
   #ensureHistory(actor: string): ActorHistory {
-    const history = this.#histories.get(actor) ?? { steps: [], size: 0, count: 0, sender: undefined };
+    const history = this.#histories.get(actor) ?? { steps: [], size: 0, count: 0, pendingSender: undefined };
     this.#histories.set(actor, history);
     return history;
   }
@@ -266,25 +281,27 @@ export class ProgramRegistry {
   }
 
   /**
-   * Asks the application what an event would do.
+   * Asks the application what an event would do, without delivering the event to the actor.
    * @throws UnitNotFoundError, UnitStateError, PreviewError
    */
   async preview(event: ProgramEvent): Promise<object> {
     const { run, deliver, name } = this.#requireConnectedRun(event.actor);
-    const preview = ++this.#lastPreviewId;
+    const previewId = ++this.#lastPreviewId;
     const result = await new Promise<PreviewReply['found']>((resolve) => {
-      this.#previews.set(preview, { run, resolve });
-      deliver({ ...event, preview });
+      this.#previews.set(previewId, { run, resolve });
+      deliver({ ...event, preview: previewId });
     });
     if ('error' in result) throw new PreviewError(name, event.event.type, result.error);
     return result;
   }
 
-  resolvePreview({ preview, found: result }: PreviewReply): void {
-    this.#previews.get(preview)?.resolve(result);
-    this.#previews.delete(preview);
+  /** Completes a pending `preview` call with the application's reply: the event's effect, or an error. */
+  resolvePreview({ preview: previewId, found: result }: PreviewReply): void {
+    this.#previews.get(previewId)?.resolve(result);
+    this.#previews.delete(previewId);
   }
 
+  /** Returns an actor's run and name. Throws unless the actor is still running and its run is connected. */
   #requireConnectedRun(id: string): {
     readonly run: Run;
     readonly deliver: NonNullable<Run['deliver']>;
@@ -312,8 +329,8 @@ export class ProgramRegistry {
     return run;
   }
 
-  /** Returns the finished runs, oldest first. */
-  #finishedRuns(): readonly Run[] {
+  /** Returns the runs that have never connected and not ended, and then those that have ended, oldest first. */
+  #disconnectedRuns(): readonly Run[] {
     const runs = [...this.#runs.values()].filter(({ deliver }) => deliver === undefined);
     return runs.sort((a, b) => (a.endedAtMs ?? 0) - (b.endedAtMs ?? 0));
   }
@@ -335,14 +352,14 @@ export class ProgramRegistry {
     this.#histories.delete(id);
   }
 
-  /** Evicts old finished runs, including those of applications that sent reports but never opened an event stream. */
-  #evictFinishedRuns(): void {
-    const finishedRuns = this.#finishedRuns();
+  /** Evicts the oldest disconnected runs, if there are too many in total or for one application. */
+  #evictOldRuns(): void {
+    const runs = this.#disconnectedRuns();
     const exceedsLimit = (run: Run, index: number): boolean =>
-      index < finishedRuns.length - endedRunsMax ||
-      finishedRuns.slice(index + 1).filter((laterRun) => isSameApplication(laterRun.program, run.program)).length >=
-        runsMax;
-    for (const run of finishedRuns.filter(exceedsLimit)) this.#evictRun(run);
+      index < runs.length - disconnectedRunsMax ||
+      runs.slice(index + 1).filter((laterRun) => isSameApplication(laterRun.program, run.program)).length >=
+        runsPerApplicationMax;
+    for (const run of runs.filter(exceedsLimit)) this.#evictRun(run);
   }
 
   #evictRun(run: Run): void {
@@ -352,6 +369,10 @@ export class ProgramRegistry {
     this.#notify({ forgotten: [run.program.id] });
   }
 
+  /**
+   * Evicts a run's oldest finished actors. If all runs together are still too large, it evicts unused definitions, old
+   * steps and then the least recently changed actors. Listeners receive the evicted actors' ids in `forgotten`.
+   */
   #enforceLimits({ finishedActorIds }: Run): void {
     const evictedIds = [...finishedActorIds].slice(0, -finishedActorsMax);
     for (const id of evictedIds) {
@@ -410,13 +431,16 @@ const summarizeRun = ({
   isRestored,
 });
 
+/** Whether an actor id or a definition key belongs to a run. Both start with the run's id. */
+const belongsTo = (program: Program, id: string): boolean => id.startsWith(`${program.id}/`);
+
 const isSameApplication = (a: Program, b: Program): boolean => a.name === b.name && a.runtime === b.runtime;
 
 const isRunning = ({ snapshot }: ProgramEnvelope): boolean => snapshot?.status === 'active';
 
 const jsonLength = (value: unknown): number => JSON.stringify(value)?.length ?? 0;
 
-/** Applies an envelope to an actor's current state. */
+/** Returns an actor's state after an envelope. A snapshot without a context keeps the previous context. */
 const applyEnvelope = (previous: ProgramEnvelope | undefined, next: ProgramEnvelope): ProgramEnvelope => {
   if (next.type === '@xstate.actor' || previous === undefined) return { ...next, type: '@xstate.actor' };
   if (next.snapshot === undefined) return previous;

@@ -1,6 +1,6 @@
 /**
  * The HTTP API between the web UI and programs that use `isochron/inspect`. Programs report what their actors do, and
- * the web UI reads those reports and sends events back.
+ * the web UI reads those reports and sends events back. A program is an application, and a run is one execution of it.
  *
  * The API uses JSON over HTTP and server-sent events, because Node.js 20 has no built-in WebSocket client. Programs
  * batch their reports for 100 ms, and serialise contexts only then, outside their transitions. Trade-off: each program
@@ -81,6 +81,7 @@ interface HubOptions {
   readonly runs?: RunStore | undefined;
 }
 
+/** What an application in this process uses instead of the HTTP routes for programs. */
 export interface HubConnection {
   report(report: Omit<Report, 'program'>): void;
   resolvePreview(reply: PreviewReply): void;

@@ -21,8 +21,10 @@ const formatVersion = 1;
 
 const storedRunSchema = z.object({
   v: z.literal(formatVersion),
+  /** The run's id, and the name of its application. */
   program: programSchema,
   endedAtMs: z.number(),
+  /** The exit code and the last uncaught error, if the application has reported them. */
   end: programExitSchema.optional(),
   /** Whether the application was still running when the web UI server stopped. */
   isCutOff: z.boolean().optional(),
@@ -35,7 +37,7 @@ const storedRunSchema = z.object({
 });
 export type StoredRun = Omit<z.infer<typeof storedRunSchema>, 'v'>;
 
-/** File names are `<program>-<end time>-<run>.json`, so that old files can be pruned without reading them. */
+/** File names are `<application>-<end time>-<run>.json`, so that old files can be pruned without reading them. */
 const fileNamePattern = /^([0-9a-f]{12})-(\d+)-([0-9a-f]{16})\.json$/;
 
 const digest = (text: string, length: number): string => toHex(sha256(utf8(text))).slice(0, length);
@@ -84,6 +86,11 @@ export class RunStore {
     await mkdir(this.#folder, { recursive: true, mode: 0o700 });
     await writeFile(`${file}.new`, text, { mode: 0o600 });
     await rename(`${file}.new`, file);
+    await this.#pruneAfterWriting(name);
+  }
+
+  /** Deletes earlier copies of the run in this file, and the oldest files of its application and of all together. */
+  async #pruneAfterWriting(name: string): Promise<void> {
     const names = await this.#listRunFiles();
     const [, applicationHash, , runHash] = fileNamePattern.exec(name) ?? [];
     const earlierCopies = names.filter(
