@@ -41,7 +41,7 @@ export interface FencingToken {
   renew(above: number): Promise<void>;
 }
 
-/** The dispatch that a process was running when its watchdog killed it. */
+/** The handler call (dispatch) that a process was running when its watchdog thread killed it for hanging. */
 export interface HungDispatch {
   readonly token: string;
   /** The id of the event that hung, or an empty string if the actor was handling a timer or the result of a task. */
@@ -87,7 +87,10 @@ export interface CommitWaiter {
   readonly onSent: (name: string) => void;
 }
 
-/** The new content of an actor's pages by slot (0 to 9), or undefined to delete a page. */
+/**
+ * The new content of an actor's pages by slot (0 to 9), or undefined to delete a page. A page is a rarely changing part
+ * of a record that is stored separately.
+ */
 export type PageChanges = ReadonlyMap<number, Uint8Array | undefined>;
 
 export interface RecordChange {
@@ -143,6 +146,7 @@ export interface Partition extends Ownership {
 export interface RecordVisitor {
   /** @param dueMs the stored due time, if the source keeps it with the record */
   set(token: string, data: Uint8Array, dueMs?: number): void;
+  /** Called for a record that has been deleted. */
   remove(token: string): void;
 }
 
@@ -249,6 +253,7 @@ export const deadLetterLimits = {
   countPerActor: 1_000,
 } as const;
 
+/** Holds dead letters (events that could not be delivered or handled), numbered in the order of their arrival. */
 export interface DeadLetterLog {
   add(token: string, letters: readonly NewDeadLetter[]): Promise<void>;
   /** Returns the first dead letter whose number is above `after`, optionally only for one actor's token. */
@@ -293,6 +298,7 @@ export interface ActorStorage {
     deletion: () => Promise<T>,
     isDeleted: (data: Uint8Array) => boolean,
   ): Promise<T>;
+  /** Adds this process to those that use the definition, and returns its access to the records. */
   join(options: JoinOptions): Promise<Placement>;
 }
 

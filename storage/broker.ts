@@ -73,6 +73,7 @@ export interface ScanOptions {
  * stream's leader. Every operation rejects with a `BrokerError`.
  */
 export interface Stream {
+  /** Stores a message, and returns its sequence number. */
   append(message: NewMessage, condition?: AppendCondition): Promise<number>;
   /**
    * Appends without waiting. The server publishes its acknowledgement or error on `ackSubject`, and `Broker.readAck`
@@ -88,6 +89,7 @@ export interface Stream {
   lastPerSubject(subjects: readonly string[]): Promise<ReplicaView | undefined>;
   /** Returns the first message after a sequence number whose subject matches the filter. */
   next(after: number, filter: string): Promise<StoredMessage | undefined>;
+  /** With a subject filter, the result also counts the messages of each matching subject. */
   state(filter?: string): Promise<StreamState>;
   /**
    * Returns a sequence number that covers every write acknowledged before this call (Raft's ReadIndex). A replica that
@@ -114,7 +116,7 @@ export interface StreamConfig {
   readonly name: string;
   readonly subject: string;
   readonly maxPerSubject?: number;
-  /** Enables consistent reads with `lastPerSubject` (direct gets), even if the stream already exists. */
+  /** Enables proven reads with `lastPerSubject` (direct gets), even if the stream already exists. */
   readonly allowsProvenReads?: boolean;
   readonly maxMessages?: number;
   readonly maxBytes?: number;
@@ -164,7 +166,7 @@ export interface Broker {
    * cluster of nats-server before 2.10.
    */
   readonly fencesSubjects: boolean;
-  /** Whether consistent reads are available: the server supports `Stream.lastPerSubject`, and this user may call it. */
+  /** Whether proven reads are available: the server supports `Stream.lastPerSubject`, and this user may call it. */
   readonly provesReads: boolean;
   /** Whether more than one server may answer a read. */
   readonly mayBeClustered: boolean;

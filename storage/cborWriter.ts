@@ -74,6 +74,7 @@ const writeRaw = (offset: number, bytes: Uint8Array): number => {
   return offset + bytes.length;
 };
 
+/** Writes a string. A short one is copied as if it were ASCII, and is written again as UTF-8 if it is not. */
 const writeText = (offset: number, text: string): number => {
   const { length } = text;
   reserve(offset + headBytesMax + shortTextMax);
@@ -178,6 +179,7 @@ const write = (offset: number, value: unknown, depth: number): number => {
   return value === undefined ? writeByte(offset, undefinedByte) : writeRaw(offset, encodeCbor(value));
 };
 
+/** Copies the encoding out of the shared buffer, with zeros in its first `headerBytes` bytes. */
 const copyOutResult = (result: Uint8Array, headerBytes: number): Uint8Array => {
   for (let i = 0; i < headerBytes; i++) buffer[i] = 0;
   buffer.copy(result, 0, 0, result.length);

@@ -23,7 +23,8 @@ interface CheckpointerOptions {
   /** The time after which even a short tail is checkpointed. */
   readonly delayMs: number;
   readonly log: { readonly fill: number };
-  readonly save: (extent: CheckpointScope) => Promise<void>;
+  /** Performs one checkpoint. */
+  readonly save: (scope: CheckpointScope) => Promise<void>;
   readonly onFailure: (error: unknown) => void;
 }
 
@@ -57,11 +58,11 @@ export class Checkpointer {
   }
 
   /** Runs a checkpoint after those in progress. A failure is also passed to `onFailure`, and is retried. */
-  run(extent: CheckpointScope): Promise<void> {
+  run(scope: CheckpointScope): Promise<void> {
     const { save, onFailure } = this.#options;
     this.#enter('running');
-    if (extent === 'all') this.#completeDueMs = undefined;
-    const result = this.#lastRun.then(() => save(extent));
+    if (scope === 'all') this.#completeDueMs = undefined;
+    const result = this.#lastRun.then(() => save(scope));
     const thisRun = result.then(
       () => {
         if (this.#lastRun === thisRun) this.#enter('idle');
@@ -80,10 +81,11 @@ export class Checkpointer {
     this.#enter('stopped');
   }
 
-  #enter(state: CheckpointerState, nextRunMs?: number): void {
+  /** Changes the state unless it is `stopped`. With a delay, it also schedules a complete checkpoint. */
+  #enter(state: CheckpointerState, runDelayMs?: number): void {
     if (this.#state === 'stopped') return;
     this.#state = state;
-    if (nextRunMs === undefined) this.#timeout.cancel();
-    else this.#timeout.start(nextRunMs, () => void this.run('all'));
+    if (runDelayMs === undefined) this.#timeout.cancel();
+    else this.#timeout.start(runDelayMs, () => void this.run('all'));
   }
 }

@@ -22,7 +22,7 @@ import type { LogEntry } from './logEntry.ts';
 import type { ShardScan } from './recordScan.ts';
 import type { RecordStream, RecordVersion } from './recordStream.ts';
 
-type DueIndexVersion = LogEntry['dueIndex'];
+type IndexStamp = LogEntry['dueIndex'];
 
 const pageBytesMax = 4_000;
 /** Maximum encoded size of an index entry, excluding its token. */
@@ -54,13 +54,13 @@ interface DueIndexOptions {
    * number may not match the records, so it is rebuilt.
    */
   readonly generation: number;
-  readonly stamp: DueIndexVersion;
+  readonly stamp: IndexStamp;
 }
 
 /** The part of a checkpoint that stores the index. */
 export interface IndexUpdate {
   readonly pages: readonly RecordVersion[];
-  readonly stamp: DueIndexVersion;
+  readonly stamp: IndexStamp;
   readonly onSaved?: () => void;
 }
 
@@ -151,8 +151,8 @@ export class DueIndex {
   }
 
   /**
-   * Returns the changed pages, and the index version to store in the log. Do not call `set` until the update's
-   * `onSaved` has run.
+   * Returns the changed pages, and the stamp to store in the log. Do not call `set` until the update's `onSaved` has
+   * run.
    * @param hasSpace false if the store is full, which marks the stored index as invalid until a later checkpoint
    */
   prepareUpdate(hasSpace: boolean): IndexUpdate {
@@ -168,6 +168,7 @@ export class DueIndex {
     return { pages, stamp, onSaved: () => this.#dirtyPages.clear() };
   }
 
+  /** Returns undefined if the stored pages do not match the stamp, or if there is no valid stamp. */
   async #readPages(): Promise<readonly StoredPage[] | undefined> {
     const { stamp, generation } = this.#options;
     if (stamp?.generation !== generation) return undefined;

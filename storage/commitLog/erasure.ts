@@ -87,6 +87,7 @@ export class StreamPairEraser implements ShardErasure {
     );
   }
 
+  /** Waits briefly for a running erasure. */
   erased(): Promise<void> {
     return this.#eraser.erased();
   }
@@ -151,6 +152,7 @@ export class StreamPairEraser implements ShardErasure {
       throw new BrokerError('unavailable', 'the process stopped during the erasure');
   }
 
+  /** Starts a new file, and empties the older ones by checkpointing every log that has an entry in them. */
   async #compactLogStream(): Promise<void> {
     const { address } = this.#context;
     const logs = this.#withRetries(this.#logs);
@@ -172,6 +174,7 @@ export class StreamPairEraser implements ShardErasure {
     await logs.remove(filler.endSeq);
   }
 
+  /** Starts a new file, copies the live messages to it, and drops the tombstones that remain in the older files. */
   async #compactRecordStream(): Promise<void> {
     const { broker, address } = this.#context;
     const records = this.#withRetries(this.#records);

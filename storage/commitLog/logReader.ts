@@ -43,6 +43,7 @@ interface ReadOptions {
 interface ShardReadState {
   readonly names: ShardNames;
   readonly tail: LogTail;
+  /** Updates `tail`, and throws if the shard has lost data. */
   readonly refresh: (options: ReadOptions) => Promise<void>;
   /**
    * The tokens that scans have reported. `scannedIndex` is the index of the last log entry that those scans covered.
@@ -51,7 +52,7 @@ interface ShardReadState {
   scannedIndex: number;
   readonly watchers: Map<string, Set<(data: Uint8Array) => void>>;
   /** The subscription to the log. The owner needs none, because it reports its own commits. */
-  writes?: Subscription | undefined;
+  logSubscription?: Subscription | undefined;
   isOwned?: boolean;
   /** For each watched record, its version and the index of the log's newest entry when it was last read. */
   readonly lastReads: Map<string, { readonly version: number; readonly newestIndex: number }>;
@@ -132,11 +133,13 @@ export class LogReader implements RecordSource {
     };
   }
 
+  /** Visits all records, without affecting what the next `scan` visits. */
   scanOnce(visitor: RecordVisitor): Promise<void> {
     const reader = new LogReader(this.#context);
     return reader.scan(visitor).finally(() => reader.close());
   }
 
+  /** Visits all records on the first call, and afterwards those that have changed since the previous call. */
   async scan(visitor: RecordVisitor): Promise<void> {
     await this.#context.watermarks.refresh();
     const scanPair = async (pair: number): Promise<void> => {
@@ -175,15 +178,15 @@ export class LogReader implements RecordSource {
     const tail = new LogTail(logs, names.log);
     let generation = watermarks.generationOf(names.logSource);
     let recordsGeneration = shardGeneration(watermarks, names);
-    let isConsistentReadRequested = false;
+    let isProofRequested = false;
     /** The log's end at the last successful update. A failed one may have moved the tail back without checking why. */
     let checkedSeq = 0;
     const lastReads: ShardReadState['lastReads'] = new Map();
     const catchUp = async ({ needsProof }: ReadOptions): Promise<void> =>
       tail.refresh(needsProof ? await currentView(logs, clock).catch(undefinedIfMissing) : logs);
     const update = coalesced(async () => {
-      const needsProof = isConsistentReadRequested;
-      isConsistentReadRequested = false;
+      const needsProof = isProofRequested;
+      isProofRequested = false;
       // Discard the cached entries if the log was reset after losing data, because new entries reuse the lost indexes.
       if (generation !== watermarks.generationOf(names.logSource)) {
         tail.clear();
@@ -206,7 +209,7 @@ export class LogReader implements RecordSource {
         await watermarks.verify(names.checkpointSource);
     });
     const refresh = ({ needsProof }: ReadOptions): Promise<void> => {
-      isConsistentReadRequested ||= needsProof;
+      isProofRequested ||= needsProof;
       return update();
     };
     const shard = { names, tail, refresh, scanned: new Set<string>(), scannedIndex: 0, watchers: new Map(), lastReads };
@@ -245,6 +248,7 @@ export class LogReader implements RecordSource {
     const readPossiblyStale = () => broker.stream(names.records.name).last(subject);
     const message = await readCheckpointed(this.#context, names, subject, readPossiblyStale).catch(
       async (error: unknown) => {
+        // Rethrow any error but a missing stream. That one means "no record" only if nothing was ever checkpointed.
         undefinedIfMissing(error);
         if ((await watermarks.verify(names.checkpointSource)) !== undefined) throw error;
         return undefined;
@@ -252,10 +256,12 @@ export class LogReader implements RecordSource {
     );
     if (message === undefined || message.data.length === 0) return undefined;
     const version = Number(message.header(indexHeader) ?? 0);
+    // An older version suggests a rollback, in which case the check throws.
     if (version < seenVersion) await watermarks.verify(names.checkpointSource);
     return { data: message.data, version };
   }
 
+  /** Reports a record's writes as they are sent, before they are stored. Returns a function that unsubscribes. */
   #subscribe(token: string, onWrite: (data: Uint8Array) => void): () => void {
     const shard = this.#shard(shardOf(token, this.#context.address));
     const listeners = shard.watchers.get(token) ?? new Set();
@@ -274,11 +280,11 @@ export class LogReader implements RecordSource {
     const { broker, reporter } = this.#context;
     const { watchers } = shard;
     if (shard.isOwned || watchers.size === 0) {
-      shard.writes?.unsubscribe();
-      shard.writes = undefined;
+      shard.logSubscription?.unsubscribe();
+      shard.logSubscription = undefined;
       return;
     }
-    shard.writes ??= broker.subscribe(shard.names.log, (write) => {
+    shard.logSubscription ??= broker.subscribe(shard.names.log, (write) => {
       try {
         for (const [changedToken, data] of decodeEntry(write.data).changes)
           if (data !== null) for (const notify of watchers.get(changedToken) ?? []) notify(data);

@@ -5,6 +5,10 @@
  * The tail is the entries that are not checkpointed yet. A claim is the write with which a process takes over the
  * shard. Hints are fields of the newest entry that save the next owner a scan (`logEntry.ts`). A watermark is the
  * highest sequence number that the server has acknowledged, so a stream that ends before it has lost data.
+ *
+ * A record is one actor's state, addressed by its token (its encoded key). A deployment is a set of schedules and a
+ * state migration, and a rollout applies a new deployment to all actors. In a log entry, `savedIndex` and `savedSeq`
+ * locate the last entry that has been checkpointed.
  */
 
 import { utf8 } from '../../protocol/bytes.ts';
@@ -48,7 +52,9 @@ const purgeBatchSizes = { unlimited: 64, limited: 4 };
 /** The secure erasure and compaction of the shard's streams. */
 export interface ShardErasure {
   readonly tombstones: TombstoneCounter;
+  /** Runs a deletion, and schedules the removal of the deleted bytes from the server's disk. */
   eraseAfter(shard: number, deletion: () => Promise<unknown>): Promise<void>;
+  /** Waits briefly for a running erasure. */
   erased(): Promise<void>;
 }
 
@@ -87,15 +93,15 @@ const hintsForClaim = (
   return { dueIndex, keepMs: Number.isFinite(longestRetentionMs) ? longestRetentionMs : undefined };
 };
 
-const noMarker = { deployment: undefined, rollout: undefined };
+const noDeploymentFields = { deployment: undefined, rollout: undefined };
 
 /**
  * Returns the fields of a claim that tell which deployment (schedules and state migration) the actors follow.
  * Maintenance may add actors that follow none, but it must not change when a rollout started.
  */
-const markerBeforeLoad = (newestEntry: LogEntry, signature: string | undefined, isEmpty: boolean) => {
+const deploymentFieldsForClaim = (newestEntry: LogEntry, signature: string | undefined, isEmpty: boolean) => {
   if (signature === undefined) return { deployment: undefined, rollout: newestEntry.rollout };
-  return isEmpty ? { ...noMarker, ...appliedMarker(signature) } : {};
+  return isEmpty ? { ...noDeploymentFields, ...appliedMarker(signature) } : {};
 };
 
 /**
@@ -188,7 +194,7 @@ export class LogShard implements ShardStore {
       clock,
       log: this.#log,
       delayMs: checkpointDelayMs * (1 + number / shardCountOf(address)),
-      save: (extent) => this.#saveCheckpoint(extent),
+      save: (scope) => this.#saveCheckpoint(scope),
       onFailure: (error) => this.#onCheckpointFailed(error),
     });
     this.#purgedIndex = newestEntry.savedIndex - (newestEntry.savedIndex % purgeBatchSizes.unlimited);
@@ -234,8 +240,9 @@ export class LogShard implements ShardStore {
     const hints = hintsForClaim(isEmpty ? emptyShardHints : newestEntry, options.keepMs);
     const usesTombstones = await markLegacyDeletions(context, names, newestEntry);
     const shardCount = address.storedShardCount;
-    const marker = markerBeforeLoad(newestEntry, options.deployment, isEmpty);
-    const shard = new LogShard(context, options, { ...newestEntry, ...hints, ...marker, usesTombstones, shardCount });
+    const deploymentFields = deploymentFieldsForClaim(newestEntry, options.deployment, isEmpty);
+    const entryForClaim = { ...newestEntry, ...hints, ...deploymentFields, usesTombstones, shardCount };
+    const shard = new LogShard(context, options, entryForClaim);
     // Raise the watermarks to the stored positions, because the previous owner may have died before saving them.
     if (newestEntry.changedIndex > 0) shard.#raiseLogWatermarks(newestEntry.seq);
     shard.#raiseCheckpointWatermarks(checkpointSeq ?? 0);
@@ -246,10 +253,12 @@ export class LogShard implements ShardStore {
     return shard;
   }
 
+  /** Returns what a watchdog last stored about a hung handler, before it killed the shard's owner. */
   async readHangReport(): Promise<Uint8Array | undefined> {
     return (await this.#records.stream.last(this.#names.hung))?.data;
   }
 
+  /** Appends an entry with the owner's id, and returns its sequence number. The first call fences earlier owners. */
   setOwner(owner: string): Promise<number> {
     return this.#log.update({ owner }).catch(async (error: unknown) => {
       // Purge obsolete entries, such as ownership probes, to free space for the next attempt.
@@ -258,6 +267,7 @@ export class LogShard implements ShardStore {
     });
   }
 
+  /** Reads the tail and starts checkpointing. It runs after the claim, and before any read or commit. */
   async load(): Promise<void> {
     const { broker, address, reporter } = this.#context;
     const { number } = this.#options;
@@ -289,14 +299,16 @@ export class LogShard implements ShardStore {
     if (signature === undefined || this.isDeploymentApplied) return;
     this.resumedRolloutMs = findResumedRollout(this.#log.newestEntry, signature)?.startedMs;
     if (this.resumedRolloutMs !== undefined) return;
-    const marker = { ...noMarker, ...markerForClaim(this.#log.newestEntry, signature, clock.now()) };
-    await getBallast(this.#context).writeUsingReserve(() => this.#log.update(marker));
+    const fields = { ...noDeploymentFields, ...markerForClaim(this.#log.newestEntry, signature, clock.now()) };
+    await getBallast(this.#context).writeUsingReserve(() => this.#log.update(fields));
   }
 
+  /** Throws if the record stream has lost the last checkpoint. */
   verify(): Promise<void> {
     return this.#records.verify();
   }
 
+  /** Throws if the log has lost acknowledged commits. */
   verifyWatermark(): Promise<unknown> {
     return this.#context.watermarks.verify(this.#names.logSource);
   }
@@ -315,6 +327,7 @@ export class LogShard implements ShardStore {
     await this.#options.erasure?.erased();
   }
 
+  /** Returns when each actor must next be activated, by token. An invalid index of those times is rebuilt first. */
   readonly dueTimes = coalesced(async (): Promise<ReadonlyMap<string, number>> => {
     const tombstoneCounter = this.#options.erasure?.tombstones;
     if (!(await this.#records.dueIndex.load())) await this.#rebuildHints();
@@ -326,10 +339,10 @@ export class LogShard implements ShardStore {
   async #rebuildHints(): Promise<void> {
     const { pair, number } = this.#options;
     const expectedSeq = this.#context.watermarks.acknowledgedSeq(this.#names.checkpointSource);
-    const { shard, reachedSeq } = await pair.scanRecords();
+    const { shard: scanOfShard, reachedSeq } = await pair.scanRecords();
     await this.verify();
     if (reachedSeq < expectedSeq) throw outdatedError();
-    const scan = shard(number);
+    const scan = scanOfShard(number);
     const tombstones = { ...(await this.#records.countTombstones(0)), count: scan.tombstoneCount };
     // The rebuild moves tokens between pages, so mark the stored index as invalid first, in case the rebuild is
     // interrupted.
@@ -338,6 +351,7 @@ export class LogShard implements ShardStore {
     if (!this.#isStopped) void this.#checkpointer.run('all');
   }
 
+  /** Whether no finished actor is retained for longer than this owner's `keepMs`. */
   get isRetentionApplied(): boolean {
     return (this.#log.newestEntry.keepMs ?? Number.POSITIVE_INFINITY) <= this.#options.keepMs;
   }
@@ -348,7 +362,7 @@ export class LogShard implements ShardStore {
 
   async markDeploymentApplied(): Promise<void> {
     const { deployment = noSignature } = this.#options;
-    if (!this.isDeploymentApplied) await this.#log.update({ ...noMarker, ...appliedMarker(deployment) });
+    if (!this.isDeploymentApplied) await this.#log.update({ ...noDeploymentFields, ...appliedMarker(deployment) });
   }
 
   async markRetentionApplied(): Promise<void> {
@@ -364,6 +378,7 @@ export class LogShard implements ShardStore {
     this.#checkpointRequests?.unsubscribe();
   }
 
+  /** Stops all writing at once, because another process may own the shard. */
   end(): void {
     void this.finish();
     this.#log.end();
@@ -385,8 +400,8 @@ export class LogShard implements ShardStore {
     return this.#checkpointer.state === 'stopped';
   }
 
-  async #saveCheckpoint(extent: CheckpointScope): Promise<void> {
-    await this.#records.saveUpTo(extent === 'all' ? this.#log.newestEntry : this.#tail.middle);
+  async #saveCheckpoint(scope: CheckpointScope): Promise<void> {
+    await this.#records.saveUpTo(scope === 'all' ? this.#log.newestEntry : this.#tail.middle);
     if (this.#isSizeLimited) await this.#applyStreamSizeLimit();
     this.#context.reporter.succeeded('checkpoint');
   }
@@ -411,6 +426,7 @@ export class LogShard implements ShardStore {
     return this.stream.purge(this.#names.log, savedSeq);
   }
 
+  /** Adds one of this owner's entries to the tail, and starts a purge or a checkpoint if one is due. */
   #onAppended(entry: StoredEntry): void {
     const { reporter } = this.#context;
     if (!this.#isLoaded) return;

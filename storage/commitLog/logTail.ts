@@ -8,6 +8,7 @@ import { decodeOrSalvageEntry, emptyLogEntry, type StoredEntry, tryDecodeStoredE
 /**
  * Reads a log's newest entry. If the last message is damaged or is not a log entry, the log is replayed to reconstruct
  * the entry.
+ * @param source where to read the last message, such as a view of the stream that rules out stale replies
  */
 export const readNewestEntry = async (
   stream: Stream,
@@ -139,25 +140,27 @@ export class LogTail {
     return true;
   }
 
+  /** Returns the entries between these two, without either of them, or undefined if one is missing. */
   async #readBetween(start: StoredEntry, newestEntry: StoredEntry): Promise<StoredEntry[] | undefined> {
     const entries: StoredEntry[] = [];
     const last = () => entries.at(-1) ?? start;
     const missingCount = (): number => newestEntry.index - last().index - 1;
-    const accept = (message: StoredMessage): boolean => {
+    // Returns whether the message was the next entry.
+    const addIfNext = (message: StoredMessage): boolean => {
       const entry = missingCount() > 0 && message.seq > last().seq ? decodeOrSalvageEntry(message, last()) : undefined;
       if (entry?.index !== last().index + 1) return false;
       entries.push(entry);
       return true;
     };
     if (missingCount() > singleFetchesMax)
-      await this.#stream.scan({ from: start.seq + 1, filter: this.#subject }, accept);
+      await this.#stream.scan({ from: start.seq + 1, filter: this.#subject }, addIfNext);
     // A lagging replica may have served the scan, so the leader supplies the rest.
     for (let after = last().seq; missingCount() > 0; ) {
       const next = await this.#stream.next(after, this.#subject);
       if (next === undefined) return undefined;
       // Skip messages that are not log entries. An entry with an unexpected index means that an earlier entry is
       // missing.
-      if (!accept(next) && decodeOrSalvageEntry(next, last()) !== undefined) return undefined;
+      if (!addIfNext(next) && decodeOrSalvageEntry(next, last()) !== undefined) return undefined;
       after = next.seq;
     }
     return entries;

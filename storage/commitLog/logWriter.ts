@@ -3,7 +3,8 @@
  * entry, with a compare-and-set on the log's subject.
  *
  * A change writes one actor's record, whereas an update sets the log's own metadata, such as its owner. The tail is the
- * entries that are not checkpointed yet.
+ * entries that no checkpoint has copied to the record stream yet. Entries are numbered by `index`. Each one names the
+ * last entry that was checkpointed (`savedIndex` and `savedSeq`) and the last one with a change (`changedIndex`).
  */
 import type { Clock } from '../../timing/clock.ts';
 import { atEndOfTurn } from '../../timing/waiting.ts';
@@ -140,6 +141,7 @@ export class LogWriter {
     this.#schedule();
   }
 
+  /** Stops writing, and makes the queued writes fail. */
   end(): void {
     this.#options.writer.end();
     this.#schedule();
@@ -168,6 +170,7 @@ export class LogWriter {
     });
   }
 
+  /** Writes the queued updates, and as many changes as fit, as one entry. */
   async #writeNext(): Promise<void> {
     const updates = this.#updates.splice(0);
     const changes = this.#takeChanges();
@@ -204,6 +207,7 @@ export class LogWriter {
     return this.#changes.splice(0, Math.max(countMin, firstExcessIndex));
   }
 
+  /** Appends an entry with these changes, and with the previous entry's metadata as modified by `update`. */
   async #append(update: LogUpdate, changes: readonly RecordChange[]): Promise<number> {
     const { writer, subject, time, clock, onAppended } = this.#options;
     const newestEntry = this.#newestEntry;

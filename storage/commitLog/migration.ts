@@ -8,6 +8,9 @@
  *   no release can write to them or recreate them.
  * 3. Every message is copied, and then compared with its copy.
  * 4. The registry says `ready`, and the old streams are deleted.
+ *
+ * An old stream's `kind` tells whether it holds actor states (`record`), history segments (`past`) or dead letters
+ * (`letter`). Its `actor` field is the name of the definition.
  */
 
 import { compareBytes } from '../../protocol/bytes.ts';
@@ -87,7 +90,7 @@ export const migrate = async (options: MigrationOptions): Promise<MigratedCounts
   const counts = { record: 0, past: 0, letter: 0 };
   try {
     if ((await step(() => registry.state())) === undefined)
-      await step(async () => prepare(options, await listOwnStreams()));
+      await step(async () => prepareNewStreams(options, await listOwnStreams()));
     if ((await step(() => registry.replaceState(undefined, 'migrating'))) === 'migrating') {
       await step(async () => Promise.all((await listOwnStreams()).map((stream) => makeReadOnly(options, stream))));
       await step(() => registry.addGuard());
@@ -112,7 +115,7 @@ export const migrate = async (options: MigrationOptions): Promise<MigratedCounts
 };
 
 /** Checks the server and creates the new streams. This runs first, so that a failure leaves the old layout usable. */
-const prepare = async (options: MigrationOptions, streams: readonly LegacyStream[]): Promise<void> => {
+const prepareNewStreams = async (options: MigrationOptions, streams: readonly LegacyStream[]): Promise<void> => {
   const { broker, address } = options;
   if (!broker.fencesSubjects) throw new LayoutUnavailableError(address.name, unsafeServerText);
   const [existingDataLoss] = await new Watermarks(options).findLosses();
@@ -139,6 +142,7 @@ const prepare = async (options: MigrationOptions, streams: readonly LegacyStream
 /** The estimated growth of a message when it is copied. */
 const copyOverheadBytes = 200;
 
+/** Replaces an old stream's subjects with one on which nothing is published. */
 const makeReadOnly = async ({ broker, address }: MigrationOptions, { name }: LegacyStream): Promise<void> => {
   await broker.editSubjects(name, () => [`iso.v1.${address.cluster}.frozen.${name}`]);
 };
@@ -159,6 +163,7 @@ const readFinalState = async (options: MigrationOptions, oldStream: LegacyStream
 /** Returns where a message of an old stream goes, or undefined if it is not needed any more. */
 const targetSubject = (address: ActorAddress, { kind, shard }: LegacyStream, { subject }: StoredMessage) => {
   if (kind !== 'record') return targetLocationByKind[kind](address).prefix + tokenFromSubject(subject);
+  // A record's subject ends with `of.<encoded actor key>`. Other messages, such as claims, are not copied.
   const isRecord = splitKeepingTokenIntact(subject).at(-2) === 'of';
   return isRecord ? shardNames(address, shard).record(tokenFromSubject(subject)) : undefined;
 };

@@ -78,6 +78,7 @@ export const checkpointSubject = (address: ActorAddress, shard: number): string 
 /** Returns a subject filter for one definition's messages in a record stream, including its checkpoint markers. */
 export const recordFilter = (address: ActorAddress, pair: number): string =>
   `${describeRecordStream(address, pair).prefix}>`;
+/** A record's subject ends with `of.<token>`. */
 export const isRecordSubject = (subject: string): boolean => splitKeepingTokenIntact(subject).at(-2) === 'of';
 export const tokenFromSubject = (subject: string): string => splitKeepingTokenIntact(subject).at(-1) ?? '';
 
@@ -94,6 +95,7 @@ export const shardNames = (address: ActorAddress, shard: number) => {
     /** The subject of a record depends only on its hash slot, so it survives a change of the shard count. */
     record: (token: string) => `${records.prefix}${hashSlotOf(token)}.of.${token}`,
     recordFilters: hashSlotsOf(address, shard).map((slot) => `${records.prefix}${slot}.of.>`),
+    /** The pages of the index of activation times (`dueIndex.ts`) are numbered after this prefix. */
     duePagePrefix: `${prefix}due.`,
     /** A compaction writes padding to this subject to make the server start a new file, and then an empty message. */
     filler: `${records.root}.filler`,

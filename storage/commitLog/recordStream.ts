@@ -103,7 +103,7 @@ export class RecordStream {
           if (!isBrokerFailure(error, 'conflict')) throw error;
           conflicts.push(version);
         });
-      const prepare = async (version: RecordVersion) => baseSeqs.set(version, await this.#findBaseSeq(version));
+      const prepare = async (version: RecordVersion) => baseSeqs.set(version, await this.#ensureBaseMessage(version));
       const replace = (version: RecordVersion) => this.#replace(version, baseSeqs.get(version) ?? 0);
       await runInBatches(unsavedVersions, this.#concurrentWrites, withConflictTracking(prepare));
       await confirmOwnership();
@@ -128,11 +128,14 @@ export class RecordStream {
     });
   }
 
-  /** Returns the sequence number of the message to replace, or 0 if a deleted record has none. */
-  async #findBaseSeq({ subject, data }: RecordVersion): Promise<number> {
-    const hint = this.#cachedSeqs.get(subject);
+  /**
+   * Returns the sequence number of the message to replace. If the subject is empty, it writes a placeholder for a new
+   * record, and returns 0 for a deleted one.
+   */
+  async #ensureBaseMessage({ subject, data }: RecordVersion): Promise<number> {
+    const cachedSeq = this.#cachedSeqs.get(subject);
     this.#cachedSeqs.delete(subject);
-    const seq = hint ?? (await this.#stream.last(subject))?.seq ?? 0;
+    const seq = cachedSeq ?? (await this.#stream.last(subject))?.seq ?? 0;
     return seq > 0 || data === undefined
       ? seq
       : this.#stream.append({ subject, data: emptyPayload }, { lastSubjectSeq: 0 });

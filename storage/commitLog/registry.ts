@@ -40,6 +40,7 @@ const decodeStates = (data: Uint8Array | undefined): StatesByDefinition =>
   new Map(data?.length ? Object.entries(statesSchema.parse(JSON.parse(fromUtf8(data)))) : []);
 
 export class LayoutUnavailableError extends IsochronError {
+  /** @param actor the name of the definition */
   constructor(actor: string, reason: string) {
     super('STORAGE_LAYOUT', 409, `the stored data of '${actor}' cannot be opened: ${reason}`, { details: { actor } });
   }
@@ -163,7 +164,7 @@ export class LayoutRegistry {
 
   /** Registers the definition and returns its state, or undefined if it has to use the older layout. */
   async #register(shardCount: number): Promise<string | undefined> {
-    if (!(await this.#tryAddGuard())) return undefined;
+    if (!(await this.#trySetUpCommitLog())) return undefined;
     const recoveredState = await recoverState(this.#broker, this.#address, this.#clock);
     return this.replaceState(undefined, recoveredState ?? readyState(shardCount));
   }
@@ -216,7 +217,7 @@ export class LayoutRegistry {
   }
 
   /** Creates the streams and the guard subject of a new definition. Returns false if it has to use the old layout. */
-  async #tryAddGuard(): Promise<boolean> {
+  async #trySetUpCommitLog(): Promise<boolean> {
     const broker = this.#broker;
     const address = this.#address;
     if (!broker.fencesSubjects) return false;
@@ -232,7 +233,7 @@ export class LayoutRegistry {
     const oldDefinitions = definitionsWithShardStreams([...streams, ...watermarks.sources]);
     const isOldNamespace =
       !streams.includes(describeLogStream(address, 0).config.name) &&
-      oldDefinitions.some((actor) => namespaceOf(actor) === namespaceOf(address.name));
+      oldDefinitions.some((name) => namespaceOf(name) === namespaceOf(address.name));
     if (isOldNamespace || oldDefinitions.includes(address.name)) return false;
     const loss = await createStreams({ broker, address, clock: this.#clock }, shardStreamConfigs(address));
     if (loss !== undefined) throw loss;

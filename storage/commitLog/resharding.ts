@@ -124,7 +124,10 @@ const replaceLogs = async (options: ReshardOptions, shardCount: number): Promise
   }
 };
 
-/** Empties an old shard's due index, which contains actor keys, and moves a pending secure erasure to the new shard. */
+/**
+ * Empties an old shard's index of activation times, which contains actor keys. If the shard has a marker (a message
+ * which says that a secure erasure is pending), that moves to the new shard.
+ */
 const cleanUpShard = async (
   { broker, address, clock }: ReshardOptions,
   number: number,
@@ -162,16 +165,17 @@ const startLog = async (
   await watermarks.refresh();
   // Write a checkpoint marker after the old shards' final checkpoints. A replica that has this marker has all their
   // records.
-  const savedSeq = await broker
+  const checkpointSeq = await broker
     .stream(names.records.name)
     .append({ subject: names.checkpointMarker, data: emptyPayload });
+  // The `saved` fields declare all earlier entries as checkpointed.
   const entry: LogEntry = {
     shardCount,
     index: highestIndex + 1,
     owner: newestEntry.owner,
     savedIndex: highestIndex,
     savedSeq: newestEntry.seq,
-    checkpoint: [watermarks.generationOf(names.checkpointSource), savedSeq],
+    checkpoint: [watermarks.generationOf(names.checkpointSource), checkpointSeq],
     changedIndex: highestIndex,
     deletedIndex: 0,
     changes: [],
@@ -182,6 +186,6 @@ const startLog = async (
     // Make a conflict retryable: it means that an earlier attempt arrived late, or that a secure erasure wrote to the
     // log.
     .catch((error: unknown) => Promise.reject(isBrokerFailure(error, 'conflict') ? outdatedError() : error));
-  for (const source of [names.checkpointSource, names.records.name]) watermarks.raise(source, savedSeq);
+  for (const source of [names.checkpointSource, names.records.name]) watermarks.raise(source, checkpointSeq);
   for (const source of [names.logSource, names.logs.name]) watermarks.raise(source, logSeq);
 };

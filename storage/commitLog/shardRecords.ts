@@ -4,7 +4,7 @@
  * stream in batches called rounds. In a full store, it borrows reserved space from `distributed/space/ballast.ts`.
  *
  * A record is one actor's state, addressed by its token (its encoded key). Its due time is when the actor must next be
- * activated.
+ * activated. To *save* a change is to checkpoint it, so a log entry's `savedIndex` names the last checkpointed entry.
  */
 
 import { coalesced } from '../../timing/promises.ts';
@@ -59,6 +59,7 @@ export const shardGeneration = (watermarks: Watermarks, { logSource, checkpointS
 export class ShardRecords {
   readonly stream: Stream;
   readonly staleReadGuard: StaleRecordGuard;
+  /** A Bloom filter of the shard's tokens, which avoids most reads of records that do not exist. */
   readonly tokens: TokenFilter;
   readonly dueIndex: DueIndex;
   readonly #context: LayoutContext;
@@ -143,9 +144,10 @@ export class ShardRecords {
     const { log, tail, isStopped } = this.#options;
     const fullError = this.#storeFullError;
     // A complete checkpoint works on a copy, because a record that changes again before its round would be skipped.
-    const copy = target === log.newestEntry ? [...tail.changes] : undefined;
+    const tailCopy = target === log.newestEntry ? [...tail.changes] : undefined;
     const saveNextRound = (): Promise<void> => {
-      const unsavedChanges = copy?.filter(([, { entry }]) => entry.index > log.newestEntry.savedIndex) ?? tail.changes;
+      const unsavedChanges =
+        tailCopy?.filter(([, { entry }]) => entry.index > log.newestEntry.savedIndex) ?? tail.changes;
       return this.#saveRound(this.#nextRound(unsavedChanges, target));
     };
     try {
@@ -190,15 +192,16 @@ export class ShardRecords {
   async #saveRound({ changes, upTo }: CheckpointRound): Promise<void> {
     const { names, log, isStopped, onSaved, onTombstones, purgeLog } = this.#options;
     for (const [token, change] of changes) this.dueIndex.set(token, this.#correctedDueMs(change));
-    const indexUpdate = this.dueIndex.prepareUpdate(this.#storeFullError === undefined);
+    const indexUpdate = this.dueIndex.prepareUpdate(/* hasSpace */ this.#storeFullError === undefined);
     const versions = [...changes.map(([token, change]) => this.#toVersion(token, change)), ...indexUpdate.pages];
     const deletionCount = versions.filter(({ data }) => data === undefined).length;
     const tombstones = deletionCount > 0 && (await this.countTombstones(deletionCount));
     if (versions.length > 0) {
       await this.verify();
+      // An empty update of the log confirms that this process still owns the shard.
       await this.#records.save(versions, () => log.update());
       onTombstones(deletionCount);
-      // Check for a rollback again, because the new checkpoint marker would make the stream look complete.
+      // Check for a rollback again, because the marker message that ends the round would make the stream look complete.
       await this.verify();
       const savedSeq = await this.stream.append({ subject: names.checkpointMarker, data: new Uint8Array() });
       onSaved(savedSeq);
@@ -217,6 +220,7 @@ export class ShardRecords {
     await purgeLog();
   }
 
+  /** Converts a logged change to the message that the record stream stores. */
   #toVersion(token: string, change: LoggedChange): RecordVersion {
     const { names, time } = this.#options;
     return {

@@ -66,6 +66,8 @@ export const createSharedActorStorage = async ({
       })),
       join: (joinOptions) => Shards.join({ ...options, ...joinOptions, layout: streamPerShard }),
     };
+  // All definitions of a namespace share the history stream, so it has no age limit. The shards' owners expire this
+  // definition's segments after `historyMs` instead.
   const historyMs = history?.updates ? history.maxAgeMs : undefined;
   const unlimitedRetention = history && { maxAgeMs: Number.POSITIVE_INFINITY, updates: false };
   return {

@@ -62,6 +62,7 @@ export class StaleRecordGuard {
     this.#checkCurrent = checkCurrent;
   }
 
+  /** Reads a subject's last message. It is read again if it is older than `knownSeq`, which an earlier access saw. */
   async read(subject: string, knownSeq = 0): Promise<StoredMessage | undefined> {
     const failedChecks = this.#failedChecks;
     const read = () => this.#stream.last(subject);
@@ -87,6 +88,8 @@ export class StaleRecordGuard {
   /**
    * Delays the trimming of the log while a replica is unreachable. That replica may be a deposed leader with stale
    * records, which are harmless as long as readers find the newer versions in the log.
+   * @param savedSeq the end of the checkpoint, which has copied the log's changes to the record stream
+   * @param log its `fill` is the log's size as a fraction of its limit
    */
   async awaitStepDown(savedSeq: number, log: { readonly fill: number }, isWanted: () => boolean): Promise<void> {
     const { broker, clock } = this.#context;
@@ -132,7 +135,10 @@ export class StaleStreamGuard {
       this.#recentWrites.delete(this.#recentWrites.keys().next().value ?? '');
   }
 
-  /** @param lastSeq the sequence number of the owner's last write */
+  /**
+   * Reads a subject's last message, and throws if it turns out to be stale.
+   * @param lastSeq the sequence number of the owner's last write
+   */
   async read(subject: string, lastSeq: number): Promise<StoredMessage | undefined> {
     const stream = this.#stream;
     const write = this.#recentWrites.get(subject);

@@ -47,6 +47,7 @@ export const hashSlotsOf = (sharding: Sharding, shard: number): readonly number[
  */
 export const slotsPerShard = (sharding: Sharding): number => Math.floor(hashSlotCount / shardCountOf(sharding));
 
+/** Returns the name of the key-value bucket that holds singletons' states, leases and the definitions' metadata. */
 export const actorsBucket = (cluster: string): string => `isochron-${cluster}-actors`;
 export const shardStream = ({ cluster, name }: ActorAddress, shard: number): string =>
   `isochron-${cluster}-keyed-${name}-${shard}`;
@@ -110,6 +111,7 @@ const locationOf = (name: string, prefix: string): MessageLocation => ({
   config: { name, subject: `${prefix}>` },
   prefix,
 });
+/** Returns where the stream-per-shard layout keeps a definition's dead letters. */
 export const lettersOf = (address: ActorAddress): MessageLocation =>
   locationOf(`isochron-${address.cluster}-keyed-${address.name}-letters`, `${baseSubject(address)}.letters.`);
 export const historyOf = (address: ActorAddress): MessageLocation =>
@@ -120,11 +122,13 @@ export interface LegacyStream {
   readonly name: string;
   /** Whether the stream holds records, history segments (`past`) or dead letters (`letter`). */
   readonly kind: 'record' | 'past' | 'letter';
+  /** The name of the definition. */
   readonly actor: string;
   /** The shard number, or NaN for a stream of dead letters or history. */
   readonly shard: number;
 }
 
+/** Returns undefined unless the name is that of one of this cluster's streams in the stream-per-shard layout. */
 export const parseStreamName = (cluster: string, name: string): LegacyStream | undefined => {
   const prefix = `isochron-${cluster}-`;
   // After the prefix, the name is `past-<actor>`, `keyed-<actor>-<shard>` or `keyed-<actor>-letters`.

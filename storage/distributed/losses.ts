@@ -4,6 +4,8 @@
  * Each definition (a named kind of actor) saves watermarks: the highest acknowledged sequence number of each stream or
  * subject, called a source. A source that ends before its watermark has lost data. Accepting the loss resets the
  * watermark, after which the applications continue without that data.
+ *
+ * In this file, `actor` always means a definition's name. Shared streams are those that hold several definitions.
  */
 import { type Broker, undefinedIfMissing } from '../broker.ts';
 import { readNewestEntry } from '../commitLog/logTail.ts';

@@ -67,7 +67,10 @@ const retryRegistration = <T>({ clock }: DefinitionIdentity, attempt: () => Prom
     isTransient: (error) => isBrokerFailure(error, 'conflict', 'timeout', 'unavailable'),
   });
 
-/** Returns the qualified name, and a function that stops listening for services that start later. */
+/**
+ * Returns the name of keyed actors, qualified with their namespace, and reports other services that use the same name.
+ * `close` stops listening for services that start later.
+ */
 export const resolveKeyedName = async (identity: KeyedIdentity): Promise<{ name: string; close: () => void }> => {
   const { broker, cluster, name, tree, onCollision } = identity;
   const registry = await openRegistry(identity);
@@ -91,6 +94,7 @@ export const resolveKeyedName = async (identity: KeyedIdentity): Promise<{ name:
   return { name: qualifiedName(namespace, name), close: () => announcements.unsubscribe() };
 };
 
+/** Adds this process to the registry by compare-and-set, and returns all services that have actors of this name. */
 const registerService = async (registry: Bucket, identity: KeyedIdentity): Promise<readonly Service[]> => {
   const key = `services.keyed.${escapeKeyPart(identity.name)}`;
   const entry = await registry.get(key);
@@ -153,7 +157,8 @@ export const resolveSingletonName = async (identity: DefinitionIdentity): Promis
   const { name, namespace = '' } = identity;
   const registry = await openRegistry(identity);
   const key = escapeKeyPart(name);
-  const findOwner = async (): Promise<string | undefined> => {
+  // Returns the namespace that uses the bare name, if any. The stored value is that namespace after an equals sign.
+  const resolveBareNameOwner = async (): Promise<string | undefined> => {
     const entry = await registry.get(`${key}.namespace`);
     if (entry?.value !== undefined) return Buffer.from(entry.value).toString().slice(1);
     if (namespace !== '') {
@@ -163,5 +168,5 @@ export const resolveSingletonName = async (identity: DefinitionIdentity): Promis
     await registry.put(`${key}.namespace`, utf8(`=${namespace}`), entry?.revision ?? 0);
     return namespace;
   };
-  return (await retryRegistration(identity, findOwner)) === namespace ? name : qualifiedName(namespace, name);
+  return (await retryRegistration(identity, resolveBareNameOwner)) === namespace ? name : qualifiedName(namespace, name);
 };

@@ -68,6 +68,7 @@ export interface CurrentView extends Pick<Stream, 'last' | 'state'> {
   readonly readIndex: number;
 }
 
+/** Creates such a view. If the server cannot give proofs, the view's reads are ordinary reads from the leader. */
 export const currentView = async (stream: Stream, clock: Clock): Promise<CurrentView> => {
   const readIndex = await stream.readIndex();
   const hasReachedReadIndex = ({ lastSeq }: ReplicaView | StreamState): boolean => lastSeq >= readIndex;

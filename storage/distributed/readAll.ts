@@ -1,4 +1,7 @@
-/** Reads a stream completely, even if the replica that serves the scan lags behind the leader. */
+/**
+ * Reads a stream completely, even if the replica that serves the scan lags behind the leader. A deposed leader is one
+ * that was replaced during a network partition, but still answers reads with stale data.
+ */
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
 import { BrokerError, type ScanOptions, type StoredMessage, type Stream, type StreamState } from '../broker.ts';

@@ -51,6 +51,7 @@ export class ClockSkewCorrector {
     this.#claimId = claimId;
   }
 
+  /** The headers that state the writer's current time. `aheadMs` is added to this clock's time. */
   clockHeaders(aheadMs = 0): MessageHeaders {
     const nowMs = this.#clock.now() + aheadMs;
     return {

@@ -132,6 +132,7 @@ export class RecordWatchers {
     return read(token, reportedVersion, /* needsProof */ true);
   }
 
+  /** Reads a record up to `polls` times and reports new versions. It stops early once it finds the pending write. */
   async #poll(watcher: Watcher, polls: number): Promise<void> {
     const { clock, reporter } = this.#options;
     const isWanted = (): boolean => this.#isActive(watcher);

@@ -13,6 +13,7 @@ import type { FencedWriter, FencedWriterOptions } from './writer.ts';
 
 /** The stored data of one definition (a named kind of actor), as one process uses it. */
 export interface Layout {
+  /** Delays commits while a backup takes its snapshot. */
   readonly commitPause: CommitPause;
   readonly records: RecordSource;
   /** For each shard, the subject on which a watchdog records a hung dispatch. */
@@ -44,6 +45,7 @@ export interface ShardStore {
   /** The stream that `setOwner` writes to. */
   readonly stream: Stream;
   readonly writer: Pick<FencedWriter, 'hasEnded' | 'checkNotFenced'>;
+  /** Refuses ordinary writes while `stream` still has space for deletions and claims. */
   readonly reserve: SpaceReserve;
   /** The name in this shard's fencing tokens. Only tokens with the same name can be compared. */
   readonly fenceName: string;

@@ -37,6 +37,7 @@ export interface StateCopy {
    * unchanged.
    */
   readInbox?(): Promise<void>;
+  /** Yields the copied states. An item's `actor` is the name of the kind of actor, and its `name` is the token. */
   items(): Iterable<StoredItem>;
 }
 
@@ -47,8 +48,8 @@ const reporter = { failed: () => {}, succeeded: () => {} };
 export const createKeyedCopy = (context: CopyContext, layout: LayoutName, spool: Spool): StateCopy => {
   const { broker, address, clock } = context;
   const watermarks = new Watermarks(context);
-  const log = layout === 'commit-log' ? new LogReader({ ...context, reporter, watermarks }) : undefined;
-  const reader = log ?? new RecordReader(broker, address, clock, reporter, watermarks);
+  const logReader = layout === 'commit-log' ? new LogReader({ ...context, reporter, watermarks }) : undefined;
+  const reader = logReader ?? new RecordReader(broker, address, clock, reporter, watermarks);
   // Closing releases only the resources for watching records. The reader can still scan.
   reader.close();
   const records = new Map<string, { readonly read: () => Uint8Array; readonly dueMs: number | undefined }>();
@@ -62,18 +63,20 @@ export const createKeyedCopy = (context: CopyContext, layout: LayoutName, spool:
     isChanged = true;
   };
   const remove = (token: string): void => {
-    if (records.delete(token) || log === undefined) isChanged = true;
+    // The older layout has no commit count, so a record that came and went between two scans must count here.
+    if (records.delete(token) || logReader === undefined) isChanged = true;
   };
   return {
     address,
     update: async () => {
       await reader.scan({ set, remove });
-      const hasChanged = isChanged || commitCount !== log?.commitCount;
+      const hasChanged = isChanged || commitCount !== logReader?.commitCount;
       isChanged = false;
-      commitCount = log?.commitCount;
+      commitCount = logReader?.commitCount;
       return hasChanged;
     },
     *items() {
+      // A page is a separately stored part of a record, so it is not an item of its own.
       for (const [name, { read, dueMs }] of records) {
         const readPage = (slot: number) => records.get(pageToken(name, slot))?.read();
         if (!isPageToken(name)) yield { kind: 'record', actor: address.name, name, data: read(), dueMs, readPage };
@@ -94,6 +97,7 @@ const decodeOrWrapDamaged = ({ name }: ActorAddress, entry: BucketEntry | undefi
   }
 };
 
+/** Creates the copy of a singleton's record, and of the events in its inbox that it has not handled yet. */
 export const createSingletonCopy = ({ broker, address, clock }: CopyContext): StateCopy => {
   let entry: BucketEntry | undefined;
   let inbox: SingletonItem['inbox'] | undefined;

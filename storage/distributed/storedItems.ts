@@ -1,6 +1,8 @@
 /**
  * Reads everything that durable actors have stored on a broker, for example to back it up. The data is grouped by
- * definition, which is a named kind of actor.
+ * definition, which is a named kind of actor. The `actor` field of an item or a stream holds the definition's name.
+ *
+ * A *state copy* mirrors the current states of one definition's actors, and a *pass* brings every copy up to date.
  *
  * A point-in-time snapshot (consistent cut) uses the double-collect algorithm: it rereads all states until two
  * consecutive passes are identical. The states include outboxes and deduplication tables. Most data is copied while the
@@ -29,10 +31,10 @@ export interface ReadItemsOptions {
    * `onMissed` is called. The states may then be from different moments during the read.
    */
   readonly cut?: { readonly onMissed: () => void } | undefined;
-  /** Temporary storage for the copied records. Default: memory. */
+  /** Stores a copied state outside the memory, and returns a function that reads it back. Default: keep it in memory. */
   readonly spool?: Spool;
   /** Selects definitions by their qualified name. Default: all. */
-  readonly includes?: (actor: string) => boolean;
+  readonly includes?: (definitionName: string) => boolean;
 }
 
 /** The passes before commits are paused: one copies everything, and one catches up with the changes made meanwhile. */
@@ -57,10 +59,10 @@ const readWithRetries = <T>(clock: Clock, read: () => Promise<T>): Promise<T> =>
   retry(read, { clock, withinMs: readRetryTimeoutMs, isTransient });
 
 /**
- * Returns a function that lists the copy of each definition. Every call adds the definitions that have appeared since
- * the last one, and keeps the earlier copies, so that they can be updated.
+ * Returns a function that looks for definitions on the broker, and returns one state copy for each. A new definition
+ * gets an empty copy, and a known one keeps the copy from the earlier calls.
  */
-const createCopyLister = async (
+const createDefinitionDiscovery = async (
   broker: Broker,
   cluster: string,
   clock: Clock,
@@ -89,15 +91,15 @@ const createCopyLister = async (
     for (const name of [...shardCounts.keys()].sort()) addKeyed(name, 'commit-log', shardCounts.get(name));
     const streams = new Set([...(await broker.streamNames()), ...usedStreams]);
     for (const stream of [...streams].sort()) {
-      const oldStream = parseStreamName(cluster, stream);
-      if (oldStream?.kind === 'record') addKeyed(oldStream.actor, 'stream-per-shard');
+      const legacyStream = parseStreamName(cluster, stream);
+      if (legacyStream?.kind === 'record') addKeyed(legacyStream.actor, 'stream-per-shard');
       if (stream.startsWith(inboxPrefix)) addSingleton(stream.slice(inboxPrefix.length));
     }
     return [...copies.values()].filter(({ address }) => includes(address.name));
   };
 };
 
-/** Runs one pass over the states, and returns whether any has changed. If so, it reads the singletons' inboxes too. */
+/** Runs one pass, and returns whether any state has changed. If so, it rereads the singletons' queued events too. */
 const updateCopies = async (copies: readonly StateCopy[], clock: Clock): Promise<boolean> => {
   let hasChanged = false;
   await inParallel(copies, concurrentCopies, async ({ update }) => {
@@ -122,20 +124,20 @@ const copyStates = async (
   clock: Clock,
   options: ReadItemsOptions,
 ): Promise<readonly StateCopy[]> => {
-  const { cut } = options;
-  const listCopies = await createCopyLister(broker, cluster, clock, options);
+  const { cut: snapshotRequest } = options;
+  const discoverDefinitions = await createDefinitionDiscovery(broker, cluster, clock, options);
   let pausedCopies: readonly StateCopy[] = [];
   let pausedSinceMs: number | undefined;
   try {
     for (let pass = 1; ; pass++) {
-      const copies = await readWithRetries(clock, listCopies);
+      const copies = await readWithRetries(clock, discoverDefinitions);
       const hasChanged = await updateCopies(copies, clock);
-      if (!hasChanged || cut === undefined) return copies;
+      if (!hasChanged || snapshotRequest === undefined) return copies;
       if (pass < passesBeforePause) continue;
 
       pausedSinceMs ??= clock.elapsed();
       if (isSnapshotFutile(pass - passesBeforePause, clock.elapsed() - pausedSinceMs)) {
-        cut.onMissed();
+        snapshotRequest.onMissed();
         return copies;
       }
       pausedCopies = copies;
@@ -162,7 +164,10 @@ export async function* readSharedStates(
   for (const copy of await copyStates(broker, cluster, clock, options)) yield* copy.items();
 }
 
-/** Reads the dead letters and the history segments too. @throws StorageLostError */
+/**
+ * Yields the states of all actors, and then their dead letters (kind `letter`) and history segments (kind `past`).
+ * @throws StorageLostError
+ */
 export async function* readSharedItems(
   broker: Broker,
   cluster: string,
@@ -171,34 +176,35 @@ export async function* readSharedItems(
 ): AsyncGenerator<StoredItem> {
   yield* readSharedStates(broker, cluster, clock, options);
   // Dead letters and history segments are read last, so they include all that the states refer to.
-  const read = async (kind: StoredItem['kind'], actor: string, stream: string, filter?: string) => {
-    if (options.includes?.(actor) === false) return [];
+  const readItems = async (kind: StoredItem['kind'], definitionName: string, stream: string, filter?: string) => {
+    if (options.includes?.(definitionName) === false) return [];
     const messages = await readWithRetries(clock, () =>
       readMessages(broker.stream(stream), { clock, filter }).catch(undefinedIfMissing),
     );
     return (messages ?? []).map(({ subject, data }) => ({
       kind,
-      actor,
+      actor: definitionName,
       name: commitLogNames.tokenFromSubject(subject),
       data,
     }));
   };
-  const migratedDefinitions = await readWithRetries(clock, () => commitLogDefinitions(broker, cluster, clock));
+  const definitionsInCommitLog = await readWithRetries(clock, () => commitLogDefinitions(broker, cluster, clock));
   const streams = await readWithRetries(clock, () => broker.streamNames());
   for (const stream of [...streams].sort()) {
-    const oldStream = parseStreamName(cluster, stream);
-    if (oldStream !== undefined && oldStream.kind !== 'record' && !migratedDefinitions.has(oldStream.actor))
-      yield* await read(oldStream.kind, oldStream.actor, stream);
+    // Outside the commit log, each definition has its own streams for dead letters and history.
+    const legacyStream = parseStreamName(cluster, stream);
+    if (legacyStream !== undefined && legacyStream.kind !== 'record' && !definitionsInCommitLog.has(legacyStream.actor))
+      yield* await readItems(legacyStream.kind, legacyStream.actor, stream);
   }
-  for (const name of [...migratedDefinitions.keys()].sort()) {
+  for (const name of [...definitionsInCommitLog.keys()].sort()) {
     const letters = commitLogNames.describeDeadLetterStream({ cluster, name });
     const history = commitLogNames.historyOf({ cluster, name });
-    yield* await read('letter', name, letters.config.name, `${letters.prefix}>`);
-    yield* await read('past', name, history.config.name, `${history.prefix}>`);
+    yield* await readItems('letter', name, letters.config.name, `${letters.prefix}>`);
+    yield* await readItems('past', name, history.config.name, `${history.prefix}>`);
   }
 }
 
-/** Yields the shard count of each definition in the commit log. */
+/** Yields one item for each definition in the commit log. Its `name` field holds the definition's shard count. */
 export async function* readShardCounts(broker: Broker, cluster: string, clock: Clock): AsyncGenerator<StoredItem> {
   for (const [actor, storedShardCount] of await readWithRetries(clock, () =>
     commitLogDefinitions(broker, cluster, clock),
@@ -211,7 +217,7 @@ export async function* readShardCounts(broker: Broker, cluster: string, clock: C
 /** How long to listen for running processes. Each sends two heartbeats or lease renewals within this time. */
 const listenMs = 1_300;
 
-/** Returns the names of the keyed actors and singletons that a process is running now. */
+/** Listens for heartbeats and lease renewals, and returns the names of the definitions that some process is running. */
 export const findRunningActors = async (
   broker: Broker,
   addresses: readonly ActorAddress[],
@@ -219,12 +225,12 @@ export const findRunningActors = async (
 ): Promise<readonly string[]> => {
   const runningNames = new Set<string>();
   const subscriptions = addresses.flatMap((address) => {
-    const lease = new Bucket(broker, actorsBucket(address.cluster)).subjectOf(
+    const leaseSubject = new Bucket(broker, actorsBucket(address.cluster)).subjectOf(
       stateKey(address).replace(/state$/, 'lease'),
     );
     const noteRunning = () => runningNames.add(address.name);
     return [
-      broker.subscribe(lease, noteRunning),
+      broker.subscribe(leaseSubject, noteRunning),
       broker.subscribe(heartbeatSubject(address), noteRunning),
       subscribeToCombinedHeartbeats(broker, address, (name) => name === address.name && noteRunning()),
     ];

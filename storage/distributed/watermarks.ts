@@ -1,7 +1,7 @@
 /**
- * Detects lost data with high-water marks. A stream cannot tell that it was deleted or rolled back, so the highest
- * acknowledged sequence number of each stream is also kept in two other places: in the memory of the writer, and in the
- * actors bucket. A stream that ends before its mark has lost data, and must not be used.
+ * Detects lost data with watermarks (marks for short). A stream cannot tell that it was deleted or rolled back, so the
+ * highest acknowledged sequence number of each stream is also kept in two other places: in the memory of the writer,
+ * and in a key-value bucket. A stream that ends before its mark has lost data, and must not be used.
  *
  * A mark tracks a source, which is a stream or one of its subjects. A loss is not stored but detected by each check, so
  * it ends when an operator restores the stream. To accept a loss, the operator starts a new generation of the mark,
@@ -171,7 +171,7 @@ export class Watermarks {
     const { broker, reporter } = this.#options;
     // Read the watermark before the stream. In the other order, a write in between would look like lost data.
     const [generation, expectedSeq] = this.#marks.get(source) ?? noWatermark;
-    let foundSeq = await this.#fetchLastSeq(source);
+    let foundSeq = await this.#readLastSeqCoalesced(source);
     if ((foundSeq ?? 0) < expectedSeq && !this.#losses.has(source)) {
       // Save the watermark so that other processes detect the loss too. On a server without a quorum, the save throws,
       // which prevents a false report.
@@ -228,11 +228,13 @@ export class Watermarks {
     await settlesWithin(this.#options.clock, closeTimeoutMs, pendingSave);
   }
 
+  /** Stops the periodic saves, without a final one. */
   stop(): void {
     this.#isStopped = true;
     this.#timeout.cancel();
   }
 
+  /** Forces leader changes until a leader has `expectedSeq`, and returns the last sequence number that it has read. */
   async #rereadAfterLeaderChanges(source: string, expectedSeq: number): Promise<number | undefined> {
     const { broker, clock } = this.#options;
     const stream = broker.stream(source.split(' ')[0] ?? '');
@@ -241,7 +243,7 @@ export class Watermarks {
       // ignored.
       await stream.stepDown?.().catch(() => undefined);
       await delay(clock, leaderStepDownMs);
-      const foundSeq = await this.#fetchLastSeq(source);
+      const foundSeq = await this.#readLastSeqCoalesced(source);
       if ((foundSeq ?? 0) >= expectedSeq || leaderChanges === leaderChangesMax || this.#isStopped) return foundSeq;
     }
   }
@@ -249,17 +251,18 @@ export class Watermarks {
   /**
    * Reads a source's last sequence number. Concurrent calls share one read, because many shards are claimed at once.
    */
-  #fetchLastSeq(source: string): Promise<number | undefined> {
-    const position =
+  #readLastSeqCoalesced(source: string): Promise<number | undefined> {
+    const pendingRead =
       this.#pendingSeqReads.get(source) ??
       Promise.resolve().then(() => {
         this.#pendingSeqReads.delete(source);
         return this.#readLastSeq(source);
       });
-    this.#pendingSeqReads.set(source, position);
-    return position;
+    this.#pendingSeqReads.set(source, pendingRead);
+    return pendingRead;
   }
 
+  /** Returns undefined if the source does not exist. With `needsProof`, the read rules out a stale reply. */
   async #readLastSeq(source: string, { needsProof = false } = {}): Promise<number | undefined> {
     const [name = '', subject] = source.split(' ');
     const stream = this.#options.broker.stream(name);
@@ -295,10 +298,12 @@ export class Watermarks {
     );
   }
 
+  /** Merges this process's marks into the stored ones by compare-and-set. Saves run one at a time. */
   #save(): Promise<void> {
     const { broker, address, clock } = this.#options;
     const attempt = async (): Promise<void> => {
       const entry = await this.#bucket.get(this.#key).catch(async (error: unknown) => {
+        // Rethrow any error but a missing bucket.
         undefinedIfMissing(error);
         await broker.createBucket(actorsBucket(address.cluster));
         return undefined;
@@ -318,7 +323,7 @@ export class Watermarks {
   }
 }
 
-/** Loads the stored watermarks of all definitions, keyed by definition name. */
+/** Returns a `Watermarks` for each definition that has stored marks, by name. Each is empty until its `refresh`. */
 export const loadAllWatermarks = async (
   broker: Broker,
   cluster: string,

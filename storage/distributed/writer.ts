@@ -50,7 +50,7 @@ export class FencedWriter {
     this.#lastSeq = lastSeq;
   }
 
-  /** Whether this writer has been fenced, or could not find out what happened to a write. */
+  /** Whether this writer was fenced or stopped with `end`, or could not find out what happened to a write. */
   get hasEnded(): boolean {
     return this.#hasEnded;
   }
@@ -66,6 +66,7 @@ export class FencedWriter {
 
   /**
    * Stores a message after the earlier ones, and resolves with its sequence number.
+   * @param waiter another process, to which the server sends the acknowledgement too
    * @throws LeaseLostError if this writer has ended, in which case the message may or may not be stored
    * @throws BrokerError if the server has definitely not stored the message
    */
@@ -105,6 +106,7 @@ export class FencedWriter {
     return result;
   }
 
+  /** @param createdMs when the message was queued, so that its clock header can be advanced by the time since then */
   async #write(
     { subject, data, headers }: NewMessage,
     waiter?: CommitWaiter,
@@ -167,6 +169,7 @@ export class FencedWriter {
     return (await stream.state()).lastSeq === this.#lastSeq ? undefined : null;
   }
 
+  /** Ends this writer, and throws a `LeaseLostError`. */
   #throwFenced(cause?: unknown): never {
     this.#hasEnded = true;
     throw cause instanceof LeaseLostError ? cause : new LeaseLostError(this.#options.name, cause);

@@ -56,8 +56,8 @@ export class DueEntries {
   }
 
   /**
-   * Makes all waiting actors due now if the clock has been set back, because their times may be far too late. Each actor
-   * then limits its timers to their full delays.
+   * Makes all waiting actors due now if the clock has been set back, because their times may be far too late. Each
+   * actor then limits its timers to their full delays.
    */
   #wakeAllIfClockWasAhead(nowMs: number): void {
     if (this.#readClockMark() <= nowMs + clockToleranceMs) return;
@@ -120,6 +120,7 @@ export class DueEntries {
     return this.#tokensWithDueTime?.has(token) !== false;
   }
 
+  /** Notes that a commit has left the actor without a due time. */
   onCleared(token: string): void {
     this.#tokensWithDueTime?.delete(token);
   }

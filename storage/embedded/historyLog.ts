@@ -31,6 +31,7 @@ export interface LocalHistoryOptions {
   readonly clock: Clock;
   readonly name: string;
   readonly reporter: FailureReporter;
+  /** How long segments are retained. Without it, they never expire. */
   readonly historyMs?: number | undefined;
 }
 

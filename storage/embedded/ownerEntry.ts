@@ -59,6 +59,7 @@ export class OwnerEntry {
     this.#saveAsRunning();
   }
 
+  /** Whether this process's `keepMs` has been applied to all finished actors, and a function that stores that. */
   get retention(): ScanMarker {
     const { keepMs } = this.#options;
     return {
@@ -67,6 +68,7 @@ export class OwnerEntry {
     };
   }
 
+  /** Whether all actors follow this process's deployment, and a function that stores that. */
   get deployment(): ScanMarker {
     return {
       isApplied: this.#applied.rollout === undefined,
@@ -99,7 +101,7 @@ export class OwnerEntry {
     this.unsavedEntries = isSaved ? undefined : { [this.#key]: owner };
   }
 
-  /** Reports a failed write instead of throwing, so that a process can start and stop on a full disk. */
+  /** Reports a failed write and returns false, so that a process can start and stop on a full disk. */
   #tryWrite(write: () => void): boolean {
     try {
       write();

@@ -47,7 +47,9 @@ export class LocalPartition implements Partition, Placement {
   readonly processId: string;
   readonly clock: Clock;
   readonly records: LocalRecordReader;
+  /** Tells a watchdog thread in which file to record a handler that hangs. */
   readonly standIn: WatchdogReportSettings | undefined;
+  /** The event that hung the previous process, if its watchdog recorded one. */
   hungDispatch: HungDispatch | undefined;
   isHeld = true;
   readonly #options: LocalPartitionOptions;
@@ -77,14 +79,17 @@ export class LocalPartition implements Partition, Placement {
     this.hungDispatch = verdictFile ? takeHungDispatch(verdictFile) : undefined;
   }
 
+  /** Whether this process's retention period has been applied to all finished actors. */
   get retention(): ScanMarker {
     return this.#ownerEntry.retention;
   }
 
+  /** Whether all actors follow this process's schedules and state migration. */
   get deployment(): ScanMarker {
     return this.#ownerEntry.deployment;
   }
 
+  /** When an earlier process began to apply those schedules and that migration, if it did not finish. */
   get resumedRolloutMs(): number | undefined {
     return this.#ownerEntry.resumedRolloutMs;
   }
@@ -97,6 +102,7 @@ export class LocalPartition implements Partition, Placement {
     return this.clock.elapsed() < this.#crashSeenMs + crashWindowMs;
   }
 
+  /** Any other process must have exited, because this one holds the store's lock. */
   hasDied(processId: string): boolean {
     return processId !== this.processId;
   }
@@ -121,6 +127,7 @@ export class LocalPartition implements Partition, Placement {
     });
   }
 
+  /** Stores the changes of one group commit. `otherEntries` are history segments, which join the last transaction. */
   readonly #write = (changes: readonly RecordChange[], otherEntries: Readonly<Record<string, StoreValue>>): void => {
     const { store, name, reporter } = this.#options;
     if (!this.isHeld) throw new LeaseLostError(name);
@@ -151,6 +158,7 @@ export class LocalPartition implements Partition, Placement {
     // Without a prototype, V8 uses a hash table instead of creating a hidden class for every set of keys.
     const entries: Record<string, StoreValue> = Object.create(null);
     const nowMs = this.clock.now();
+    // The clock mark is a stored time, by which a later scan notices that the clock has been set back.
     const clockMark = updates.some(({ dueMs }) => dueMs !== undefined) && this.#dueEntries.clockMarkEntry(nowMs);
     Object.assign(entries, otherEntries, this.#ownerEntry.unsavedEntries, clockMark);
     const deletedKeys: string[] = [];
@@ -186,14 +194,17 @@ export class LocalPartition implements Partition, Placement {
   /** Does nothing, because a local store has no other process with a newer version that could take over. */
   requireVersion(): void {}
 
+  /** Returns the partition of any record, which is this one until it is closed. */
   owned(): Partition | undefined {
     return this.isHeld ? this : undefined;
   }
 
+  /** The only partition has an empty name. */
   partitionOf(): string {
     return '';
   }
 
+  /** Always fails, because there is no other process to forward a request to. */
   forward(): Promise<never> {
     return Promise.reject(new LeaseLostError(this.#options.name));
   }
@@ -208,6 +219,7 @@ export class LocalPartition implements Partition, Placement {
     this.#ownerEntry.release();
   }
 
+  /** Stops as if the process had died, so that the next process detects a crash. */
   kill(): void {
     this.isHeld = false;
     this.#options.listener.lost(this);

@@ -56,10 +56,12 @@ export class LocalRecordReader implements RecordSource {
     };
   }
 
+  /** Visits all records, without affecting what the next `scan` visits. */
   scanOnce(visitor: RecordVisitor): Promise<void> {
     return new LocalRecordReader(this.#store, this.#clock, this.#prefix).scan(visitor);
   }
 
+  /** Visits all records on the first call, and afterwards those that have changed since the previous call. */
   async scan(visitor: RecordVisitor): Promise<void> {
     this.#sliceEndMs = this.#clock.elapsed() + timeSliceMs;
     while (this.#cursor !== undefined) {

@@ -1,6 +1,7 @@
 /**
  * The record of a singleton in a local store. It consists of the entries `actor.<process>/<name>` and
- * `actor.<process>/<name>.*`, which this module converts to and from their process-independent form.
+ * `actor.<process>/<name>.*`, which this module converts to and from their portable form without `<process>/`. A
+ * singleton's id is `<process>/<name>`.
  */
 import { decodeEntry, encodeEntry } from '../entries.ts';
 import type { Store, StoreValue } from '../store.ts';
@@ -63,6 +64,7 @@ export class LocalSingletonStore {
     return sourceName === undefined ? otherNames : [];
   }
 
+  /** Lists the process names under which the store has a record of this singleton. */
   #listProcessNames(): readonly string[] {
     const names = this.#store.keys('actor.').flatMap((key) => {
       const name = key.slice('actor.'.length, key.indexOf('/'));
@@ -71,6 +73,7 @@ export class LocalSingletonStore {
     return [...new Set(names)];
   }
 
+  /** Returns the encoded entries by their portable keys. */
   read(): Entries {
     this.#storedEntries = this.#read(this.#id);
     return this.#storedEntries;

@@ -57,7 +57,7 @@ export class JetStreamBroker implements Broker, StreamHost {
    * Whether the server supported proven reads when this broker was created. Streams are configured for such reads only
    * when they are opened, so a server upgrade takes effect after this process restarts.
    */
-  readonly #hadConsistentReadsAtStart: boolean;
+  readonly #hadProvenReadsAtStart: boolean;
   #lastServer: ServerInfo | undefined;
   #areDirectReadsDenied = false;
   #reconnectListeners: Set<() => void> | undefined;
@@ -66,7 +66,7 @@ export class JetStreamBroker implements Broker, StreamHost {
     this.connection = connection;
     this.clock = clock;
     this.#settings = access;
-    this.#hadConsistentReadsAtStart = this.#serverSupportsConsistentReads;
+    this.#hadProvenReadsAtStart = this.#serverSupportsProvenReads;
     this.#provisioner = new Provisioner(connection, access, clock);
     const { manager } = this.clients(requestTimeoutMs);
     this.quorum = new QuorumWatch({ connection, manager, clock, onChange: access.onQuorumChange });
@@ -84,7 +84,7 @@ export class JetStreamBroker implements Broker, StreamHost {
     return this.#lastServer;
   }
 
-  get #serverSupportsConsistentReads(): boolean {
+  get #serverSupportsProvenReads(): boolean {
     return hasFix(this.#server?.version ?? '0', serverProblems.staleRead);
   }
 
@@ -92,16 +92,18 @@ export class JetStreamBroker implements Broker, StreamHost {
     return this.#server?.max_payload ?? Number.POSITIVE_INFINITY;
   }
 
+  /** Whether a compare-and-set on one subject is atomic. It is not in a cluster of nats-server before 2.10. */
   get fencesSubjects(): boolean {
     const { cluster, version = '' } = this.#server ?? {};
     return cluster === undefined || version === '' || hasFix(version, serverProblems.noCommitLog);
   }
 
+  /** Whether the server supports proven reads, and this user is permitted to make them. */
   get provesReads(): boolean {
-    return this.#hadConsistentReadsAtStart && !this.#areDirectReadsDenied && this.#serverSupportsConsistentReads;
+    return this.#hadProvenReadsAtStart && !this.#areDirectReadsDenied && this.#serverSupportsProvenReads;
   }
 
-  /** Fetches a stream's read index. Concurrent calls for the same stream share one fetch. */
+  /** Fetches a stream's read index, which covers all acknowledged writes. Concurrent calls share one fetch. */
   readIndex(stream: string, fetch: () => Promise<number>): Promise<number> {
     const sharedFetch = this.#readIndexes.get(stream) ?? coalesced(fetch);
     this.#readIndexes.set(stream, sharedFetch);
@@ -147,6 +149,7 @@ export class JetStreamBroker implements Broker, StreamHost {
     return new JetStreamStream(this, name, timeoutMs);
   }
 
+  /** Creates a stream unless it exists. With `update`, an existing stream takes on the given limits. */
   async createStream(config: StreamConfig, update = false): Promise<void> {
     const { name, subject, maxPerSubject, maxMessages, maxBytes, maxAgeMs, rejectsOverflow } = config;
     if (config.allowsProvenReads) this.#warnOfStaleReadRisk();
@@ -201,6 +204,7 @@ export class JetStreamBroker implements Broker, StreamHost {
     return domain !== undefined && subject.startsWith('$KV.') ? `$JS.${domain}.API.${subject}` : subject;
   }
 
+  /** Changes the subjects on which a stream listens, and returns whether they differed. */
   async editSubjects(name: string, edit: (subjects: readonly string[]) => readonly string[]): Promise<boolean> {
     const { streams } = await this.clients(openTimeoutMs).manager;
     let hasChanged = false;
@@ -262,6 +266,7 @@ export class JetStreamBroker implements Broker, StreamHost {
     return (await this.connection.request(subject, data, { timeout }).catch(throwBrokerError)).data;
   }
 
+  /** Decodes the server's reply to an append. Returns the message's sequence number, or throws the server's error. */
   readAck(data: Uint8Array): number {
     // An empty message is the server's "no responders" status.
     if (data.length === 0) throw new BrokerError('unavailable', noStreamText);

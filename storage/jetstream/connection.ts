@@ -194,6 +194,7 @@ export class SharedJetStream implements JetStreamAccess {
     return server;
   }
 
+  /** The options with which another thread can open a connection of its own. */
   get credentials(): JetStreamOptions {
     const { servers, seed, creds, user, pass, token, tls, insecure, inboxPrefix, node } = this.#options;
     const definedOptions = Object.entries({ seed, creds, user, pass, token, tls, insecure, inboxPrefix }).filter(

@@ -11,7 +11,7 @@ import { apiReplySchema, type Peers, peerIdOf, type StreamReplicas, timeoutMs } 
 const attemptsPerReplica = 5;
 
 /** What one attempt knows about the servers. */
-interface Round {
+interface AttemptContext {
   readonly peerIds: Peers['ids'];
   /** The names of the servers that responded, by peer id. */
   readonly onlineNames: ReadonlyMap<string, string>;
@@ -21,7 +21,7 @@ interface Round {
   readonly replacesStalled: boolean;
 }
 
-/** The next step for one stream. */
+/** The next step for one stream. `mayElect` says whether it is safe to force an election after the replacement. */
 type Step =
   | { readonly type: 'wait' }
   | { readonly type: 'addReplicas' }
@@ -55,7 +55,7 @@ export const moveReplicas = async (
   const drainedId = departingIds[Math.floor(attempt / attemptsPerReplica) % departingIds.length];
   if (drainedId === undefined) return neededIds;
   const replacesStalled = attempt % attemptsPerReplica === attemptsPerReplica - 1;
-  const round = { peerIds, onlineNames, drainedId, replacesStalled };
+  const context = { peerIds, onlineNames, drainedId, replacesStalled };
 
   const onlineDepartingIds = departingIds.filter((id) => onlineNames.has(id));
   for (const [name, stream] of streams) {
@@ -64,7 +64,7 @@ export const moveReplicas = async (
     if (needsSpareServer) for (const id of onlineDepartingIds) neededIds.add(id);
     if (!stream.ids.has(drainedId) && !needsSpareServer) continue;
 
-    const step = chooseStep(round, stream, previousPeers.streams.get(name));
+    const step = chooseStep(context, stream, previousPeers.streams.get(name));
     if (step.type === 'addReplicas') await setReplicaCount(storeConnection, name, replicas);
     if (step.type === 'leaveDrainedServer')
       await removeReplica(storeConnection, name, departingServers.get(drainedId)?.name);
@@ -77,7 +77,7 @@ export const moveReplicas = async (
 };
 
 const chooseStep = (
-  { drainedId, onlineNames, peerIds, replacesStalled }: Round,
+  { drainedId, onlineNames, peerIds, replacesStalled }: AttemptContext,
   { ids, lastSeqByPeer }: StreamReplicas,
   previous: StreamReplicas | undefined,
 ): Step => {

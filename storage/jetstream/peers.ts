@@ -73,7 +73,10 @@ const listGroupPeerIds = (server: string, { leader, replicas }: RaftGroup): read
   ...replicas.map(({ peer }) => peer),
 ];
 
-/** @param systemConnection a connection to the system account */
+/**
+ * Asks all servers for their JetStream state, and returns the peers and the replicas of each stream.
+ * @param systemConnection a connection to the system account
+ */
 export const findPeers = async (systemConnection: NatsConnection): Promise<Peers> => {
   const respondingServers = new Set<string>();
   const disabled = new Set<string>();

@@ -60,6 +60,7 @@ type LookupResult = StreamConfig | 'missing' | 'unknown';
 
 interface Batch {
   readonly plans: StreamPlan[];
+  /** Resolves with one lookup per plan, once the missing streams are known to fit into the account. */
   readonly checked: Promise<{ readonly lookups: readonly LookupResult[]; readonly limits: AccountLimits | undefined }>;
 }
 
@@ -140,6 +141,7 @@ export class Provisioner {
     return { plans, checked };
   }
 
+  /** Returns the account's limits, or throws if the missing streams would exceed them. */
   async #checkCapacity(missingPlans: readonly StreamPlan[]): Promise<AccountLimits> {
     const manager = await this.#createManager(
       Math.max(...missingPlans.map(({ timeoutMs = openTimeoutMs }) => timeoutMs)),
@@ -160,6 +162,7 @@ export class Provisioner {
     return limits;
   }
 
+  /** Returns a plan's configuration, with the `max_bytes` that the user has chosen or the account requires. */
   #withSizeLimit({ config, maxBytes, share }: StreamPlan, limits: AccountLimits | undefined): Config {
     const size =
       maxBytes ?? (limits?.requiresMaxBytes ? defaultMaxBytes(limits, this.#settings.replicas, share) : undefined);
@@ -187,6 +190,7 @@ export class Provisioner {
     }
   }
 
+  /** Warns of the guarantees that the server's version cannot give. */
   async #reportRisks(hasStreamSizeLimit: boolean): Promise<void> {
     const { onServerRisk, replicas } = this.#settings;
     const { version = '', cluster } = this.#connection.info ?? {};

@@ -108,6 +108,7 @@ export class QuorumWatch {
     });
   }
 
+  /** Probes streams, and finally switches the server, depending on how long there has been no evidence of a quorum. */
   #check(): void {
     if (this.#streams.size === 0) this.committed();
     const ticksWithoutQuorum = this.#tick - this.#lastQuorumTick;
@@ -137,6 +138,7 @@ export class QuorumWatch {
     }
   }
 
+  /** Notes that there was a quorum at this tick. After a server switch, recent evidence is reported to `onChange`. */
   #recordQuorum(tick: number): void {
     this.#lastQuorumTick = Math.max(this.#lastQuorumTick, tick);
     if (!this.#hasSwitchedServer || this.#tick - this.#lastQuorumTick >= probeMoreStreamsAfterTicks) return;

@@ -1,6 +1,7 @@
 /**
  * Implements `Stream` on JetStream. In a cluster, it repeats slow reads (`hedging.ts`), and rejects replies while the
- * server has no quorum (`quorumWatch.ts`), because they may be stale.
+ * server has no quorum (`quorumWatch.ts`), because they may be stale. A direct read may be answered by any replica,
+ * whereas other reads go to the stream's leader.
  */
 import {
   type Consumer,
@@ -66,8 +67,10 @@ export interface StreamHost extends Pick<Broker, 'publish' | 'request' | 'stream
   /** The intended number of replicas of each stream. */
   readonly replicas: number;
   readonly mayBeClustered: boolean;
+  /** Whether direct reads are available, and report how far their replica has got. */
   readonly provesReads: boolean;
   onDirectReadsDenied(): void;
+  /** Runs `fetch`, and shares its result among concurrent calls for the same stream. */
   readIndex(stream: string, fetch: () => Promise<number>): Promise<number>;
   /** Whether this user may purge streams. It is true until the server denies a purge. */
   mayPurge: boolean;
@@ -111,6 +114,7 @@ export class JetStreamStream implements Stream {
     return seq;
   }
 
+  /** Appends without waiting. The acknowledgement or the error is published on the subject `reply`. */
   appendAndNotify(
     { subject, data, headers }: NewMessage,
     { lastSeq, lastSubjectSeq }: AppendCondition,
@@ -140,6 +144,7 @@ export class JetStreamStream implements Stream {
     return this.#read({ last_by_subj: subject });
   }
 
+  /** Reads each subject's last message from one replica. Returns undefined if direct reads are not available. */
   async lastPerSubject(subjects: readonly string[]): Promise<ReplicaView | undefined> {
     if (!this.#broker.provesReads) return undefined;
     const manager = await this.#clients.manager;
@@ -162,6 +167,7 @@ export class JetStreamStream implements Stream {
     }
   }
 
+  /** Returns the first message after a sequence number whose subject matches the filter. */
   next(after: number, filter: string): Promise<StoredMessage | undefined> {
     const query = { seq: after + 1, next_by_subj: filter };
     return this.#read(query);
@@ -172,6 +178,7 @@ export class JetStreamStream implements Stream {
     return fromLeaderReply(await this.#query(() => streams.getMessage(this.#name, query)));
   }
 
+  /** Runs a request that is safe to repeat, with the safeguards for clusters that the file header describes. */
   async #query<T>(request: () => Promise<T>, { isDirect = false } = {}): Promise<T> {
     const { clock, quorum, reads } = this.#broker;
     const attempt = () => request().catch(throwBrokerError);
@@ -183,6 +190,10 @@ export class JetStreamStream implements Stream {
     return reply;
   }
 
+  /**
+   * Returns a sequence number that covers every write acknowledged so far (Raft's ReadIndex), or 0 if that is
+   * unnecessary or unsupported.
+   */
   async readIndex(): Promise<number> {
     const broker = this.#broker;
     if (!broker.mayBeClustered || !broker.provesReads) return 0;
@@ -226,6 +237,7 @@ export class JetStreamStream implements Stream {
     };
   }
 
+  /** Visits the messages that are stored now. It may end early or repeat a message. */
   async scan(options: ScanOptions, visit: (message: StoredMessage) => void): Promise<void> {
     const { connection, clock } = this.#broker;
     const manager = await this.#broker.clients(scanTimeoutMs).manager;
@@ -251,6 +263,7 @@ export class JetStreamStream implements Stream {
     }
   }
 
+  /** Yields stored and new messages by polling the leader, for an account that has no consumer to spare. */
   async *#poll({ from, filter }: ScanOptions, signal: AbortSignal): AsyncGenerator<StoredMessage> {
     for (let next = from; !signal.aborted; await delay(this.#broker.clock, pollMs))
       for await (const message of this.#fetchEach({ from: next, filter }, Number.POSITIVE_INFINITY)) {
@@ -260,6 +273,7 @@ export class JetStreamStream implements Stream {
       }
   }
 
+  /** Yields the stored messages, and then new ones, until the signal aborts. */
   async *follow({ from, filter }: ScanOptions, signal: AbortSignal): AsyncGenerator<StoredMessage> {
     for (let next = from; !signal.aborted; )
       for await (const message of this.#consume({ from: next, filter }, signal)) {
@@ -309,11 +323,13 @@ export class JetStreamStream implements Stream {
     retry(() => consumer.delete().catch(throwBrokerError), { ...options, isTransient }).catch(() => undefined);
   }
 
+  /** Returns false if the message was already gone. With `overwrite`, the server also overwrites its bytes on disk. */
   async remove(seq: number, overwrite = false): Promise<boolean> {
     const { streams } = await this.#clients.manager;
     return streams.deleteMessage(this.#name, seq, overwrite).catch(ignoreMissing).catch(throwBrokerError);
   }
 
+  /** Asks the stream's leader to hand over to another replica. */
   async stepDown(): Promise<void> {
     const { apiPrefix } = (await this.#clients.manager).getOptions();
     await this.#broker.request(`${apiPrefix}.STREAM.LEADER.STEPDOWN.${this.#name}`, new Uint8Array(), this.#timeoutMs);

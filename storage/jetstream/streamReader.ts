@@ -36,6 +36,7 @@ const nanosPerMs = 1e6;
  * them.
  */
 const concurrentScansMax = 3;
+/** Scans are assigned to the queues in turn. `count` is their number so far, and `lastScans` ends each queue. */
 interface ScanQueues {
   count: number;
   readonly lastScans: Promise<unknown>[];
@@ -118,7 +119,7 @@ class ScanAttempt {
     }
   }
 
-  /** Resolves when all expected messages have arrived, or the server has no more to send. */
+  /** Waits for the expected messages, or until the server has no more. Resolves with false if some were lost. */
   #awaitRemaining(expectedCount: number): Promise<boolean> {
     const { clock } = this.#options;
     this.#expectedCount = expectedCount;

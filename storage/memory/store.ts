@@ -48,6 +48,7 @@ class MapStore implements MemoryStore {
   #bytesMax: number;
   #bytes = 0;
   #isOpen = true;
+  /** The error of the last write, until a later write changes something. */
   failure: StoreError | undefined;
 
   constructor(options: MemoryStoreOptions) {

@@ -12,6 +12,9 @@
  * end of the log. `readState` accounts for every sequence number up to the one on which the next append depends. A
  * writer therefore either knows the newest entry or fails its compare-and-set.
  *
+ * An entry is split into *parts*, and a snapshot into *pieces*, which a *manifest* message then lists. A location's
+ * `at` is a sequence number in the stream, and its `position` is a text that stays valid if the stream is recreated.
+ *
  * Stored format, in the stream `delivery`:
  * - `delivery.log`: a flag byte (1 begins an entry, 2 ends it), then the CBOR `[version, [[what, cells], …]]`. `what`
  *   is SQL in version 1 and a command name in version 2. Version 2 is written once every validator has announced that
@@ -86,7 +89,7 @@ export class BrokerChangeLog implements ChangeLog {
     return log;
   }
 
-  /** Creates the stream when it is missing. */
+  /** Returns the stream's state, after creating the stream if it is missing. */
   async #ensureStreamState(): Promise<StreamState> {
     const state = await this.#stream.state().catch(undefinedIfMissing);
     if (state !== undefined) return state;
@@ -159,6 +162,7 @@ export class BrokerChangeLog implements ChangeLog {
     return seq;
   }
 
+  /** Yields the complete entries after a sequence number. A lagging replica cannot end it before `knownSeq`. */
   async *read(after: number, knownSeq = 0): AsyncIterable<LogEntry> {
     // This is undefined between entries, so that an entry whose first part a snapshot has removed is skipped.
     let parts: Uint8Array[] | undefined;

@@ -80,6 +80,7 @@ export class CommandRegistry {
     return { name, sql, cells: parameters };
   }
 
+  /** Runs a command's check, if it has one, and returns any second check to run after the whole entry. */
   check({ cells: parameters, name }: SqlCommand, tables: Tables): (() => void) | undefined {
     return Object.hasOwn(this.#commands.checks, name) ? this.#commands.checks[name]?.(tables, parameters) : undefined;
   }

@@ -37,12 +37,15 @@ export class LogEntries {
     this.#registry = options.commands && new CommandRegistry(options.commands);
   }
 
-  /** @throws StoreError if the SQL is not a known command */
+  /**
+   * Returns the command for an SQL statement. Its `cells` are the bound parameters.
+   * @throws StoreError if the SQL is not a known command
+   */
   resolveCommand(sql: string, parameters: readonly SqlValue[]): SqlCommand {
     return this.#registry?.findBySql(sql, parameters) ?? { name: '', sql, cells: parameters };
   }
 
-  /** Runs a command. Its deferred check, if any, is added to `checks`. */
+  /** Runs a command, and returns the number of changed rows. A check for the entry's end is added to `checks`. */
   run(command: SqlCommand, checks: (() => void)[]): number {
     const { localTables } = this.#options;
     const check = this.#registry?.check(command, localTables);

@@ -9,6 +9,8 @@
  * nodes have written in the meantime, its extra entries are lost: it reports that (`onLost`) and adopts the others'
  * tables.
  *
+ * A *snapshot* is a copy of the whole database file, and the `Tables` interface calls it a `copy`.
+ *
  * Trade-off: each change runs twice in SQLite and needs a round trip to a quorum, and a restore replaces every node's
  * tables.
  */
@@ -116,12 +118,13 @@ export class ReplicatedTables implements Tables {
   readonly #options: ReplicatedTablesOptions;
   #pendingWrites: PendingWrite[] = [];
   readonly #entries: LogEntries;
-  #changes: SqlCommand[] = [];
+  /** The commands of the write that is being dry-run, and the checks to run at its end. */
+  #dryRunCommands: SqlCommand[] = [];
   #deferredChecks: (() => void)[] = [];
   #currentFlush: Promise<void> | undefined;
   #currentCatchUp: Promise<boolean> | undefined;
   #syncState: SyncState = { lost: 0 };
-  /** The term in which this node is writing. */
+  /** The id of this node's term: as in Raft, a period in which one node writes. */
   #term: string | undefined;
   #bytesSinceSnapshot = 0;
 
@@ -153,12 +156,14 @@ export class ReplicatedTables implements Tables {
     return this.#options.localTables.row(sql, ...parameters);
   }
 
+  /** Runs a statement in the dry run of `write`, and notes it for the log. Returns the number of changed rows. */
   change(sql: string, ...parameters: readonly SqlValue[]): number {
     const command = this.#entries.resolveCommand(sql, parameters);
-    this.#changes.push(command);
+    this.#dryRunCommands.push(command);
     return this.#entries.run(command, this.#deferredChecks);
   }
 
+  /** Dry-runs `run`, appends its commands to the log, and resolves with its result once they are replicated. */
   async write<T>(run: () => T): Promise<T> {
     return await new Promise((resolve, reject) => {
       this.#pendingWrites.push({ run, resolve, reject });
@@ -217,16 +222,16 @@ export class ReplicatedTables implements Tables {
 
   async #catchUp(target: LogPosition | undefined): Promise<boolean> {
     if (target !== undefined && (await this.#replayTo(target))) return true;
-    const { copy, newest } = await this.#options.log.readState();
+    const { copy: snapshot, newest } = await this.#options.log.readState();
     let lostCount = 0;
     if (newest === undefined || this.#hasApplied(newest)) lostCount = await this.#reconcileWhenAhead(newest);
-    else await this.#syncFromLog(newest, copy);
-    const isInSync = copy !== undefined && this.position !== undefined && lostCount === 0;
+    else await this.#syncFromLog(newest, snapshot);
+    const isInSync = snapshot !== undefined && this.position !== undefined && lostCount === 0;
     this.#syncState = isInSync ? 'inSync' : { lost: lostCount };
     return newest !== undefined;
   }
 
-  /** Tries to reach a position by applying the next entries, without reading the log's state. */
+  /** Applies the next entries without reading the log's state. Returns whether the tables have reached `target`. */
   async #replayTo(target: LogPosition): Promise<boolean> {
     const local = this.position;
     if (local === undefined || hasAllEntries(local, target)) return local !== undefined;
@@ -254,18 +259,19 @@ export class ReplicatedTables implements Tables {
       : countEntriesAhead(local, parsePosition(newest?.position) ?? { entry: 0, terms: [] });
   }
 
-  async #syncFromLog(newest: LogLocation, copy: LogSnapshot | undefined): Promise<void> {
+  /** Brings the tables up to `newest` by replaying entries. If that is impossible, it restores the snapshot first. */
+  async #syncFromLog(newest: LogLocation, snapshot: LogSnapshot | undefined): Promise<void> {
     const { onLost, localTables } = this.#options;
     const localPosition = this.position;
     const logPosition = parsePosition(newest.position);
     const isPrefixOfLog =
       logPosition === undefined || (localPosition !== undefined && hasAllEntries(logPosition, localPosition));
     if (!isPrefixOfLog) await onLost?.(localPosition && countEntriesAhead(localPosition, logPosition));
-    const canReplay = isPrefixOfLog && (copy === undefined || copy.at <= this.#appliedSeq());
+    const canReplay = isPrefixOfLog && (snapshot === undefined || snapshot.at <= this.#appliedSeq());
     if (!(canReplay && (await this.#applyUpTo(newest)))) {
-      if (copy !== undefined) {
-        await localTables.restore(copy.pieces);
-        await localTables.write(() => this.#setAppliedSeq(copy.at, parsePosition(copy.position)));
+      if (snapshot !== undefined) {
+        await localTables.restore(snapshot.pieces);
+        await localTables.write(() => this.#setAppliedSeq(snapshot.at, parsePosition(snapshot.position)));
         this.#bytesSinceSnapshot = 0;
       }
       if (!this.#hasApplied(newest) && !(await this.#applyUpTo(newest)))
@@ -342,13 +348,14 @@ export class ReplicatedTables implements Tables {
     });
   }
 
+  /** Works off the queued writes. All writes that are queued together become one log entry. */
   async #flushWrites(): Promise<void> {
     while (this.#pendingWrites.length > 0) {
       const writes = this.#pendingWrites;
       this.#pendingWrites = [];
       try {
         if (this.#syncState === 'behind') await this.catchUp();
-        const { settlers: settleCallbacks, changes } = await this.#dryRun(writes);
+        const { settleCallbacks, changes } = await this.#dryRun(writes);
         if (changes.length > 0) await this.#append(changes);
         void this.#waitUntilReplicated(changes).then(() => {
           for (const settle of settleCallbacks) settle();
@@ -360,6 +367,7 @@ export class ReplicatedTables implements Tables {
     this.#currentFlush = undefined;
   }
 
+  /** Runs the writes and rolls them back. Returns their commands, and callbacks that settle their promises. */
   async #dryRun(writes: readonly PendingWrite[]) {
     const changes: SqlCommand[] = [];
     let settleCallbacks: (() => void)[] = [];
@@ -370,19 +378,22 @@ export class ReplicatedTables implements Tables {
     await this.#options.localTables.write(runAllAndRollBack).catch((error: unknown) => {
       if (error !== dryRunRollback) throw error;
     });
-    return { settlers: settleCallbacks, changes };
+    return { settleCallbacks, changes };
   }
 
-  /** Runs one change, and rolls back only that change if it fails. */
+  /**
+   * Runs one write and adds its commands to `changes`, or rolls back only that write if it fails. Returns a callback
+   * that settles its promise.
+   */
   #runInSavepoint({ run, resolve, reject }: PendingWrite, changes: SqlCommand[]): () => void {
     const { localTables } = this.#options;
-    this.#changes = [];
+    this.#dryRunCommands = [];
     this.#deferredChecks = [];
     localTables.change('SAVEPOINT part');
     try {
       const value = run();
       for (const check of this.#deferredChecks) check();
-      changes.push(...this.#changes);
+      changes.push(...this.#dryRunCommands);
       return () => resolve(value as never);
     } catch (error) {
       localTables.change('ROLLBACK TO part');
@@ -398,6 +409,7 @@ export class ReplicatedTables implements Tables {
     if (changes.length > 0 && position !== undefined) await this.#options.onStored?.(position);
   }
 
+  /** Appends the commands to the log as one entry, and applies that entry to the local tables. */
   async #append(changes: readonly SqlCommand[]): Promise<void> {
     const { assertWriter, log, onAppend, random } = this.#options;
     assertWriter();

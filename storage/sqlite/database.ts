@@ -129,6 +129,7 @@ export const openSqlite = (file: string, schema: SchemaHooks): Database.Database
   }
 };
 
+/** Rejects an existing file that is too small to be a database. */
 const checkSize = (file: string): void => {
   const { size } = statSync(file);
   if (size === 0) throwUnusableFile(file, `the file is empty, so its data has been lost; ${recoveryAdvice}`);
@@ -224,6 +225,7 @@ export const isInUse = (file: string): boolean => {
   }
 };
 
+/** Opens and locks a file, validates it, and creates or migrates its tables. */
 const connect = (file: string, journal: 'DELETE' | 'WAL', schema: SchemaHooks): Database.Database => {
   const db = openAndLock(file);
   try {
@@ -307,7 +309,9 @@ export const replaceFile = (tempFile: string, file: string): void => {
  */
 export interface SqliteDescriptors {
   readonly file: number;
+  /** The write-ahead log. */
   readonly log: number;
+  /** Flushes the write-ahead log to disk, without blocking the thread. */
   readonly sync: () => Promise<void>;
   /** @param isUnlocked whether SQLite has released the lock */
   readonly close: (isUnlocked: boolean) => void;

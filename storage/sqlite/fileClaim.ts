@@ -85,6 +85,7 @@ class FileClaim {
     );
   }
 
+  /** Returns an error if the store, its write-ahead log or its owner file was deleted or replaced. */
   findOwnershipError(): StoreError | undefined {
     if (this.#ownershipError !== undefined) return this.#ownershipError;
     try {
@@ -104,6 +105,7 @@ class FileClaim {
     }
   }
 
+  /** Removes this process's owner file. Returns false if the file was lost, so that the connection must stay open. */
   release(): boolean {
     const ownsFile = this.#ownsFile;
     if (!ownsFile) abandonedConnections.push(this.#db);

@@ -93,6 +93,7 @@ class SqliteStore implements Store {
   readonly #onCorruption: CorruptionHandler;
   readonly bulk: BulkFile;
   readonly dueIndex: DueIndex | undefined;
+  /** Pauses or resumes SQLite's checkpoints, depending on whether a backup is copying the file. */
   readonly #followPauseRequests: () => void;
   #writeFailure: StoreError | undefined;
   #isMarkedAsPaged = false;
@@ -108,10 +109,12 @@ class SqliteStore implements Store {
     this.dueIndex = openDueIndex(db, (query) => this.#withDatabase(query));
   }
 
+  /** The reason why the store cannot be written now: `loss`, or the error of the last write. */
   get failure(): StoreError | undefined {
     return this.loss ?? this.#writeFailure;
   }
 
+  /** An error if the store's files were deleted or replaced while it was open. */
   get loss(): StoreError | undefined {
     return findFileOwnershipError(this.#db);
   }
@@ -124,6 +127,7 @@ class SqliteStore implements Store {
     return this.getOr(key, undefined);
   }
 
+  /** Returns `ifDamaged` for a corrupt entry, and undefined for a missing one. */
   getOr(key: string, ifDamaged: StoreValue | undefined): StoreValue | undefined {
     checkKey(this.#file, key);
     const row = this.#withDatabase(() => getRow(this.#statements.get, [key]));
@@ -170,6 +174,7 @@ class SqliteStore implements Store {
     this.#write(boundStatements);
   }
 
+  /** Raises the schema version, to lock out releases that cannot read records stored in several parts (pages). */
   markAsPaged(): void {
     if (this.#isMarkedAsPaged) return;
     this.#write([{ statement: this.#statements.setVersion, parameters: [schemaVersions.withPages] }]);
@@ -187,6 +192,7 @@ class SqliteStore implements Store {
     return rows.map((row) => String(Array.isArray(row) ? row[0] : row));
   }
 
+  /** Returns up to `count` entries that start with `prefix` and follow the key `after`, which is empty at the start. */
   next(prefix: string, after: string, count: number): readonly StoreEntry[] {
     const [row] = this.#withDatabase(() =>
       this.#statements.next.all([lowerBound(prefix, after), upperBound(prefix), count]),

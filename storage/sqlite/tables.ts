@@ -48,6 +48,7 @@ interface UnsyncedChange {
  */
 type TablesPhase = 'healthy' | 'syncFailed' | 'recovering' | 'closed';
 
+/** Notifies the callers of synced changes. All fail with `loss` if the file was deleted or replaced meanwhile. */
 const settleAll = (changes: readonly UnsyncedChange[], loss: StoreError | undefined): void => {
   for (const { settle, reject } of changes) {
     if (loss === undefined) settle();
@@ -85,12 +86,14 @@ class SqliteTables implements Tables {
     return this.#withDatabase((connection) => getRow(cachedQuery(connection, sql), parameters) as Row | undefined);
   }
 
+  /** Runs a modifying statement, and returns the number of changed rows. */
   change(sql: string, ...parameters: readonly SqlValue[]): number {
     this.#isDirty = true;
     if (this.#connection?.db.inTransaction === false) checkFileClaim(this.#connection.db);
     return this.#withDatabase((connection) => cachedStatement(connection, sql).run(parameters).changes);
   }
 
+  /** Runs `run` in a transaction that other writes share, and resolves with its result once that is on disk. */
   async write<T>(run: () => T): Promise<T> {
     return await new Promise((resolve, reject) => {
       this.#queuedWork.push({ run, resolve, reject });
@@ -98,6 +101,7 @@ class SqliteTables implements Tables {
     });
   }
 
+  /** Streams a consistent snapshot of the file, while writes continue. Only one snapshot can be read at a time. */
   copy(): AsyncIterable<Uint8Array> {
     if (this.#latestSnapshot?.isBeingRead || this.#phase === 'syncFailed' || this.#phase === 'recovering')
       throw new StoreError('STORE_LOCKED', this.#file, 'another copy is being written; try again in a moment');
@@ -107,15 +111,15 @@ class SqliteTables implements Tables {
       truncateWal(this.#file, openedTables.db);
       return openedTables;
     });
-    const copy = { isBeingRead: false };
-    this.#latestSnapshot = copy;
-    return this.#readChunks(connection, copy);
+    const snapshot = { isBeingRead: false };
+    this.#latestSnapshot = snapshot;
+    return this.#streamSnapshot(connection, snapshot);
   }
 
-  async *#readChunks(connection: OpenedTables, copy: { isBeingRead: boolean }): AsyncIterable<Uint8Array> {
-    if (this.#latestSnapshot !== copy)
+  async *#streamSnapshot(connection: OpenedTables, snapshot: { isBeingRead: boolean }): AsyncIterable<Uint8Array> {
+    if (this.#latestSnapshot !== snapshot)
       throw new StoreError('STORE_LOCKED', this.#file, 'this copy was superseded by a newer one');
-    copy.isBeingRead = true;
+    snapshot.isBeingRead = true;
     try {
       yield* readChunks(connection.descriptors?.file);
       if (this.#connection !== connection) throw closedError(this.#file);
@@ -125,10 +129,12 @@ class SqliteTables implements Tables {
     }
   }
 
+  /** Validates a snapshot, and replaces the file with it. The key `''` is the name suffix of SQLite's main file. */
   restore(copy: () => AsyncIterable<Uint8Array>): Promise<void> {
     return this.#tempCopies.use({ '': copy() }, (tempFile) => this.#replaceWith(tempFile));
   }
 
+  /** Rejects unless a snapshot could be restored. */
   checkCopy(copy: AsyncIterable<Uint8Array>): Promise<void> {
     return this.#tempCopies.use({ '': copy }, () => undefined);
   }
@@ -142,6 +148,7 @@ class SqliteTables implements Tables {
     this.#withDatabase(() => undefined);
   }
 
+  /** Runs SQLite's integrity check, and returns the first problem, if any. */
   async findDamage(): Promise<string | undefined> {
     // The integrity check blocks this thread, so warm the page cache asynchronously first.
     const { descriptors } = this.#withDatabase((connection) => connection);
@@ -170,6 +177,7 @@ class SqliteTables implements Tables {
     this.#unsyncedChanges = [];
   }
 
+  /** Runs the next batch of queued writes in one transaction, and starts its sync. */
   #commit(): void {
     if (this.#phase === 'syncFailed' || this.#phase === 'recovering') return void this.#recover();
     const batch = this.#queuedWork.splice(0, batchSizeMax);
@@ -279,6 +287,7 @@ class SqliteTables implements Tables {
     this.#withDatabase((connection) => cachedStatement(connection, sql).run([]));
   }
 
+  /** Runs `work` on the connection, which it reopens if necessary, and converts any error to a `StoreError`. */
   #withDatabase<T>(work: (connection: OpenedTables) => T): T {
     if (this.#phase === 'closed') throw closedError(this.#file);
     try {

@@ -64,6 +64,7 @@ export class RecordReader implements RecordSource {
       },
       subscribe: (token, onWrite) => {
         const writes = broker.subscribe(recordSubject(address, token), (write) => {
+          // Tombstones and the copies that a compaction writes are not new versions.
           if (write.data.length > 0 && write.header(copyHeader) === undefined) onWrite(write.data);
         });
         return () => writes.unsubscribe();
@@ -79,11 +80,13 @@ export class RecordReader implements RecordSource {
     return this.#watchers.watch(token, onChange);
   }
 
+  /** Visits all records, without affecting what the next `scan` visits. */
   scanOnce(visitor: RecordVisitor): Promise<void> {
     const reader = this.#createReader();
     return reader.scan(visitor).finally(() => reader.close());
   }
 
+  /** Visits all records on the first call, and afterwards those that have changed since the previous call. */
   async scan(visitor: RecordVisitor): Promise<void> {
     this.#shards ??= shardNumbersOf(this.#address).map((number) => ({
       number,
@@ -105,6 +108,8 @@ export class RecordReader implements RecordSource {
   /**
    * Reads a record. The check for lost data takes two more reads, so it runs only if the stream is missing or seems to
    * have been rolled back.
+   * @param seenSeq the record's sequence number at an earlier read; a lower one suggests a rollback
+   * @param needsProof whether the read must rule out a stale reply
    */
   async #read(token: string, seenSeq = 0, needsProof = true): Promise<StoredMessage | undefined> {
     const name = shardStream(this.#address, shardOf(token, this.#address));

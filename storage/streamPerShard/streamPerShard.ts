@@ -126,10 +126,12 @@ class StreamShard implements ShardStore {
     this.#tombstones = new TombstoneCounter(broker, stream, () => this.#eraser.schedule());
   }
 
+  /** Returns what a watchdog last stored about a hung handler, before it killed the shard's owner. */
   async readHangReport(): Promise<Uint8Array | undefined> {
     return (await this.stream.last(hangReportSubject(this.#context.address, this.#number)))?.data;
   }
 
+  /** Writes the claim, a message with the owner's id. The first call fences all earlier owners. */
   setOwner(processId: string): Promise<number> {
     this.#owner = processId;
     return this.#write({ subject: claimSubject(this.#context.address, this.#number), data: utf8(processId) });
@@ -141,6 +143,7 @@ class StreamShard implements ShardStore {
     return seq;
   }
 
+  /** Resumes an erasure that an earlier owner left unfinished, without waiting for it. */
   async load(): Promise<void> {
     this.stream.last(this.#erasureSubject).then(
       (marker) => marker && this.#eraser.schedule(),
@@ -148,6 +151,7 @@ class StreamShard implements ShardStore {
     );
   }
 
+  /** Throws if the stream has lost acknowledged writes. */
   verifyWatermark(): Promise<unknown> {
     return this.#context.watermarks.verify(shardStream(this.#context.address, this.#number));
   }
@@ -158,6 +162,7 @@ class StreamShard implements ShardStore {
     return { data: message.data, aheadMs: this.#clockSkew.writerClockAheadMs(message) };
   }
 
+  /** Reads a subject's last message, and throws rather than return one from a replica that lacks this owner's writes. */
   async #readCurrent(subject: string): Promise<StoredMessage | undefined> {
     const { address, clock } = this.#context;
     const expectedSeq = this.writer.lastSeq;
@@ -181,7 +186,7 @@ class StreamShard implements ShardStore {
     const subject = recordSubject(this.#context.address, token);
     const headers = data === undefined ? tombstoneHeaders : this.#clockSkew.recordHeaders(dueMs);
     if (erases) this.#erasureCount++;
-    // The marker comes first, so that the next owner finishes the erasure if this process dies after the write.
+    // Mark the erasure as pending first, so that the next owner finishes it if this process dies after the write.
     if (erases)
       await this.#write({ subject: this.#erasureSubject, data: new Uint8Array() }).catch(ignoreStoreFullError);
     const seq = await this.#write({ subject, data: data ?? new Uint8Array(), headers }, waiter);
@@ -200,6 +205,7 @@ class StreamShard implements ShardStore {
     if (!this.writer.hasEnded) watermarks.raise(shardStream(address, this.#number), seq);
   }
 
+  /** Scans all records' headers, and returns when each actor must next be activated. It also counts the tombstones. */
   async dueTimes(): Promise<ReadonlyMap<string, number>> {
     const { address, clock } = this.#context;
     const dueTimes = new Map<string, number>();
@@ -224,19 +230,23 @@ class StreamShard implements ShardStore {
     return dueTimes;
   }
 
+  /** Waits briefly for a running erasure. */
   erased(): Promise<void> {
     return this.#eraser.erased();
   }
 
+  /** Lets a running erasure finish before a graceful release, and starts no other. */
   finish(): Promise<void> {
     return this.#eraser.close();
   }
 
+  /** Stops writing at once, because another process may own the shard. */
   end(): void {
     this.writer.end();
     void this.#eraser.close();
   }
 
+  /** Compacts the stream, and then removes the marker: the message which says that an erasure is pending. */
   async #erase(): Promise<void> {
     const erasureCount = this.#erasureCount;
     const copiedTombstoneCount = await this.#compact();

@@ -14,7 +14,8 @@ import { combinedHeartbeatSubject } from '../layout.ts';
 
 export const heartbeatMs = 500;
 
-interface HeartbeatParticipant {
+/** One definition whose heartbeats are combined with others. */
+interface Member {
   readonly name: string;
   /** Called at each interval, before any member's heartbeat is read. */
   readonly onTick: () => void;
@@ -38,7 +39,7 @@ class CombinedHeartbeats {
   readonly #broker: Broker;
   readonly #address: ActorAddress;
   readonly #timeout: Timeout;
-  readonly #members = new Set<HeartbeatParticipant>();
+  readonly #members = new Set<Member>();
   #subscription: Subscription | undefined;
 
   constructor(broker: Broker, address: ActorAddress, clock: Clock) {
@@ -47,7 +48,7 @@ class CombinedHeartbeats {
     this.#timeout = new Timeout(clock);
   }
 
-  add(member: HeartbeatParticipant): () => void {
+  add(member: Member): () => void {
     this.#members.add(member);
     this.#subscription ??= subscribeToCombinedHeartbeats(this.#broker, this.#address, (definition, heartbeat) => {
       for (const { name, receive } of this.#members) if (name === definition) receive(heartbeat);
@@ -56,7 +57,7 @@ class CombinedHeartbeats {
     return () => this.#remove(member);
   }
 
-  #remove(member: HeartbeatParticipant): void {
+  #remove(member: Member): void {
     this.#members.delete(member);
     if (this.#members.size > 0) return;
     this.#timeout.cancel();
@@ -82,7 +83,7 @@ export const joinCombinedHeartbeats = (
   broker: Broker,
   address: ActorAddress,
   clock: Clock,
-  member: Omit<HeartbeatParticipant, 'name'>,
+  member: Omit<Member, 'name'>,
 ): (() => void) => {
   const subject = combinedHeartbeatSubject(address);
   const senders = sendersByBroker.get(broker) ?? new Map<string, CombinedHeartbeats>();

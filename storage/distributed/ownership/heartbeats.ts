@@ -89,7 +89,7 @@ export class Heartbeats {
   readonly #departedPeers = new Set<string>();
   /** The version that the records of a shard require, if it is above 1. */
   readonly #requiredVersions = new Map<number, number>();
-  /** The last result of rendezvous hashing, which would otherwise be repeated with every heartbeat. */
+  /** The last shard assignment, whose computation would otherwise be repeated with every heartbeat. */
   #assignment: { readonly inputs: string; readonly shards: ReadonlySet<number> } | undefined;
   readonly #heldShards = new Set<number>();
   #isRetiring = false;
@@ -112,6 +112,7 @@ export class Heartbeats {
     this.#timeout = new Timeout(options.clock);
   }
 
+  /** Announces this process to its peers, and starts sending and receiving heartbeats. */
   join(): void {
     const { clock, broker, address } = this.#options;
     this.#joinedMs = clock.elapsed();
@@ -121,7 +122,7 @@ export class Heartbeats {
       this.#receive(Buffer.from(data).toString()),
     );
     this.#send('joins');
-    this.#timeout.start(joinResponseWaitMs, () => this.#sendOwnHeartbeat());
+    this.#timeout.start(joinResponseWaitMs, () => this.#sendSeparateHeartbeat());
     if (address.storedShardCount !== undefined)
       this.#stopCombinedHeartbeats = joinCombinedHeartbeats(broker, address, clock, {
         onTick: () => this.#onTick(),
@@ -168,11 +169,12 @@ export class Heartbeats {
     return this.#options.clock.elapsed() >= this.#earliestClaimMs;
   }
 
+  /** Whether a process is neither a live peer nor known to have stopped gracefully. */
   hasDied(processId: string): boolean {
     return processId !== this.#options.processId && !this.#peers.has(processId) && !this.#departedPeers.has(processId);
   }
 
-  /** Returns the shards that this process should own. */
+  /** Forgets the peers that have fallen silent, and returns the shards that this process should own. */
   assignedShards(): ReadonlySet<number> {
     const { address, clock, processId, version } = this.#options;
     const liveVersions = new Map<string, number | undefined>(this.#isRetiring ? [] : [[processId, version]]);
@@ -197,6 +199,7 @@ export class Heartbeats {
   /**
    * Returns whether a shard may be taken from an owner that has not released it. Taking it too early is safe because of
    * fencing, but it discards the work of a slow handler, which then runs again.
+   * @param isConnected whether the owner still has a connection to the server
    */
   mayTakeOverFrom(ownerId: string, isConnected: boolean): boolean {
     const peer = this.#peers.get(ownerId);
@@ -237,13 +240,14 @@ export class Heartbeats {
     return true;
   }
 
+  /** Records that a shard requires a version, and tells the peers if that is new information. */
   announceRequiredVersion(shard: number, version: number): void {
     if (!this.recordRequiredVersion(shard, version)) return;
     this.#send('lives');
     this.#options.onChange();
   }
 
-  /** @param isGraceful whether peers are told, as opposed to noticing the silence */
+  /** Stops the heartbeats. Peers are told if `isGraceful` is set, and otherwise notice the silence. */
   leave(isGraceful: boolean): void {
     this.#timeout.cancel();
     this.#stopCombinedHeartbeats?.();
@@ -259,12 +263,16 @@ export class Heartbeats {
     this.#options.onChange();
   }
 
-  #sendOwnHeartbeat(): void {
+  /**
+   * Sends a heartbeat for this definition alone, and schedules the next. Once shards may be claimed, it stops if the
+   * heartbeats are also sent in one message with those of other definitions (combinedHeartbeats.ts).
+   */
+  #sendSeparateHeartbeat(): void {
     this.#onTick();
     if (this.#subscription === undefined) return;
     this.#send('lives');
     if (this.#stopCombinedHeartbeats === undefined || !this.mayClaim)
-      this.#timeout.start(heartbeatMs, () => this.#sendOwnHeartbeat());
+      this.#timeout.start(heartbeatMs, () => this.#sendSeparateHeartbeat());
   }
 
   #send(kind: HeartbeatKind): void {
@@ -319,6 +327,7 @@ export class Heartbeats {
       this.#options.onChange();
   }
 
+  /** Extends the time for which this process may serve its shards. If that time had run out, it also rejoins. */
   #onEcho(sentMs: number): void {
     const isFirstEcho = this.#validUntilMs === 0;
     const hadExpired = !isFirstEcho && !this.isValid;

@@ -56,6 +56,7 @@ const claimSchema = z.object({
   /** When the claim was sent, on the holder's monotonic clock. */
   sentMs: z.number(),
 });
+/** The value of the lease key. */
 type Claim = z.infer<typeof claimSchema>;
 
 interface ObservedClaim {
@@ -186,6 +187,7 @@ export class Lease {
     return waitMs ?? Math.max(0, nextMs - clock.elapsed());
   }
 
+  /** Rewrites the key. If that fails, the stored claim decides whether the term continues. */
   async #renew(fence: number): Promise<void> {
     const claim = this.#newClaim(fence);
     try {
@@ -249,6 +251,7 @@ export class Lease {
     return false;
   }
 
+  /** Reads the key. If it has changed, the wait before a takeover starts again. */
   async #read(): Promise<ObservedClaim> {
     const entry = await this.#leases.get(this.#options.key);
     const revision = entry?.revision ?? 0;
@@ -272,6 +275,7 @@ export class Lease {
     return this.#options.ballast?.writeUsingReserve(put) ?? put();
   }
 
+  /** Remembers a claim, and the time from which this process may replace it. With `isFree`, it may do so at once. */
   #observe(claim: Claim, revision: number, isFree = false): ObservedClaim {
     const mustWait = !isFree && claim.id !== this.id;
     const freeAtMs = mustWait ? this.#options.clock.elapsed() + takeoverIntervals * this.#renewalMs : 0;

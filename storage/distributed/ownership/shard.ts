@@ -52,17 +52,22 @@ export interface ClaimOptions extends Liveness {
   /** Called when the shard has to be claimed again. */
   readonly onLost: () => void;
   readonly onVersionRequired: (version: number) => void;
+  /** Whether an operator has ever chosen to continue without lost data. */
   readonly hasAcceptedLoss: () => boolean;
 }
 
 export class Shard implements Partition {
+  /** Another process may own the shard next. */
   readonly isShared = true;
+  /** Whether the rarely changing parts of a record (pages) may be stored separately. */
   readonly hasPages: boolean;
   readonly hashSlotCount: number;
   readonly number: number;
   readonly processId: string;
   readonly clock: ServerClock;
+  /** The fencing token for outbox events. `of` names the shard, and `number` increases with each owner. */
   readonly fence: { readonly of: string; number: number; readonly renew: (above: number) => Promise<void> };
+  /** The event that hung the previous owner, if its watchdog has reported one. */
   hungDispatch: HungDispatch | undefined;
   /** The monotonic time at which the last acknowledged write was sent. Until then, the shard was certainly ours. */
   confirmedMs = Number.NEGATIVE_INFINITY;
@@ -137,6 +142,7 @@ export class Shard implements Partition {
     return !this.#store.writer.hasEnded && this.#options.isConfirmed();
   }
 
+  /** Whether this process has recently taken the shard from an owner that died. */
   get followsCrash(): boolean {
     return this.clock.elapsed() < this.#crashSeenMs + crashWindowMs;
   }
@@ -149,6 +155,7 @@ export class Shard implements Partition {
     return this.#options.hasAcceptedLoss();
   }
 
+  /** Reports that a record needs a later version of the actor's code, so that a process with it takes over. */
   requireVersion(version: number): void {
     this.#options.onVersionRequired(version);
   }
@@ -242,6 +249,7 @@ export class Shard implements Partition {
     }
   }
 
+  /** Returns one promise per change. In a full store, only deletions may use the reserved space (the ballast). */
   commit(changes: readonly RecordChange[]): readonly Promise<void>[] {
     return changes.map((change) => {
       const { data, erases } = change;
@@ -254,36 +262,40 @@ export class Shard implements Partition {
     });
   }
 
+  /** Resolves when deleted records have been erased from the server's disk, or are certain to be erased later. */
   erased(): Promise<void> {
     return this.#store.erased();
   }
 
+  /** Returns when each actor must next be activated, by token. */
   dueTimes(): Promise<ReadonlyMap<string, number>> {
     return this.#store.dueTimes();
   }
 
+  /** Whether this process's retention period has been applied to all finished actors in the shard. */
   get isRetentionApplied(): boolean {
     return this.#store.isRetentionApplied === true;
   }
 
   markRetentionApplied(): void {
-    this.#saveMarker(this.#store.markRetentionApplied?.());
+    this.#reportIfFails(this.#store.markRetentionApplied?.());
   }
 
-  /** Undefined if the layout stores no marker. */
+  /** Whether all actors follow this process's schedules and migration. Undefined if the layout does not store that. */
   get isDeploymentApplied(): boolean | undefined {
     return this.#store.isDeploymentApplied;
   }
 
+  /** When an earlier owner began to apply those schedules and that migration, if it did not finish. */
   get resumedRolloutMs(): number | undefined {
     return this.#store.resumedRolloutMs;
   }
 
   markDeploymentApplied(): void {
-    this.#saveMarker(this.#store.markDeploymentApplied?.());
+    this.#reportIfFails(this.#store.markDeploymentApplied?.());
   }
 
-  #saveMarker(write: Promise<void> | undefined): void {
+  #reportIfFails(write: Promise<void> | undefined): void {
     write?.catch((error: unknown) => {
       if (!(error instanceof LeaseLostError)) this.#options.reporter.failed('write', error);
     });

@@ -42,6 +42,7 @@ export interface ShardsOptions extends JoinOptions {
   readonly clock: Clock;
   readonly random: Pick<BusRandom, 'bytes'>;
   readonly observer: StorageObserver;
+  /** Creates the layout, which arranges the actors' stored states (records) in streams. */
   readonly layout: (context: LayoutContext) => Layout;
   /** Resolves with an error if the shard count has changed. It is omitted for a layout with a fixed count. */
   readonly detectResharding?: () => Promise<Error | undefined>;
@@ -60,9 +61,11 @@ const tooFewShardsGraceMs = 10_000;
 interface OwnedShard {
   readonly shard: Shard;
   readonly requests: Subscription;
+  /** A `paused` shard is `confirming` while a write checks that this process still owns it. */
   phase: 'active' | 'paused' | 'confirming' | 'releasing';
   /** When the shard was last paused. */
   pausedMs: number;
+  /** The results of `#drain` and `#finishRelease`, so that each runs only once. */
   drained?: Promise<void> | undefined;
   released?: Promise<void>;
 }
@@ -120,6 +123,7 @@ export class Shards implements Placement {
     });
   }
 
+  /** Creates the streams. If the process is to own shards (`ownsPartitions`), it also starts sending heartbeats. */
   static async join(options: ShardsOptions): Promise<Shards> {
     const { broker, address, clock, random, observer } = options;
     const watermarks = new Watermarks({ broker, address, clock, reporter: observer });
@@ -167,15 +171,18 @@ export class Shards implements Placement {
     return this.#heartbeats.hasDied(processId);
   }
 
+  /** Returns an actor's shard, if this process owns it and may serve it now. */
   owned(token: string): Shard | undefined {
     const ownedShard = this.#ownedShards.get(shardOf(token, this.#options.address));
     return ownedShard?.phase === 'active' && this.#heartbeats.isValid ? ownedShard.shard : undefined;
   }
 
+  /** Returns the number of an actor's shard as text. Outside this folder, a shard is called a partition. */
   partitionOf(token: string): string {
     return String(shardOf(token, this.#options.address));
   }
 
+  /** Sends a request to the owner of an actor's shard. An empty response, which asks for a retry, is an error. */
   async forward(token: string, request: Uint8Array): Promise<Uint8Array> {
     const { broker, address } = this.#options;
     const subject = requestSubject(address, shardOf(token, address));
@@ -187,20 +194,23 @@ export class Shards implements Placement {
     return response;
   }
 
-  async committed(name: string): Promise<void> {
+  /** Waits until the server acknowledges the write that the owner has made for a forwarded request. */
+  async committed(writeName: string): Promise<void> {
     // Whatever the cause, the owner has already run the event, so the sender must treat the outcome as unknown.
-    await this.#acks.waitForAck(name, requestTimeoutMs).catch(() => Promise.reject(this.#timeoutError));
+    await this.#acks.waitForAck(writeName, requestTimeoutMs).catch(() => Promise.reject(this.#timeoutError));
   }
 
   get #timeoutError(): Error {
     return new AskTimeoutError(this.#options.address.name, 'keyed', requestTimeoutMs);
   }
 
+  /** Hands each shard to a peer once its running tasks have finished. This process can still forward requests. */
   async handOver(): Promise<void> {
     this.#heartbeats.retire();
     await Promise.all([...this.#ownedShards.values()].map((ownedShard) => this.#drain(ownedShard)));
   }
 
+  /** Releases all shards without waiting for their tasks, and tells the peers that this process has stopped. */
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -208,15 +218,16 @@ export class Shards implements Placement {
     this.#stopRejectingRequests(() => true);
     await this.#layout.close();
     await Promise.all([...this.#ownedShards.values()].map((ownedShard) => this.#release(ownedShard)));
-    this.#heartbeats.leave(true);
+    this.#heartbeats.leave(/* isGraceful */ true);
     this.#claimSubscription?.unsubscribe();
     this.#acks.close();
     await this.#watermarks.close();
   }
 
+  /** Stops as if the process had died: no shard is released, and the peers notice only the missing heartbeats. */
   kill(): void {
     this.#isClosed = true;
-    this.#heartbeats.leave(false);
+    this.#heartbeats.leave(/* isGraceful */ false);
     this.#claimSubscription?.unsubscribe();
     void this.#layout.close();
     this.#acks.close();
@@ -240,7 +251,7 @@ export class Shards implements Placement {
     }
     if (this.#isClosed) return;
     void this.#probe();
-    this.#checkProcessCount();
+    this.#warnIfTooFewShards();
     // A standby makes no claim that would reveal a new shard count.
     if (this.#mayHaveMissedResharding && assignedShards.size === 0) void this.#checkForResharding();
     if (this.#heartbeats.mayClaim)
@@ -268,7 +279,8 @@ export class Shards implements Placement {
     }
   }
 
-  #checkProcessCount(): void {
+  /** Warns once if processes have outnumbered shards for `tooFewShardsGraceMs`, because the surplus ones are idle. */
+  #warnIfTooFewShards(): void {
     const { address, clock, observer } = this.#options;
     const { processCount } = this.#heartbeats;
     if (processCount <= shardCountOf(address)) this.#warnAtMs = undefined;
@@ -327,6 +339,7 @@ export class Shards implements Placement {
     this.#options.observer.clocksDiffer?.(differenceMs);
   }
 
+  /** Pauses the active shards. After a long silence of the server, it drops all shards instead. */
   #pauseAll(): void {
     const { clock, listener } = this.#options;
     const { isCutOff, isValid } = this.#heartbeats;
@@ -436,6 +449,7 @@ export class Shards implements Placement {
     }
   }
 
+  /** Whether a shard's writes may still be sent or retried. `ownedShard` is undefined during the claim. */
   #mayWrite(number: number, ownedShard: OwnedShard | undefined): boolean {
     const { isValid, isCutOff } = this.#heartbeats;
     const isWithinSilenceLimit = (sinceMs = 0): boolean => this.#options.clock.elapsed() < sinceMs + silenceMaxMs;
@@ -461,14 +475,16 @@ export class Shards implements Placement {
     return ownedShard.drained;
   }
 
+  /** Starts or awaits a shard's release. A shard whose ownership is in doubt is dropped instead. */
   async #release(ownedShard: OwnedShard): Promise<void> {
     if (ownedShard.phase === 'paused' || ownedShard.phase === 'confirming') return this.#dropLostShard(ownedShard);
     ownedShard.phase = 'releasing';
-    ownedShard.released ??= this.#handOver(ownedShard);
+    ownedShard.released ??= this.#finishRelease(ownedShard);
     await ownedShard.released;
   }
 
-  async #handOver(ownedShard: OwnedShard): Promise<void> {
+  /** Answers the last requests, waits for the last commits, and then clears the stored claim. */
+  async #finishRelease(ownedShard: OwnedShard): Promise<void> {
     const { shard, requests } = ownedShard;
     const { clock, listener, observer } = this.#options;
     // Requests in flight are still answered, because their senders would otherwise wait for the timeout.

@@ -14,6 +14,7 @@ const intervalsMs = { unverified: 5_000, intact: 5_000, lost: 1_000 };
 interface IntegrityCheckOptions {
   readonly clock: Clock;
   readonly reporter: FailureReporter;
+  /** The check itself. It resolves with false if stored data is missing. */
   readonly isComplete: () => Promise<boolean>;
   readonly onLost: () => void;
   readonly onRecovered: () => void;
@@ -54,7 +55,7 @@ export class IntegrityCheck {
     this.#options.onLost();
   }
 
-  /** Concurrent calls share one check. @throws BrokerError */
+  /** Runs the check and updates the state. Concurrent calls share one check. @throws BrokerError */
   verify(): Promise<void> {
     this.#runningCheck ??= this.#options
       .isComplete()

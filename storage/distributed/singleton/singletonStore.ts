@@ -56,7 +56,9 @@ export interface SingletonStoreOptions {
   readonly clock: Clock;
   readonly random: Pick<BusRandom, 'bytes'>;
   readonly observer: StorageObserver;
+  /** Called when this process acquires the lease, and when a data loss ends while it holds the lease. */
   readonly onAcquired: () => void;
+  /** Called when this process must stop running the actor, because it has lost the lease or data is lost. */
   readonly onLost: () => void;
   /** Called with each committed record, whichever process wrote it. */
   readonly onCommitted: (record: SingletonRecord) => void;
@@ -73,7 +75,10 @@ export interface InboxEvent {
   readonly settled?: readonly string[] | undefined;
 }
 
-/** The sequence number of a stored event, or the reason why there is none. */
+/**
+ * The sequence number of a stored event, or the reason why there is none: the inbox is full (`overflow`), the singleton
+ * has lost data (`lost`), or the event may or may not be stored (`unknown`).
+ */
 type EnqueueOutcome = number | 'overflow' | 'lost' | 'unknown';
 
 /** One period in which this process holds the lease. */
@@ -96,6 +101,7 @@ const createInbox = ({ broker, address, capacity }: SingletonStoreOptions): Prom
 };
 
 export class SingletonStore {
+  /** Lets a watchdog thread prevent a takeover while a slow handler blocks this process. */
   readonly standIn: SingletonStandIn;
   readonly #options: SingletonStoreOptions;
   readonly #bucket: Bucket;
@@ -116,6 +122,7 @@ export class SingletonStore {
    */
   #generations: string | undefined;
 
+  /** The end of the queue of this process's appends. */
   #lastSend: Promise<EnqueueOutcome> = Promise.resolve(0);
   #senderId: string | undefined;
   #sendCount = 0;
@@ -160,7 +167,7 @@ export class SingletonStore {
     this.#integrity = new IntegrityCheck({
       clock,
       reporter: observer,
-      isComplete: () => this.#isDataComplete(),
+      isComplete: () => this.#verifyAndRepair(),
       onLost: () => {
         if (this.#lease.fence !== undefined) options.onLost();
       },
@@ -187,6 +194,7 @@ export class SingletonStore {
     return this.#lease.holder;
   }
 
+  /** Whether this process holds the lease, and no data is known to be lost. */
   get isHeld(): boolean {
     return this.#lease.fence !== undefined && !this.#integrity.isLost;
   }
@@ -195,6 +203,7 @@ export class SingletonStore {
    * Appends an event to the inbox, after this process's earlier ones. After `unknown`, the event may or may not be
    * stored.
    * @param id a deduplication id, for an event that may be sent again
+   * @param settled the ids of earlier events that will never be resent
    */
   enqueue(data: Uint8Array, id?: string, traceparent?: string, settled?: readonly string[]): Promise<EnqueueOutcome> {
     const headers = {
@@ -218,6 +227,7 @@ export class SingletonStore {
     return this.#lastSend;
   }
 
+  /** Appends one event, with retries for up to `withinMs`. It never rejects. */
   #append(
     message: Omit<NewMessage, 'subject'>,
     id: string,
@@ -253,8 +263,9 @@ export class SingletonStore {
 
   /**
    * Checks the inbox and the record against their watermarks, and repairs them after an operator has accepted a loss.
+   * Returns false if data is missing.
    */
-  async #isDataComplete(): Promise<boolean> {
+  async #verifyAndRepair(): Promise<boolean> {
     const { inbox, record } = this.#watermarkSources;
     try {
       const [lastSeq] = await Promise.all([this.#watermarks.verify(inbox), this.#watermarks.verify(record)]);
@@ -306,6 +317,7 @@ export class SingletonStore {
     });
   }
 
+  /** Makes one attempt at `claim`. */
   async #claim(purpose: 'resume' | 'replace'): Promise<SingletonClaim> {
     const { address, clock, random, observer } = this.#options;
     const { fence, followsCrash } = this.#lease;
@@ -366,8 +378,8 @@ export class SingletonStore {
   }
 
   /**
-   * Returns the token for outbox events. It begins at the time of the claim, so it must be renewed if a receiver has seen
-   * the token of a process whose clock was ahead, and the lease that recorded that token is gone.
+   * Returns the fencing token for outbox events. Its number is at least the time of the claim, so it must be renewed if
+   * a receiver has seen the token of a process whose clock was ahead, and the lease that recorded that token is gone.
    */
   #createFencingToken(number: number, writer: FencedWriter, isHeld: () => boolean): FencingToken {
     const { address, observer } = this.#options;
@@ -433,7 +445,10 @@ export class SingletonStore {
     });
   }
 
-  /** Reads the record from the bucket's leader, and reports it if it is new. @throws StorageLostError, BrokerError */
+  /**
+   * Reads the current record, and calls `onCommitted` if it is new.
+   * @throws StorageLostError, BrokerError
+   */
   async refresh(): Promise<void> {
     const { address, clock } = this.#options;
     const loss = this.#watermarks.knownDataLoss(this.#watermarkSources.record);

@@ -24,8 +24,8 @@ export interface BallastContext {
 const ballastStorageFraction = 1 / 64;
 const pieceCount = { min: 8, max: 96 };
 const pieceBytesMax = 16_000;
-/** Maximum size of one ballast message as a fraction of the storage limit, which matters only in tiny accounts. */
-const ballastMessageFractionMax = 1 / 256;
+/** Maximum size of one piece as a fraction of the storage limit, which matters only in tiny accounts. */
+const pieceFractionMax = 1 / 256;
 /** The ballast is created after a process has written `first` bytes, and is topped up after every `later` bytes. */
 const refillAfterBytes = { first: 16_000, later: 1_000_000 };
 /**
@@ -47,8 +47,8 @@ export class Ballast {
   #bytesUntilRefill = refillAfterBytes.first;
   #hasStartedRefill = false;
   #firstRefill: Promise<void> | undefined;
-  #releaseCount = 0;
-  #pendingRelease: Promise<boolean> | undefined;
+  #removedPieceCount = 0;
+  #pendingRemoval: Promise<boolean> | undefined;
   #queue: Promise<unknown> = Promise.resolve();
 
   constructor(context: BallastContext) {
@@ -58,7 +58,7 @@ export class Ballast {
 
   /** Whether this process has had to remove ballast. */
   get hasReleasedSpace(): boolean {
-    return this.#releaseCount > 0;
+    return this.#removedPieceCount > 0;
   }
 
   /**
@@ -82,22 +82,21 @@ export class Ballast {
   /** Runs a small write that is needed to free space, such as a deletion. Removes ballast until the write succeeds. */
   async writeUsingReserve<T>(write: () => Promise<T>): Promise<T> {
     for (let attempt = 0; ; attempt++) {
-      const releaseCount = this.#releaseCount;
+      const removedBefore = this.#removedPieceCount;
       try {
         return await write();
       } catch (error) {
         if (!isBrokerFailure(error, 'full') || attempt === pieceCount.max) throw error;
         this.#storeFullError = error;
-        // Retry once a ballast message has been removed, here or by a concurrent write. If none can be removed, throw
-        // the original error.
-        if (releaseCount === this.#releaseCount && !(await this.#removeBallastMessage().catch(() => false)))
-          throw error;
+        // Retry once a piece has been removed, here or by a concurrent write. If none can be removed, throw the
+        // original error.
+        if (removedBefore === this.#removedPieceCount && !(await this.#removePiece().catch(() => false))) throw error;
       }
     }
   }
 
   /**
-   * Halves the ballast, and runs one operation at a time in the freed space. The other half stays reserved for deletions.
+   * Halves the ballast, and runs one operation at a time in the freed space. The other half is kept for deletions.
    * @throws BrokerError `full`
    */
   runWithHalfReserve(fullError: BrokerError, work: () => Promise<void>): Promise<void> {
@@ -158,6 +157,7 @@ export class Ballast {
     return result;
   }
 
+  /** Adds or removes pieces until the ballast has this fraction of its full size. */
   async #resize(fraction: number): Promise<void> {
     const { stream } = this.#bucket;
     const { broker, address } = this.#context;
@@ -170,40 +170,40 @@ export class Ballast {
     const { bytes, maxBytes } = await broker.accountUsage();
     // A piece must fit into one message together with its headers.
     const data = new Uint8Array(
-      Math.min(pieceBytesMax, Math.floor(broker.maxPayload / 2), Math.ceil(maxBytes * ballastMessageFractionMax)),
+      Math.min(pieceBytesMax, Math.floor(broker.maxPayload / 2), Math.ceil(maxBytes * pieceFractionMax)),
     );
     const unclampedCount = ((Number.isFinite(maxBytes) ? maxBytes : bytes) * ballastStorageFraction) / data.length;
     const targetCount = Math.floor(fraction * Math.min(pieceCount.max, Math.max(pieceCount.min, unclampedCount)));
     const storedSubjects = Object.keys(state.subjects);
-    for (let count = storedSubjects.length; count > targetCount; count--) await this.#removeBallastMessage();
+    for (let count = storedSubjects.length; count > targetCount; count--) await this.#removePiece();
     const subjects = Array.from({ length: targetCount }, (_, number) => this.#subjectOf(String(number)));
     const missingSubjects = subjects
       .filter((subject) => !storedSubjects.includes(subject))
       .slice(0, Math.max(0, targetCount - storedSubjects.length));
     await inParallel(missingSubjects, concurrentWrites, (subject) =>
       stream.append({ subject, data }, { lastSubjectSeq: 0 }).catch((error: unknown) => {
-        // A conflict is harmless: another process has already added this ballast message.
+        // A conflict is harmless: another process has already added this piece.
         if (!isBrokerFailure(error, 'conflict')) throw error;
       }),
     );
   }
 
-  /** Removes one ballast message, or resolves with false if none is left. Concurrent calls share one removal. */
-  #removeBallastMessage(): Promise<boolean> {
-    const release = async (): Promise<boolean> => {
+  /** Removes one piece, or resolves with false if none is left. Concurrent calls share one removal. */
+  #removePiece(): Promise<boolean> {
+    const remove = async (): Promise<boolean> => {
       const piece = await this.#bucket.stream.next(0, this.#subjectOf('*'));
       if (piece === undefined) return false;
       await this.#bucket.stream.remove(piece.seq);
-      this.#releaseCount++;
+      this.#removedPieceCount++;
       return true;
     };
-    this.#pendingRelease ??= release().finally(() => {
-      this.#pendingRelease = undefined;
+    this.#pendingRemoval ??= remove().finally(() => {
+      this.#pendingRemoval = undefined;
     });
-    return this.#pendingRelease;
+    return this.#pendingRemoval;
   }
 
-  /** Returns the subject of a ballast message. The leading equals sign avoids collisions with actors' keys. */
+  /** Returns the subject of a piece. The leading equals sign avoids collisions with actors' keys. */
   #subjectOf(piece: string): string {
     return this.#bucket.subjectOf(`=ballast.${piece}`);
   }

@@ -32,7 +32,7 @@ export const copyHeader = 'Isochron-Copy';
 /** In a copied message, this header holds the original's timestamp, in Unix milliseconds. */
 const originalTimeHeader = 'Isochron-Stored';
 
-/** The size of the random id in an erasure marker. */
+/** The size of the random id in an erasure marker, which is a stored message that says that an erasure is pending. */
 export const erasureMarkerBytes = 12;
 
 const fillerBytes = 9_000_000;
@@ -46,9 +46,11 @@ const headerBytes = 1_000;
 /** How long a deletion waits for its erasure. Its reply must arrive before a forwarded request times out. */
 const erasureWaitMs = 1_500;
 
+/** Returns when the server stored a message or, for a copy, its original. */
 export const originalStoredMs = (message: Pick<StoredMessage, 'header' | 'storedMs'>): number =>
   message.header(copyHeader) === undefined ? message.storedMs : Number(message.header(originalTimeHeader));
 
+/** Returns a copy of a message to append, which keeps its original time and omits the server's own headers. */
 export const withCopyHeaders = (message: StoredMessage): NewMessage => {
   const headers = Object.fromEntries(Object.entries(message.headers()).filter(([name]) => !name.startsWith('Nats-')));
   const copyHeaders = { [originalTimeHeader]: String(originalStoredMs(message)), [copyHeader]: 'true' };
@@ -77,8 +79,8 @@ export interface Filler {
 }
 
 /**
- * Writes enough padding to make the server start a new message file. In a full or overloaded store, it retries with smaller
- * messages.
+ * Writes enough padding (filler) to make the server start a new message file. In a full or overloaded store, it retries
+ * with smaller messages.
  * @param replace stores a message in place of the previous one
  */
 export const writeFiller = async (
@@ -170,6 +172,7 @@ export class Eraser {
     await this.#currentRun;
   }
 
+  /** Requests a run, which starts once the current run and the interval are over. A failed run is repeated. */
   schedule(): void {
     const { clock, reporter, erase, intervalMs } = this.#options;
     this.#isRequested = true;

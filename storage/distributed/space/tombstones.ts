@@ -4,7 +4,8 @@
  * explicitly removed. Without the tombstone, that is the deleted record.
  *
  * A compaction moves the live messages to new files, as `space/secureErasure.ts` describes. One purge then makes the
- * server delete the older files, with the tombstones and all that they hide.
+ * server delete the older files, with the tombstones and all that they hide. `Filler` is the padding with which the
+ * compaction began, and `fencesSubjects` tells whether a purge is safe on this server.
  */
 import { type Broker, BrokerError, type StoredMessage, type Stream } from '../../broker.ts';
 import { splitKeepingTokenIntact } from '../../tokens.ts';
