@@ -1,6 +1,7 @@
 /**
- * Reads everything that durable actors have stored on a broker, for example to back it up. The data is grouped by
- * definition, which is a named kind of actor. The `actor` field of an item or a stream holds the definition's name.
+ * Reads everything that durable actors have stored on a broker, for example to back it up. That storage is called
+ * *shared*, because many processes use it, unlike a local store. The data is grouped by definition, which is a named
+ * kind of actor. The `actor` field of an item or a stream holds the definition's name.
  *
  * A *state copy* mirrors the current states of one definition's actors, and a *pass* brings every copy up to date.
  *
