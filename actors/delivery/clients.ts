@@ -146,6 +146,7 @@ const assertReplaceable = (
     );
 };
 
+/** Whether a client has the same key as at an earlier read, or is still not registered. */
 const isKeyUnchanged = (
   currentClient: RegisteredClient | undefined,
   existingClient: RegisteredClient | undefined,
@@ -160,7 +161,10 @@ const deliveriesPerTransactionMax = 200;
 
 // ── Removing and listing clients ──
 
-/** Removes a client and cancels its unfinished deliveries. The reply lists the affected secrets. */
+/**
+ * Removes a client and cancels its unfinished deliveries. The reply lists the secrets whose share the client has
+ * confirmed (`held`), and those whose share it has not (`waiting`).
+ */
 export const removeClient = async (
   server: ServerContext,
   { by: operator, client_id: clientId }: VerbRequest<'delivery.remove'>,
@@ -218,6 +222,7 @@ const holdersSql = `
     LEFT JOIN delivery ON delivery.client_id = client.client_id LEFT JOIN proof ON proof.delivery = number
   WHERE client.client_id > ? GROUP BY client.client_id ORDER BY client.client_id LIMIT ${pageSize}`;
 
+/** Returns one page of all clients, sorted by name. The reply's `next` is the `after` of the following page. */
 export const listHolders = (
   { approvals, now, tables }: ServerContext,
   { after = '' }: VerbRequest<'delivery.holders'>,

@@ -36,7 +36,7 @@ interface LoadedService {
   readonly lock: ReadWriteLock;
 }
 
-/** The loaded service, cached per actor incarnation. */
+/** The loaded service, cached until the actor restarts and gets a new World. */
 const loadedServices = new WeakMap<NodeActorWorld, LoadedService>();
 
 const loadService = async (world: NodeActorWorld): Promise<LoadedService> => {
@@ -98,6 +98,7 @@ export const deliveries = defineNodeActor({
     },
     reportFailure: ({ error }) => logFailure(world, error),
   }),
+  // These are the RPC handlers. The primary sends `delivery.follow` to make this validator catch up with the log.
   answers: (world): AnswersOf<Machine> => ({
     'delivery.register': instrumentedHandler(world, 'delivery.register'),
     'delivery.create': instrumentedHandler(world, 'delivery.create'),
@@ -143,14 +144,17 @@ export const deliveries = defineNodeActor({
   operable: ['operator.drain', 'operator.resume', 'operator.rotate'],
 });
 
-/** Ignores the error that says another validator is the primary. That validator runs the maintenance instead. */
+/** Ignores the error that says this validator cannot serve deliveries now. The primary runs the maintenance. */
 const ignoreNotPrimary = (error: unknown): undefined => {
   if (!(error instanceof DeliveryError) || error.code !== 'DELIVERY_AWAY') throw error;
 };
 
 // ── Request handlers ──
 
-/** Wraps a handler from `service.ts`, counting rejections by error code and measuring the duration. */
+/**
+ * Runs a handler from `service.ts` if this validator is the primary. A restore runs alone, and other requests run
+ * concurrently. It also audits the request, counts rejections by error code and measures the duration.
+ */
 const instrumentedHandler =
   <V extends DeliveryMethod>(world: NodeActorWorld, verb: V): RequestHandler<Machine, V> =>
   async (snapshot, request) => {

@@ -91,8 +91,9 @@ export const reportSecretShared = (
 };
 
 /**
- * Returns the public data of a shared secret and of any resharing in progress. Throws `BACKUP_UNKNOWN` for an unknown
- * ID.
+ * Returns the public data of a shared secret and of any resharing (a split for new holders) in progress. In the reply,
+ * `sealed` is only the hash of the encrypted secret, and `circle` is the signed list of a reshared secret's holders.
+ * Throws `BACKUP_UNKNOWN` for an unknown ID.
  */
 export const handleSecretRequest = (
   { records, tables }: ServerContext,
@@ -117,7 +118,7 @@ export const handleSecretRequest = (
 
 // ── Multi-part uploads ──
 
-/** The manifest of an incomplete upload is stored as the part with this index. */
+/** The table `arriving` holds the shares of incomplete uploads, and each one's manifest under this share index. */
 const manifestIndex = -1;
 /** An incomplete upload is deleted if no further part arrives for this long. */
 const uploadTimeoutMs = 3_600_000;
@@ -146,6 +147,7 @@ export const handleDeposit = async (
     checkRecipients(server, document);
     const parts: [number, Uint8Array][] = receivedShares.map((share, index) => [firstIndex + index, share]);
     for (const [index, share] of parts) {
+      // In the manifest, `seal` is the hash of the sealed share.
       if (!equalBytes(sha256(share), fromBase64(document.shares[index]?.seal ?? '')))
         throw new ShareError('shares', `share ${index + 1} does not match the signed manifest`);
       uploadedParts.set(index, share);
@@ -208,7 +210,7 @@ const readUploadedParts = (tables: Tables, backupId: string): readonly (readonly
 const completeDeposit = (
   server: ServerContext,
   manifest: Manifest,
-  origin: SecretProvenance,
+  provenance: SecretProvenance,
   uploadedParts: ReadonlyMap<number, Uint8Array>,
 ): Manifest => {
   const { backup_id: backupId, points, sealed, shares, threshold } = manifest;
@@ -217,7 +219,7 @@ const completeDeposit = (
     shares.map((_, index) => uploadedParts.get(index) ?? emptyBytes),
   );
   const dealing = { backupId, deliveries, threshold, points: fromBase64(points), sealed: fromBase64(sealed) };
-  storeSplitSecret(server, dealing, origin);
+  storeSplitSecret(server, dealing, provenance);
   runCommand(server.tables, 'arriving.end', backupId);
   return manifest;
 };

@@ -45,7 +45,7 @@ export class ServerKeys {
 
   /** Loads the keys, or creates them if there are none. */
   static async open(world: KeyWorld, tables: Tables, now: number): Promise<ServerKeys> {
-    const { diskKey, usedFormerKexKey } = await findDiskKey(world, tables);
+    const { diskKey, usedFormerKexKey } = await loadOrCreateDiskKey(world, tables);
     const keys = new ServerKeys(world, tables, diskKey);
     keys.#loadSigningKey(now);
     if (usedFormerKexKey) await keys.rotateDiskKey([ownKeyExchange(world).publicKey]);
@@ -63,8 +63,8 @@ export class ServerKeys {
       .rows(`SELECT name FROM meta WHERE name LIKE '${sealedDiskKeyPrefix}%'`)
       .map(([name]) => name);
     const missingEntries = [...kexKeyByEntry].filter(([name]) => !storedEntries.includes(name));
-    const departedValidators = storedEntries.filter((name) => typeof name === 'string' && !kexKeyByEntry.has(name));
-    if (departedValidators.length > 0) return this.rotateDiskKey([...kexKeyByEntry.values()]);
+    const departedEntries = storedEntries.filter((name) => typeof name === 'string' && !kexKeyByEntry.has(name));
+    if (departedEntries.length > 0) return this.rotateDiskKey([...kexKeyByEntry.values()]);
     if (missingEntries.length === 0) return;
     const sealedKeyRows = missingEntries.map(([, kexKey]) => this.#sealDiskKey(kexKey, this.#diskKey));
     await this.#tables.write(() => {
@@ -72,6 +72,7 @@ export class ServerKeys {
     });
   }
 
+  /** Returns the `meta` row that holds the disk key for the validator with this key-exchange key. */
   #sealDiskKey(kexKey: Uint8Array, diskKey: Uint8Array): readonly [string, Uint8Array] {
     const random = (length: number): Uint8Array => this.#world.random.bytes(length);
     return [sealedDiskKeyEntry(kexKey), sealFor(kexKey, diskKey, { info: diskKeyContext }, random)];
@@ -289,9 +290,10 @@ const findDecryptingKey = (
 };
 
 /**
- * Finds the disk key. `usedFormerKexKey` is true if only one of this validator's previous `kex.key` files decrypts it.
+ * Returns the disk key, and creates it for a new database. `usedFormerKexKey` is true if only one of this validator's
+ * previous `kex.key` files decrypts it.
  */
-const findDiskKey = async (world: KeyWorld, tables: Tables) => {
+const loadOrCreateDiskKey = async (world: KeyWorld, tables: Tables) => {
   if (readMeta(tables, 'disk_key') === undefined) await createDiskKey(world, tables);
   const unsealWith = (exchangeKey: KeyAgreement) => () => unsealDiskKey(tables, exchangeKey);
   const diskKeyFromCurrentKexKey = findDecryptingKey(tables, [unsealWith(ownKeyExchange(world))]);
@@ -347,6 +349,7 @@ const unsealDiskKey = (tables: Tables, { publicKey, agree }: KeyAgreement): Uint
   return ephemeralPublicKey && hkdfSha256(agree(ephemeralPublicKey), ephemeralPublicKey, diskKeyContext, 32);
 };
 
+/** Whether the disk key is stored sealed for any validator. Until then, only its creator can derive it. */
 const isDiskKeyShared = (tables: Tables): boolean =>
   tables.rows(`SELECT 1 FROM meta WHERE name LIKE '${sealedDiskKeyPrefix}%' LIMIT 1`).length > 0;
 

@@ -82,7 +82,7 @@ export class LiveDeliveries {
     const existingEntry = this.#entries.get(name);
     // Names contain only a prefix of the id, so the entry may belong to another delivery.
     if (existingEntry !== undefined && existingEntry.deliveryId !== deliveryId) return false;
-    if (existingEntry === undefined && !this.#evictIfFull()) return false;
+    if (existingEntry === undefined && !this.#tryMakeRoom()) return false;
     const events = readEvents();
     const id = this.#system.idOf(name);
     const hasChanged = existingEntry?.events.length !== events.length;
@@ -122,7 +122,8 @@ export class LiveDeliveries {
     return this.#entries.size < liveDeliveriesMax || (oldest !== undefined && this.#isEvictable(oldest));
   }
 
-  #evictIfFull(): boolean {
+  /** Evicts an idle actor if the limit is reached. Returns false if there is no capacity for another actor. */
+  #tryMakeRoom(): boolean {
     if (!this.canAdd()) return false;
     if (this.#entries.size < liveDeliveriesMax) return true;
     const evictableEntries = [...this.#entries.values()].filter((entry) => this.#isEvictable(entry));

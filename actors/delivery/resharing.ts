@@ -88,6 +88,11 @@ export const handleReshare = async (
   return readReshareProgress(server, backupId);
 };
 
+/**
+ * Describes a resharing, or how it ended. `to` lists the new holders, and `from` the old ones that can contribute.
+ * `taken` and `refused` name the holders whose contributions were accepted or rejected, and `needed` is the number
+ * required. The state is `splitting` until then, and `delivering` until the new holders have confirmed their shares.
+ */
 const readReshareProgress = ({ tables }: ServerContext, backupId: string): VerbReply<'delivery.reshare'> => {
   const [resharing] = queryReshares(tables, 'WHERE backup_id = ?', backupId);
   const idField = { backup_id: backupId };
@@ -149,6 +154,7 @@ const listEligibleHolders = (tables: Tables, backupId: string): string[] =>
 export const readThreshold = (tables: Tables, backupId: string): number =>
   Number(tables.row('SELECT threshold FROM backup WHERE backup_id = ?', backupId)?.[0]);
 
+/** The request's fields: the operator (`by`), and the new holders as names (`to`) and as a signed list (`circle`). */
 interface ReshareParams {
   readonly by: string | undefined;
   readonly threshold: number;
@@ -156,6 +162,7 @@ interface ReshareParams {
   readonly circle: unknown;
 }
 
+/** Stores a new resharing. A repeated request for the one in progress only stores its signed list of holders. */
 const beginReshare = async (
   server: ServerContext,
   backupId: string,
@@ -174,8 +181,8 @@ const beginReshare = async (
   await tables.write(() => {
     const retiredReason = retirementReason(server, backupId);
     if (retiredReason !== undefined) throw new DeliveryError('WRONG_STATE', retiredReason);
-    const dealing = readResharableSecret(tables, backupId);
-    if (dealing === undefined)
+    const secret = readResharableSecret(tables, backupId);
+    if (secret === undefined)
       throw new DeliveryError(
         'WRONG_STATE',
         `backup ${backupId} was made by an earlier version, whose shares cannot be split; recover the secret with 'isochron delivery combine', and share it again with 'isochron delivery create'`,
@@ -185,7 +192,7 @@ const beginReshare = async (
     if (signedHolderSet !== undefined)
       checkHolderSet(server, signedHolderSet.document, {
         backupId,
-        secret: dealing,
+        secret,
         threshold,
         to: newHolders,
         activeReshare,
@@ -222,7 +229,7 @@ const cancelReshare = async (
     const [resharing] = queryReshares(server.tables, 'WHERE backup_id = ?', backupId);
     if (resharing === undefined)
       throw new DeliveryError('WRONG_STATE', `no resharing of backup ${backupId} is in progress`);
-    endReshare(server, resharing);
+    deleteReshare(server, resharing);
     if (resharing.nextId !== null) retireBackup(server, resharing.nextId, null);
     recordEvent(server, { did: 'new shares given up', backup_id: backupId, who: operator });
     return resharing.nextId;
@@ -230,7 +237,8 @@ const cancelReshare = async (
   return { backup_id: backupId, state: 'cancelled', ...(nextId === null ? {} : { next_backup_id: nextId }) };
 };
 
-const endReshare = ({ tables }: ServerContext, { reshareId }: Reshare): void => {
+/** Deletes a resharing, with its contributions and their MACs. */
+const deleteReshare = ({ tables }: ServerContext, { reshareId }: Reshare): void => {
   runCommand(tables, 'reshare.end', reshareId);
   runCommand(tables, 'part.end', reshareId);
   runCommand(tables, 'mark.end', reshareId);
@@ -355,7 +363,7 @@ export const contribute = async (server: ServerContext, request: Contribution): 
 // ── Progress ──
 
 /**
- * Creates the new shares of each resharing that has enough parts, and retires backups whose new shares are all
+ * Creates the new shares of each resharing that has enough contributions, and retires backups whose new shares are all
  * confirmed.
  */
 export const advanceReshares = async (server: ServerContext): Promise<void> => {
@@ -367,12 +375,12 @@ export const advanceReshares = async (server: ServerContext): Promise<void> => {
 /** Once enough old holders have contributed, bundles their parts into one delivery for each new holder. */
 const createNewShares = async (server: ServerContext, resharing: Reshare): Promise<void> => {
   const { keys, now, records, tables, world } = server;
-  const parts = readValidContributions(tables, resharing);
-  const dealing = readResharableSecret(tables, resharing.backupId);
-  if (dealing === undefined || parts.length < readThreshold(tables, resharing.backupId)) return;
-  const points = await sumCommitments(server, resharing, parts);
+  const contributions = readValidContributions(tables, resharing);
+  const oldSecret = readResharableSecret(tables, resharing.backupId);
+  if (oldSecret === undefined || contributions.length < readThreshold(tables, resharing.backupId)) return;
+  const points = await sumCommitments(server, resharing, contributions);
   if (points === undefined) return;
-  const newSecret: ResharableSecret = { points, sealed: dealing.sealed };
+  const newSecret: ResharableSecret = { points, sealed: oldSecret.sealed };
   const shareCount = resharing.clients.length;
   const holderSet = readHolderSet(tables, 'reshare_id', resharing.reshareId);
   const systemKeyMacs = new Map(
@@ -388,14 +396,14 @@ const createNewShares = async (server: ServerContext, resharing: Reshare): Promi
       backup_id: resharing.backupId,
       total: shareCount,
       index: index + 1,
-      sealed: dealing.sealed,
+      sealed: oldSecret.sealed,
     };
     const signatureFields = holderSet === undefined ? {} : { circle: holderSet, system_key: world.config.systemKey };
-    const holderSubShares = parts.map(({ sealed, ...part }) => {
+    const holderSubShares = contributions.map(({ sealed, ...contribution }) => {
       const systemKeyMac = systemKeyMacs
-        .get(part.place)
+        .get(contribution.place)
         ?.subarray(index * systemKeyMacBytes, (index + 1) * systemKeyMacBytes);
-      return { ...part, sealed: sealedSubShareAt(sealed, index), ...(systemKeyMac && { mark: systemKeyMac }) };
+      return { ...contribution, sealed: sealedSubShareAt(sealed, index), ...(systemKeyMac && { mark: systemKeyMac }) };
     });
     return {
       deliveryId,
@@ -431,20 +439,24 @@ const createNewShares = async (server: ServerContext, resharing: Reshare): Promi
 };
 
 /**
- * Sums the commitment points of the parts. If that fails, it marks the parts as rejected so that new ones are needed,
- * and returns undefined.
+ * Sums the commitments of the contributions. If that fails, it marks the contributions as rejected so that new ones are
+ * needed, and returns undefined.
  */
-const sumCommitments = async ({ tables, world }: ServerContext, resharing: Reshare, parts: readonly SubShare[]) => {
+const sumCommitments = async (
+  { tables, world }: ServerContext,
+  resharing: Reshare,
+  contributions: readonly SubShare[],
+) => {
   const points: Uint8Array[] = [];
   try {
     while (points.length < resharing.threshold) {
-      points.push(combineCommitments(parts, points.length));
+      points.push(combineCommitments(contributions, points.length));
       // Curve arithmetic is slow, so yield to other actors after each point.
       await delay(world.clock, 0);
     }
     return concatBytes(...points);
   } catch {
-    // The holders sent points that cannot be combined. The progress report lists their parts as refused.
+    // The holders sent points that cannot be combined. The progress report lists their contributions as refused.
     await tables.write(() => runCommand(tables, 'part.refuse', resharing.reshareId));
     return undefined;
   }
@@ -460,9 +472,11 @@ const readValidContributions = (tables: Tables, { backupId, reshareId }: Reshare
     )
     .map(([place, client_id, points, sealed]) => ({ place, client_id, points, sealed }) as SubShare);
 
+/** Returns one new holder's part of a contribution, whose parts are stored concatenated. */
 const sealedSubShareAt = (sealed: Uint8Array, index: number): Uint8Array =>
   sealed.subarray(index * sealedSubShareBytes, (index + 1) * sealedSubShareBytes);
 
+/** Ends a resharing and retires the old backup, once the new holders have confirmed their shares. */
 const retireIfConfirmed = async (server: ServerContext, resharing: Reshare, nextId: string): Promise<void> => {
   const { tables, world } = server;
   // Count the confirmed deliveries and the total. Removed holders will never confirm, so they are not waited for.
@@ -472,7 +486,7 @@ const retireIfConfirmed = async (server: ServerContext, resharing: Reshare, next
     const [confirmedCount = 0, totalCount = 0] = (tables.row(sql, nextId) ?? []).map(Number);
     const isRunning = queryReshares(tables, 'WHERE reshare_id = ?', resharing.reshareId).length > 0;
     if (!isRunning || confirmedCount < totalCount || confirmedCount < resharing.threshold) return false;
-    endReshare(server, resharing);
+    deleteReshare(server, resharing);
     retireBackup(server, resharing.backupId, nextId);
     recordEvent(server, { did: 'replaced', backup_id: resharing.backupId, who: 'validators', more: `by ${nextId}` });
     return true;

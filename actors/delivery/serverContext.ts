@@ -42,6 +42,7 @@ export interface ServerContext {
   now(): number;
 }
 
+/** Returns a random ID for a delivery or a resharing. */
 export const newId = ({ world }: ServerContext): string => toHex(world.random.bytes(16));
 
 /** Loads the keys and builds the context on an open database. Throws a `StoreError` if the database fails. */

@@ -61,6 +61,10 @@ export { refreshLiveDeliveries };
 
 // ── Operator requests ──
 
+/**
+ * Returns one delivery with its history if `id` names one, and otherwise a page of deliveries. For a single client, the
+ * reply adds its key and the challenge that an administrator must sign to approve a key.
+ */
 const listDeliveries = (server: ServerContext, request: VerbRequest<'delivery.list'>): VerbReply<'delivery.list'> => {
   const { approvals, records } = server;
   const { client_id: clientId, id, limit = listLimitDefault } = request;

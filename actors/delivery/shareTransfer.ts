@@ -259,11 +259,13 @@ const sealForClient = (server: ServerContext, delivery: Delivery, { publicKey }:
   return { encryptedShare, sealedAt, proof };
 };
 
+/** Builds the reply that carries a sealed share. The signature covers the request's `nonce`. */
 const signReply = async (server: ServerContext, delivery: Delivery, nonce: string): Promise<ShareReply> => {
   const { keys, world } = server;
   const { encryptedShare, deliveryId, share: shareIndex } = delivery;
   const ciphertext = encryptedShare ?? new Uint8Array();
   const context = toShareContext(delivery);
+  // `proof` certifies the signing key, and `signAside` signs without blocking this thread.
   const { publicKey, untilMs, proof, signAside } = keys.signingKey;
   const signature = await signAside(replySigningInput(world.identity.cluster, context, nonce, ciphertext));
   return {

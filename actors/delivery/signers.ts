@@ -21,6 +21,7 @@ export class RequestVerifier {
 
   /**
    * Authenticates a request and returns the client that signed it.
+   * @param signedValues the values that the signature covers besides the request's common fields
    * @param publicKey the key that the request claims, if it includes one
    * @throws DeliveryError
    */

@@ -92,7 +92,10 @@ const removeFormerKeys = (backups: Backups): void => {
 /** An operator passes this instead of a backup name to continue without restoring a lost delivery database. */
 const acceptDataLossKeyword = 'none';
 
-/** Lists the backups. Given a name, it backs up the current deliveries and then replaces them with that backup. */
+/**
+ * Lists the backups. Given a name, it backs up the current deliveries (`saved` in the reply) and then replaces them
+ * with that backup. The reply's `forgotten` lists the resharings that this undoes.
+ */
 export const restoreDeliveries = async (
   server: ServerContext,
   { backup, by: operator }: VerbRequest<'delivery.restore'>,
@@ -116,7 +119,8 @@ export const restoreDeliveries = async (
     await reencryptShares(server, stagedTables, await createBackupDecryptor(server, backups, backup, stagedTables));
     const lostResharings = findLostResharings(tables, stagedTables);
     await stagedTables.write(() => {
-      preserveKeys(server, stagedTables);
+      failDeliveriesForReplacedKeys(server, stagedTables);
+      preserveCurrentTables(server, stagedTables);
       preserveResealedShares(server, stagedTables);
       recordEvent({ now: server.now, tables: stagedTables }, { did: 'restored', who: operator, more: backup });
     });
@@ -207,8 +211,8 @@ const restoredTables: readonly unknown[] = [
  */
 const mergedTables: readonly unknown[] = ['client', 'signed_key', 'name', 'event'];
 
-/** Copies the current keys into the database being restored, so that a restore does not undo a key replacement. */
-const preserveKeys = (server: ServerContext, stagedTables: Tables): void => {
+/** Fails the restored deliveries that were sent for a key which their holder has since replaced. */
+const failDeliveriesForReplacedKeys = (server: ServerContext, stagedTables: Tables): void => {
   const { tables } = server;
   const records = new DeliveryRecords(stagedTables);
   for (const [name, publicKey] of tables.rows('SELECT client_id, public_key FROM client')) {
@@ -218,6 +222,10 @@ const preserveKeys = (server: ServerContext, stagedTables: Tables): void => {
     for (const delivery of records.list({ clientId: restoredClient.clientId, status: 'DELIVERED' }))
       transitionDelivery({ ...server, records, tables: stagedTables }, delivery, { type: 'share.rejected', reason });
   }
+};
+
+/** Copies all tables except `restoredTables` into the database being restored, so that no key replacement is undone. */
+const preserveCurrentTables = ({ tables }: ServerContext, stagedTables: Tables): void => {
   const tableNames = tables
     .rows("SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite_%'")
     .flat();
@@ -226,5 +234,6 @@ const preserveKeys = (server: ServerContext, stagedTables: Tables): void => {
     for (const row of tables.rows(`SELECT * FROM ${table}`))
       stagedTables.change(`INSERT OR REPLACE INTO ${table} VALUES (${row.map(() => '?').join()})`, ...row);
   }
+  // This row marks a database as the empty replacement for a lost one.
   stagedTables.change("DELETE FROM meta WHERE name = 'lost'");
 };

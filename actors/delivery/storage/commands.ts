@@ -87,6 +87,7 @@ const commands = {
     'titbb?',
     'INSERT INTO part VALUES (?, ?, ?, ?, ?) ON CONFLICT DO UPDATE SET points = excluded.points, sealed = excluded.sealed WHERE sealed IS NULL',
   ],
+  // Erases the sub-shares once they have been bundled for the new holders.
   'part.deliver': ['t', "UPDATE part SET sealed = x'' WHERE reshare_id = ? AND sealed IS NOT NULL"],
   'part.refuse': ['t', 'UPDATE part SET sealed = NULL WHERE reshare_id = ?'],
   'part.end': ['t', 'DELETE FROM part WHERE reshare_id = ?'],

@@ -3,6 +3,9 @@
  * fewer than three NATS servers, it is always the validator with the lowest rank. With three or more, the validators
  * compete for a lease. Every change to the delivery database is then appended to a replicated log before it is
  * acknowledged, so the next primary continues where the last one stopped.
+ *
+ * The error `DELIVERY_AWAY` means that this validator cannot serve deliveries now, so the client should retry. The
+ * table `backup` holds the secrets that were split into shares, and has nothing to do with backup files.
  */
 
 import { DeliveryError } from '../../../protocol/delivery/limits.ts';
@@ -33,7 +36,7 @@ const leaseBucket = 'leases';
 
 export interface DeliveryPrimary {
   /**
-   * Returns the server context.
+   * Returns the tables and keys that the request handlers need, after taking over as the primary if necessary.
    * @throws DeliveryError if another validator is the primary, named in `details.keeper`
    */
   requireContext(): Promise<ServerContext>;
@@ -165,7 +168,7 @@ class LeasedPrimary implements DeliveryPrimary {
   readonly #jetStream: JetStreamAccess;
   readonly #replicas: Replicas;
   readonly #streamReaper: LeaderlessStreamReaper;
-  readonly #replicatedTables = new Lazy(() => this.#open());
+  readonly #replicatedTables = new Lazy(() => this.#openReplicatedTables());
   readonly #erasure = new ErasureSchedule();
   #role: Role = { kind: 'idle' };
 
@@ -198,6 +201,7 @@ class LeasedPrimary implements DeliveryPrimary {
 
   // ── Erasing deleted shares from the log ───────────────────────────────────
 
+  /** Runs for the life of the actor. While this validator is the primary, it erases the log whenever that is due. */
   async #eraseWhenDue(runExclusive: RunExclusive): Promise<void> {
     const { clock, log } = this.#world;
     const warnings = createBurstLog(log, clock, erasureWarningIntervalMs);
@@ -303,6 +307,7 @@ class LeasedPrimary implements DeliveryPrimary {
     return server;
   }
 
+  /** Brings the local tables up to date, fences the former primary, and opens the server context. */
   async #takeOver(): Promise<ServerContext> {
     const { tables } = await this.#replicatedTables.get();
     // The log may have lost entries, so the most up-to-date validator uploads its tables first. If the log has never
@@ -329,6 +334,7 @@ class LeasedPrimary implements DeliveryPrimary {
     await this.#releaseLease();
   }
 
+  /** Enters the role `leaving`, and returns that role object, by which the caller can detect a later change. */
   async #releaseLease(): Promise<Role> {
     const previousRole = this.#role;
     const leavingRole: Role = { kind: 'leaving' };
@@ -390,7 +396,7 @@ class LeasedPrimary implements DeliveryPrimary {
     }
   }
 
-  async #open(): Promise<{ readonly tables: ReplicatedTables; readonly changeLog: BrokerChangeLog }> {
+  async #openReplicatedTables(): Promise<{ readonly tables: ReplicatedTables; readonly changeLog: BrokerChangeLog }> {
     const { clock, config, identity, log, random } = this.#world;
     const localTables = this.#openLocalTables();
     const broker = await openBroker(this.#jetStream, clock);

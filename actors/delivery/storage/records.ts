@@ -110,6 +110,7 @@ export interface KeyApproval {
   readonly adminProof: string | null;
   /** The administrator's public key (`U…`). */
   readonly admin: string;
+  /** A number that increases whenever the administrator is replaced. */
   readonly generation: number;
 }
 
@@ -150,6 +151,7 @@ interface StoredShare extends Pick<Delivery, 'number' | 'deliveryId'> {
 /** The SQL condition for a `proof` row whose request predates a given time and is unanswered. */
 export const overdueCondition = 'asked_at <= ? AND coalesce(proven_at, 0) < asked_at';
 
+/** A removed client's row has an empty key. */
 const isRemoved = ([publicKey]: Row): boolean => (publicKey as Uint8Array).length === 0;
 
 /**
@@ -184,6 +186,7 @@ export class DeliveryRecords {
     runCommand(this.#tables, 'client.unsign', clientId);
   }
 
+  /** Stores an administrator's signature on a client's key. */
   putSignedKey(key: KeyApproval): void {
     const { admin, adminProof, challenge, clientId, generation, publicKey, previousKey, signature } = key;
     const signatureColumns = [challenge, signature, adminProof, admin, generation];
@@ -252,6 +255,7 @@ export class DeliveryRecords {
     return this.#tables.row('SELECT 1 FROM backup WHERE backup_id = ?', backupId) !== undefined;
   }
 
+  /** Adds a secret that was split into `total` shares, any `threshold` of which recover it. */
   addBackup(backupId: string, threshold: number, total: number, now: number): void {
     runCommand(this.#tables, 'backup.add', backupId, threshold, total, now);
   }
@@ -337,6 +341,7 @@ export class DeliveryRecords {
     runCommand(this.#tables, 'delivery.step', number, now, status, retryCount, error);
   }
 
+  /** Stores the proof that the holder's later confirmations must match. */
   setProof({ number }: Delivery, proof: Uint8Array): void {
     runCommand(this.#tables, 'delivery.setProof', proof, number);
   }
@@ -371,6 +376,7 @@ export class DeliveryRecords {
     runCommand(this.#tables, 'delivery.keepShare', shareUnderDiskKey, number);
   }
 
+  /** Returns every status that a delivery has had, oldest first. */
   history({ number }: Delivery): readonly DeliveryStep[] {
     const sql = 'SELECT at, status, retry_count, error FROM history WHERE delivery = ? ORDER BY rowid';
     return this.#tables

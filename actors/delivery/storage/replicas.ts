@@ -87,7 +87,8 @@ export class Replicas {
   }
 
   /**
-   * Makes a validator catch up with the log, and returns its position. With `copy`, it uploads its tables to the log.
+   * Makes a validator catch up with the log, and returns its position. With `to`, it need only reach that position.
+   * With `copy`, it uploads its tables to the log, and with `forget`, it deletes its backup files.
    */
   async catchUp(name: string, request: VerbRequest<'delivery.follow'> = {}): Promise<LogPosition | undefined> {
     const options = { timeoutMs: request.copy ? copyTimeoutMs : requestTimeoutMs };
