@@ -201,6 +201,7 @@ export class BlockEntries {
     if (lowestHeight <= end) yield { from: lowestHeight, to: end };
   }
 
+  /** Reads the entry that starts at a height, bypassing the cache. Returns undefined if it is missing or corrupt. */
   #read(start: number): BlockSegment | undefined {
     const storedValue = this.#store.get(this.#entryKey(start));
     if (isSegment(storedValue)) return storedValue;

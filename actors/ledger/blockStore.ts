@@ -106,6 +106,7 @@ export class BlockStore {
     this.#provenHeader = toProvenHeader(end) ?? this.#provenHeader;
   }
 
+  /** Returns the store entries for the last header and, if `end` has one, its proof. */
   #chainTipValues(lastHeader: Uint8Array, end: ChainTip | undefined): Readonly<Record<string, StoreValue>> {
     const provenHeader = toProvenHeader(end);
     return {

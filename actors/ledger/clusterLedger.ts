@@ -42,8 +42,8 @@ import { Voter } from './voter.ts';
 /** Timeout for a vote. It covers sending the block and two disk writes on each validator. */
 const voteTimeoutMs = 3_000;
 /** How long a sync waits for peers to send the cluster's first membership. The next attempt uses any late replies. */
-const genesisMembershipWaitMs = 1_000;
-const genesisMembershipKey = 'ledger.origin';
+const originWaitMs = 1_000;
+const originKey = 'ledger.origin';
 
 /** Sends an event to one of the ledger's actors. */
 export type NotifyActor = (actor: 'ledger' | 'sync', event: 'validator.ready' | 'block.announced') => void;
@@ -58,9 +58,9 @@ export class ClusterLedger {
   readonly #proposer: Proposer;
   readonly #lossGuard: LossGuard;
   /** Each validator's copy of the cluster's first membership, keyed by validator name. */
-  readonly #genesisMembershipByPeer = new Map<string, SignedSnapshot>();
+  readonly #originByPeer = new Map<string, SignedSnapshot>();
   /** The validators whose copies of the first membership were compared to choose the initial validator set. */
-  readonly #genesisSourcePeers = new Set<string>();
+  readonly #peersWithCheckedOrigin = new Set<string>();
 
   constructor(nodeWorld: NodeActorWorld, notify: NotifyActor, lossGuard: LossGuard) {
     const world = { ...nodeWorld, store: lossGuard.store };
@@ -86,7 +86,7 @@ export class ClusterLedger {
       systemKey: world.config.systemKey,
       state: this.state,
       compression: rawDeflate,
-      prepare: (signal: AbortSignal) => this.#findValidators(signal),
+      prepare: (signal: AbortSignal) => this.#prepareForPoll(signal),
       onApplied: (height: number) => lossGuard.noteCommitted(height),
       validators: ledgerValidatorsOf(this.origin.snapshot),
       config: world.config.parameters.ledger,
@@ -134,7 +134,7 @@ export class ClusterLedger {
       ask: async (peer, request, options) => {
         // Do not sync from a peer before checking its copy of the first membership. If this node had the wrong initial
         // validator set, it would reject the peer's valid proofs and ban the peer.
-        if (this.context.blocks.height === 0 && !this.#genesisSourcePeers.has(peer))
+        if (this.context.blocks.height === 0 && !this.#peersWithCheckedOrigin.has(peer))
           throw new UselessReplyError("it has not sent the cluster's first membership");
         return askVerb(this.#world.bus, peer, 'ledger.fetch', request, { ...options, format: 'cbor' });
       },
@@ -149,6 +149,7 @@ export class ClusterLedger {
     if (this.#findLoss() !== undefined) this.#lossGuard.accept(this.context.blocks.height);
   }
 
+  /** Returns an error if this validator has the only copy of the ledger, and committed blocks are missing from it. */
   #findLoss(): LedgerLostError | undefined {
     // A locked block is not lost, because the next round commits it again.
     const height = this.context.blocks.height + (this.voter.lock === undefined ? 0 : 1);
@@ -218,16 +219,17 @@ export class ClusterLedger {
   }
 
   /**
-   * Determines the validator set of the next block. Syncing only reveals the sets that have already signed a block.
+   * Runs before each poll of the peers. It checks for lost blocks, and determines the validator set of the next block,
+   * because syncing only reveals the sets that have already signed a block.
    * @throws LedgerLostError, which keeps this validator from voting
    */
-  async #findValidators(signal: AbortSignal): Promise<void> {
+  async #prepareForPoll(signal: AbortSignal): Promise<void> {
     const loss = this.#findLoss();
     if (loss !== undefined) throw loss;
     const { height, proven } = this.context.blocks;
     // This covers blocks that were committed by an earlier release, or just before a crash.
     this.context.onApplied?.(height);
-    if (height === 0) await this.#fetchFirstMembership(signal);
+    if (height === 0) await this.#fetchOrigin(signal);
     else if (proven?.header.height === height) this.#recordNextValidatorSet(proven, readValidatorsEntry(this.state));
     this.#liftInheritedBans();
   }
@@ -247,7 +249,7 @@ export class ClusterLedger {
 
   /** The membership whose validators sign the first block. */
   get origin(): SignedSnapshot {
-    const storedEnvelope = this.#world.store.get(genesisMembershipKey);
+    const storedEnvelope = this.#world.store.get(originKey);
     return storedEnvelope === undefined
       ? currentMembership(this.#world)
       : verifyReceivedMembership(this.#world, storedEnvelope);
@@ -257,23 +259,23 @@ export class ClusterLedger {
    * Fetches the cluster's first membership, which a validator that joined later does not have. Every membership is
    * signed by an administrator, so any validator's copy can be trusted. The oldest one is used.
    */
-  async #fetchFirstMembership(signal: AbortSignal): Promise<void> {
+  async #fetchOrigin(signal: AbortSignal): Promise<void> {
     const { sets, config } = this.context;
     const { bus, clock, store } = this.#world;
     const ask = async (name: string): Promise<void> => {
       const { envelope } = await askVerb(bus, name, 'ledger.origin', {}, { timeoutMs: config.peerTimeoutMs });
-      this.#genesisMembershipByPeer.set(name, verifyReceivedMembership(this.#world, envelope));
+      this.#originByPeer.set(name, verifyReceivedMembership(this.#world, envelope));
     };
     await Promise.race([
       Promise.allSettled(this.otherValidators().map(ask)),
-      delay(clock, genesisMembershipWaitMs, signal),
+      delay(clock, originWaitMs, signal),
     ]);
-    const receivedOrigins = [...this.#genesisMembershipByPeer.values()];
+    const receivedOrigins = [...this.#originByPeer.values()];
     const { origin } = this;
     const oldestMembership = receivedOrigins.reduce((a, b) => (b.snapshot.seq < a.snapshot.seq ? b : a), origin);
-    if (oldestMembership !== origin || store.get(genesisMembershipKey) === undefined)
-      store.put(genesisMembershipKey, oldestMembership.envelope as StoreValue);
+    if (oldestMembership !== origin || store.get(originKey) === undefined)
+      store.put(originKey, oldestMembership.envelope as StoreValue);
     sets.begin(ledgerValidatorsOf(oldestMembership.snapshot));
-    for (const name of this.#genesisMembershipByPeer.keys()) this.#genesisSourcePeers.add(name);
+    for (const name of this.#originByPeer.keys()) this.#peersWithCheckedOrigin.add(name);
   }
 }

@@ -1,7 +1,8 @@
 /**
- * Sync for chains with their own block format and signatures (docs/ledger-sync.md). Each block carries the signatures that
- * make it final, so a range can be verified independently: each block must be the parent of the next, and the last must
- * be final. The headers stored with the blocks only record their location and hash.
+ * Sync for chains with their own block format and signatures (docs/ledger-sync.md). Each block carries the signatures
+ * that make it final, so a range can be verified independently: each block must be the parent of the next, and the last
+ * must be final. The headers stored with the blocks only record their location and hash, which is in `payloadRoot`.
+ * `noStateRoot` serves as the placeholder for any hash that is unknown.
  *
  * Trade-off: no extra signatures are needed for sync, but every block must carry its own. The validators of old blocks
  * are often no longer known. A node that has lost only its blocks therefore continues from the application's database

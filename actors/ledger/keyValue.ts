@@ -30,7 +30,10 @@ const indexDigits = 4;
 /** Maximum size of a bucket that is stored as one entry. */
 const singleEntryBytesMax = 1_000_000;
 
-/** The stored form of a large bucket: the hash of its contents, and the entries that hold its pieces. */
+/**
+ * The stored form of a large bucket: the hash of its contents, and for each piece the ID of its entry, its first key
+ * and its size. In memory, a piece has no `id` until it is written, and no `bytes` once it is only on disk.
+ */
 type BucketDirectory = {
   readonly leaf: Uint8Array;
   readonly pieces: readonly { readonly id: number; readonly first: string; readonly length: number }[];
@@ -56,6 +59,7 @@ export class KeyValueMachine implements StateMachine {
   #diskLayout: DiskLayout;
   /** The layout before the last transaction, which is restored if that transaction fails. */
   #previousDiskLayout: DiskLayout | undefined;
+  /** The pieces of the last transaction. Their bytes stay in memory until it is certain to have succeeded. */
   #writtenPieces: readonly Piece[] = [];
   readonly #frozenStates = new Set<KeyValueState>();
   #undoRestore = (): void => {};
@@ -78,6 +82,7 @@ export class KeyValueMachine implements StateMachine {
       largeBuckets.set(index, pieces);
       this.#state.adopt(index, pieces, bucket.leaf);
     }
+    // Loading has marked the buckets as changed, although they need not be written again.
     this.#state.takeChangedBuckets();
     this.#diskLayout = {
       largeBuckets,

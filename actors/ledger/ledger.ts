@@ -44,6 +44,7 @@ class BlockNotFoundError extends IsochronError {
 
 type GetLedger = (world: NodeActorWorld) => ClusterLedger;
 
+/** Returns the RPC methods that the `sync` actor serves: its status, and an operator's start and stop. */
 const syncHandlers =
   (getLedger: GetLedger): SyncHandlers =>
   (world) => {
@@ -128,6 +129,7 @@ const defineLedger = (getLedger: GetLedger) =>
         hasPendingChanges: await getLedger(world).decide(term, (laterTerm) => requestTermAbove(world, laterTerm)),
       }),
     }),
+    // These subscriptions turn changes of the node's state into events of the statechart.
     hears: (world) => {
       let epoch = -1;
       let reachableValidators: readonly string[] = [];
@@ -145,6 +147,7 @@ const defineLedger = (getLedger: GetLedger) =>
           leader?.self ? { type: 'leadership.won', term: leader.term } : { type: 'leadership.lost' },
         ),
         hears(clockFact, (clusterClock) => {
+          // `head` is the leader.
           if (clusterClock.epoch === epoch || clusterClock.head === null) return undefined;
           epoch = clusterClock.epoch;
           return { type: 'epoch.started' };

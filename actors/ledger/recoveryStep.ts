@@ -60,6 +60,7 @@ const syncLaggingValidators = async (
   const highestHeight = Math.max(...statuses.map(({ height }) => height));
   const laggingNames = names.filter((_, index) => {
     const status = statuses[index];
+    // `inStep` means that the validator believes that it is up to date.
     return status?.state === 'inStep' && status.height < highestHeight && status.nextSet?.needsRecovery === true;
   });
   await Promise.all(laggingNames.map((name) => askVerb(bus, name, 'ledger.start', {}).catch(ignoreIsochronError)));
@@ -88,11 +89,11 @@ export const nextRecoveryStep = async (bus: Bus, membership: Snapshot): Promise<
       reason: 'the validators have a different membership; if it has just changed, repeat the command',
     };
   if (!firstStatus.nextSet.needsRecovery) return { type: 'done', height: firstStatus.height };
-  const keptKeys = membership.members.filter(({ peerKey }) => set.indexOf(peerKey) >= 0);
+  const survivingMembers = membership.members.filter(({ peerKey }) => set.indexOf(peerKey) >= 0);
   const hasLostVotes = ({ name }: Member): boolean => statuses[names.indexOf(name)]?.hasVoted === false;
   const survivors = {
-    withVotes: ledgerValidatorsOf({ members: keptKeys.filter((member) => !hasLostVotes(member)) }),
-    withoutVotes: keptKeys.filter(hasLostVotes).map(({ name }) => name),
+    withVotes: ledgerValidatorsOf({ members: survivingMembers.filter((member) => !hasLostVotes(member)) }),
+    withoutVotes: survivingMembers.filter(hasLostVotes).map(({ name }) => name),
   };
   const plan = { chain: membership.clusterId, set, afterHeight: firstStatus.height, voters };
   return { type: 'authorise', plan, survivors };

@@ -122,6 +122,7 @@ export class Proposer {
       header,
       proof: { kind: 'double', prepared: prepareCertificate, committed: commitCertificate },
     };
+    // The replies do not matter, because the block is final and a validator that misses it syncs later.
     await collectReplies(roundElectors, { step: 'decided', block: bytes, proof: encodeProven(proven) });
     return { block, proven };
   }
@@ -169,6 +170,7 @@ export class Proposer {
     }
   }
 
+  /** Builds a new block on top of the last one, or returns undefined if there is nothing to record. */
   #draftProposal(view: number, set: ValidatorSet): Proposal | undefined {
     const { blocks, draftBlock, index } = this.#options;
     const content = draftBlock(set);
@@ -230,6 +232,7 @@ interface ElectorReply {
   readonly reply: RoundReply;
 }
 
+/** Sends a request to all validators, and returns the replies of those that were reachable and did not refuse it. */
 const collectReplies = async (
   electors: readonly Elector[],
   request: RoundRequest,

@@ -47,7 +47,7 @@ interface VoterOptions {
   /** Checks whether a recovery authorisation may be used now. Default: every valid one may. */
   readonly isCurrentRecovery?: (voters: RecoveryVoters, set: ValidatorSet) => boolean;
   /**
-   * Applies a decided block if it extends the local chain.
+   * Applies a decided block if it extends the local chain. Returns `ahead` if earlier blocks are missing.
    * @throws IsochronError if its proof is invalid
    */
   readonly applyDecided: (decision: BlockAnnouncement) => 'applied' | 'known' | 'ahead';
@@ -120,6 +120,10 @@ export class Voter {
     }
   }
 
+  /**
+   * Refuses a request. The reasons are sent to the leader: `away` means that this validator is not voting at present,
+   * and `not_the_head` that the sender is not the leader of the view.
+   */
   #reject(reason: string): RoundReply {
     return { height: this.#options.blocks.height, refused: reason };
   }
@@ -148,6 +152,7 @@ export class Voter {
     return lock === null ? undefined : headerAt(lock.block);
   }
 
+  /** Casts a prepare vote for the leader's block, unless it is invalid or a voting rule forbids it. */
   #prepare(from: string, { view, block: bytes, justify }: Extract<RoundRequest, { step: 'prepare' }>): RoundReply {
     const { isLeader } = this.#options;
     if (!isLeader(from, view)) return this.#reject('not_the_head');
@@ -201,6 +206,7 @@ export class Voter {
     return equalBytes(lockCertificate.block, blockHash(header)) || certifiedView > lockCertificate.view;
   }
 
+  /** Locks on the block of the last prepare vote and casts a commit vote, if the certificate is valid for it. */
   #commit(from: string, certificate: Certificate): RoundReply {
     const { blocks, sets, isLeader } = this.#options;
     const { view, block, height } = certificate;

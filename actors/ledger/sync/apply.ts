@@ -87,6 +87,7 @@ export const applySegments = (context: ApplyContext, allSegments: readonly Block
   context.feed?.catchUp().catch(() => {});
 };
 
+/** Runs each block on the state and checks the resulting root. It adds each block's undo function to `undoSteps`. */
 const executeBlocks = (
   state: NonNullable<SyncContext['state']>,
   { headers, payloads }: BlockSegment,

@@ -133,6 +133,7 @@ const checkForConflictingSets = async (context: SyncContext, peer: PeerId, signa
   }
 };
 
+/** Decodes and verifies a proven header, after fetching from the peer any validator sets that this needs. */
 const verifyProof = async (
   context: SyncContext,
   peer: PeerId,
@@ -155,6 +156,7 @@ const verifyProof = async (
   return provenHeader;
 };
 
+/** Fetches, verifies and stores the validator sets after the newest known one. Throws unless there is at least one. */
 const fetchValidatorSets = async (context: SyncContext, peer: PeerId, signal: AbortSignal): Promise<void> => {
   const { chain, sets } = context;
   const newestSetNumber = sets.newest.number;

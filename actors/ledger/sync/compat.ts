@@ -72,8 +72,8 @@ export class CompatibleSyncRun extends SyncRun {
   async installSnapshot(signal: AbortSignal): Promise<void> {
     const { blocks, config, state } = this.context;
     const { proven, to } = this.goal;
-    const savesWork = to === proven.header.height && to - blocks.height > config.strategySwitchThreshold;
-    if (state?.restore !== undefined && (savesWork || this.isNextBlockPruned))
+    const isSnapshotFaster = to === proven.header.height && to - blocks.height > config.strategySwitchThreshold;
+    if (state?.restore !== undefined && (isSnapshotFaster || this.isNextBlockPruned))
       await installBestSnapshot(this.context, signal);
     if (blocks.height < to && this.isNextBlockPruned) throw noPeerError(this.context, { from: blocks.height + 1, to });
   }

@@ -75,7 +75,8 @@ export class FailureTracker {
   last: unknown;
   /** Number of consecutive failures during which neither the block store nor the application's database advanced. */
   #consecutiveFailures = 0;
-  #lastHeight = 0;
+  /** The sum of the block store's and the database's heights at the last failure. */
+  #lastHeightSum = 0;
 
   constructor(context: SyncContext) {
     this.#context = context;
@@ -106,9 +107,9 @@ export class FailureTracker {
     const error = errorText(failure);
     this.last = failure;
     const { blocks, feed, log } = this.#context;
-    const progressMarker = blocks.height + (feed?.height ?? 0);
-    this.#consecutiveFailures = progressMarker > this.#lastHeight ? 1 : this.#consecutiveFailures + 1;
-    this.#lastHeight = progressMarker;
+    const heightSum = blocks.height + (feed?.height ?? 0);
+    this.#consecutiveFailures = heightSum > this.#lastHeightSum ? 1 : this.#consecutiveFailures + 1;
+    this.#lastHeightSum = heightSum;
     if (error !== previousError && !isTransient(failure, this.#context)) log.error('sync_fault', { error });
   }
 }

@@ -130,6 +130,7 @@ const downloadReply = async <T>(
     peers.release(peer);
     downloads.endRequest();
     downloads.notePace((clock.elapsed() - startedMs) / config.peerTimeoutMs, receivedBytes);
+    // Correct the advance charge. Any resulting wait applies to the next request.
     downloads.take(peer, receivedBytes - expectedBytes);
   }
 };
@@ -177,6 +178,7 @@ export const requestFromPeer = (
   signal: AbortSignal,
 ): Promise<Uint8Array> => sendRequest(context, peer, peerRequest, deriveSignal(signal));
 
+/** Returns the reply's bytes, decompressed if necessary. It also notes a busy peer, and its lowest block (`first`). */
 const sendRequest = async (
   { link, peers, config, clock, inflate }: SyncContext,
   peer: PeerId,
@@ -203,7 +205,8 @@ const sendRequest = async (
 };
 
 /**
- * Updates a peer's record after a failed request.
+ * Updates a peer's record after a failed request. A refusal (`away` in the metrics) costs the peer nothing, a useless
+ * or missing reply lowers its score, and a provable fault also bans it.
  * @throws the error if it is this node's fault rather than the peer's
  */
 export const handlePeerError = ({ peers, monitor, log }: SyncContext, peer: PeerId, error: unknown): void => {

@@ -80,6 +80,7 @@ const importBatch = (
   const previousHeader = bufferedBatches.at(-1)?.headers.at(-1);
   if (previousHeader === undefined && firstHeight > blockStore.height + 1)
     throw new SyncArgumentError('blocks', `block ${blockStore.height + 1} is missing`);
+  // With a custom block format, `payloadRoot` holds the block's own hash.
   if (previousHeader !== undefined && !equalBytes(headers[0]?.parent ?? noStateRoot, previousHeader.payloadRoot))
     throw new PeerFaultError('bad_blocks', `block ${firstHeight} does not follow from block ${previousHeader.height}`);
   bufferedBatches.push({ headers, blocks });

@@ -36,6 +36,7 @@ class PeerRecord {
   pendingRequests = 0;
   busyUntilMs = 0;
   bannedUntilMs = 0;
+  /** The number of bans so far, and the reason for the last one. */
   bans = 0;
   reason: BlacklistReason | undefined;
   /** The error of the last request to this peer, or undefined after a useful reply. */
@@ -352,6 +353,7 @@ export class SyncPeerManager {
     return record;
   }
 
+  /** Persists the bans, with their ends converted to wall-clock time, and the removed peers. */
   #save(): void {
     const { book: persistence, clock } = this.#options;
     if (persistence === undefined) return;

@@ -69,10 +69,10 @@ export class PendingHeaders {
 
   /** Returns the headers from this height to the end of the downloaded range that contains it. */
   from(height: number): HeaderBatch {
-    for (const piece of this.#verifiedRanges.values()) {
-      if (height < piece.from || height > piece.to) continue;
-      piece.headers ??= this.#load(piece);
-      return new HeaderBatch(piece.headers.bytes.subarray((height - piece.from) * blockHeaderBytes));
+    for (const range of this.#verifiedRanges.values()) {
+      if (height < range.from || height > range.to) continue;
+      range.headers ??= this.#loadSpilled(range);
+      return new HeaderBatch(range.headers.bytes.subarray((height - range.from) * blockHeaderBytes));
     }
     throw new UselessReplyError(`the header for block ${height} is missing`);
   }
@@ -88,19 +88,20 @@ export class PendingHeaders {
     const countMax = Math.ceil(headersMax * requestSizeFactor);
     const count = countMax < blockBatchSize ? countMax : countMax - (countMax % blockBatchSize);
     for (let to = targetHeight; to > localHeight; ) {
-      const piece = this.#verifiedRanges.get(to);
+      const verifiedRange = this.#verifiedRanges.get(to);
       const previousRangeEnd = Math.max(
         localHeight,
         ...[...this.#verifiedRanges.keys()].filter((height) => height < to),
       );
       const alignedStart = to - ((to - 1) % count);
-      const from = piece?.from ?? Math.max(previousRangeEnd + 1, alignedStart);
-      if (piece === undefined) gaps.push({ from, to });
+      const from = verifiedRange?.from ?? Math.max(previousRangeEnd + 1, alignedStart);
+      if (verifiedRange === undefined) gaps.push({ from, to });
       to = from - 1;
     }
     return gaps;
   }
 
+  /** Fetches a range of headers, and checks only their number. Their hashes are verified later, in order. */
   #download(range: BlockRange, signal: AbortSignal): Promise<ReceivedHeaders> {
     const verify = (bytes: Uint8Array, peer: PeerId): ReceivedHeaders => {
       const headers = new HeaderBatch(bytes);
@@ -128,12 +129,13 @@ export class PendingHeaders {
     }
   }
 
+  /** Keeps verified headers. The parent hash of the lowest one then verifies the range below. */
   #retain(range: BlockRange, headers: HeaderBatch, target: ChainTip): void {
     this.#recordFinalHash(range.from - 1, headers.parent(0), target, headers);
     this.#verifiedRanges.set(range.to, { ...range, headers });
-    const rangesInMemory = [...this.#verifiedRanges.values()].filter((piece) => piece.headers !== undefined);
+    const rangesInMemory = [...this.#verifiedRanges.values()].filter((kept) => kept.headers !== undefined);
     const highestRange = rangesInMemory.reduce((a, b) => (b.to > a.to ? b : a));
-    const bytes = rangesInMemory.reduce((sum, piece) => sum + (piece.headers?.bytes.length ?? 0), 0);
+    const bytes = rangesInMemory.reduce((sum, kept) => sum + (kept.headers?.bytes.length ?? 0), 0);
     if (bytes <= this.#memoryBytes || highestRange.headers === undefined) return;
     // Spill the highest range of headers to disk, because it is needed last.
     this.#context.store.put(spillKey(highestRange), highestRange.headers.bytes);
@@ -157,20 +159,20 @@ export class PendingHeaders {
     this.#finalHashes.set(height, hash);
   }
 
-  #load(piece: VerifiedHeaderRange): HeaderBatch {
-    const bytes = this.#context.store.get(spillKey(piece));
+  #loadSpilled(range: VerifiedHeaderRange): HeaderBatch {
+    const bytes = this.#context.store.get(spillKey(range));
     if (bytes instanceof Uint8Array) return new HeaderBatch(bytes);
-    this.#verifiedRanges.delete(piece.to);
-    throw new UselessReplyError(`the headers up to ${piece.to} are missing from local storage`);
+    this.#verifiedRanges.delete(range.to);
+    throw new UselessReplyError(`the headers up to ${range.to} are missing from local storage`);
   }
 
   /** Releases the headers of blocks that have been applied. */
   dropUpTo(appliedHeight: number): void {
     for (const height of this.#finalHashes.keys()) if (height < appliedHeight) this.#finalHashes.delete(height);
-    for (const piece of this.#verifiedRanges.values()) {
-      if (piece.to > appliedHeight) continue;
-      this.#verifiedRanges.delete(piece.to);
-      this.#context.store.delete(spillKey(piece));
+    for (const range of this.#verifiedRanges.values()) {
+      if (range.to > appliedHeight) continue;
+      this.#verifiedRanges.delete(range.to);
+      this.#context.store.delete(spillKey(range));
     }
   }
 }

@@ -61,6 +61,7 @@ export const findOffers = async (
   signal.throwIfAborted();
   const offers = new Map<string, SnapshotOffer>();
   for (const [i, provenHeader] of replies.entries()) {
+    // A peer without a snapshot or a usable reply has no header here.
     if (typeof provenHeader !== 'object' || provenHeader.header.height <= blocks.height) continue;
     const id = toHex(blockHash(provenHeader.header));
     const offeringPeers = [...(offers.get(id)?.peers ?? []), polledPeers[i] ?? ''];
@@ -140,7 +141,10 @@ export class SnapshotDownload {
     return equalBytes(this.#staging.computeRoot(), this.#offer.proven.header.stateRoot);
   }
 
-  /** @throws LocalFaultError or StoreError, in which case the previous state remains */
+  /**
+   * Replaces the state with the staged chunks, and restarts the chain at the snapshot's block.
+   * @throws LocalFaultError or StoreError, in which case the previous state remains
+   */
   install(): void {
     const { blocks, progress, onApplied } = this.#context;
     const { proven: provenHeader } = this.#offer;
@@ -159,10 +163,12 @@ export class SnapshotDownload {
     this.discard();
   }
 
+  /** Deletes the staged chunks. */
   discard(): void {
     this.#staging.clear();
   }
 
+  /** Notes that the offering peers did not deliver, so that other peers' offers are tried first. */
   demotePeers(): void {
     for (const peer of this.#offer.peers) this.#context.peers.noteUndelivered(peer);
   }
@@ -188,6 +194,7 @@ const fetchBucketHashes = async (context: SyncContext, offer: SnapshotOffer, sig
 /** Minimum number of state buckets per range. Ranges are fetched concurrently, and the chunks of each in order. */
 const bucketsPerRangeMin = 64;
 
+/** Fetches and stages all buckets that are not staged yet. */
 const fetchChunks = async (
   context: SyncContext,
   offer: SnapshotOffer,
@@ -227,6 +234,10 @@ const fetchChunks = async (
 /** Maximum size of a snapshot chunk. It is enough for one bucket of a 1 GB state, even with maximum-size values. */
 const multipartChunkBytesMax = 33_554_432;
 
+/**
+ * Fetches and verifies a chunk of up to `buckets` buckets, starting at `bucket`. A large chunk arrives in several
+ * replies, and a request's `at` is the byte offset of the next one.
+ */
 const fetchChunk = (
   context: SyncContext,
   offer: SnapshotOffer,

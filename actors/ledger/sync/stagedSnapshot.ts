@@ -117,10 +117,12 @@ export class StagedSnapshot {
     for (const key of this.#store.keys(stagedPrefix)) if (this.#isFromOtherSnapshot(key)) this.#store.delete(key);
   }
 
+  /** Deletes the staged parts of all snapshots. */
   clear(): void {
     for (const key of this.#store.keys(stagedPrefix)) this.#store.delete(key);
   }
 
+  /** Yields the staged parts as chunks. They were verified on arrival, so they need no Merkle proof (`siblings`). */
   *chunks(): Generator<StateChunk> {
     for (const part of this.#parts((key) => key.startsWith(this.#prefix))) yield { ...part, siblings: [] };
   }

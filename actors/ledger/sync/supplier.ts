@@ -1,6 +1,8 @@
 /**
  * Serves blocks and state snapshots to other nodes that are syncing their ledger. A request's `want` names the data:
  * `head` is the chain tip, `sets` are validator sets, a `chunk` is part of a snapshot, and `leaves` are its hashes.
+ * A reply's `first` is this node's lowest block. A request is refused as `pruned` if this node no longer has the data,
+ * and as `unknown` if it cannot provide it for another reason.
  *
  * Each peer has a bandwidth budget, so that one that is far behind cannot starve the others. Snapshots are
  * copy-on-write, and cost only a few references until the state changes.

@@ -22,7 +22,7 @@ export type SyncTiming = Pick<SyncInput, 'pollIntervalMs' | 'retryMs' | 'peerRet
 
 export type SyncHandlers = (world: ActorWorld) => AnswersOf<typeof syncMachine>;
 
-/** What the cluster's ledger adds to the `sync` actor. */
+/** What the cluster's ledger adds to the `sync` actor: RPC methods, and the storage of a stop or halt (a pause). */
 interface SyncExtensions {
   readonly answers?: SyncHandlers;
   readonly loadPause?: (world: ActorWorld) => SyncPause | null;

@@ -105,6 +105,7 @@ const checkOptions = ({ chain, link, format, database, after }: SyncManagerOptio
     throw new SyncArgumentError('after', 'requires a custom `format`; without one, start from a snapshot (`fast`)');
 };
 
+/** Throws a `SyncArgumentError` unless each value is undefined or a valid height. The keys name the arguments. */
 const requireHeights = (heights: Readonly<Record<string, unknown>>): void => {
   for (const [field, height] of Object.entries(heights)) {
     if (height === undefined || (Number.isSafeInteger(height) && Number(height) >= 0)) continue;
@@ -218,16 +219,18 @@ export class SyncManager {
    */
   noteNewBlock(announcement?: NewBlock): void {
     if (['stopped', 'halted', 'closed'].includes(this.#state)) return;
-    if (announcement === undefined || !this.#tryApply(announcement)) {
+    if (announcement === undefined || !this.#handleAnnouncement(announcement)) {
       this.#system.actor('sync').send({ type: 'block.announced' });
     }
   }
 
-  #tryApply(announcement: NewBlock): boolean {
+  /** Returns false if the peers must be polled. A block that is already stored, or is invalid, needs no poll. */
+  #handleAnnouncement(announcement: NewBlock): boolean {
     const { customFormat } = this.#run;
     const { from, proof = new Uint8Array() } = announcement;
     try {
       const block = toBlockBytes('block', announcement.block);
+      // `ahead` means that earlier blocks are missing.
       return customFormat?.announce(from, block) ?? applyAnnouncedBlock(this.context, { block, proof }) !== 'ahead';
     } catch (error) {
       // After a local fault, start a sync, which fails for the same reason and reports it.

@@ -65,6 +65,7 @@ export class SyncRun {
     const verifyTip: ChainTipParser = (bytes, peer) =>
       this.customFormat?.verifyChainTip(bytes, peer, signal) ?? verifyProvenBlock(this.context, peer, bytes, signal);
     const { target, isCertain } = await findSyncTarget(this.context, verifyTip, signal);
+    // If all peers are banned for the same reason, this lifts the bans.
     const localFaultReason = peers.suspectSelf();
     if (localFaultReason !== undefined) log.error('sync_suspects_itself', { reason: localFaultReason, chain });
     if (target !== undefined) await this.customFormat?.skipToDatabase(target, signal);
@@ -99,6 +100,7 @@ export class SyncRun {
     return this.context.consensus !== undefined && this.#didDownloadFindNoPeer;
   }
 
+  /** Whether the last failure was that no peer could serve blocks above the local height. */
   get #didDownloadFindNoPeer(): boolean {
     const { last: failure } = this.failures;
     return failure instanceof NoPeerError && Number(failure.details.to) > this.context.blocks.height;

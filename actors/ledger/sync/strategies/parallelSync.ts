@@ -42,6 +42,7 @@ class RangeBuffer {
   }
 }
 
+/** Splits the heights `from` to `to` into at most `rangesMax` ranges, each of which fits into one reply. */
 const planRanges = ({ context, transfer }: SyncRun, { from, to, rangesMax }: PlanRequest): readonly BlockRange[] => {
   const ranges: BlockRange[] = [];
   for (let height = from; height <= to && ranges.length < rangesMax; ) {
@@ -52,6 +53,7 @@ const planRanges = ({ context, transfer }: SyncRun, { from, to, rangesMax }: Pla
   return ranges;
 };
 
+/** Tries one peer for a range and buffers a valid reply. Returns the event that tells the statechart the result. */
 const downloadRange = async (
   { context, transfer }: SyncRun,
   buffer: RangeBuffer,
