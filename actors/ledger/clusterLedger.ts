@@ -149,7 +149,7 @@ export class ClusterLedger {
     if (this.#findLoss() !== undefined) this.#lossGuard.accept(this.context.blocks.height);
   }
 
-  /** Returns an error if this validator has the only copy of the ledger, and committed blocks are missing from it. */
+  /** Returns an error if the stored ledger is damaged, or lacks committed blocks that no other validator can supply. */
   #findLoss(): LedgerLostError | undefined {
     // A locked block is not lost, because the next round commits it again.
     const height = this.context.blocks.height + (this.voter.lock === undefined ? 0 : 1);
@@ -266,10 +266,7 @@ export class ClusterLedger {
       const { envelope } = await askVerb(bus, name, 'ledger.origin', {}, { timeoutMs: config.peerTimeoutMs });
       this.#originByPeer.set(name, verifyReceivedMembership(this.#world, envelope));
     };
-    await Promise.race([
-      Promise.allSettled(this.otherValidators().map(ask)),
-      delay(clock, originWaitMs, signal),
-    ]);
+    await Promise.race([Promise.allSettled(this.otherValidators().map(ask)), delay(clock, originWaitMs, signal)]);
     const receivedOrigins = [...this.#originByPeer.values()];
     const { origin } = this;
     const oldestMembership = receivedOrigins.reduce((a, b) => (b.snapshot.seq < a.snapshot.seq ? b : a), origin);

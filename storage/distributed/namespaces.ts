@@ -168,5 +168,7 @@ export const resolveSingletonName = async (identity: DefinitionIdentity): Promis
     await registry.put(`${key}.namespace`, utf8(`=${namespace}`), entry?.revision ?? 0);
     return namespace;
   };
-  return (await retryRegistration(identity, resolveBareNameOwner)) === namespace ? name : qualifiedName(namespace, name);
+  return (await retryRegistration(identity, resolveBareNameOwner)) === namespace
+    ? name
+    : qualifiedName(namespace, name);
 };

@@ -32,7 +32,7 @@ export interface ReadItemsOptions {
    * `onMissed` is called. The states may then be from different moments during the read.
    */
   readonly cut?: { readonly onMissed: () => void } | undefined;
-  /** Stores a copied state outside the memory, and returns a function that reads it back. Default: keep it in memory. */
+  /** Moves a copied state out of memory, and returns a function that reads it back. By default it stays in memory. */
   readonly spool?: Spool;
   /** Selects definitions by their qualified name. Default: all. */
   readonly includes?: (definitionName: string) => boolean;

@@ -162,7 +162,7 @@ class StreamShard implements ShardStore {
     return { data: message.data, aheadMs: this.#clockSkew.writerClockAheadMs(message) };
   }
 
-  /** Reads a subject's last message, and throws rather than return one from a replica that lacks this owner's writes. */
+  /** Reads a subject's last message. It throws rather than answer from a replica that lacks this owner's writes. */
   async #readCurrent(subject: string): Promise<StoredMessage | undefined> {
     const { address, clock } = this.#context;
     const expectedSeq = this.writer.lastSeq;
