@@ -79,6 +79,7 @@ const push = async (world: ActorWorld, context: ReplicaContext, signal: AbortSig
   return isUploading;
 };
 
+/** A read-only replica sends no changes. It only publishes its state and serves content that the server lacks. */
 const pushAsReader = async (world: ActorWorld, context: ReplicaContext, signal: AbortSignal): Promise<boolean> => {
   await exchangeState(world, context);
   return hasDisk(context) && serveMissingBlobs(world, context, timeSliceMs, signal);

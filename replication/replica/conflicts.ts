@@ -39,6 +39,7 @@ interface Decision {
 
 const versionAt = ({ versions }: FileRecord, index: number): ChangeEvent => versions[index] ?? versions[0];
 
+/** Presents a batch of undecided conflicts one at a time, and applies the decisions in one transaction. */
 class ConflictQueue {
   readonly #world: ActorWorld;
   readonly #context: ReplicaContext;
@@ -79,6 +80,7 @@ class ConflictQueue {
     for (const decision of appliedDecisions) this.#report(decision);
   }
 
+  /** Applies a decision. Returns false, and does nothing, if the conflict has changed since the decision was made. */
   #applyIfCurrent({ record, winnerIndex, apply }: Decision): boolean {
     const currentRecord = this.#context.replica.records.file(record.path);
     if (currentRecord?.conflict !== 'undecided' || !isDeepStrictEqual(currentRecord.versions, record.versions))

@@ -80,6 +80,7 @@ export class DeletionGuard {
     return 0;
   }
 
+  /** Returns the number of deletions in the current time window, and starts a new window if that one has expired. */
   #countRecentDeletions(fileCount: number, nowMs: number): number {
     if (nowMs - this.#window.sinceMs > windowMs)
       this.#window = { sinceMs: nowMs, peakFileCount: fileCount, deletedCount: 0 };

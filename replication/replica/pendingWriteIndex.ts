@@ -17,6 +17,9 @@ import type { Rejection } from './rejections.ts';
  */
 const permanentErrorPattern = /^(PATH_INVALID|UNREADABLE|E(ACCES|PERM|ROFS|NAMETOOLONG|INVAL|ILSEQ|NOTSUP|LOOP|FBIG))$/;
 
+/** The highest `gitWriteOrder`, that of `HEAD`. No file waits for it, so it also stands for "nothing is pending". */
+const lastGitWriteOrder = 2;
+
 /** An index of the pending writes, used to hold back changes that depend on them. */
 export class PendingWriteIndex {
   /** The lowest pending `gitWriteOrder` of each repository. */
@@ -48,7 +51,7 @@ export class PendingWriteIndex {
     if (repository !== undefined)
       this.#minGitOrderByRepository.set(
         repository,
-        Math.min(gitWriteOrder(path), this.#minGitOrderByRepository.get(repository) ?? 2),
+        Math.min(gitWriteOrder(path), this.#minGitOrderByRepository.get(repository) ?? lastGitWriteOrder),
       );
     this.#pathsWithPendingCopies.add(originalPathOf(path));
     // A file that replaces a directory waits for the directory's contents to be deleted. Track it separately, because
@@ -64,7 +67,7 @@ export class PendingWriteIndex {
 
   /** Whether this git file must wait for pending files that it may point to, as a ref waits for objects. */
   hasPendingDependency(path: string): boolean {
-    return (this.#minGitOrderByRepository.get(repositoryOf(path) ?? '') ?? 2) < gitWriteOrder(path);
+    return (this.#minGitOrderByRepository.get(repositoryOf(path) ?? '') ?? lastGitWriteOrder) < gitWriteOrder(path);
   }
 
   /** Whether a deletion must wait because a file that may replace the deleted one has not been written yet. */

@@ -184,6 +184,7 @@ export class Replica {
     const unreviewedVersions = losingVersions(versions).filter(
       (version) => !isSameContent(version.file, disk) && this.hasConflictCopy(version),
     );
+    // `spares` lists the versions that the change does not supersede.
     return unreviewedVersions.length === 0 ? change : { ...change, spares: unreviewedVersions.map(changeIdOf) };
   }
 
@@ -217,6 +218,7 @@ export class Replica {
     this.records.queue.add(change, this.#clock.now());
   }
 
+  /** Returns the vector clock of a new local change: `base`, with this replica's counter advanced. */
   #nextClock(base: VectorClock, record: FileRecord | undefined): VectorClock {
     const lastCounter = Math.max(0, ...(record?.versions ?? []).map(({ clock }) => counterOf(clock, this.region)));
     // The counter is at least the wall-clock time, so that it exceeds all earlier counters even if the database was
@@ -264,11 +266,14 @@ export class Replica {
     return this.records.metadata('position') as StreamPosition | undefined;
   }
 
-  /** Merges received changes and advances the read position. Invalid changes are recorded for the user and skipped. */
+  /**
+   * Merges received changes and advances the read position. Invalid changes are recorded for the user and skipped.
+   * Returns the changes that were new, and the number of invalid ones (`refused`).
+   */
   receive(received: readonly ReceivedChanges[], position: StreamPosition) {
     return this.tables.write(() => {
       const results = received.flatMap((message) =>
-        message.changes.map((wireChange) => this.#validate(wireChange, message)),
+        message.changes.map((wireChange) => this.#validateOrReject(wireChange, message)),
       );
       const validChanges = results.filter((change) => change !== undefined);
       const paths = validChanges.map(({ file }) => file.path);
@@ -288,7 +293,8 @@ export class Replica {
     return this.tables.write(() => this.records.rejections.add({ ...rejection, at: this.#clock.now() }));
   }
 
-  #validate(wireChange: unknown, received: ReceivedChanges): ChangeEvent | undefined {
+  /** Returns the parsed change. If it is invalid, records a rejection for the user and returns undefined. */
+  #validateOrReject(wireChange: unknown, received: ReceivedChanges): ChangeEvent | undefined {
     try {
       return validateReceivedChange(wireChange, received);
     } catch (error) {
@@ -314,7 +320,7 @@ export class Replica {
   /**
    * Drops the unsent local version if it is identical to the received one. This avoids a conflict between replicas that
    * had the same file before they first synced. A version that replaces an earlier one is kept, because other replicas
-   * must learn of the replacement.
+   * must learn of the replacement. Returns the remaining versions, or undefined if the only one was dropped.
    */
   #dropUnsentDuplicate({ path, versions }: FileRecord, change: ChangeEvent): Versions | undefined {
     const [localVersion, ...olderVersions] = versions;
@@ -452,7 +458,7 @@ export class Replica {
 
   /**
    * Preserves a non-empty directory that another replica deleted or replaced with a file. The replacing file is
-   * renamed. Every replica resolves this in the same way.
+   * renamed. Every replica resolves this in the same way. Returns false if there was nothing to preserve.
    */
   keepDirectory(path: string): Promise<boolean> {
     return this.tables.write(() => {
@@ -542,6 +548,7 @@ export class Replica {
     return this.records.file(this.conflictCopyPathOf(version))?.versions[0].file.kind === 'file';
   }
 
+  /** Saves a losing version under a name of its own, unless it has no useful content or there are too many copies. */
   #createConflictCopy(version: ChangeEvent): void {
     const { file } = version;
     const { path } = file;

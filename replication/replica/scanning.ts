@@ -137,11 +137,11 @@ class Scan {
     const entry = path === '' ? undefined : disk.stat(path);
     if (entry === undefined) this.#clearPathState(path);
     if (entry?.kind === 'link' && this.#isMaskingLink(path)) return;
-    const writtenFingerprint = writtenStamps.get(path);
-    const lastFingerprint = this.#gitRefs.get(path)?.stamp ?? replica.records.lastSeenStamp(path);
+    const writtenStamp = writtenStamps.get(path);
+    const lastStamp = this.#gitRefs.get(path)?.stamp ?? replica.records.lastSeenStamp(path);
     // The file was modified after this replica wrote it but before the write was recorded. The next scan picks it up.
-    if (writtenFingerprint !== undefined && writtenFingerprint !== (entry?.stamp ?? '')) this.#rescan(path);
-    else if (writtenFingerprint === undefined && entry !== undefined && lastFingerprint !== entry.stamp) {
+    if (writtenStamp !== undefined && writtenStamp !== (entry?.stamp ?? '')) this.#rescan(path);
+    else if (writtenStamp === undefined && entry !== undefined && lastStamp !== entry.stamp) {
       // If a file has replaced a directory, record the deletion of the directory's contents first.
       if (entry.kind !== 'folder' && replica.records.file(path)?.disk?.kind === 'folder') {
         const deletedChildren = new Set<string>();
@@ -152,8 +152,7 @@ class Scan {
       const file = await this.#readMetadata(path, entry);
       // The result is undefined if the file is unreadable, or is being written and will be rescanned.
       if (file !== undefined) await this.#recordFile({ file, stamp: entry.stamp });
-    } else if (entry === undefined && lastFingerprint === undefined && disk.isDeleted(path))
-      this.#markRepositoryBusy(path);
+    } else if (entry === undefined && lastStamp === undefined && disk.isDeleted(path)) this.#markRepositoryBusy(path);
     if (path === '' || entry?.kind === 'folder') await this.scanDirectory(path);
   }
 
@@ -172,6 +171,7 @@ class Scan {
     );
   }
 
+  /** Adds a changed file to the batch. A git ref is set aside instead, until `#recordRepositories` finds it stable. */
   #recordFile(scannedFile: ScannedFile): Promise<void> | void {
     const { kind, path } = scannedFile.file;
     this.#markRepositoryBusy(path);
@@ -285,6 +285,7 @@ class Scan {
     return vanishedCount > 0;
   }
 
+  /** Stores how many deletions await confirmation, and reports them as a failure. A count of 0 clears the failure. */
   async #recordHeldDeletions(vanishedCount: number, fileCount: number): Promise<void> {
     const { deletionGuard, failures, onFailure, replica } = this.#context;
     if (deletionGuard.heldCount !== vanishedCount)
@@ -319,6 +320,7 @@ class Scan {
     return missingHashes.filter((hash) => !remainingHashes.has(hash)).length;
   }
 
+  /** Whether a missing file is an object of a repository that still exists, so that git has presumably packed it. */
   #isPackedGitObject(path: string): boolean {
     return isGitObject(path) && this.#context.disk.stat(`${repositoryOf(path)}/HEAD`) !== undefined;
   }
@@ -421,6 +423,7 @@ class Scan {
     return this.#hasOfferedStreaming;
   }
 
+  /** Returns undefined if the file has been deleted or is unreadable. Only the latter is reported to the user. */
   #readPiece(path: string, { stamp }: DiskEntry, offset: number, length: number): Uint8Array | undefined {
     const { disk } = this.#context;
     try {

@@ -48,8 +48,8 @@ export const exchangeState = async (
   const { clock } = world;
   const { coordinator, replica } = context;
   const intervalMs = Math.min(publishIntervalMs, context.collectIntervalMs ?? publishIntervalMs);
-  const highPriorityState = buildHighPriorityState(context, clock.now());
-  const hasUrgentChange = JSON.stringify(highPriorityState) !== context.lastPublished.urgentJson;
+  const urgentState = buildUrgentState(context, clock.now());
+  const hasUrgentChange = JSON.stringify(urgentState) !== context.lastPublished.urgentJson;
   if (!isJoining && !hasUrgentChange && clock.elapsed() < context.lastPublished.atMs + intervalMs) return;
   // Set the timestamp before the exchange. A peer's notification clears it to request another exchange, and setting it
   // afterwards would lose that request.
@@ -84,12 +84,12 @@ export const exchangeState = async (
   const state = {
     ...buildReplicaState(context, clock.now()),
     ...buildProgressState(context),
-    ...highPriorityState,
+    ...urgentState,
     turn: serverUpdateCount + 1,
   };
   if (isReadOnlyReplica(context)) state.queued = 0;
   await coordinator.setEntry(`${stateKeyPrefix}${replica.region}`, JSON.stringify(state));
-  context.lastPublished.urgentJson = JSON.stringify(highPriorityState);
+  context.lastPublished.urgentJson = JSON.stringify(urgentState);
   if (hasUrgentChange && !isReadOnlyReplica(context)) await announceStateChange(world, context);
 };
 
@@ -111,7 +111,7 @@ export const publishStopped = async (world: Pick<World, 'identity'>, context: Re
 const hashesMax = 100;
 
 /** Returns the part of the state that other replicas act on, which is published as soon as it changes. */
-const buildHighPriorityState = (context: ReplicaContext, nowMs: number): Partial<ReplicaState> => {
+const buildUrgentState = (context: ReplicaContext, nowMs: number): Partial<ReplicaState> => {
   const missingBlobs = [...context.downloads.missingBlobs].slice(0, hashesMax);
   const uploadingHashes = (isReadOnlyReplica(context) ? [] : listLocalPendingUploads(context.replica))
     .map(({ hash }) => hash)

@@ -70,7 +70,7 @@ class FolderWriter {
   /**
    * Applies changes in an order that keeps the folder consistent. Git refs are created after their objects and deleted
    * before them. A file is deleted only after the new files that may replace it have been written. Large files come
-   * last, so that they delay nothing else.
+   * last, so that they delay nothing else. Returns whether more work can be done right away.
    */
   async run(): Promise<boolean> {
     const { disk, replica } = this.#context;
@@ -146,7 +146,7 @@ class FolderWriter {
     for (let remainingRecords = inWriteOrder(pendingRecords); remainingRecords.length > 0 && !this.#isOutOfTime(); ) {
       const batch = takeBatch(remainingRecords, ({ versions: [{ file }] }) => file);
       remainingRecords = remainingRecords.slice(batch.length);
-      await this.#applyAll(batch);
+      await this.#applyBatch(batch);
     }
   }
 
@@ -155,7 +155,7 @@ class FolderWriter {
   }
 
   /** Stages the content of one batch concurrently, then writes its files in order and records them. */
-  async #applyAll(records: readonly FileRecord[]): Promise<void> {
+  async #applyBatch(records: readonly FileRecord[]): Promise<void> {
     const fetcher = new ContentFetcher(this.#world.clock, this.#context, () => this.#isOutOfTime(), this.#signal);
     const stagedNames = await Promise.all(
       records.map((record) => this.#catchFileError(record, () => this.#stageContent(record, fetcher))),
@@ -164,7 +164,7 @@ class FolderWriter {
       for (const [index, record] of records.entries()) {
         await this.#yielder.yieldIfDue();
         const name = stagedNames[index];
-        if (name !== undefined) await this.#catchFileError(record, () => this.#apply(record, name));
+        if (name !== undefined) await this.#catchFileError(record, () => this.#writeAndTrack(record, name));
       }
       await this.#removeEmptiedDirectories();
     } finally {
@@ -217,7 +217,7 @@ class FolderWriter {
 
   /**
    * Evicts old versions to free disk space. The candidates are computed only once, because a full disk can make every
-   * write fail.
+   * write fail. Returns false if nothing is left to evict.
    */
   async #freeDiskSpace(bytes: number): Promise<boolean> {
     this.#evictionCandidates ??= evictionCandidates(this.#context, this.#yielder);
@@ -245,11 +245,12 @@ class FolderWriter {
     return name;
   }
 
-  async #apply(record: FileRecord, stagedName: string): Promise<void> {
+  async #writeAndTrack(record: FileRecord, stagedName: string): Promise<void> {
     const entry = await this.#write(record, record.versions[0], stagedName);
     if (entry !== false) this.#trackWrite(record, entry);
   }
 
+  /** Remembers a write for the next `#flush` to record. `entry` is undefined after a deletion. */
   #trackWrite(record: FileRecord, entry: DiskEntry | undefined): void {
     const [winner] = record.versions;
     this.#writtenCount++;
@@ -306,6 +307,7 @@ class FolderWriter {
     return false;
   }
 
+  /** Creates or updates the directory, symlink or file. Returns undefined if the write must wait. */
   #createEntry(
     file: FileMetadata,
     targetFile: TargetFile,
@@ -322,7 +324,10 @@ class FolderWriter {
     return newEntry;
   }
 
-  /** Creates missing parent directories. One replica may have deleted a directory while another added a file to it. */
+  /**
+   * Creates missing parent directories. One replica may have deleted a directory while another added a file to it.
+   * Returns false if something other than a directory is in the way.
+   */
   async #makeParents(path: string): Promise<boolean> {
     const parent = parentOf(path);
     const { disk } = this.#context;

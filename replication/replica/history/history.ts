@@ -133,6 +133,7 @@ export class VersionHistory {
     this.#add({ ...details, file: canInline ? { ...file, data } : file });
   }
 
+  /** Adds a version to the history immediately, and returns it. */
   record(version: OldVersion): OldVersion {
     this.#writeNow(() => this.#add(version));
     return version;
@@ -161,6 +162,7 @@ export class VersionHistory {
     this.#writeNow(() => this.#tables.change('UPDATE version SET name = NULL WHERE name = ?', name));
   }
 
+  /** Deletes the row of the archived file with this name. The file itself is left alone. */
   remove(name: string): void {
     this.#writeNow(() => this.#tables.change('DELETE FROM version WHERE name = ?', name));
   }
@@ -275,6 +277,7 @@ export class VersionHistory {
     return rows.map(([name, hash]) => ({ name: name as string, hash: hash as string }));
   }
 
+  /** Returns the number and total size of the versions that have a file in the archive. */
   totals(): { readonly count: number; readonly bytes: number } {
     const sql = 'SELECT count(*), coalesce(sum(size), 0) FROM version WHERE name IS NOT NULL';
     const [count, bytes] = (this.#tables.row(sql) ?? []).map(Number);

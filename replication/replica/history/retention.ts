@@ -45,14 +45,14 @@ export const maintainArchive = async (
 ): Promise<void> => {
   const { disk, replica } = context;
   const yielder = new Yielder(world.clock, signal);
-  const fingerprintsByName = replica.history.archivedStamps();
+  const stampsByName = replica.history.archivedStamps();
   for (const name of disk.archive.names()) {
     await yielder.yieldIfDue();
-    await recoverLateWrite(world, context, name, fingerprintsByName.get(name), report, yielder);
-    fingerprintsByName.delete(name);
+    await recoverLateWrite(world, context, name, stampsByName.get(name), report, yielder);
+    stampsByName.delete(name);
   }
   // Remove the rows that have no file. The file was deleted manually, or the process was killed before it was archived.
-  for (const name of fingerprintsByName.keys()) if (disk.archive.stat(name) === undefined) replica.history.remove(name);
+  for (const name of stampsByName.keys()) if (disk.archive.stat(name) === undefined) replica.history.remove(name);
   await expireVersions(context, yielder);
 };
 
@@ -70,6 +70,7 @@ export const recoverRecentLateWrites = async (
   }
 };
 
+/** Moves an archived file back into the folder if its content has changed since `stamp` was recorded. */
 const recoverLateWrite = async (
   { log }: ActorWorld,
   context: FolderContext,
@@ -134,6 +135,7 @@ export const clockConfirmedKey = 'clockRightAt';
  */
 const clockCheckValidityMs = 30 * dayMs;
 
+/** Deletes expired versions, thins out the rest, and then evicts more if the archive still exceeds its size limit. */
 const expireVersions = async (context: FolderContext, yielder: Yielder): Promise<void> => {
   const { disk, replica } = context;
   const { history, records } = replica;

@@ -68,6 +68,7 @@ export interface PointInTimeView {
 export const destinationPathOf = ({ path, to: destination = path }: RestoreRequest, file: FileMetadata): string =>
   path === '' ? joinPath(destination, file.path) : `${destination}${file.path.slice(path.length)}`;
 
+/** Works out which files the requested path held at `request.atMs`, and which files have been added since. */
 export const buildPointInTimeView = async (
   { disk, replica }: RestoreContext,
   request: RestoreRequest,

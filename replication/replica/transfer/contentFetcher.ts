@@ -146,7 +146,7 @@ export class ContentFetcher {
     return (await readAndHash(size, read, this.#yielder)) === hash;
   }
 
-  /** Copies the content from an identical local file, if there is one. */
+  /** Copies the content from an identical local file, if there is one. Returns whether it succeeded. */
   async #copyDuplicate(file: FileMetadata, name: string): Promise<boolean> {
     const { disk, replica } = this.#context;
     const duplicate = replica.records.findByContent(file.hash, file.size);
@@ -160,6 +160,7 @@ export class ContentFetcher {
     );
   }
 
+  /** Downloads a file that fits in one piece. Files with the same content share one download. */
   #loadOnce({ hash, path, size }: FileMetadata): Promise<Uint8Array> {
     this.#context.disk.checkFreeSpace(size);
     const download = this.#downloads.get(hash) ?? this.#fetchPiece(hash, path, 0);
@@ -167,6 +168,7 @@ export class ContentFetcher {
     return download;
   }
 
+  /** Downloads a large file. Returns false if the time slice ended before it was complete. */
   async #stagePieces(file: FileMetadata): Promise<boolean> {
     const { hash, path } = file;
     const { disk, downloads } = this.#context;
@@ -195,17 +197,18 @@ export class ContentFetcher {
       shouldStop: () => isReplaced() || this.#isOutOfTime(),
       work: async (index) => {
         disk.checkFreeSpace(pieceBytes);
-        const name = hashes[index] ?? '';
+        const pieceId = hashes[index] ?? '';
         const piece = await (isStreaming
-          ? this.#fetchStreamedPiece(name, incomingFile)
-          : this.#fetchPiece(name, path, index * pieceBytes, sourcePeer));
-        return { piece, name: isStreaming ? hashOf(piece) : name };
+          ? this.#fetchStreamedPiece(pieceId, incomingFile)
+          : this.#fetchPiece(pieceId, path, index * pieceBytes, sourcePeer));
+        // A streamed piece is requested before its hash is known. Any other piece's ID is its hash.
+        return { piece, pieceHash: isStreaming ? hashOf(piece) : pieceId };
       },
-      onResult: async ({ name, piece }, index) => {
+      onResult: async ({ pieceHash, piece }, index) => {
         await this.#yielder.yieldIfDue();
         await disk.stage(hash, index * pieceBytes, piece);
         releasePieceBuffer(piece);
-        stagedHashes.push(name);
+        stagedHashes.push(pieceHash);
         if (sourcePeer !== undefined && !isStreaming)
           await coordinator.reportToPeer?.(sourcePeer, replica.region, hash, 'pieceReceived');
         onProgress?.({ doing: 'receiving', path, bytes: Math.min(size, (index + 1) * pieceBytes), of: size });
@@ -237,9 +240,9 @@ export class ContentFetcher {
     const stagedBytes = disk.stagedBytes(hash);
     const count = stagedBytes === size ? hashes.length : Math.min(hashes.length, Math.floor(stagedBytes / pieceBytes));
     for (let index = 0; index < count; index++) {
-      const name = cachedHashes[index] ?? this.#hashStagedPiece(hash, index * pieceBytes);
-      if (name !== hashes[index]) break;
-      stagedHashes.push(name);
+      const pieceHash = cachedHashes[index] ?? this.#hashStagedPiece(hash, index * pieceBytes);
+      if (pieceHash !== hashes[index]) break;
+      stagedHashes.push(pieceHash);
       await this.#yielder.yieldIfDue();
     }
     return stagedHashes;
@@ -269,11 +272,11 @@ export class ContentFetcher {
     }
   }
 
-  #hashStagedPiece(hash: string, offset: number): string {
-    const piece = this.#context.disk.readStaged(hash, offset, pieceBytes);
-    const name = hashOf(piece);
+  #hashStagedPiece(stagedName: string, offset: number): string {
+    const piece = this.#context.disk.readStaged(stagedName, offset, pieceBytes);
+    const pieceHash = hashOf(piece);
     releasePieceBuffer(piece);
-    return name;
+    return pieceHash;
   }
 
   /** Fetches a piece as a delta against the old version at `path`, which usually has most of the data. */
@@ -288,6 +291,10 @@ export class ContentFetcher {
     return piece;
   }
 
+  /**
+   * Loads a blob from `sourcePeer`, the server or a read-only replica, in that order, and checks its hash. If a delta
+   * yields the wrong content, the blob is loaded again in full.
+   */
   async #loadVerified(hash: string, path: string, deltaBase?: Uint8Array, sourcePeer?: string): Promise<Uint8Array> {
     const isFullPiece = (result: Uint8Array | undefined) => result?.length === pieceBytes && deltaBase === undefined;
     const { coordinator } = this.#context;

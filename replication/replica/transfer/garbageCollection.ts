@@ -70,6 +70,7 @@ export const collectGarbage = async (
   }
 };
 
+/** Whether a peer has seen the plan of the replica `region`, and has read the stream as far as the plan covers. */
 const hasAcknowledged = (
   { seen: acknowledgedPlans, sequence = 0 }: ReplicaState,
   region: string,
@@ -89,6 +90,7 @@ export const fetchLiveVersions = async (
   return liveVersions;
 };
 
+/** Lists the superseded messages, unused blobs and orphaned uploads. Returns undefined if there are none. */
 const planCollection = async (
   world: ActorWorld,
   context: ReplicaContext,
@@ -97,7 +99,7 @@ const planCollection = async (
   const { coordinator } = context;
   const { last: lastSequence } = await coordinator.state();
   const liveVersions = await fetchLiveVersions(world, context, signal);
-  const neededHashes = await collectBlobHashes(context, liveVersions.referencedBlobs());
+  const neededHashes = await listBlobAndPieceHashes(context, liveVersions.referencedBlobs());
   const blobs = new Map<string, number>();
   for (const hash of await coordinator.listBlobs()) {
     const revision = neededHashes.has(hash) ? undefined : await coordinator.blobRevision(hash);
@@ -126,7 +128,7 @@ const executePlan = async (
           hash: String(wireChange[wireFieldIndex.hash]),
           size: Number(wireChange[wireFieldIndex.size]),
         });
-  const neededHashes = await collectBlobHashes(context, recentlyReferenced);
+  const neededHashes = await listBlobAndPieceHashes(context, recentlyReferenced);
   for (const [hash, revision] of blobs) if (!neededHashes.has(hash)) await coordinator.removeBlob(hash, revision);
   // Every replica has been idle at least once since this collection was planned, so any of these uploads that is still
   // incomplete was abandoned.
@@ -153,7 +155,7 @@ async function* readMessages(
 
 type BlobRef = Pick<ChangeEvent['file'], 'hash' | 'size'>;
 
-const collectBlobHashes = async (
+const listBlobAndPieceHashes = async (
   { coordinator }: ReplicaContext,
   blobs: Iterable<BlobRef>,
 ): Promise<ReadonlySet<string>> => {
@@ -179,7 +181,7 @@ class LiveVersions {
     this.#liveCounts.set(sequence, 0);
     for (const wireChange of batch.changes) {
       try {
-        this.#add(sequence, validateReceivedChange(wireChange, batch));
+        this.#mergeChange(sequence, validateReceivedChange(wireChange, batch));
       } catch (error) {
         if (!(error instanceof ReplicationError)) throw error;
         // Keep a change that fails validation, because a later release may understand it.
@@ -190,7 +192,7 @@ class LiveVersions {
     }
   }
 
-  #add(sequence: number, change: ChangeEvent): void {
+  #mergeChange(sequence: number, change: ChangeEvent): void {
     const { data: _data, ...file } = change.file;
     const { path } = file;
     const previousVersions = this.#versions.get(path);

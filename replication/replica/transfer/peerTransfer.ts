@@ -91,7 +91,7 @@ export const sendToPeers = async (
   return 'delivered';
 };
 
-/** Whether the transfer has completed or must fall back to the server. */
+/** Marks a slow, stalled or unwanted transfer as `refused`. Returns whether the transfer is now complete or refused. */
 const checkTransferFinished = (nowMs: number, peerTransfer: PeerTransfer): boolean => {
   const { acknowledgedPieces, lastActiveMs, pendingPeers, startMs, state } = peerTransfer;
   const piecesPerPeer = acknowledgedPieces / pendingPeers.size;
@@ -105,7 +105,7 @@ const checkTransferFinished = (nowMs: number, peerTransfer: PeerTransfer): boole
 
 /**
  * Returns the piece hashes, or undefined if the time slice ended and the next call must continue. A file that was
- * scanned before a restart is read again.
+ * scanned before a restart is read again. The list is empty if the file has since changed or become unreadable.
  */
 export const computePieceHashes = async (
   { clock }: ActorWorld,
@@ -122,7 +122,6 @@ export const computePieceHashes = async (
     if (clock.elapsed() >= deadlineMs) return undefined;
     await yielder.yieldIfDue();
     const piece = tryRead(() => readPiece(offset));
-    // The file has become unreadable since the scan. An empty list tells the caller that the content is unavailable.
     if (piece === undefined) return [];
     hashes.push(hashOf(piece));
     releasePieceBuffer(piece);
@@ -133,6 +132,7 @@ export const computePieceHashes = async (
   return [];
 };
 
+/** Announces the file to the peers. If that is not possible, the returned transfer is already `refused`. */
 const offerToPeers = async (
   world: ActorWorld,
   context: ReplicaContext,

@@ -76,6 +76,7 @@ export const checkJoinable = async (context: JoinContext): Promise<void> => {
   if (storedStrategy !== undefined) checkStrategy(context, storedStrategy);
 };
 
+/** Throws unless the conflict strategy stored on the server (`text`) is the one that this replica uses. */
 const checkStrategy = ({ share, strategy }: JoinContext, { text }: Pick<ShareEntry, 'text'>): void => {
   if (text === strategyName(strategy)) return;
   checkNotEncrypted(share, text);

@@ -227,6 +227,7 @@ const sendChanges = async (
   }
 };
 
+/** Publishes the changes as one signed message, and removes them from the queue. */
 const publish = async (
   { identity }: ActorWorld,
   { coordinator, replica, share }: ReplicaContext,
@@ -243,6 +244,7 @@ const publish = async (
   await replica.markSent(queuedChanges, sequence);
 };
 
+/** Schedules another attempt to send a change, with a backoff. */
 const postpone = async (
   { clock, metrics, self }: ActorWorld,
   { replica }: ReplicaContext,
@@ -254,7 +256,7 @@ const postpone = async (
   clock.after(waitMs, () => void self.send({ type: 'changes.queued' }));
 };
 
-/** Whether the server has every piece of this content. */
+/** Whether the server has every piece of this content. Touching them also protects them from garbage collection. */
 const isStoredOnServer = async ({ coordinator }: ReplicaContext, hash: string, size: number): Promise<boolean> => {
   if (!(await coordinator.touchBlob(hash))) return false;
   if (size <= pieceBytes) return true;

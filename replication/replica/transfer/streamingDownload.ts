@@ -77,6 +77,7 @@ export const handleAnnouncement = async (
   return context.downloads.incoming.has(region);
 };
 
+/** Registers a file that a peer offers. Returns false if the server has no valid piece list for it. */
 const handleOffer = async (
   context: ReplicaContext,
   sourcePeer: string,
@@ -93,6 +94,7 @@ const handleOffer = async (
   return true;
 };
 
+/** Registers a file that a peer offers before hashing it. Always returns true, because there is nothing to verify. */
 const handleStreamingOffer = (context: ReplicaContext, sourcePeer: string, path: string, size: number): boolean => {
   const hash = streamingTempName(sourcePeer);
   // All files streamed by this peer use the same staging name, so discard the piece hashes of the previous file.

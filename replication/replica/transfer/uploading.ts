@@ -161,6 +161,7 @@ const isAboutToBeWritten = ({ replica }: FolderContext, { hash, path }: PendingU
   return record?.writeState === 'due' && record.versions[0].file.hash === hash;
 };
 
+/** Restarts the upload after a backoff. Returns the monotonic time of the next attempt. */
 const postpone = ({ world: { clock } }: TimeSlice, upload: Upload): number => {
   upload.nextPiece = 0;
   upload.notBeforeMs = clock.elapsed() + backoffMs(upload.failures, { minMs: retryMinMs, maxMs: retryMaxMs });
@@ -214,6 +215,7 @@ const isFullyUploaded = async (context: FolderContext, file: PendingUpload): Pro
   return true;
 };
 
+/** `unreadable` also covers a file that has been edited since its scan. `refused` means that the server is full. */
 type UploadOutcome = 'stored' | 'inProgress' | 'unreadable' | 'refused';
 
 /**
