@@ -3,6 +3,7 @@
  * disks and broken links. A token (`Mat`) is a device's short-lived proof of admission. An invariant's `look` callback
  * is its periodic check.
  */
+import { duplicateStopReason } from '../../actors/membership/duplicateNodes.ts';
 import { clockFact, currentKeysFact } from '../../actors/facts.ts';
 import type { Mat } from '../../protocol/messages.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
@@ -117,6 +118,8 @@ export const devicesAreServed: Invariant = {
         (node) => isHealthy(node) && cluster.network.connects(device, node) && cluster.network.connects(node, device),
       );
       if (validator === undefined || !cluster.isRunning(device)) return false;
+      // A machine stays inactive on purpose while another one may be running under its name.
+      if (duplicateStopReason(cluster.world(device)) !== undefined) return false;
       const keys = cluster.facts(device).get(currentKeysFact);
       return !keys || Math.abs(keys.epoch - cluster.epochNow(validator)) > cluster.parameters.epochTolerance;
     };

@@ -7,7 +7,7 @@ import { type CrashPoint, crashAt, findCrashPoints, pointText } from '../support
 import { situations } from '../support/cluster/crashes/situations.ts';
 
 /** The statecharts that are not actors in the tree of `actors/nodeChildren.ts`. */
-const otherMachines = ['supervisor', 'delivery', 'conflictResolver', 'folder', 'replication'];
+const otherMachines = ['supervisor', 'revocation', 'delivery', 'conflictResolver', 'folder', 'replication'];
 
 const leavesOf = (node: AnyStateNode): readonly AnyStateNode[] => {
   const children = Object.values(node.states);

@@ -13,6 +13,7 @@ export type Fault =
   | 'rare'
   | 'gap'
   | 'noise'
+  | 'clipping'
   | 'deadAntenna'
   | 'oneAntennaLess'
   | 'oneAntennaMore'
@@ -72,6 +73,7 @@ export class TestRadio {
     const { csi, receivers } = frame;
     const valuesPerAntenna = csi.length / receivers;
     if (this.fault === 'noise') return { ...frame, snrDb: 1 };
+    if (this.fault === 'clipping') return { ...frame, details: { ...frame.details, clipped: 1 } };
     if (this.fault === 'deadAntenna')
       return { ...frame, csi: csi.map((value, i) => (i < valuesPerAntenna ? value : value / 1_000)) };
     if (this.fault === 'oneAntennaLess')

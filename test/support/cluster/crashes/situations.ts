@@ -112,7 +112,7 @@ const timeSituations: readonly Situation[] = [
         // A validator enters holdover only if it cannot become the leader itself.
         const election = { id: `${follower}/election` };
         await stage.ask(follower, 'supervisor.stop', election);
-        const lift = cluster.network.partition([device, follower], [leader]);
+        const repairs = [device, follower].map((node) => stage.breakLink(node, leader));
         await stage.wait(isExpired ? 36_000 : 6_000);
         const config = cluster.facts(device).get(configFact);
         await crashNow(stage);
@@ -127,7 +127,7 @@ const timeSituations: readonly Situation[] = [
             state: expect.stringMatching(isExpired ? 'idle' : 'attached'),
           });
         }
-        lift();
+        for (const repair of repairs) repair();
         await stage.ask(follower, 'supervisor.start', election);
       },
     }),
@@ -166,7 +166,7 @@ const identitySituations: readonly Situation[] = [
       }
     }),
   },
-  ...(['unplugged', 'rare', 'gap', 'noise', 'deadAntenna', 'stalled'] as const).map(
+  ...(['unplugged', 'rare', 'gap', 'noise', 'deadAntenna', 'clipping', 'stalled'] as const).map(
     (fault): Situation => ({
       name: `the radio fault '${fault}'`,
       options: { radio: (node) => (node === leader ? 'test:' : undefined) },

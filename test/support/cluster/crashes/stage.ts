@@ -96,6 +96,18 @@ export class Stage {
     return new Faults(this.cluster, this.watch, { faults }).play(Math.max(...faults.map(endOf)), nowMs);
   }
 
+  /** Breaks the link between two nodes until the returned function is called, and tells the invariants about it. */
+  breakLink(from: string, to: string): () => void {
+    const { trace } = this.watch;
+    const fault = faultSchema.parse({ type: 'brokenLink', between: [from, to], atMs: trace.nowMs(), forMs: 60_000 });
+    const heal = this.cluster.network.partition([from], [to]);
+    trace.fault(fault, 'begins');
+    return () => {
+      heal();
+      trace.fault(fault, 'ends');
+    };
+  }
+
   ask<Reply>(node: string, method: Verb, payload: object = {}): Promise<Reply> {
     return ask<Reply>(this.cluster, node, method, payload);
   }
