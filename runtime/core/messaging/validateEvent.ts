@@ -21,15 +21,20 @@ export const markScheduled = (event: AnyEventObject): AnyEventObject => {
 export const isScheduled = (event: AnyEventObject): boolean => scheduledEvents.has(event);
 
 /**
- * Returns the event as the machine receives it: parsed by the schema, and with its caller hidden. An invalid event is
- * logged, and the result is undefined.
+ * Returns the event as the machine receives it: parsed by the schema, and with its caller hidden. The result is undefined
+ * if the event is invalid. A mismatch with the schema is also logged.
  */
 export const validateEvent = (
-  { accepts }: AnyDefinition,
+  { accepts, durable }: AnyDefinition,
   event: AnyEventObject,
   log: Log,
   listener?: { invalid(error: unknown): void },
 ): AnyEventObject | undefined => {
+  // XState would stop the machine, which counts as finishing: the stored state would be frozen or discarded.
+  if (event.type === 'xstate.stop' && durable !== undefined) {
+    listener?.invalid(new TypeError("the event type 'xstate.stop' is reserved"));
+    return undefined;
+  }
   if (accepts === undefined) return hideCaller(event);
   try {
     // Hide the caller's identity from the schema and restore it afterwards. A schema could otherwise reject or strip
