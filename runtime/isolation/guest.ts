@@ -138,7 +138,9 @@ class Guest {
 
   /** Sends an event to another actor, through the singleton's outbox if that takes it. */
   #send(callId: number, id: string, event: AnyEventObject): void {
-    if (this.#outbox?.accepts(id, event)) this.#outbox.add(callId, id, event, this.#instance?.isDispatching === true);
+    const isInDispatch = this.#instance?.isDispatching === true;
+    if (isInDispatch) this.#outbox?.checkSendable(id, event);
+    if (this.#outbox?.accepts(id, event)) this.#outbox.add(callId, id, event, isInDispatch);
     else this.#port.send({ type: 'send', call: callId, id, event });
   }
 

@@ -5,9 +5,12 @@
  */
 import type { AnyEventObject } from 'xstate';
 import { finishedKey } from '../core/state/finished.ts';
-import { encodeValue, isStorable } from '../core/state/values.ts';
+import { encodeValue, encodeWithSizeEstimate, isStorable } from '../core/state/values.ts';
 import { callHost } from './guestWorld.ts';
 import type { GuestPort, OutboxSend, SyncCall } from './messages.ts';
+
+/** A storable event of this size is far below every limit, so the host need not check it. */
+const smallEventBytes = 100_000;
 
 export class GuestOutbox {
   /** A wrapper of the guest's port that attaches the buffered events to state writes. The guest's store must use it. */
@@ -32,11 +35,19 @@ export class GuestOutbox {
     return keys.some((key) => this.#stateKeys.includes(key));
   }
 
+  /** @throws if the event could never reach its durable receiver, so that the sending dispatch fails */
+  checkSendable(id: string, event: AnyEventObject): void {
+    if (isStorable(event) && encodeWithSizeEstimate(event, 'event').bytesMax <= smallEventBytes) return;
+    if (this.#isDurable(id)) callHost(this.port, { port: 'router', method: 'checkSendable', args: [id, event] });
+  }
+
   /** Whether the receiver is durable and the event can be stored. */
   accepts(id: string, event: AnyEventObject): boolean {
-    return (
-      isStorable(event) && callHost(this.port, { port: 'router', method: 'lastingPlace', args: [id] }) !== undefined
-    );
+    return isStorable(event) && this.#isDurable(id);
+  }
+
+  #isDurable(id: string): boolean {
+    return callHost(this.port, { port: 'router', method: 'lastingPlace', args: [id] }) !== undefined;
   }
 
   add(callId: number, id: string, event: AnyEventObject, isInDispatch: boolean): void {

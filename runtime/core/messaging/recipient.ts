@@ -62,6 +62,11 @@ export interface ActorRouter {
    */
   lastingPlace?(id: string): string | undefined;
   /**
+   * Checks an event that an action is about to send. Only the router of an outbox has this method.
+   * @throws UnstorableError, RecordTooLargeError if the receiver is durable and the event could never reach it
+   */
+  checkSendable?(id: string, event: AnyEventObject): void;
+  /**
    * Delivers outbox events in order. Returns for each event whether it was handled, or undefined if the outcome is
    * unknown and the event must be retried.
    * @throws UnitNotFoundError if this process currently has no actor with that address

@@ -24,6 +24,7 @@ import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import type { ActorRouter } from '../../core/messaging/recipient.ts';
 import type { World } from '../../world/world.ts';
+import { hasBroker } from '../openStorage.ts';
 import { type RecordSnapshot, RecordTooLargeError } from '../record.ts';
 import type { ActorRecord, PendingRecord, RecordOptions } from './actorRecord.ts';
 import { type Awaitable, andThen, forEachSequentially } from './awaitable.ts';
@@ -64,7 +65,7 @@ export interface Runner {
 
 /** The services that all activations of one actor definition share. */
 export interface ActivationHost {
-  readonly world: Pick<World, 'log' | 'metrics' | 'random' | 'tracing'>;
+  readonly world: Pick<World, 'log' | 'metrics' | 'random' | 'tracing' | 'broker' | 'jetStream'>;
   readonly name: string;
   readonly definition: AnyDefinition;
   readonly router: ActorRouter;
@@ -174,7 +175,7 @@ export class Activation<R extends Runner> {
       ownership,
       onChange,
       senderSweep,
-      outbox: { clock, random, tracing, router, maySend, fence, waits },
+      outbox: { clock, random, tracing, router, maySend, fence, waits, hasBroker: hasBroker(host.world) },
       letters: { clock, waits, onChange, store: (letters) => deadLetters.store(token, letters) },
     };
   }

@@ -11,6 +11,8 @@
  * An event stays in the outbox until its receiver reports an outcome, however long that takes, and even if this version
  * of the application does not define the receiver.
  *
+ * An action whose event can be neither stored nor delivered fails, because its state would be committed without it.
+ *
  * Trade-off: an event sent by an invoked task leaves at once, because the task awaits the outcome itself and may run
  * again.
  */
@@ -32,7 +34,7 @@ import {
 } from '../../core/messaging/recipient.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
 import type { World } from '../../world/world.ts';
-import { idPartOf } from '../record.ts';
+import { idPartOf, recordBytesMax } from '../record.ts';
 import { valueFromBytes, valueToBytes } from '../valueBytes.ts';
 import type { Wait, WaitMonitor } from './waitMonitor.ts';
 
@@ -42,6 +44,8 @@ export interface OutboxOptions extends Pick<World, 'clock' | 'random' | 'tracing
   readonly maySend: () => boolean;
   /** Sent with each batch, so that receivers can reject a former owner. Undefined on a local store. */
   readonly fence: FencingToken | undefined;
+  /** Without a broker, a singleton's queue is in memory, and can hold events that are not storable. */
+  readonly hasBroker: boolean;
   /** Called when the outbox has changed and must be committed. */
   readonly onChange: () => void;
   /** Reports deliveries that are held up for a long time. */
@@ -54,7 +58,7 @@ export interface OutboxOptions extends Pick<World, 'clock' | 'random' | 'tracing
 const retryBackoff = { minMs: 500, maxMs: 5_000, factor: 1.2 };
 /** The size of a stored entry without its event and its receiver. */
 const entryOverheadBytes = 40;
-/** A larger event would not fit into a message, so it bypasses the outbox and fails at once. */
+/** A larger event would not fit into a message, so it bypasses the outbox. */
 const eventBytesMax = 900_000;
 
 export class Outbox {
@@ -112,26 +116,35 @@ export class Outbox {
   createRouter(effect: () => string | undefined): ActorRouter {
     const { router } = this.#options;
     const isInAction = (): boolean => effect() === '';
+    const checkSendable = (id: string, event: AnyEventObject): void => {
+      const to = router.lastingPlace?.(id);
+      const isKeyed = to?.includes('/');
+      if (to !== undefined && (isKeyed || this.#options.hasBroker)) valueToBytes(event, 'event', recordBytesMax);
+    };
     const send = (id: string, event: AnyEventObject) => {
       // `lastingPlace` returns an address that stays valid in other processes. Only a durable receiver has one.
       const to = router.lastingPlace?.(id);
       // An event from an invoked task bypasses the outbox, unless it would overtake an event queued for the same
       // receiver.
       const usesOutbox = to !== undefined && (isInAction() || this.#hasPendingFor(to));
-      return (
-        (usesOutbox && this.#add(to, event, { isOutsideDispatch: effect() === undefined })) || router.send(id, event)
-      );
+      const data = usesOutbox ? tryEncodeEvent(event) : undefined;
+      if (usesOutbox && data !== undefined) return this.#add(to, data, { isOutsideDispatch: effect() === undefined });
+      if (usesOutbox && isInAction()) checkSendable(id, event);
+      return router.send(id, event);
     };
     // A job with an id that an action starts is durable, so its submission goes through the outbox too.
     const pool: PoolFinder = (job, name) => {
       const jobPool = (router.pool as PoolFinder)(job, name);
-      const run: typeof jobPool.run = async (input, options = {}) => {
+      // This function is not async, so that a job which cannot be stored fails the action that submits it.
+      const run: typeof jobPool.run = (input, options = {}) => {
         const { id } = options;
         const to = id && isInAction() && router.lastingPlace?.(`${jobPool.id}/${idPartOf(job.name, id)}`);
-        if (to) await this.#add(to, submitEvent(input, this.#options.clock.now()), { isOutsideDispatch: false });
         // Once the activation has ended, return a promise that never settles, because another process may be running
         // the actor.
-        return this.#isClosed ? new Promise(() => {}) : jobPool.run(input, options);
+        const start = async () => (this.#isClosed ? new Promise<never>(() => {}) : jobPool.run(input, options));
+        if (!to) return start();
+        const data = valueToBytes(submitEvent(input, this.#options.clock.now()), 'job', eventBytesMax);
+        return this.#add(to, data, { isOutsideDispatch: false }).then(start);
       };
       return { ...jobPool, run };
     };
@@ -154,6 +167,7 @@ export class Outbox {
       idOfOwn: (name, own) => router.idOfOwn(name, own),
       ...(router.idOfDurable && { idOfDurable: router.idOfDurable.bind(router) }),
       lastingPlace: (id) => router.lastingPlace?.(id),
+      checkSendable,
       send,
       ...(router.pool && { pool }),
     };
@@ -166,16 +180,10 @@ export class Outbox {
   }
 
   /**
-   * Queues an event, and resolves with whether it was handled. Returns undefined if it is unstorable or too large.
+   * Queues an encoded event, and resolves with whether it was handled.
    * @throws RecordTooLargeError if the outbox has filled the record
    */
-  #add(
-    to: string,
-    event: AnyEventObject,
-    { isOutsideDispatch }: { isOutsideDispatch: boolean },
-  ): Promise<boolean> | undefined {
-    const data = tryEncodeEvent(event);
-    if (data === undefined) return undefined;
+  #add(to: string, data: Uint8Array, { isOutsideDispatch }: { isOutsideDispatch: boolean }): Promise<boolean> {
     this.#options.checkSpace(storedBytesOf(to, data));
     this.#senderId ??= randomId(this.#options.random);
     const stored = [to, this.#senderId, ++this.#lastSequence, data] as const;
@@ -330,7 +338,7 @@ const tryEncodeEvent = (event: AnyEventObject): Uint8Array | undefined => {
   try {
     return valueToBytes(event, 'event', eventBytesMax);
   } catch {
-    // The event then bypasses the outbox, and the ordinary router reports why it cannot be sent.
+    // The event then bypasses the outbox, and `checkSendable` or the ordinary router reports why it cannot be sent.
     return undefined;
   }
 };

@@ -35,5 +35,9 @@ test.each(['thread', 'process'] as const)(
     await crashed;
     ref.send({ type: 'set', text: 'last' });
     await expect.poll(texts).toEqual(['first', 'last']);
+
+    // An event that is too large for its receiver fails the action that sends it.
+    expect(await ref.send({ type: 'flood' })).toBe(false);
+    expect((await ref.waitFor(() => true, { withinMs: 60_000 })).context.text).toBe('last');
   },
 );

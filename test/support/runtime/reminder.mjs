@@ -10,7 +10,10 @@ export const reminder = {
   machine: setup({ actions: { remind: action() } }).createMachine({
     context: { text: '' },
     initial: 'idle',
-    on: { set: { target: '.waiting', actions: assign({ text: ({ event }) => event.text }) } },
+    on: {
+      set: { target: '.waiting', actions: assign({ text: ({ event }) => event.text }) },
+      flood: { actions: [assign({ text: 'flooded' }), { type: 'remind', params: () => 'x'.repeat(1_100_000) }] },
+    },
     states: {
       idle: {},
       waiting: { after: { 1: { target: 'idle', actions: { type: 'remind', params: ({ context }) => context.text } } } },
