@@ -23,7 +23,9 @@ const isRounded = (literal: string): boolean => {
   if (!Number.isFinite(value)) return true;
   const digits = significantDigits(literal);
   if (digits === significantDigits(String(value))) return false;
-  return !/[eE]/.test(literal) || digits !== significantDigits(value.toPrecision(longFloatDigits));
+  // A literal without an exponent is meant as an integer, so every one of its digits matters.
+  const isLongFloat = /[eE]/.test(literal) && digits === significantDigits(value.toPrecision(longFloatDigits));
+  return !isLongFloat;
 };
 
 /** Returns an error message about the first integer that would be rounded, if there is one. `json` must be valid. */

@@ -94,9 +94,9 @@ const decodeLines = (characters: DataElement, [rows = 0]: readonly number[]): re
 
 const structToRecords = (
   name: string,
-  [length = emptyElement, names = emptyElement, ...values]: readonly DataElement[],
+  [nameWidth = emptyElement, names = emptyElement, ...values]: readonly DataElement[],
 ): SavedRecords => {
-  const size = decodeNumbers(length)[0] ?? 32;
+  const size = decodeNumbers(nameWidth)[0] ?? 32;
   const fields = Array.from({ length: Math.floor(names.content.length / size) }, (_, i) =>
     names.content.toString('latin1', i * size, (i + 1) * size).replace(/\0.*$/s, ''),
   );
@@ -184,7 +184,8 @@ const outputTypes = {
 
 /**
  * Yields the numbers in column-major order, as MATLAB stores them.
- * @param step stride between two elements of a row
+ * @param offset 0 for real numbers or the real parts, and 1 for the imaginary parts
+ * @param step the input numbers per element: 1 for real elements, and 2 for complex ones
  */
 function* encodeColumnMajor(
   { part: readRows, sizes, type }: ArrayToWrite,

@@ -21,6 +21,7 @@ import { hasBroker } from './openStorage.ts';
 import { idPartOf, resolveIdPart } from './record.ts';
 import { decodeCallReply } from './requests.ts';
 
+/** Creates the functions with which a supervisor, which knows nothing of storage, addresses durable actors. */
 export const createDurableExtension = (world: World): DurableExtension => ({
   idPartOf,
   keyedDestination: ({ id, current }, idPart) => {
@@ -93,7 +94,7 @@ class KeyedDestination implements Destination {
 
 /**
  * The destination of a singleton on a local store. Its mailbox is in memory, so an event is acknowledged only once its
- * effect is stored. The result is a promise unless that has happened during the call.
+ * effect is stored. `send` returns a promise, unless the event was already committed or dropped synchronously.
  */
 class CommitDestination extends ChildDestination {
   /** The senders that are waiting, oldest first. There can be several, because one object can be sent repeatedly. */
@@ -114,7 +115,7 @@ class CommitDestination extends ChildDestination {
   /** Gives the sender of an event its result, once the event has been committed or dropped. */
   settle(event: AnyEventObject, isCommitted: boolean): void {
     const receipts = this.#receipts.get(event);
-    // A full mailbox rejects the event that is being sent, and keeps the earlier ones.
+    // Events are settled oldest first, except that a full mailbox rejects the newest one, while it is being sent.
     const isRejected = !isCommitted && receipts?.at(-1)?.resolve === undefined;
     const receipt = isRejected ? receipts?.pop() : receipts?.shift();
     if (receipt === undefined) return;

@@ -1,6 +1,7 @@
 /**
  * Reads everything that durable actors have stored in a database, on a NATS server or in a backup. Reading changes
- * nothing, and processes may keep running. The option `cut` requests a point-in-time snapshot from a server.
+ * nothing, and processes may keep running. The option `cut` requests a point-in-time snapshot from a server. The
+ * commands that write get their connection from `openServer`.
  */
 import { existsSync } from 'node:fs';
 import { standaloneClusterName } from '../../../bus/findProcesses.ts';
@@ -53,7 +54,7 @@ export const openServer = async (
   return { broker: await openBroker(jetStream, clock), close: () => jetStream.close() };
 };
 
-/** Yields the content of a backup of a server. @throws StorageLostError, RestoreUnfinishedError */
+/** Reads the items on a server, in the form that a backup stores. @throws StorageLostError, RestoreUnfinishedError */
 export async function* readServerItems(
   broker: Broker,
   cluster: string,
@@ -69,7 +70,7 @@ export async function* readServerItems(
   yield* readShardCounts(broker, cluster, clock);
 }
 
-/** Yields the content of a backup of a database. */
+/** Reads the items in a database, in the form that a backup stores. */
 export async function* readDatabaseItems(store: Pick<Store, 'get' | 'getOr' | 'keys'>): AsyncGenerator<StoredItem> {
   yield* withInlinePages(readLocalItems(store));
   yield* readApplicationEntries(store);

@@ -1,6 +1,7 @@
 /**
- * Converts paged request tables (storedRequests.ts) back to the inline format, in which the whole table is inside the
- * actor's record. A backup can then be restored to any storage, and by release 0.5.
+ * A request table remembers the IDs and outcomes of an actor's recent requests, so that a retry has no second effect. A
+ * large table is stored in separate pages (storedRequests.ts). This module moves it back into the actor's record, so
+ * that a backup can be restored to any storage, and by release 0.5.
  */
 import type { StoredItem } from '../../../../storage/actorStorage.ts';
 import { withoutNamespace } from '../../../../storage/distributed/layout.ts';
@@ -24,6 +25,7 @@ const inlinePages = ({ readPage, ...item }: StoredItem): StoredItem => {
   if (record === undefined || pagedEntry === undefined) return item;
   const pagedTable = decodeEntry(stateKey + pagedTableKeySuffix, pagedEntry, () => {}) as PagedTable | undefined;
   const table = new RequestTable();
+  // Damaged pages lose part of the table, and `loss` says which. Without the list of pages, even the IDs are lost.
   const loss = pagedTable === undefined ? 'ids' : table.loadPages(pagedTable, readPage);
   const { outcomes, details = [] } = table.toInline();
   const entries: Record<string, Uint8Array> = otherEntries;
