@@ -24,11 +24,15 @@ export interface BusMessage<Topic extends string = string> {
 
 /** A decoded request that has been validated against its RPC method's schema. */
 export interface BusRequest<Payload = unknown> {
+  /** The caller's name. */
   readonly from: string;
   /** The RPC method, in the form `<feature>.<method>`, such as `epoch.get`. */
   readonly verb: string;
+  /** The decoded request body. */
   readonly payload: Payload;
+  /** The encoding in which the request arrived. */
   readonly format: Format;
+  /** The caller's W3C trace context, if it sent one. */
   readonly traceparent?: string;
   /**
    * Set if the request was load-balanced across the validators (address `any`) instead of sent to this node by name.
@@ -104,8 +108,11 @@ export interface AskOptions {
 export interface Bus {
   /** This node's name, which is the sender of everything that it publishes. */
   readonly node: string;
+  /** The cluster ID, which is part of every subject. */
   readonly cluster: string;
+  /** Returns the current status of the connection. */
   status(): BusStatus;
+  /** Calls `listener` whenever the status of the connection changes. */
   onStatus(listener: (status: BusStatus) => void): Unsubscribe;
 
   /**

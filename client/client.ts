@@ -299,10 +299,12 @@ export interface CallOptions {
   readonly node?: string;
   /** Request timeout in milliseconds. Default: 5,000. Maximum: 55,000. */
   readonly timeoutMs?: number;
+  /** Cancels the call. */
   readonly signal?: AbortSignal;
 }
 
 export interface DeviceKeysQuery {
+  /** The epoch that the keys belong to. */
   readonly epoch: number;
   /** The device's MAC address, as 6 bytes or as text such as `02:01:00:00:00:01`. Default: this device. */
   readonly deviceMac?: Uint8Array | string;
@@ -319,10 +321,13 @@ export interface DeriveKeysRequest extends DeviceKeysQuery {
 
 /** A device's decrypted keys for one epoch. */
 export interface ClientKeys {
+  /** The epoch that the keys belong to. */
   readonly epoch: number;
+  /** The device's 6-byte MAC address. */
   readonly deviceMac: Uint8Array;
   /** The validator that derived the keys. */
   readonly validator: string;
+  /** The 16-byte nonce from which the keys were derived. */
   readonly nonce: Uint8Array;
   /** How many times keys were already derived for this device in this epoch. */
   readonly counter: number;
@@ -336,6 +341,7 @@ export interface ClientKeys {
   readonly digest: Uint8Array;
   /** The start of the keys' validity, in Unix milliseconds of cluster time. */
   readonly validFromMs: number;
+  /** The end of the keys' validity, in Unix milliseconds of cluster time. */
   readonly validUntilMs: number;
   /**
    * Where the radio measurements that are mixed into the keys came from. With `test`, they are public values, so the
@@ -348,9 +354,13 @@ export interface ClientKeys {
 
 /** The keys that entitle their owner to a token, as bytes or hex. A device may omit `deviceMac`. */
 export interface ProvableKeys {
+  /** The 32-byte feature key (K), with which the caller proves that it owns the pseudonym. */
   readonly featureKey: Uint8Array | string;
+  /** The device's 12-byte pseudonym for the epoch. */
   readonly pseudonym: Uint8Array | string;
+  /** The epoch that the keys belong to. */
   readonly epoch: number;
+  /** The device's MAC address. Default: this device. */
   readonly deviceMac?: Uint8Array | string;
 }
 
@@ -371,9 +381,11 @@ export interface Token {
   readonly bytes: Uint8Array;
   /** The 16-byte token ID, which `revokeToken` accepts. */
   readonly matId: Uint8Array;
+  /** The epoch for which the token was issued. */
   readonly epoch: number;
   /** When the token expires, in Unix milliseconds of cluster time. */
   readonly expiresAtMs: number;
+  /** The region in which the token is valid. */
   readonly region: string;
   /** The validators that signed the token. */
   readonly issuers: readonly string[];

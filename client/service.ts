@@ -38,6 +38,7 @@ const encodeRequest = (request: object): string => {
 export interface ServiceOptions {
   /** Request timeout in milliseconds. Default: 15,000. */
   readonly timeoutMs?: number;
+  /** Cancels the call. */
   readonly signal?: AbortSignal;
 }
 

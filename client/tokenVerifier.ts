@@ -19,7 +19,9 @@ export interface TokenClaims {
   readonly matId: string;
   /** The device's pseudonym in hex. A validator's application can pass it to `keysByPseudonym`. */
   readonly devicePseudonym: string;
+  /** The epoch for which the token was issued. */
   readonly epoch: number;
+  /** The region in which the token is valid. */
   readonly region: string;
   /** When the token was issued, in Unix milliseconds of cluster time. */
   readonly issuedAtMs: number;

@@ -20,7 +20,9 @@ export interface Tuning {
 export interface SampleBlock {
   /** The samples as alternating I and Q values, with a full scale of 1. */
   readonly iq: Float32Array;
+  /** The centre frequency in Hz. */
   readonly centerHz: number;
+  /** The sample rate in Hz. */
   readonly rateHz: number;
   /** Index of the first sample in the stream, including lost ones. */
   readonly firstSample: number;
@@ -46,6 +48,7 @@ export interface SampleSource {
    * @param isTransient whether the next block may overwrite the samples of the previous one, which is faster
    */
   stream(signal: AbortSignal, isTransient?: boolean): AsyncIterable<SampleBlock>;
+  /** Releases the device or file. */
   close(): Promise<void>;
 }
 
@@ -55,17 +58,23 @@ export type CsiFormat = (typeof csiFormats)[number];
 
 /** The channel as measured from one frame. */
 export interface CsiFrame {
+  /** The format that the frame was read from. */
   readonly format: CsiFormat;
   /** Device clock in microseconds. It may wrap around or stall. */
   readonly timeUs: number | undefined;
   /** MAC of the sender, 12 hex digits, if the format contains it. */
   readonly sender: string | undefined;
+  /** Received signal strength in dBm, if the format contains it. */
   readonly rssiDbm: number | undefined;
+  /** Noise floor in dBm, if the format contains it. */
   readonly noiseDbm: number | undefined;
+  /** Signal-to-noise ratio in dB, if it is known. */
   readonly snrDb: number | undefined;
   /** Carrier frequency offset, only estimated from samples. */
   readonly cfoHz: number | undefined;
+  /** Wi-Fi channel number, if the format contains it. */
   readonly channel: number | undefined;
+  /** Channel bandwidth in MHz, if it is known. */
   readonly bandwidthMhz: number | undefined;
   /** Number of receiving chains. */
   readonly receivers: number;
@@ -136,15 +145,19 @@ export const countDamaged = ({ damaged }: Readonly<CaptureCounts>): number =>
 
 /** A source of CSI frames, from a file, a stream or samples. */
 export interface CsiSource {
+  /** The format of the frames. */
   readonly format: CsiFormat;
+  /** Running totals of the input that was read and skipped. */
   readonly counts: Readonly<CaptureCounts>;
   /** Assumptions made because the metadata is incomplete. Available after the first frame. */
   readonly remarks?: readonly string[];
   /** A current fault of the input as a whole, such as a wrong sample type or rate, if the source can tell. */
   readonly problem?: string | undefined;
+  /** Yields frames until the input ends or the signal aborts. */
   frames(signal: AbortSignal): AsyncIterable<CsiFrame>;
   /** Explains why the latest input contains no frames, if the source can tell. */
   explainNoFrames?(): string;
+  /** Releases the device or file. */
   close(): Promise<void>;
 }
 

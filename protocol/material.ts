@@ -37,12 +37,19 @@ export interface ClusterPlan {
 
 /** The name, role and keys of one node. The membership contains only the public parts. */
 export interface NodeMaterial {
+  /** The node's name. */
   readonly name: string;
+  /** The node's role in the cluster. */
   readonly role: MemberRole;
+  /** A validator's rank, which determines its election priority. Undefined for other roles. */
   readonly rank: number | undefined;
+  /** The node's 6-byte MAC address. */
   readonly mac: Uint8Array;
+  /** The key pair with which the node signs its messages. */
   readonly member: Nkey;
+  /** The key pair with which the node authenticates to the NATS server. */
   readonly nats: Nkey;
+  /** The node's X25519 key pair for key exchange. */
   readonly kex: KexKey;
   /** A validator's share of the key that signs admission tokens (`dealGroupKey`). Undefined for other roles. */
   readonly groupShare: Uint8Array | undefined;

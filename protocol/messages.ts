@@ -233,7 +233,12 @@ export interface Signed {
   /** The encoded message with header and signature, which `verifyMessage` checks. */
   readonly bytes: Uint8Array;
 }
-export type BeaconFields = { readonly type: 'beacon' } & FieldsOf<typeof beaconBody> &
+
+/** The content of a beacon, without its signature. */
+export type BeaconFields = {
+  /** Identifies the kind of message. */
+  readonly type: 'beacon';
+} & FieldsOf<typeof beaconBody> &
   FieldsOf<typeof beaconExtensionFields>;
 export type Beacon = BeaconFields & Signed;
 

@@ -56,16 +56,21 @@ const bootDurationMs = 30_000;
 export interface SimulationOptions {
   /** Whether validators maintain the cluster ledger. Default: false. */
   readonly ledger?: boolean;
+  /** The seed for all randomness. The same seed reproduces the same run. */
   readonly seed: number;
+  /** The timing preset. */
   readonly preset: Preset;
   /** Parameters that override the preset. */
   readonly parameters?: Partial<Parameters>;
+  /** Number of validators. Default: 2. */
   readonly validators?: number;
+  /** Number of devices. Default: 1. */
   readonly devices?: number;
   /** Number of validators needed to sign a token. See `defaultThreshold`. */
   readonly threshold?: number | undefined;
   /** The 6-byte MAC address of each node. Default: the addresses that `init` assigns. */
   readonly macs?: ReadonlyMap<string, Uint8Array>;
+  /** The loss, delay and duplication of messages. Default: `perfectNetwork`. */
   readonly network?: NetworkConditions;
   /** Maximum initial error of a wall clock, in ms. */
   readonly clockSkewMs?: number;
@@ -93,10 +98,13 @@ export interface SimulationOptions {
 
 /** An event that an actor has handled. */
 export interface HandledEvent {
+  /** The node on which the event was handled. */
   readonly node: string;
   /** The name of the actor or supervisor, such as `epoch`, `election` or `time`. */
   readonly actor: string;
+  /** The number of the actor's incarnation, which increases with each start. */
   readonly incarnation: number;
+  /** The event that was handled. */
   readonly event: { readonly type: string };
   /** The actor's context after the event. */
   readonly context: unknown;
@@ -112,8 +120,11 @@ interface RunningNode {
 }
 
 export class SimulatedCluster {
+  /** The virtual clock that drives all nodes. Advance it to run the cluster. */
   readonly clock: VirtualClock;
+  /** The virtual network, in which you can inject partitions and packet loss. */
   readonly network: VirtualNetwork;
+  /** The effective parameters, from the preset and its overrides. */
   readonly parameters: Parameters;
   /** The generated keys and signed membership of all nodes. */
   readonly material: ClusterMaterial;
@@ -200,6 +211,7 @@ export class SimulatedCluster {
     return this.#clockErrorMs;
   }
 
+  /** The names of all nodes, running or not. */
   get nodes(): readonly string[] {
     return this.material.nodes.map(({ name }) => name);
   }
@@ -214,10 +226,12 @@ export class SimulatedCluster {
     return node;
   }
 
+  /** Whether a node has been started and has not crashed since. */
   isRunning(node: string): boolean {
     return this.#runningNodes.has(node);
   }
 
+  /** Starts every node. */
   startAll(): void {
     for (const node of this.nodes) this.start(node);
   }
@@ -349,6 +363,7 @@ export class SimulatedCluster {
     this.#runningNodes.get(name)?.clock.step(byMs);
   }
 
+  /** Returns a node's own clock, or undefined if the node is not running. */
   clockOf(name: string): NodeClock | undefined {
     return this.#runningNodes.get(name)?.clock;
   }
@@ -359,6 +374,7 @@ export class SimulatedCluster {
     return () => this.#hub.setConnected(name, true);
   }
 
+  /** Takes the message server down until the returned function is called. */
   stopServer(): EndFault {
     this.#hub.setServing(false);
     return () => this.#hub.setServing(true);
@@ -463,6 +479,7 @@ export class SimulatedCluster {
     return this.#runningNode(name).system.facts;
   }
 
+  /** Returns the counters and gauges of a running node. */
   metrics(name: string): readonly Sample[] {
     return this.#runningNode(name).metrics.read();
   }
@@ -489,6 +506,7 @@ export class SimulatedCluster {
     return this.#runningNodes.get(name)?.system.tree();
   }
 
+  /** Whether a running node's clock is synchronised with the cluster. */
   isSynchronized(name: string): boolean {
     return this.facts(name).get(clockFact)?.synchronized ?? false;
   }

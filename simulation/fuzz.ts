@@ -23,6 +23,7 @@ import { losesKeys } from './thief.ts';
 export interface FuzzOptions {
   /** Duration of the run in ms. Faults end within the first 60 % of it. Default: six minutes. */
   readonly durationMs?: number;
+  /** The timing preset. Default: `field`. */
   readonly preset?: Scenario['preset'];
   /** The fault types to choose from. Default: all. */
   readonly faults?: readonly FaultType[];

@@ -17,6 +17,7 @@ export interface NetworkConditions {
   readonly duplication: number;
 }
 
+/** A network that neither loses, delays nor duplicates messages. */
 export const perfectNetwork: NetworkConditions = { loss: 0, delayMs: 0, jitterMs: 0, duplication: 0 };
 
 /** The name of the operator, whose traffic bypasses the virtual network. */

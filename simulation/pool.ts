@@ -14,6 +14,7 @@ export type SimulationTask =
   | { readonly type: 'trace'; readonly scenario: Scenario; readonly file: string; readonly isochron: string };
 
 export interface SimulationOutcome {
+  /** The result of running the scenario. */
   readonly result: RunResult;
   /** The smallest scenario found that violates the same invariant. */
   readonly shortest?: Scenario;

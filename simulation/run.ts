@@ -8,8 +8,11 @@ import { endOf, type Fault, parseScenario, type Scenario } from './scenario.ts';
 import { settleMs, type Violation, Watch, type WatchOptions } from './watch.ts';
 
 export interface RunResult {
+  /** The scenario that was run. */
   readonly scenario: Scenario;
+  /** The violated invariants. The list is empty if the run passed. */
   readonly violations: readonly Violation[];
+  /** A hash of the trace, in hex. Identical runs have the same hash. */
   readonly traceHash: string;
   /** Number of trace entries. */
   readonly entries: number;
@@ -17,6 +20,7 @@ export interface RunResult {
   readonly elections: number;
   /** The highest epoch of any node at the end of the run. */
   readonly epoch: number;
+  /** The duration of the run in virtual time. */
   readonly virtualMs: number;
 }
 

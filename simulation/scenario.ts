@@ -49,6 +49,7 @@ const isIdle = (name: NodeChildName): name is 'deliveries' | 'air' => name === '
 /** The actors and supervisors that `killActor` can kill. The fault has no effect on a node that lacks the actor. */
 export const unitsOfNodes = [...new Set([...releasedUnits, ...nodeActors.keys()])].filter((name) => !isIdle(name));
 
+/** Validates one fault of a scenario. */
 export const faultSchema = z.discriminatedUnion('type', [
   /** Simulates SIGKILL. With `lose` or `tear`, the crash occurs during the next disk write, which is lost or torn. */
   defineFaultSchema('crash', {
@@ -128,6 +129,7 @@ export const faultSchema = z.discriminatedUnion('type', [
 export type Fault = z.infer<typeof faultSchema>;
 export type FaultType = Fault['type'];
 
+/** Validates the fields of a scenario and fills in their defaults. */
 export const scenarioSchema = z.strictObject({
   name: z.string().min(1).max(64).default('unnamed'),
   /** The seed for all randomness, including keys, clocks and the network. */

@@ -11,8 +11,11 @@ import {
 
 /** The cluster size and the duration of a run. */
 export interface ScenarioSize {
+  /** Number of validators. */
   readonly validators: number;
+  /** Number of devices. */
   readonly devices: number;
+  /** The duration of the scenario in virtual time. */
   readonly durationMs: number;
 }
 
@@ -94,6 +97,7 @@ const byzantineFaults = (size: ScenarioSize, node: string): Pick<ScenarioInput, 
   })),
 });
 
+/** The built-in scenarios, each with its name and a description of what it shows. */
 export const namedScenarios: readonly NamedScenario[] = [
   {
     name: 'calm',
@@ -205,6 +209,7 @@ export const namedScenarios: readonly NamedScenario[] = [
 export interface ScenarioOptions extends Partial<ScenarioSize> {
   /** The random seed. Default: 1. */
   readonly seed?: number;
+  /** The timing preset. Default: `field`. */
   readonly preset?: Scenario['preset'];
 }
 
@@ -235,8 +240,11 @@ const validateSize = (size: ScenarioSize): ScenarioSize => {
 // ── Soak scenario: constant loss and jitter, with periodic partitions and crashes ──
 
 export interface SoakOptions extends Pick<ScenarioInput, 'seed' | 'preset' | 'validators' | 'devices'> {
+  /** The duration of the scenario, in hours of virtual time. */
   readonly hours: number;
+  /** The interval between network partitions. */
   readonly partitionEveryMs: number;
+  /** How long each partition lasts. */
   readonly partitionForMs: number;
 }
 

@@ -8,7 +8,13 @@ import { sha256 } from '../protocol/crypto.ts';
 import type { SimulatedCluster } from './cluster.ts';
 import { type Fault, named } from './scenario.ts';
 
-export type TraceEntry = { readonly atMs: number; readonly node: string } & (
+/** One observation of a run: a node's start, its leader or clock, or a fault. */
+export type TraceEntry = {
+  /** The time since the start of the run, in ms. */
+  readonly atMs: number;
+  /** The node that the entry is about. */
+  readonly node: string;
+} & (
   | { readonly type: 'started' }
   | { readonly type: 'head'; readonly value: LeaderFact | null }
   | { readonly type: 'clock'; readonly value: ClockFact }
@@ -27,6 +33,7 @@ export class Trace {
   readonly #watchers: readonly TraceWatcher[];
   /** A running hash of all entries, so that runs can be compared without keeping their traces in memory. */
   #hash = sha256(utf8('isochron/trace'));
+  /** The number of entries so far. */
   length = 0;
 
   constructor(cluster: SimulatedCluster, watchers: readonly TraceWatcher[]) {
@@ -43,6 +50,7 @@ export class Trace {
     facts.hear(clockFact, (value) => this.#add({ atMs: this.nowMs(), node, type: 'clock', value }));
   }
 
+  /** Records that a fault begins or ends. */
   fault(value: Fault, phase: 'begins' | 'ends'): void {
     const affectedNodes = named(value);
     this.#add({
@@ -54,6 +62,7 @@ export class Trace {
     });
   }
 
+  /** Returns the hash of all entries so far, in hex. */
   hash(): string {
     return toHex(this.#hash);
   }

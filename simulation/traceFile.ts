@@ -20,7 +20,9 @@ const formatName = 'isochron-trace';
 const formatVersion = 1;
 
 export interface TraceHeader {
+  /** Identifies the file as a trace. */
   readonly format: typeof formatName;
+  /** The version of the file format. */
   readonly version: typeof formatVersion;
   /** The version of isochron that ran the simulation. */
   readonly isochron: string;
@@ -30,11 +32,14 @@ export interface TraceHeader {
   readonly entries: number;
   /** Number of violations, which are not counted in `entries`. */
   readonly violations: number;
+  /** The duration of the run in virtual time. */
   readonly virtualMs: number;
+  /** The scenario, from which the run can be repeated. */
   readonly scenario: Scenario;
 }
 
 export interface ViolationRecord extends Violation {
+  /** Distinguishes a violation from the trace entries. */
   readonly type: 'violation';
 }
 
@@ -47,6 +52,7 @@ export interface TraceLine {
   readonly line: number;
   /** Byte offset of the line in the file. */
   readonly offset: number;
+  /** The parsed entry or violation. */
   readonly record: TraceRecord;
   /** The raw text of the line. */
   readonly text: string;
@@ -129,6 +135,7 @@ export class TraceWriter {
     this.#writeLine(entry);
   }
 
+  /** Writes the remaining violations and closes the file. */
   close(): void {
     this.#writeViolationsBefore(Number.POSITIVE_INFINITY);
     this.#flush();
@@ -171,7 +178,9 @@ interface RawLine {
 
 /** Reads a trace file in blocks, starting at the beginning or at any line. */
 export class TraceReader {
+  /** The path of the trace file. */
   readonly file: string;
+  /** The file's header. */
   readonly header: TraceHeader;
   /** Offset of the first record. */
   readonly #firstRecordOffset: number;

@@ -80,8 +80,11 @@ class LivenessCheck {
 
 /** The monitor of one run. It starts the nodes, passes their activity to the invariants and collects violations. */
 export class Watch {
+  /** The trace of this run. */
   readonly trace: Trace;
+  /** The simulated operator, which issues and revokes tokens and changes the membership. */
   readonly operator: SimulatedOperator;
+  /** The violations found so far. */
   readonly violations: Violation[] = [];
   /** The terms that had a leader. */
   readonly terms = new Set<number>();
@@ -114,6 +117,7 @@ export class Watch {
     for (const { heard: onMessage } of this.#watchers) if (onMessage !== undefined) cluster.listen(onMessage);
   }
 
+  /** Starts and monitors every node, and begins the periodic checks. */
   startAll(): void {
     for (const node of this.#cluster.nodes) this.start(node);
     this.#schedulePeriodicCheck();

@@ -46,6 +46,7 @@ export type StoreEntry = readonly [key: string, value: StoreValue | undefined];
  * `concern.name`.
  */
 export interface Store {
+  /** Returns the value of a key, or undefined if there is none. */
   get(key: string): StoreValue | undefined;
   /**
    * Writes a value.
@@ -55,6 +56,7 @@ export interface Store {
   put(key: string, value: StoreValue): void;
   /** Writes all entries atomically. */
   putAll(entries: Readonly<Record<string, StoreValue>>): void;
+  /** Deletes an entry, if it exists. */
   delete(key: string): void;
   /** @internal Deletes all entries atomically. It is faster than repeated `delete` calls. */
   deleteAll?(keys: readonly string[]): void;
@@ -83,6 +85,7 @@ export interface Store {
   readonly bulk?: BulkStorage;
   /** @internal The path of the database file, if there is one. */
   readonly path?: string;
+  /** Closes the store. */
   close(): void;
 }
 
@@ -129,6 +132,7 @@ export interface Tables {
   checkCopy(copy: AsyncIterable<Uint8Array>): Promise<void>;
   /** Runs an integrity check, and returns the first problem or undefined. */
   findDamage(): Promise<string | undefined>;
+  /** Closes the database. */
   close(): void;
 }
 

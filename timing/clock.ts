@@ -18,6 +18,7 @@ export interface Clock {
    * busy loop
    */
   after(delayMs: number, run: () => void): Timer;
+  /** Cancels a timer that `after` returned. */
   cancel(timer: Timer): void;
   /** Calls `run` after the current synchronous code and before any later timer. */
   soon(run: () => void): void;

@@ -44,6 +44,7 @@ export interface FrozenState {
   chunk(firstBucket: number, bytesMax: number, bucketsMax?: number): StateChunk;
   /** Returns the concatenated hashes of all buckets, so that a node can tell which ones it already has. */
   leaves?(): Uint8Array;
+  /** Called when the snapshot is no longer needed, so that its storage can be reused. */
   release?(): void;
 }
 
@@ -79,6 +80,7 @@ export interface BlockMetadata {
   readonly height: number;
   /** The 32-byte block hash. Compute it from the block's contents, because a peer can put any value in a hash field. */
   readonly hash: Uint8Array;
+  /** The hash of the previous block. */
   readonly parent: Uint8Array;
   /** The block time in Unix ms. */
   readonly timeMs?: number;

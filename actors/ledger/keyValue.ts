@@ -92,14 +92,17 @@ export class KeyValueMachine implements StateMachine {
     };
   }
 
+  /** The 32-byte root hash of the current state. */
   get root(): Uint8Array {
     return this.#state.root;
   }
 
+  /** Returns the value of a key, or undefined if there is none. */
   get(key: string): Uint8Array | undefined {
     return this.#state.get(key);
   }
 
+  /** Returns the keys that start with `prefix`, in ascending order. */
   keys(prefix?: string): readonly string[] {
     return this.#state.keys(prefix);
   }
@@ -114,6 +117,7 @@ export class KeyValueMachine implements StateMachine {
     return state.root;
   }
 
+  /** Applies a payload, which must be an encoded delta, and returns a function that undoes it. */
   apply(payload: Uint8Array): () => void {
     this.#releaseWrittenPieces();
     this.#undoRestore = () => {};
@@ -126,6 +130,7 @@ export class KeyValueMachine implements StateMachine {
     };
   }
 
+  /** Returns the store entries that changed since the last call, to be committed with their blocks. */
   takeChanges(): Readonly<Record<string, StoreValue>> {
     this.#releaseWrittenPieces();
     this.#previousDiskLayout = this.#diskLayout;
@@ -154,6 +159,7 @@ export class KeyValueMachine implements StateMachine {
     return entries;
   }
 
+  /** Captures the current state for a snapshot. Later blocks do not change the capture. */
   freeze(): FrozenState {
     const frozenState = new KeyValueState(this.#state);
     this.#frozenStates.add(frozenState);
@@ -197,6 +203,7 @@ export class KeyValueMachine implements StateMachine {
     }
   }
 
+  /** Reverts the last `restore`, because the restored state could not be stored. */
   undoRestore(): void {
     this.#undoRestore();
     this.#undoRestore = () => {};

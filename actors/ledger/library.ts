@@ -44,9 +44,13 @@ export type TaskId = number;
 
 /** A download that a `DownloadCoordinator` has assigned to a peer. */
 export interface DownloadTask {
+  /** The ID that `assign` or `assignBlockRange` returned. */
   readonly id: TaskId;
+  /** The heights of the blocks to download. */
   readonly range: BlockRange;
+  /** The peer that the task is currently assigned to. */
   peer: PeerId;
+  /** When the task was assigned to that peer, in monotonic milliseconds. */
   startedAtMs: number;
   /** Peers that have failed this task. They are not asked for it again. */
   readonly failed: Set<PeerId>;
@@ -117,12 +121,14 @@ export class DownloadCoordinator extends Downloads {
     this.#peers.rotateSyncPeers();
   }
 
+  /** Returns a task that is in progress. Throws `RangeError` for any other ID. */
   task(id: TaskId): DownloadTask {
     const task = this.#tasks.get(id);
     if (task === undefined) throw new RangeError(`unknown download ${id}`);
     return task;
   }
 
+  /** Completes a task, and credits its peer with the downloaded bytes. */
   finish(id: TaskId, bytes: number): void {
     const { peer, range, startedAtMs } = this.task(id);
     this.#tasks.delete(id);
@@ -130,6 +136,7 @@ export class DownloadCoordinator extends Downloads {
     this.#peers.recordPeerPerformance(peer, { bytes, durationMs: this.clock.elapsed() - startedAtMs, isUseful: true });
   }
 
+  /** Cancels a task without affecting its peer's score. An unknown ID is ignored. */
   drop(id: TaskId): void {
     const task = this.#tasks.get(id);
     if (task === undefined) return;
@@ -205,6 +212,7 @@ export class SyncBlockValidator {
     return this.validateHeaderChain([parent.header, header]);
   }
 
+  /** Checks the structure of each block separately, and returns one result for each. */
   validateBlockSequence(blocks: readonly Block[]): readonly ValidationResult[] {
     return blocks.map((block) => this.validateBlockStructure(block));
   }
@@ -240,6 +248,7 @@ export class SyncBlockValidator {
 }
 
 export class SyncStateValidator {
+  /** Checks that a state root equals the one in the block's header. */
   validateStateRoot({ header }: Block, stateRoot: Uint8Array): ValidationResult {
     return toValidationResult(equalBytes(header.stateRoot, stateRoot) ? undefined : 'wrong_state', header.height);
   }
@@ -258,6 +267,7 @@ export class SyncStateValidator {
     return toValidationResult(equalBytes(state.root, header.stateRoot) ? undefined : 'incomplete', header.height);
   }
 
+  /** Checks one snapshot chunk against the state root in the block's header. */
   validateSnapshotIntegrity({ header }: Pick<Block, 'header'>, chunk: StateChunk): ValidationResult {
     return toValidationResult(isChunkValid(header.stateRoot, chunk) ? undefined : 'wrong_state', header.height);
   }

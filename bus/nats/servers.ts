@@ -5,12 +5,15 @@ import { BusOptionError, TlsRequiredError } from '../errors.ts';
 
 /** TLS settings, as paths of PEM files. Without a CA, the system's certificate authorities are used. */
 export interface BusTls {
+  /** The path of a PEM file with the CA certificates to trust. */
   readonly caFile?: string;
   /** The CA certificates as PEM text, instead of `caFile`. */
   readonly ca?: string;
   /** The name that the certificate must match, for servers whose address may change. */
   readonly name?: string;
+  /** The path of the client certificate, for servers that require mutual TLS. */
   readonly certFile?: string;
+  /** The path of the private key for `certFile`. */
   readonly keyFile?: string;
   /**
    * Accepts any certificate. Only a joining node uses this, because it can verify the signature on the reply to its

@@ -50,12 +50,15 @@ import type { Clock } from '../../timing/clock.ts';
 import { type DeliveryKey, DeliveryKeyError, publicKeyToLine } from './key.ts';
 import { type CallLimits, type DeliveryTransport, type RetryOptions, retryDefaults, withRetries } from './transport.ts';
 
+/** The levels that `logLevel` accepts, from the most to the least verbose. */
 export const logLevels = ['debug', 'info', 'warn', 'silent'] as const;
 
 export type DeliveryLogLevel = (typeof logLevels)[number];
 
 export interface DeliveryClientOptions extends Partial<RetryOptions> {
+  /** The holder's key, which signs the requests and decrypts the shares. */
   readonly key: DeliveryKey;
+  /** The connection to the delivery server. */
   readonly transport: DeliveryTransport;
   /** Timeout for one request in milliseconds. Default: 10 s. */
   readonly timeoutMs?: number;
@@ -65,12 +68,15 @@ export interface DeliveryClientOptions extends Partial<RetryOptions> {
   readonly logLevel?: DeliveryLogLevel;
   /** Replaces the clock, for tests in virtual time. */
   readonly clock?: Clock;
+  /** Replaces the source of randomness, for repeatable tests. */
   readonly random?: Random;
 }
 
 /** A share that has been received and verified, but not confirmed yet. */
 export interface ReceivedShare {
+  /** The ID of the delivery, which `status` and `reject` accept. */
   readonly deliveryId: string;
+  /** The decrypted and verified share. */
   readonly share: Share;
 }
 
@@ -366,12 +372,14 @@ export class DeliveryClient {
     return receivedShare;
   }
 
+  /** Returns the server's record of one of this holder's deliveries. */
   async status(deliveryId: string, signal?: AbortSignal): Promise<DeliveryRecord> {
     return this.#callWithRetries(signal, (limits) =>
       this.#options.transport.status({ ...this.#sign('status', [deliveryId]), delivery_id: deliveryId }, limits),
     );
   }
 
+  /** Closes the transport. */
   close(): Promise<void> {
     return this.#options.transport.close();
   }

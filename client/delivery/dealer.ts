@@ -49,6 +49,7 @@ type DealerMethod =
 export interface DealerOptions {
   /** Sends a request, as an operator, to the validator that stores the deliveries. */
   readonly ask: <V extends DealerMethod>(verb: V, message: GivenRequest<V>) => Promise<VerbReply<V>>;
+  /** The cluster ID. */
   readonly cluster: string;
   /** The cluster's public system key (`U…`). */
   readonly systemKey: string;
@@ -66,7 +67,9 @@ export interface DealerOptions {
   readonly believes?: ((keys: readonly HolderKey[]) => Promise<boolean>) | undefined;
   /** Stores the shares until enough holders have confirmed. */
   readonly dealings?: Dealings | undefined;
+  /** The clock that provides the timestamps. */
   readonly clock: Pick<Clock, 'now'>;
+  /** The source of randomness for splitting and encrypting. */
   readonly random: Random;
   /** The caller's identity, for the audit log. */
   readonly by?: string;
@@ -83,13 +86,17 @@ export interface HolderKey extends ShareRecipient {
 
 /** The result of splitting a secret: its backup ID and the holders of its shares. */
 export interface SharedSecret {
+  /** The ID with which the holders request their shares. */
   readonly backupId: string;
+  /** Each holder's key, and the ID of its delivery. */
   readonly holders: readonly (HolderKey & { readonly deliveryId: string })[];
 }
 
 /** The result of starting a resharing: the new holders and the validator's reply. */
 export interface Reshared {
+  /** The new holders and their keys. */
   readonly holders: readonly HolderKey[];
+  /** The validator's reply, with the progress of the resharing. */
   readonly reply: VerbReply<'delivery.reshare'>;
 }
 

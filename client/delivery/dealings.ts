@@ -38,9 +38,13 @@ interface StoredShare {
 
 /** The locally stored shares from one split of a secret. */
 export interface KeptDealing {
+  /** The ID of the backup that the shares belong to. */
   readonly backupId: string;
+  /** The number of shares needed to recover the secret. */
   readonly threshold: number;
+  /** When the secret was split, in Unix milliseconds. */
   readonly madeAt: number;
+  /** The shares, encrypted with the dealer's key. `Dealings.shareOf` decrypts one. */
   readonly shares: readonly StoredShare[];
 }
 
@@ -57,6 +61,7 @@ export class Dealings {
     this.#random = random;
   }
 
+  /** Returns the stored shares of every secret. */
   all(): readonly KeptDealing[] {
     return this.#listFiles().map((name) => {
       const { backup_id, made_at, shares, threshold } = readValidatedJson(join(this.#dir, name), dealingFileSchema);
@@ -84,6 +89,7 @@ export class Dealings {
     }
   }
 
+  /** Encrypts and stores the shares of a secret that was just split. */
   put({ backupId, deliveries, shares, threshold }: DealtSecret): void {
     mkdirSync(this.#dir, { recursive: true, mode: 0o700 });
     const encryptedShares = deliveries.map(({ clientId, deliveryId, publicKey, sealedAt }, index) => {
@@ -110,6 +116,7 @@ export class Dealings {
     }
   }
 
+  /** Records the new public key of a delivery's holder. */
   setKey(dealing: KeptDealing, deliveryId: string, publicKey: Uint8Array): void {
     const shares = this.#reload(dealing).shares.map((share) =>
       share.deliveryId === deliveryId ? { ...share, publicKey } : share,
@@ -121,6 +128,7 @@ export class Dealings {
     return this.all().find(({ backupId }) => backupId === dealing.backupId) ?? dealing;
   }
 
+  /** Deletes the stored shares of a backup, if there are any. */
   remove(backupId: string): void {
     rmSync(this.#filePath(backupId), { force: true });
   }

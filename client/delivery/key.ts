@@ -38,7 +38,9 @@ export interface DeliveryKey {
 
 /** A passphrase for a key file, and a source of random bytes for the salt. */
 export interface KeyLock {
+  /** The passphrase that encrypts the key file. */
   readonly passphrase: string;
+  /** Returns this many cryptographically secure random bytes. */
   readonly random: (length: number) => Uint8Array;
 }
 

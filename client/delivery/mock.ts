@@ -31,8 +31,11 @@ import type { DeliveryKey } from './key.ts';
 import { type CallLimits, type DeliveryTransport, ServerUnreachableError } from './transport.ts';
 
 export interface MockDeliveryOptions {
+  /** The secret to split. */
   readonly secret: Uint8Array;
+  /** The number of shares needed to recover the secret. */
   readonly threshold: number;
+  /** The names of the holders, each of which gets one share. */
   readonly clients: readonly string[];
 }
 
@@ -59,7 +62,9 @@ const clock = createClock();
 const now = (): number => Math.floor(clock.now());
 
 export class MockDeliveryServer {
+  /** The ID of the server's only backup. */
   readonly backupId: string;
+  /** A transport that calls this server in memory. */
   readonly transport: DeliveryTransport = {
     request: (request, limits) => this.#respond(limits, (isDamaged) => this.#request(request, isDamaged)),
     requestBatch: (request, limits) => this.#respond(limits, (isDamaged) => this.#requestBatch(request, isDamaged)),
@@ -78,6 +83,7 @@ export class MockDeliveryServer {
     this.#clients = clients;
   }
 
+  /** Splits the secret, and returns a server with a key and a pending delivery for each holder. */
   static async start({ secret, threshold, clients }: MockDeliveryOptions): Promise<MockDeliveryServer> {
     const seed = random.bytes(32);
     const validators = [nkeyOf(seed).publicKey];
@@ -101,6 +107,7 @@ export class MockDeliveryServer {
     this.#injectedFailures.push(...failures);
   }
 
+  /** Returns the current record of a holder's delivery. */
   recordOf(clientId: string): DeliveryRecord {
     return this.#getHolder(clientId).record;
   }

@@ -23,7 +23,9 @@ const requestOptions = { timeoutMs: 30_000 };
 const retryPolicy = { retries: 0, totalMs: 60_000 };
 
 export interface OpenedDealer {
+  /** The dealer, which is connected to the cluster. */
   readonly dealer: Dealer;
+  /** Closes the dealer's connection. */
   close(): Promise<void>;
 }
 

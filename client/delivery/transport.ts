@@ -26,12 +26,17 @@ import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
 
 export interface DeliveryTransport {
+  /** Requests the holder's share of one backup. */
   request(message: ShareRequest, limits: CallLimits): Promise<ShareReply>;
+  /** Requests the holder's shares of several backups. */
   requestBatch(message: BatchRequest, limits: CallLimits): Promise<BatchReply>;
+  /** Reports whether a share was received. */
   confirm(message: Confirmation, limits: CallLimits): Promise<ConfirmationReply>;
+  /** Requests the record of a delivery. */
   status(message: StatusQuery, limits: CallLimits): Promise<DeliveryRecord>;
   /** Required only for holders that take part in resharing. */
   contribute?(message: Contribution, limits: CallLimits): Promise<ContributionReply>;
+  /** Closes the connection, if there is one. */
   close(): Promise<void>;
 }
 

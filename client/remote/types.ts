@@ -26,7 +26,9 @@ type Json<T> = unknown extends T
 
 /** The stored state of a remote actor. Dates, bigints and bytes arrive as strings, and maps and sets as arrays. */
 export interface RemoteView<M extends AnyStateMachine = AnyStateMachine> extends Omit<View<M>, 'context' | 'output'> {
+  /** The part of the context that the server exposes, in its JSON form. */
   readonly context: Json<View<M>['context']>;
+  /** The machine's output in its JSON form, once the status is `done`. */
   readonly output?: Json<View<M>['output']>;
 }
 
@@ -35,6 +37,7 @@ export interface RemoteView<M extends AnyStateMachine = AnyStateMachine> extends
  * outcome is `unknown`, it is safe to retry with the returned `id`, and `cause` is the last network or HTTP error.
  */
 export type RemoteOutcome<D extends Definition = Definition, Type extends string = string> = {
+  /** The actor's state, if the response contains it. */
   readonly view?: RemoteView<D['machine']>;
 } & (
   | { readonly outcome: 'handled'; readonly reply: Json<ReplyOf<D, Type>>; readonly error?: undefined }

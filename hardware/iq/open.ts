@@ -21,6 +21,7 @@ import { isWav, loadWavMetadata } from './wav.ts';
 
 /** The environment that a radio source needs from its caller. */
 export interface SourceWorld {
+  /** The clock that the source uses for pacing and timeouts. */
   readonly clock: SourceClock;
   /** Channel of a simulated radio. Default: one computed from the seed. */
   readonly channel?: ChannelResponse;

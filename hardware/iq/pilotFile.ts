@@ -19,8 +19,11 @@ const msPerSecond = 1_000;
 export const pilotRecorder = 'isochron pilots';
 
 export interface PilotFileOptions {
+  /** The subcarriers and the parameters of the pilots. */
   readonly plan: PilotPlan;
+  /** The sample rate in Hz. */
   readonly rateHz: number;
+  /** The sample format, as a SigMF data type. */
   readonly datatype: PilotDatatype;
   /** The 6-byte MAC address of the transmitting node. Without it, the pilots do not identify their sender. */
   readonly mac?: Uint8Array | undefined;
@@ -31,6 +34,7 @@ export interface PilotFile {
   readonly meta: string;
   /** Content of the `.sigmf-data` file. */
   readonly data: Uint8Array;
+  /** The number of complex samples in `data`. */
   readonly samples: number;
   /** First sample of each pilot. */
   readonly starts: readonly number[];

@@ -14,7 +14,9 @@ import { splitSecret } from './share.ts';
 import type { Manifest } from './signed.ts';
 
 export interface ShareRecipient {
+  /** The name under which the holder is registered. */
   readonly clientId: string;
+  /** The holder's public key, for which its share is encrypted. */
   readonly publicKey: Uint8Array;
 }
 

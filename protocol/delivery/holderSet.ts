@@ -36,6 +36,7 @@ export type ReshareInvitation = z.infer<typeof invitationSchema>;
 
 /** The resharing that a holder is asked to approve. */
 export interface HolderSet {
+  /** The ID of this resharing. */
   readonly reshare_id: string;
   /** The backup whose shares are reshared. */
   readonly backup_id: string;
@@ -43,6 +44,7 @@ export interface HolderSet {
   readonly threshold: number;
   /** Index of this holder's share. */
   readonly place: number;
+  /** The new holders, each with its name, public key and key fingerprint. */
   readonly to: readonly {
     readonly client_id: string;
     readonly public_key: Uint8Array;

@@ -28,7 +28,9 @@ export interface KeyContext {
 
 /** Channel bits that both ends agree on, packed most significant bit first. The last byte is padded with zeros. */
 export interface FeatureBits {
+  /** The number of bits. */
   readonly count: number;
+  /** The bits, most significant bit first. */
   readonly packed: Uint8Array;
 }
 

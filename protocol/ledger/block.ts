@@ -34,9 +34,11 @@ export interface BlockHeader {
   readonly set: number;
   /** Index of the proposer in that set, or `unlistedProposerIndex` if it is not in the set yet. */
   readonly proposer: number;
+  /** Length of the payload. */
   readonly payloadBytes: number;
   /** Hash of the previous block, whose certificate justifies this block. */
   readonly parent: Uint8Array;
+  /** SHA-256 hash of the payload. */
   readonly payloadRoot: Uint8Array;
   /** The state root after this block. It is all zeros in a chain without state. */
   readonly stateRoot: Uint8Array;
@@ -45,7 +47,9 @@ export interface BlockHeader {
 }
 
 export interface Block {
+  /** The header, whose hash identifies the block. */
   readonly header: BlockHeader;
+  /** The block's content. */
   readonly payload: Uint8Array;
 }
 

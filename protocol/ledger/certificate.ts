@@ -28,8 +28,11 @@ export interface LedgerValidator {
 
 /** A numbered validator set. A chain's first set is number 0, and each change increments the number. */
 export class ValidatorSet {
+  /** The set's number. The first set is 0, and each change of validators adds 1. */
   readonly number: number;
+  /** The validators, in the order to which votes and certificates refer. */
   readonly validators: readonly LedgerValidator[];
+  /** SHA-256 hash of the encoded validators, as in `BlockHeader.nextSet`. */
   readonly hash: Uint8Array;
   readonly #totalPower: number;
 
@@ -96,16 +99,24 @@ const phases = { prepare: 1, commit: 2 } as const;
 export type Phase = keyof typeof phases;
 
 export interface Ballot {
+  /** The voting phase. */
   readonly phase: Phase;
+  /** Number of the validator set that votes. */
   readonly set: number;
+  /** The view (round) in which the vote is cast. */
   readonly view: number;
+  /** Height of the block. */
   readonly height: number;
+  /** Hash of the block. */
   readonly block: Uint8Array;
 }
 
 export interface Vote {
+  /** What the validator voted for. */
   readonly ballot: Ballot;
+  /** Index of the validator in its set. */
   readonly voter: number;
+  /** The validator's signature over the ballot. */
   readonly signature: Uint8Array;
 }
 
@@ -227,7 +238,9 @@ const readProof = (reader: WireReader): CommitProof => {
 
 /** A header with its commit proof. Peers report their chain tip in this form. */
 export interface ProvenHeader {
+  /** The header of a final block. */
   readonly header: BlockHeader;
+  /** The certificates that prove that the block is final. */
   readonly proof: CommitProof;
 }
 

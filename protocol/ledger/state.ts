@@ -24,10 +24,13 @@ export type StateDelta = ReadonlyMap<string, Uint8Array | null>;
 
 /** A snapshot chunk: a subtree of buckets with its inclusion proof. */
 export interface StateChunk {
+  /** Index of the chunk's first bucket. */
   readonly firstBucket: number;
   /** Number of buckets, which is a power of two. */
   readonly bucketCount: number;
+  /** The Merkle proof that links these buckets to the state root. */
   readonly siblings: readonly Uint8Array[];
+  /** All entries of these buckets. */
   readonly entries: StateDelta;
 }
 
@@ -176,6 +179,7 @@ export const readLeaves = (root: Uint8Array, bytes: Uint8Array): readonly Uint8A
 export interface Piece {
   /** The lowest key in the piece. */
   readonly first: string;
+  /** The size of the encoded entries, in bytes. */
   readonly length: number;
   /** The encoded entries, or undefined if they have not been loaded from disk. */
   bytes: Uint8Array | undefined;
@@ -265,10 +269,12 @@ export class KeyValueState {
     this.#bytes = source === undefined ? 0 : source.#bytes;
   }
 
+  /** The 32-byte Merkle root of the state. */
   get root(): Uint8Array {
     return this.#tree.root;
   }
 
+  /** The total size of the encoded entries. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -278,6 +284,7 @@ export class KeyValueState {
     return concatBytes(...Array.from({ length: totalBuckets }, (_, i) => this.#tree.leaf(i)));
   }
 
+  /** Returns the value of a key, or undefined if there is none. */
   get(key: string): Uint8Array | undefined {
     const piece = this.#buckets[bucketIndex(key)]?.findLast(({ first }) => first <= key);
     if (piece === undefined) return undefined;
@@ -286,6 +293,7 @@ export class KeyValueState {
     return start === end ? undefined : bytes.subarray(start + key.length + entryOverheadBytes, end);
   }
 
+  /** Returns the keys that start with `prefix`, in ascending order. */
   keys(prefix = ''): readonly string[] {
     const keys: string[] = [];
     for (const piece of this.#buckets.flat()) {
@@ -326,6 +334,7 @@ export class KeyValueState {
     this.#replaceBuckets([{ index, pieces, leaf }]);
   }
 
+  /** Returns the pieces of a bucket, in key order. */
   piecesOf(index: number): readonly Piece[] {
     return this.#buckets[index] ?? [];
   }
@@ -347,6 +356,7 @@ export class KeyValueState {
     return concatBytes(...this.piecesOf(index).map((piece) => this.#readPiece(piece)));
   }
 
+  /** Returns the hash of a bucket. */
   leafOf(index: number): Uint8Array {
     return this.#tree.leaf(index);
   }

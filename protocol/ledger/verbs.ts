@@ -79,6 +79,7 @@ export type SyncPeerReply = Readonly<z.infer<typeof replySchema>>;
 
 /** Maximum reply size. With its envelope, a reply must fit in a 1 MiB NATS message. */
 export const replyBytesMax = 655_360;
+/** Maximum number of block headers in one reply. */
 export const headersMax = 3_900;
 
 // ── Consensus ──

@@ -110,6 +110,7 @@ const treeNodeFieldsSchema = z.object({
 
 /** State of one child in a supervision tree. */
 export interface TreeNode extends Readonly<z.infer<typeof treeNodeFieldsSchema>> {
+  /** A supervisor's children. The list is empty for an actor. */
   readonly children: readonly TreeNode[];
 }
 export const treeNodeSchema: z.ZodType<TreeNode> = z.lazy(() =>

@@ -243,7 +243,9 @@ const shareSealContext = (template: Uint8Array): SealContext => ({
 });
 
 export interface DealtTokenKey extends Pick<SnapshotFields, 'groupKey'> {
+  /** The public data about the shares, which is recorded in the membership. */
   readonly tokenShares: TokenShares;
+  /** The number of validators needed to sign a token. */
   readonly threshold: number;
   /** The content of `mat.share`, by validator name. */
   readonly shares: ReadonlyMap<string, Uint8Array>;

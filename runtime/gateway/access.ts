@@ -7,8 +7,11 @@ import { IsochronError } from '../../protocol/errors.ts';
 
 /** What a caller wants to do. Subscribing counts as `read`. The `event` has not been validated yet. */
 export type Access<Name extends string = string> = {
+  /** The HTTP request, from which you can read the caller's credentials. */
   readonly request: Request;
+  /** The name of the keyed actors that the caller addresses. */
   readonly actor: Name;
+  /** The key of the addressed actor. */
   readonly key: string;
 } & (
   | { readonly action: 'read'; readonly event?: undefined }

@@ -37,6 +37,7 @@ export interface JobOptions<Input, Output> {
   readonly name: string;
   /** The `import.meta.url` of the module that exports this job. Required if the workers are threads or processes. */
   readonly module?: string;
+  /** The function that a worker runs for each input. */
   readonly run: JobRun<Input, Output>;
   /**
    * How many times the job is retried after its worker has died, possibly halfway through the job. The default is 0.

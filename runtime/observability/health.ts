@@ -31,7 +31,9 @@ export interface HealthOptions {
   readonly host?: string | undefined;
   /** The TCP port, or 0 for any free port. */
   readonly port: number;
+  /** The clock that measures the uptime and the event loop lag. */
   readonly clock: Clock;
+  /** The registry that `/metrics` exposes. */
   readonly metrics: Metrics;
   /**
    * Returns the readiness checks in display order. `/readyz` returns 200 if all pass. It is also called for `/metrics`.
@@ -176,8 +178,11 @@ const formatError = (error: unknown): HttpResponse => {
 
 /** The result of one readiness check. `reason` explains a failure. */
 export interface Check {
+  /** The name of the check, such as `tree`. */
   readonly name: string;
+  /** Whether the check passed. */
   readonly ready: boolean;
+  /** Why the check failed. */
   readonly reason?: string;
 }
 

@@ -7,6 +7,7 @@ export interface Backoff {
    * immediately.
    */
   readonly minMs: number;
+  /** The upper limit of the delay, in milliseconds. Default: 5,000. */
   readonly maxMs: number;
   /**
    * The fraction of the delay (0 to 1) that is randomised, so that children that fail together do not restart together.

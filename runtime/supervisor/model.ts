@@ -43,6 +43,7 @@ export interface FailureRule {
   readonly codes?: readonly string[];
   /** Exit reason types, such as `hung`, `outOfMemory` or `killed`. */
   readonly reasons?: readonly ExitReason['type'][];
+  /** What the supervisor does when the rule matches. */
   readonly remedy: Remedy;
 }
 

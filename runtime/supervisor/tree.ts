@@ -62,6 +62,7 @@ export interface ActorOptions<M extends AnyStateMachine> extends ChildOptions {
  * pool.
  */
 export interface ProgramDefinition {
+  /** The child's name, which forms the last part of its id. */
   readonly name: string;
   /** Starts an incarnation. The supervisor calls this, and passes the child's context in `site`. */
   start(hooks: ChildHooks, incarnation: number, site?: ProgramContext): ChildHandle;
@@ -82,8 +83,11 @@ declare const machineTypeBrand: unique symbol;
 
 /** The child specification of an actor. It preserves the machine's type for `startChild`. */
 export interface ActorChild<M extends AnyStateMachine = AnyStateMachine> {
+  /** Identifies the kind of child. */
   readonly kind: 'actor';
+  /** The actor's definition. */
   readonly definition: AnyDefinition;
+  /** The options that were passed to `actor`. */
   readonly options: ChildOptions & { readonly input?: unknown };
   readonly [machineTypeBrand]?: M;
 }
@@ -131,10 +135,15 @@ export const isBulkheadKey = Symbol('isBulkhead');
 
 /** A validated supervisor with all defaults applied, as returned by `defineSupervisor`. */
 export interface SupervisorDefinition {
+  /** The supervisor's name. */
   readonly name: string;
+  /** Which children restart when one fails. */
   readonly strategy: Strategy;
+  /** The maximum number of restarts within `periodMs`. One more failure makes the supervisor exit. */
   readonly intensity: number;
+  /** The period in which restarts are counted, in milliseconds. */
   readonly periodMs: number;
+  /** Whether the supervisor shuts down when its significant children have exited. */
   readonly autoShutdown: AutoShutdown;
   readonly [keepsStoppedKey]?: true;
   readonly [retriesFirstStartKey]?: true;
@@ -150,6 +159,7 @@ export interface SupervisorDefinition {
 
 /** A dynamic supervisor whose children are all the same actor. */
 export interface PoolDefinition<M extends AnyStateMachine = AnyStateMachine> extends SupervisorDefinition {
+  /** The actor from which `startChild` creates each child. */
   readonly template: ActorChild<M>;
 }
 

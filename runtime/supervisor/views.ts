@@ -180,10 +180,15 @@ export const childStatusOf = ({ status, wanted, lastExit }: ChildState): TreeNod
 
 /** One entry in the result of `whichChildren`. */
 export interface ChildSummary {
+  /** The child's full id. */
   readonly id: string;
+  /** The child's name. */
   readonly name: string;
+  /** Whether the child is a supervisor. As in OTP, every other child is a worker. */
   readonly kind: 'worker' | 'supervisor';
+  /** The child's current status. */
   readonly status: TreeNode['status'];
+  /** The number of the child's incarnation, which increases with each start. */
   readonly incarnation: number;
 }
 
@@ -205,7 +210,9 @@ export interface ChildCounts {
   readonly specs: number;
   /** The number of children that are starting, up or stopping. */
   readonly active: number;
+  /** The number of children that are supervisors. */
   readonly supervisors: number;
+  /** The number of children that are not supervisors. */
   readonly workers: number;
 }
 
@@ -220,6 +227,7 @@ export const countChildren = ({ children }: SupervisorState): ChildCounts => {
 
 /** The predicted consequences of a child's failure, as returned by `explain`. */
 export interface BlastRadius {
+  /** The id of the child whose crash is predicted. */
   readonly id: string;
   /**
    * The children that would restart and their descendants, in start order. This includes the failed child if it would

@@ -308,6 +308,7 @@ export class ActorSystem {
    * ChildStartError
    */
   startChild<M extends AnyStateMachine>(parent: SupervisorSelector, child: ActorChild<M>): Promise<ActorRef<M>>;
+  /** Appends any other kind of child, such as a supervisor or a program, and starts it. */
   startChild(parent: SupervisorSelector, child: ChildDefinition): Promise<ActorRef>;
   async startChild(
     parent: SupervisorSelector,

@@ -4,6 +4,7 @@ import type { LibraryWorldOptions } from './libraryWorld.ts';
 
 /** Options of `createSystem`. Only `tree` is required, or `children` in its place. */
 export interface CreateSystemOptions extends LibraryWorldOptions {
+  /** The root supervisor. */
   readonly tree: SupervisorDefinition;
   /**
    * A custom World, such as one from `createVirtualWorld`. It replaces `name`, `store`, `nats`, `log` and `metrics`.

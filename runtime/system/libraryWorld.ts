@@ -175,15 +175,18 @@ export interface VirtualWorldOptions {
   readonly log?: Log;
   /** To connect several virtual nodes, pass the same `clock` and `hub` to each. */
   readonly clock?: VirtualClock;
+  /** The in-memory message server to connect to. Default: a new one. */
   readonly hub?: MemoryHub;
 }
 
 export interface VirtualWorld {
+  /** The World to pass to `createSystem`. */
   readonly world: ProgramWorld;
   /** The virtual clock. Advance time with `await clock.advance(1_000)`. */
   readonly clock: VirtualClock;
   /** The in-memory message server that this World's bus is connected to. */
   readonly hub: MemoryHub;
+  /** The in-memory store in which this World's durable actors are saved. */
   readonly store: MemoryStore;
   /** Returns the number of pending timers, which is zero once the system has stopped. */
   pending(): number;

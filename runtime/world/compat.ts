@@ -33,6 +33,7 @@ interface LegacyConfig {
 }
 
 export interface LegacyFields {
+  /** This process's name, cluster and keys. */
   readonly identity: Identity & LegacyIdentity;
   /** @deprecated Only cluster nodes have a configuration. */
   readonly config: LegacyConfig;

@@ -48,6 +48,7 @@ export type LogLine<Level extends EventLevel> = LogChecks extends { readonly eve
  * `log.warn('payment_declined', { order: 7 })`.
  */
 export interface Log extends LogMethods {
+  /** Returns a logger that adds these fields to every line. */
   child(fields: LogFields): Log;
 }
 
@@ -66,8 +67,11 @@ type LogMethods = LogChecks extends { readonly events: unknown }
 export type Labels = Readonly<Record<string, string>>;
 /** One value of a metric, with its labels. */
 export interface Sample {
+  /** The metric's name. */
   readonly name: string;
+  /** The labels that identify the series. */
   readonly labels: Labels;
+  /** The current value of the counter or gauge. */
   readonly value: number;
 }
 
@@ -81,6 +85,7 @@ export interface Counter {
 
 /** A handle for one histogram series. Values that are not finite numbers are ignored. */
 export interface Histogram {
+  /** Records one measurement. */
   observe(value: number): void;
 }
 
@@ -114,12 +119,15 @@ export type MetricFamily =
  * in seconds.
  */
 export interface Metrics {
+  /** Increases a counter. `by` defaults to 1. */
   count(name: string, labels?: Labels, by?: number): void;
   /** Returns a handle for the counter with this name and labels. Reuse it if you count often. */
   counter(name: string, labels?: Labels): Counter;
+  /** Sets a gauge to a value. */
   gauge(name: string, value: number, labels?: Labels): void;
   /** Replaces all series of a gauge, for labels that come and go. */
   gauges(name: string, values: readonly Omit<Sample, 'name'>[]): void;
+  /** Returns a handle for the histogram with this name and labels. */
   histogram(name: string, labels?: Labels): Histogram;
   /**
    * Calls `refresh` before every read, so that gauges are computed only on demand. Returns a function that removes it.

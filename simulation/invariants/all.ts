@@ -25,6 +25,7 @@ export * from './theft.ts';
 export * from './time.ts';
 export * from './tokens.ts';
 
+/** The built-in invariants, which a simulation checks by default. */
 export const invariants: readonly Invariant[] = [
   oneHeadATerm,
   epochsNeverGoBack,

@@ -106,6 +106,7 @@ const localFaultTypes: ReadonlySet<Fault['type']> = new Set([
 /** Maximum packet loss at which service is checked. Above it, a long run would sometimes lose every attempt. */
 const packetLossMax = 0.05;
 
+/** Checks that a device has valid keys whenever it can reach a healthy validator. */
 export const devicesAreServed: Invariant = {
   promise: 'a device that can reach a healthy validator has valid keys',
   watch: ({ cluster, nowMs, operator, traitors }, reportViolation) => {

@@ -14,6 +14,7 @@ import type { TraceEntry } from '../trace.ts';
  * processes.
  */
 export interface OutsideView {
+  /** The cluster's parameters and nodes, as far as they can be observed from outside. */
   readonly cluster: {
     readonly parameters: Parameters;
     readonly nodes: readonly string[];
@@ -37,6 +38,7 @@ export interface OutsideView {
 
 /** The state of a simulated run that an invariant can observe. */
 export interface RunView extends OutsideView {
+  /** The simulated cluster, with access to the internals of every node. */
   readonly cluster: SimulatedCluster;
   /** The simulated operator, which issues and revokes tokens and changes the membership. */
   readonly operator: SimulatedOperator;

@@ -100,6 +100,7 @@ const runRound = async (round: KeyRequestRound): Promise<string | undefined> => 
   return (await Promise.all(validators.map(compare))).find((problem) => problem !== undefined);
 };
 
+/** Checks that a device and all validators derive the same keys while they follow one leader. */
 export const keysAgree: Invariant = {
   promise: 'under one leader, the applications on a device and on every validator get the same keys',
   watch: ({ cluster, nowMs, operator, settleMs, traitors }, reportViolation) => {

@@ -83,6 +83,7 @@ class TheftCheck {
   }
 }
 
+/** Checks that stolen keys, and the tokens obtained with them, are rejected once their owner is revoked. */
 export const revocationEndsTheft: Invariant = {
   promise: "a validator that knows that a member is revoked accepts nothing that derives from that member's keys",
   watch: ({ cluster, nowMs, operator, traitors }, reportViolation) => {

@@ -179,6 +179,7 @@ export const termsPersist = neverDecreases('term', 'terms persist across crashes
  */
 const clockErrorMaxMs = 10_000;
 
+/** Checks that the synchronised nodes of one term agree on the epoch, within `epochTolerance`. */
 export const followersAgree: Invariant<OutsideView> = {
   promise: 'synchronised nodes that follow one head agree on the epoch within the tolerance',
   watch: ({ cluster, traitors }, reportViolation) => {

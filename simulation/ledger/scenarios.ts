@@ -26,30 +26,43 @@ import {
 } from './testChain.ts';
 
 export interface TestSyncOptions {
+  /** The peers to sync from, by name. */
   readonly peers: Readonly<Record<PeerId, TestPeer>>;
+  /** The manager's configuration. */
   readonly config?: SyncConfigInput;
+  /** The seed for all randomness. Default: 1. */
   readonly seed?: number;
+  /** The virtual clock. Default: a new one. */
   readonly clock?: VirtualClock;
   /** The store from an earlier run. */
   readonly store?: Store;
+  /** The consensus engine that the manager pauses and resumes. */
   readonly consensus?: ConsensusLink;
+  /** The logger. Default: nothing is logged. */
   readonly log?: Log;
+  /** The metrics registry. Default: a new one. */
   readonly metrics?: Metrics;
+  /** The manager's `compression` option. */
   readonly compression?: SyncManagerOptions['compression'];
   /** Bandwidth limit of each peer, or 0 for no limit. */
   readonly bytesPerSecond?: number;
 }
 
 export interface TestSyncManager {
+  /** The manager under test. */
   readonly manager: SyncManager;
+  /** The virtual network between the manager and its peers. */
   readonly network: TestNetwork;
+  /** The virtual clock that drives the manager. */
   readonly clock: VirtualClock;
+  /** The manager's store. Pass it to another manager to simulate a restart. */
   readonly store: Store;
   /**
    * Advances time until the node has reached this height and is in sync.
    * @throws Error if that takes longer than `limitMs`
    */
   settle(height: number, limitMs?: number): Promise<number>;
+  /** Closes the manager, and runs the virtual clock until it has stopped. */
   close(): Promise<void>;
 }
 
@@ -112,16 +125,20 @@ export const assertSyncConsistency = (manager: SyncManager, expectedHeight: numb
 // ── Scenarios ──
 
 export interface ScenarioResult {
+  /** Number of blocks that the node had to catch up. */
   readonly blocks: number;
   /** Virtual time that the node needed once the blocks were available. */
   readonly virtualMs: number;
+  /** Number of requests that the node sent to its peers. */
   readonly requests: number;
   /** Fraction of the received bytes that were used, from 0 to 1. */
   readonly usefulShare: number;
+  /** The peers that were banned at the end. */
   readonly banned: readonly PeerId[];
 }
 
 export interface BenchmarkResult extends ScenarioResult {
+  /** The strategy that was measured. */
   readonly strategy: StrategyName;
 }
 
@@ -174,11 +191,13 @@ export class SyncTestFramework {
     return this.#run({ peers: honestPeers(3), config, initialHeight, targetHeight });
   }
 
+  /** Catches up by `blockGap` blocks using incremental sync. */
   testIncrementalSyncScenario(blockGap: number): Promise<ScenarioResult> {
     const config = { defaultStrategy: 'incremental', strategySwitchThreshold: blockGap } as const;
     return this.#run({ peers: honestPeers(3), config, initialHeight: 10, targetHeight: 10 + blockGap });
   }
 
+  /** Syncs 5,000 blocks from this many peers, each with limited bandwidth. */
   testParallelSyncPerformance(peerCount: number): Promise<ScenarioResult> {
     return this.#run({ peers: honestPeers(peerCount), targetHeight: 5_000, bytesPerSecond: slowBytesPerSecond });
   }
@@ -195,6 +214,7 @@ export class SyncTestFramework {
     return this.#run({ peers, config: { peerTimeoutMs: 1_000, blockBatchSize: 100 }, targetHeight: 2_000 });
   }
 
+  /** Syncs 900 blocks after a network partition of the given duration. */
   testNetworkPartitionRecovery(partitionMs: number): Promise<ScenarioResult> {
     const networkFault = simulateNetworkPartitionScenario(partitionMs);
     return this.#run({ peers: honestPeers(3), initialHeight: 100, targetHeight: 1_000, networkFault });
@@ -209,6 +229,7 @@ export class SyncTestFramework {
     return this.#run({ peers, config: { peerTimeoutMs: 1_000 }, targetHeight: 20_000 });
   }
 
+  /** Syncs a chain of each length with each of the three strategies. */
   async benchmarkSyncStrategies(blockchainSizes: readonly number[]): Promise<readonly BenchmarkResult[]> {
     const results: BenchmarkResult[] = [];
     for (const targetHeight of blockchainSizes) {
@@ -220,6 +241,7 @@ export class SyncTestFramework {
     return results;
   }
 
+  /** Syncs a chain of `targetHeight` blocks from this many honest peers. */
   testLargeScaleSync(targetHeight: number, peerCount: number): Promise<ScenarioResult> {
     return this.#run({ peers: honestPeers(peerCount), targetHeight });
   }

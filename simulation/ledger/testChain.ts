@@ -41,16 +41,21 @@ import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
 
 export interface TestChainOptions {
+  /** The chain's name. Default: `test`. */
   readonly chain?: string;
+  /** Number of validators in the first set. Default: 4. */
   readonly validators?: number;
   /** Seed for the keys. Chains with the same seed have the same validators. Default: 1. */
   readonly seed?: number;
   /** Whether payloads are state deltas. Default: true. */
   readonly hasState?: boolean;
+  /** The clock for the bandwidth limit. Default: a clock that does not advance. */
   readonly clock?: Pick<Clock, 'elapsed'>;
   /** The store for the blocks. Default: an in-memory store. */
   readonly store?: Store;
+  /** The bandwidth at which the chain serves its peers. Default: 0, which means no limit. */
   readonly bytesPerSecond?: number;
+  /** Compresses the replies to peers. Default: no compression. */
   readonly deflate?: (bytes: Uint8Array) => Uint8Array;
 }
 
@@ -69,10 +74,13 @@ const createValidatorSet = (setNumber: number, signers: readonly Signer[]): Vali
   );
 
 export class TestChain {
+  /** The chain's name. */
   readonly chain: string;
+  /** The store of the chain's blocks. */
   readonly blocks: BlockStore;
   /** The validator sets, by number. */
   readonly sets: KnownSets;
+  /** The chain's key-value state, or undefined if `hasState` is false. */
   readonly state: KeyValueMachine | undefined;
   /** Serves the chain's blocks to syncing peers. */
   readonly supplier: Supplier;
@@ -118,6 +126,7 @@ export class TestChain {
     return this;
   }
 
+  /** Appends a block that hands over to a new set of `count` validators. */
   changeValidators(count: number): this {
     const setNumber = this.sets.newest.number + 1;
     const signers = createSigners(this.#seed, setNumber, count);
@@ -138,12 +147,14 @@ export class TestChain {
     return { header, proof: { kind, prepared, child, childPrepared: this.certificate(child, 'prepare') } };
   }
 
+  /** Returns the last block and its proof, in the form that `noteNewBlock` accepts. */
   announcement(): BlockAnnouncement {
     const { height } = this.blocks;
     const block = concatBytes(this.blocks.headers(height, height, 1), this.blocks.payloads(height, height, 0));
     return { block, proof: encodeProven(this.blocks.proven ?? this.proven()) };
   }
 
+  /** Returns a certificate for a header, signed by the validators with these indexes, or by all of them. */
   certificate(header: BlockHeader, phase: Phase, voters?: readonly number[]): Certificate {
     const { set: setNumber, view, height } = header;
     const set = this.sets.lookup(setNumber) ?? this.sets.newest;

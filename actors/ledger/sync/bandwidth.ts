@@ -54,8 +54,11 @@ export class PeerLimiters {
 }
 
 export interface DownloadProgress {
+  /** Number of requests in flight. */
   readonly active: number;
+  /** Number of blocks downloaded in this sync. */
   readonly doneBlocks: number;
+  /** Number of bytes downloaded in this sync, without wasted bytes. */
   readonly doneBytes: number;
 }
 
@@ -64,7 +67,9 @@ export interface DownloadStatistics extends DownloadProgress {
   readonly wastedBytes: number;
   /** Number of downloads that had to be repeated with another peer. */
   readonly reassigned: number;
+  /** The average rate of useful bytes since the sync started. */
   readonly bytesPerSecond: number;
+  /** Number of blocks downloaded from each peer. */
   readonly blocksPerPeer: ReadonlyMap<PeerId, number>;
 }
 

@@ -49,34 +49,42 @@ export class SyncPerformanceMonitor {
     this.#metrics = metrics;
   }
 
+  /** Records the download time per block in `ledger_block_seconds`. */
   recordBlockDownloadTime(blocks: number, durationMs: number): void {
     this.#observe('download', blocks, durationMs);
   }
 
+  /** Records the validation time per block in `ledger_block_seconds`. */
   recordBlockValidationTime(blocks: number, durationMs: number): void {
     this.#observe('validation', blocks, durationMs);
   }
 
+  /** Records the execution time per block in `ledger_block_seconds`. */
   recordStateApplicationTime(blocks: number, durationMs: number): void {
     this.#observe('application', blocks, durationMs);
   }
 
+  /** Adds the bytes to `ledger_downloaded_bytes_total`. */
   recordBandwidthUsage(bytes: number, peer: PeerId = ''): void {
     this.#metrics?.count('ledger_downloaded_bytes_total', { peer }, bytes);
   }
 
+  /** Records a peer's response time in `ledger_peer_latency_seconds`. */
   recordPeerLatency(durationMs: number, peer: PeerId = ''): void {
     this.#metrics?.histogram('ledger_peer_latency_seconds', { peer }).observe(durationMs / msPerSecond);
   }
 
+  /** Counts an error in `ledger_sync_errors_total`. */
   recordSyncError(code: string): void {
     this.#metrics?.count('ledger_sync_errors_total', { code });
   }
 
+  /** Counts a peer's failure in `ledger_peer_failures_total`. */
   recordPeerFailure(peer: PeerId, failure: PeerFailureType): void {
     this.#metrics?.count('ledger_peer_failures_total', { peer, failure });
   }
 
+  /** Sets the gauges `ledger_height` and `ledger_blocks_behind`. */
   recordHeight(height: number, target: number): void {
     this.#metrics?.gauge('ledger_height', height);
     this.#metrics?.gauge('ledger_blocks_behind', Math.max(0, target - height));

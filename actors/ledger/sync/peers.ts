@@ -13,7 +13,9 @@ import type { BlockRange, PeerId, PeerLink } from '../chain.ts';
 import { type BlacklistReason, LocalFaultError } from '../errors.ts';
 
 export interface PeerPerformance {
+  /** The size of the reply. */
   readonly bytes: number;
+  /** The time from the request to the reply. */
   readonly durationMs: number;
   /** Whether a valid reply arrived. */
   readonly isUseful: boolean;
@@ -22,7 +24,9 @@ export interface PeerPerformance {
 export interface PeerQuality {
   /** Higher is better. An untried peer has an average score. */
   readonly score: number;
+  /** Moving average of the bytes per second, or undefined before the first verified reply. */
   readonly bandwidth: number | undefined;
+  /** Moving average of the fraction of useful replies, from 0 to 1, or undefined for an untried peer. */
   readonly reliability: number | undefined;
 }
 
@@ -128,6 +132,7 @@ export class SyncPeerManager {
     }
   }
 
+  /** Adds a peer, which stays listed even if the link does not discover it. */
   add(peer: PeerId): void {
     this.#addedPeers.add(peer);
     this.#listedPeers.add(peer);
@@ -143,14 +148,17 @@ export class SyncPeerManager {
     this.#save();
   }
 
+  /** All listed peers, including those that are banned or busy. */
   get all(): readonly PeerId[] {
     return [...this.#listedPeers];
   }
 
+  /** The peers that are preferred for downloads, at most `maxSyncPeers`. */
   get active(): readonly PeerId[] {
     return [...this.#activePeers];
   }
 
+  /** Scores a peer by its bandwidth, its reliability and its requests in flight. */
   evaluatePeerQuality(peer: PeerId, averageBandwidth = this.#averageBandwidth()): PeerQuality {
     const { bandwidth, reliability, pendingRequests } = this.#readRecord(peer);
     const speed = bandwidth ?? averageBandwidth;
@@ -178,6 +186,7 @@ export class SyncPeerManager {
     return activePeer ?? this.selectOptimalPeers(1, isEligible)[0];
   }
 
+  /** Whether the peer is known to have every block of the range. */
   hasBlocks(peer: PeerId, { from, to }: BlockRange): boolean {
     const { first: firstHeight, head: tipHeight } = this.#readRecord(peer);
     return firstHeight <= from && to <= tipHeight;
@@ -257,6 +266,7 @@ export class SyncPeerManager {
     if (tipHeight !== undefined) record.head = tipHeight;
   }
 
+  /** Records the error of the peer's last request, for `errorOf`. */
   noteError(peer: PeerId, error: unknown): void {
     this.#ensureRecord(peer).error = error;
   }
@@ -281,10 +291,12 @@ export class SyncPeerManager {
     return this.#records.get(peer)?.bandwidth;
   }
 
+  /** Returns the peer's recent fraction of useful replies, from 0 to 1, or undefined for an untried peer. */
   getPeerReliability(peer: PeerId): number | undefined {
     return this.#records.get(peer)?.reliability;
   }
 
+  /** Classifies a peer. `slow` means that too few of its recent replies were useful. */
   checkPeerHealth(peer: PeerId): PeerHealth {
     const now = this.#options.clock.elapsed();
     const { bannedUntilMs, busyUntilMs, reliability } = this.#readRecord(peer);

@@ -5,9 +5,13 @@ import type { Clock } from '../../../timing/clock.ts';
 export type ProgressTrend = 'faster' | 'steady' | 'slower' | 'stalled';
 
 export interface SyncProgress {
+  /** The height that this node has reached. */
   readonly currentHeight: number;
+  /** The height that the sync is catching up to. */
   readonly targetHeight: number;
+  /** The number of blocks gained since the sync started. */
   readonly syncedBlocks: number;
+  /** The number of blocks up to the target height. */
   readonly remainingBlocks: number;
   /** The progress as a percentage, from 0 to 100. */
   readonly syncPercentage: number;
@@ -15,7 +19,9 @@ export interface SyncProgress {
   readonly estimatedCompletionMs: number | null;
   /** The download rate in blocks per second. */
   readonly downloadRate: number;
+  /** The strategy in use, or null if there is none. */
   readonly currentStrategy: StrategyName | null;
+  /** How the download rate is changing. */
   readonly trend: ProgressTrend;
 }
 
@@ -45,6 +51,7 @@ export class SyncProgressTracker {
   #startHeight = 0;
   #currentHeight = 0;
   #targetHeight = 0;
+  /** The strategy that `progress` reports. */
   strategy: StrategyName | null = null;
 
   constructor(clock: Pick<Clock, 'elapsed'>, reports?: ProgressReports) {
@@ -52,12 +59,14 @@ export class SyncProgressTracker {
     this.#reports = reports;
   }
 
+  /** Starts tracking a new sync, and discards the measurements of the previous one. */
   start(currentHeight: number, targetHeight: number): void {
     this.#startHeight = currentHeight;
     this.#history = [];
     this.updateProgress(currentHeight, targetHeight);
   }
 
+  /** Records the current height, and optionally a new target. */
   updateProgress(currentHeight: number, targetHeight = this.#targetHeight): void {
     this.#currentHeight = currentHeight;
     this.#targetHeight = Math.max(targetHeight, currentHeight);
@@ -94,6 +103,7 @@ export class SyncProgressTracker {
     return rate > 0 ? ((this.#targetHeight - this.#currentHeight) * msPerSecond) / rate : undefined;
   }
 
+  /** Compares the recent download rate with the rate before it. */
   getProgressTrend(): ProgressTrend {
     const earlierRate = this.#rate(windowMs, windowMs / 2);
     const recentRate = this.#rate(windowMs / 2, 0);
@@ -102,6 +112,7 @@ export class SyncProgressTracker {
     return recentRate > earlierRate ? 'faster' : 'slower';
   }
 
+  /** The current progress. */
   get progress(): SyncProgress {
     const syncedBlocks = this.#currentHeight - this.#startHeight;
     const remainingBlocks = this.#targetHeight - this.#currentHeight;

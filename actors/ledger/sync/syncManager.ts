@@ -49,6 +49,7 @@ export interface SyncManagerOptions extends Omit<ChainOptions, 'state'> {
   readonly store?: LibraryWorldOptions['store'];
   /** Where to log. By default nothing is logged. */
   readonly log?: LibraryWorldOptions['log'];
+  /** The registry for the sync metrics. Default: a new registry. */
   readonly metrics?: LibraryWorldOptions['metrics'];
   /** A custom World, such as one from `createVirtualWorld`. It replaces `store`, `log` and `metrics`. */
   readonly world?: ProgramWorld;
@@ -60,11 +61,15 @@ export interface SyncManagerOptions extends Omit<ChainOptions, 'state'> {
 export type SyncState = 'looking' | 'syncing' | 'inStep' | 'waiting' | 'stopped' | 'halted';
 
 export interface SyncStatus {
+  /** What the manager is doing. */
   readonly state: SyncState;
+  /** The height of the last stored block. */
   readonly height: number;
   /** The highest block that a peer has proved. */
   readonly targetHeight: number;
+  /** The strategy in use, or null unless the state is `syncing`. */
   readonly strategy: StrategyName | null;
+  /** The number of peers that are currently preferred for downloads. */
   readonly peers: number;
   /** The error code of the last failure (docs/ledger.md), or null. */
   readonly reason: string | null;
@@ -79,6 +84,7 @@ export class SyncEndedError extends IsochronError {
   }
 }
 
+/** Consensus cannot resume, because blocks are still missing. */
 export class SyncIncompleteError extends IsochronError {
   constructor(height: number, finalHeight: number) {
     super('SYNC_INCOMPLETE', 409, `only ${height} of ${finalHeight} blocks are stored`, {
@@ -122,6 +128,7 @@ type ManagerContext = SyncContext & { readonly downloads: DownloadCoordinator };
 type NewBlock = Pick<BlockAnnouncement, 'block'> & Partial<BlockAnnouncement> & { readonly from: PeerId };
 
 export class SyncManager {
+  /** The manager's components, such as its block store and its peers. */
   readonly context: ManagerContext;
   readonly #run: SyncRun;
   readonly #system: ActorSystem;
@@ -191,12 +198,14 @@ export class SyncManager {
     await feed?.catchUp();
   }
 
+  /** Stops syncing and following the chain until `startSync` is called. */
   async stopSync(): Promise<void> {
     const sync = this.#sync;
     sync.send({ type: 'sync.stop' });
     await sync.waitFor(({ value }) => value === 'stopped');
   }
 
+  /** Returns the state of the sync and its last failure. */
   async getSyncStatus(): Promise<SyncStatus> {
     const view = (await this.#sync.snapshot()) as View<typeof syncMachine>;
     const { targetHeight, activeStrategy, reason } = view.context;
@@ -252,6 +261,7 @@ export class SyncManager {
     await importBlocks(this.context, customFormat, blocks);
   }
 
+  /** Stops the manager and releases its resources. It cannot be restarted. */
   async close(): Promise<void> {
     this.#state = 'closed';
     await this.#system.stop();
@@ -324,6 +334,7 @@ export class SyncManager {
     }
   }
 
+  /** Whether the blocks are consecutive, each the parent of the next. Their finality is not checked. */
   verifyBlockChain(blocks: readonly Block[]): boolean {
     const { customFormat } = this.#run;
     if (customFormat !== undefined) return customFormat.areConsecutive(blocks.map(({ payload }) => payload));
@@ -333,6 +344,7 @@ export class SyncManager {
 
   // ── State ─────────────────────────────────────────────────────────────────
 
+  /** Resolves when the state has reached this height. It is equivalent to `startSync(height)`. */
   async syncStateToHeight(height: number): Promise<void> {
     await this.startSync(height);
   }
@@ -362,6 +374,7 @@ export class SyncManager {
 
   // ── Peers ─────────────────────────────────────────────────────────────────
 
+  /** Adds a peer, in addition to those that the link discovers. */
   addSyncPeer(peer: PeerId): void {
     if (typeof peer !== 'string' || peer === '') throw new SyncArgumentError('peer', 'expected a name');
     this.context.peers.add(peer);
@@ -372,6 +385,7 @@ export class SyncManager {
     this.context.peers.remove(peer);
   }
 
+  /** Returns the discovered and added peers, including those that are banned or busy. */
   getSyncPeers(): readonly PeerId[] {
     return this.context.peers.all;
   }
@@ -389,6 +403,7 @@ export class SyncManager {
 
   // ── Progress ──────────────────────────────────────────────────────────────
 
+  /** Returns the heights, the download rate and the estimated time remaining. */
   getSyncProgress(): SyncProgress {
     return this.context.progress.progress;
   }

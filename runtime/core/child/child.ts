@@ -27,10 +27,13 @@ export interface ProgramContext {
 
 /** The status that a running child reports for `isochron tree` and the metrics. */
 export interface ChildView {
+  /** The child's current state, as text. */
   readonly state: string;
   /** The number of events that are queued inside the child, in addition to its mailbox. */
   readonly mailbox: number;
+  /** Where the child runs: on the supervisor's thread, in a worker thread or in a child process. */
   readonly isolation: 'inline' | 'thread' | 'process';
+  /** The ID of the child's own process, or null if it has none. */
   readonly pid: number | null;
   /** An alternative display name for the child. */
   readonly label?: string | undefined;
@@ -41,7 +44,9 @@ export const noMachineMessage = 'has no statechart: it is a process with its own
 
 /** One incarnation of a supervised child, as its supervisor controls it. */
 export interface ChildHandle extends LegacyChildHandle {
+  /** The child's full id, such as `local/counter`. */
   readonly id: string;
+  /** Returns the child's current status, as shown in the supervision tree. */
   view(): ChildView;
   /**
    * Starts the incarnation, after it has been registered in the tree. A child without this method starts when it is
@@ -90,7 +95,9 @@ export interface ChildHandle extends LegacyChildHandle {
  * its resources are released. Reports after that are ignored.
  */
 export interface ChildHooks extends LegacyChildHooks {
+  /** Reports that the child is up, so that the supervisor can start the next child. */
   started(): void;
+  /** Reports that the child has exited. The supervisor decides from the reason whether to restart it. */
   exited(reason: ExitReason): void;
   /** Reports that the child declined to start (OTP `ignore`) and holds no resources. */
   ignored?(): void;

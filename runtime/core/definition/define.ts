@@ -66,7 +66,9 @@ export type SendingBus = Pick<Bus, 'node' | 'cluster' | 'status' | 'say' | 'tell
 
 /** The fields that the runtime adds to each actor's World (its injected environment). */
 export interface ActorWorldMembers {
+  /** Sends requests (`ask`) and messages (`say`) to other processes. */
   readonly bus: SendingBus & Pick<Bus, 'answerOnly'>;
+  /** Reads the values that other local actors publish. */
   readonly facts: FactReader;
   /** In-memory values shared by the actors of this node. Declare each value with `memo`. */
   readonly memory: MemoStore;
@@ -167,6 +169,7 @@ export const refuse = (reason: string): Refusal => ({ refused: reason });
  * something other than `undefined`.
  */
 export interface PublishedFact {
+  /** The fact to publish. */
   readonly fact: Fact<unknown>;
   /** Derives the fact's value from the machine's snapshot. */
   readonly of: (snapshot: unknown) => unknown;
@@ -238,8 +241,11 @@ interface LooseRequestHandler<M extends AnyStateMachine> {
 }
 /** An event-based handler of a built-in RPC method, with loosely typed requests and replies. */
 export interface LooseEventBasedHandler<M extends AnyStateMachine> {
+  /** Converts the request to the event that is sent to the machine. */
   event(request: BusRequest): EventFromLogic<M>;
+  /** Computes the reply from the machine's snapshot, or returns undefined to wait for the next transition. */
   reply(snapshot: SnapshotFrom<M>, request: BusRequest): unknown;
+  /** How long to wait for a reply, in milliseconds. */
   readonly withinMs: number;
 }
 /**
@@ -251,7 +257,9 @@ type AnyAnswersOf<M extends AnyStateMachine> = M extends AnyStateMachine
 
 /** The part of an actor's state that is available even while the actor is passivated. */
 export interface StoredStateView<M extends AnyStateMachine> {
+  /** The machine's state value. */
   readonly value: SnapshotFrom<M>['value'];
+  /** The machine's context. */
   readonly context: SnapshotFrom<M>['context'];
 }
 
@@ -266,6 +274,7 @@ export interface ActorDefinition<
 > extends Replying<Replies, Errors> {
   /** The actor's name. It must be unique within a node, and forms the last part of the actor's id. */
   readonly name: string;
+  /** The XState machine that the actor runs. */
   readonly machine: M;
   /**
    * Returns the machine's input. Omit it if the machine has none. The machine's context factory should throw on invalid

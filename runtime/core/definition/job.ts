@@ -4,8 +4,11 @@ declare const jobTypeBrand: unique symbol;
 
 /** The definition of a job. It carries the input and output types for `pool.run`. */
 export interface JobDefinition<Input = never, Output = unknown> {
+  /** The job's name, which is also the default name of its pool. */
   readonly name: string;
+  /** How many times the job is retried after its worker has died. */
   readonly retries: number;
+  /** Whether the job is also retried after it has thrown an error. */
   readonly retriesErrors: boolean;
   readonly [jobTypeBrand]?: (input: Input) => Output;
 }
@@ -40,12 +43,17 @@ export const isRetryOfFailedJob = (options: RunOptions): boolean => retriesFaile
 
 /** The current status of a pool. */
 export interface PoolStatus {
+  /** The number of queued jobs. */
   readonly waiting: number;
+  /** The number of jobs that are running now. */
   readonly running: number;
   /** The number of jobs that have succeeded since the pool started. `failed` and `retried` cover the same period. */
   readonly done: number;
+  /** The number of jobs that have failed. */
   readonly failed: number;
+  /** The number of retries. */
   readonly retried: number;
+  /** The status of each worker. `pid` is null unless the worker is a process. */
   readonly workers: readonly {
     readonly id: string;
     readonly state: 'idle' | 'busy' | 'starting';
@@ -56,6 +64,7 @@ export interface PoolStatus {
 
 /** A handle for submitting jobs to a pool. It stays valid when the pool restarts. */
 export interface Pool<Input, Output> {
+  /** The pool's id in the supervision tree. */
   readonly id: string;
   /**
    * Runs the job with this input in the next free worker, and resolves with its result.

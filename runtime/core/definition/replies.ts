@@ -6,16 +6,20 @@ import type { StatePathOf } from './machineNames.ts';
 
 /** Why a request was refused or has failed. It is plain data, so that it can be stored and sent as JSON. */
 export interface RequestError {
+  /** A stable identifier of the refusal, such as `OUT_OF_STOCK`. */
   readonly code: string;
+  /** An explanation for humans. */
   readonly message?: string;
   /** An HTTP status code. */
   readonly status?: number;
+  /** Further data for the caller. */
   readonly details?: unknown;
 }
 
 /** The argument of a function in `replies` or `errors`: an event, and the state right after it. */
 export interface ReplyArguments<M extends AnyStateMachine = AnyStateMachine, Type = string>
   extends Pick<View<M>, 'value' | 'context' | 'output'> {
+  /** The event that the request sent. */
   readonly event: EventFromLogic<M> & { readonly type: Type };
 }
 

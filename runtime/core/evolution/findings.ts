@@ -7,6 +7,7 @@ export interface Finding {
    * - `warning`: the actor resumes, but part of its state could not be verified.
    */
   readonly severity: 'unreadable' | 'ambiguous' | 'stalled' | 'warning';
+  /** An explanation of the mismatch, for humans. */
   readonly why: string;
 }
 

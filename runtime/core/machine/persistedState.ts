@@ -71,9 +71,11 @@ export interface TaskFailure {
 export interface PersistedState {
   /** The state value, such as `'idle'` or `{ leading: 'announcing' }`. */
   readonly value: unknown;
+  /** The machine's context. */
   readonly context: unknown;
   /** The states that each history state remembers, by id. */
   readonly history: Readonly<Record<string, readonly string[]>>;
+  /** The machine's own pending timers and delayed events. */
   readonly delayed: readonly DelayedEvent[];
   /** The ids of the active states in the order of their entry, if `always` transitions in parallel regions depend on it. */
   readonly entryOrder?: readonly string[];

@@ -5,12 +5,19 @@ import { matchesState } from './xstate.ts';
 
 /** The public part of a machine snapshot, without its generics. */
 export interface MachineView {
+  /** The status is `done` once the machine has reached a final state. */
   readonly status: 'active' | 'done' | 'error' | 'stopped';
+  /** The machine's state value. */
   readonly value: unknown;
+  /** The machine's context. */
   readonly context: unknown;
+  /** The tags of the active states. */
   readonly tags: ReadonlySet<string>;
+  /** The `output` of the machine, once its status is `done`. */
   readonly output?: unknown;
+  /** The error that the machine failed with, if its status is `error`. */
   readonly error: unknown;
+  /** For a keyed actor, a counter that increases with each stored state. */
   readonly version?: number;
 }
 
@@ -23,8 +30,11 @@ interface Tags<M extends AnyStateMachine> extends ReadonlySet<string> {
 export interface View<M extends AnyStateMachine = AnyStateMachine> {
   /** The status is `done` once the machine has reached a final state. */
   readonly status: 'active' | 'done' | 'error' | 'stopped';
+  /** The state value, such as `'paid'` or `{ paying: 'card' }`. */
   readonly value: SnapshotFrom<M>['value'];
+  /** The machine's context. */
   readonly context: SnapshotFrom<M>['context'];
+  /** The tags of the active states. */
   readonly tags: Tags<M>;
   /** The `output` of the machine, once its status is `done`. */
   readonly output?: OutputFrom<M> | undefined;

@@ -16,10 +16,13 @@ export type EventOutcome = boolean | DeadLetterReason;
 export interface StoredDeadLetter {
   /** The dead letter's sequence number, which is unique among all actors of one definition. */
   readonly number: number;
+  /** When the event became a dead letter, in Unix milliseconds. */
   readonly atMs: number;
   /** The actor's key, the job's id, or the singleton's name. */
   readonly key: string;
+  /** The event that was not handled. */
   readonly event: AnyEventObject;
+  /** Why the event was not handled. */
   readonly reason: DeadLetterReason;
   /** The message of the error that the actor or the job threw. */
   readonly error?: string | undefined;

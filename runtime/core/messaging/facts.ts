@@ -11,6 +11,7 @@ import { optionTable } from '../../options/table.ts';
  * (`hears`). Its last value is retained, so late subscribers receive it too. Create one with `fact()`.
  */
 export interface Fact<T> {
+  /** The name under which the value is published. */
   readonly name: string;
   /** Compares two values. A value that equals the previous one is not published. */
   readonly same: (a: T, b: T) => boolean;
@@ -66,6 +67,7 @@ export class FactBoard implements FactReader {
   readonly #listeners = new Map<string, Set<FactListener>>();
   readonly #wildcardListeners = new Set<(name: string, value: unknown) => void>();
 
+  /** Returns the retained value of a fact, or undefined if none was published. */
   get<T>(fact: Fact<T>): T | undefined {
     return this.#values.get(fact.name) as T | undefined;
   }

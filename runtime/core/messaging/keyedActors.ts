@@ -150,6 +150,7 @@ export interface KeysQuery {
 }
 
 export interface KeyedActorSummary {
+  /** The actor's key. */
   readonly key: string;
   /** The actor's state value. */
   readonly value: unknown;
@@ -164,5 +165,6 @@ export interface KeyedActorSummary {
 export interface KeysPage {
   /** The number of matching actors on all pages. */
   readonly total: number;
+  /** The actors on this page, sorted by key. */
   readonly actors: readonly KeyedActorSummary[];
 }

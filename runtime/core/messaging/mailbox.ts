@@ -24,6 +24,7 @@ import type { DeadLetterReason } from './deadLetters.ts';
 export interface MailboxOptions {
   /** Maximum number of queued messages. With `backpressure`, it also limits the number of blocked senders. */
   readonly capacity: number;
+  /** What happens to a new message when the mailbox is full. */
   readonly overflow: Overflow;
 }
 

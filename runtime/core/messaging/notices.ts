@@ -7,16 +7,23 @@ import type { ExitReason } from '../child/exitReason.ts';
 
 /** An actor has started. An `incarnation` above 1 means that it was restarted. */
 export interface StartedNotice {
+  /** Identifies the kind of notice. */
   readonly type: 'started';
+  /** The id of the actor that started. */
   readonly id: string;
+  /** The number of the new incarnation, which increases with each start. */
   readonly incarnation: number;
 }
 
 /** An actor has exited. */
 export interface EndedNotice {
+  /** Identifies the kind of notice. */
   readonly type: 'ended';
+  /** The id of the actor that exited. */
   readonly id: string;
+  /** The number of the incarnation that exited. */
   readonly incarnation: number;
+  /** Why the actor exited. */
   readonly reason: ExitReason;
   /** Whether the actor's supervisor will restart it. */
   readonly restarts: boolean;
@@ -26,9 +33,13 @@ export interface EndedNotice {
 
 /** An event for this actor has become a dead letter. */
 export interface DeadLetterNotice<E extends AnyEventObject = AnyEventObject> {
+  /** Identifies the kind of notice. */
   readonly type: 'deadLetter';
+  /** The id of the actor that the event was sent to. */
   readonly id: string;
+  /** The number of the actor's incarnation, which increases with each start. */
   readonly incarnation: number;
+  /** The event that was not handled. */
   readonly event: E;
   /** A `DeadLetterReason`, or a custom reason from a `program` child. */
   readonly reason: string;

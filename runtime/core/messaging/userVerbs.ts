@@ -17,7 +17,9 @@ export interface RpcMethod<Request = unknown, Reply = unknown, RequestInput = Re
   extends CustomSubject {
   /** The method's name, in the form `<feature>.<method>`, such as `shop.price`. */
   readonly name: string;
+  /** The schema that validates the request. */
   readonly request?: Schema<RequestInput, Request>;
+  /** The schema that validates the reply. */
   readonly reply?: Schema<ReplyInput, Reply>;
 }
 
@@ -25,6 +27,7 @@ export interface RpcMethod<Request = unknown, Reply = unknown, RequestInput = Re
 export interface MessageType<Payload = unknown, Input = Payload> extends CustomSubject {
   /** The message's name, in the form `<feature>.<message>`, such as `shop.opened`. */
   readonly name: string;
+  /** The schema that validates the payload. */
   readonly payload?: Schema<Input, Payload>;
 }
 
@@ -123,10 +126,15 @@ export interface EventBasedMethodHandler<M extends AnyStateMachine, Request, Rep
 
 /** The first argument of `serves`. `answer` handles an RPC method, and `hear` maps a message to an event. */
 export interface HandlerBuilder<M extends AnyStateMachine> {
+  /** Serves an RPC method, either with a function or by sending an event to the machine. */
   answer<Request, ReplyInput>(
     verb: RpcMethod<Request, unknown, unknown, ReplyInput>,
     answer: MethodHandler<M, Request, ReplyInput> | EventBasedMethodHandler<M, Request, ReplyInput>,
   ): HandlerBinding;
+  /**
+   * Subscribes to a message and converts it to an event. Return undefined to ignore the message, or `refused` to reject
+   * it.
+   */
   hear<Payload>(
     message: MessageType<Payload, unknown>,
     event: (
@@ -154,6 +162,7 @@ export const handlerBuilder = {
  * The subset of Standard Schema (standardschema.dev) that Isochron uses. Zod, Valibot, ArkType and others implement it.
  */
 export interface Schema<Input = unknown, Output = Input> {
+  /** The properties that the Standard Schema specification defines. */
   readonly '~standard': {
     readonly version: 1;
     readonly vendor: string;

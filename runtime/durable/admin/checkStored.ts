@@ -32,6 +32,7 @@ import { isActorState } from './backup.ts';
 export interface IncompatibleActors {
   /** The reason why these actors do not match the definition. */
   readonly why: string;
+  /** The number of affected actors. */
   readonly count: number;
   /** A sample of the affected keys. */
   readonly keys: readonly string[];
@@ -51,6 +52,7 @@ export interface CheckResult {
 
 /** The result of `checkStore`. */
 export interface StoreCheck {
+  /** The result for each definition that was checked. */
   readonly checked: readonly CheckResult[];
   /**
    * The names of the stored actors that were not checked: no definition was given for them, or they seem to belong to
