@@ -4,7 +4,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { renderCliReference } from '../cli/docs.ts';
 import { generateProtoFile } from '../protocol/delivery/proto.ts';
-import { apiPage } from './reference/api.ts';
+import { apiPages } from './reference/api.ts';
 import { asyncApiYaml } from './reference/asyncapi.ts';
 import { configurationPage } from './reference/configuration.ts';
 import { deliveryOpenApiYaml } from './reference/deliveryOpenapi.ts';
@@ -17,7 +17,6 @@ import { withServerVersions } from './reference/serverVersions.ts';
 import { subjectsPage } from './reference/subjects.ts';
 
 const pages: Readonly<Record<string, () => string>> = {
-  'api.md': apiPage,
   'asyncapi.yaml': asyncApiYaml,
   'cli.md': renderCliReference,
   'configuration.md': configurationPage,
@@ -38,6 +37,8 @@ const write = (name: string, text: string): void => {
   process.stdout.write(`docs/${name}\n`);
 };
 for (const [name, generate] of Object.entries(pages)) write(name, generate());
+mkdirSync(`${docsDirectory}api`, { recursive: true });
+for (const [name, text] of apiPages()) write(name, text);
 mkdirSync(`${docsDirectory}machines`, { recursive: true });
 const layouts = await machineLayouts();
 for (const [name, text] of machineDrawings(layouts)) write(`machines/${name}`, text);

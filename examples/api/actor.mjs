@@ -1,4 +1,4 @@
-/** Examples for the functions that only `isochron/actor` exports. They are included in docs/api.md. */
+/** Examples for the functions that only `isochron/actor` exports. They are included in docs/api/. */
 import assert from 'node:assert/strict';
 import { anyDefinition, defineActor } from 'isochron/actor';
 import { createMachine } from 'xstate';

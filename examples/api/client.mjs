@@ -1,5 +1,5 @@
 /**
- * Examples for each function of `isochron/client`. They are included in docs/api.md.
+ * Examples for each function of `isochron/client`. They are included in docs/api/.
  *
  *   node examples/api/client.mjs <directory of a running cluster>
  */

@@ -1,5 +1,5 @@
 /**
- * Examples for each function of `isochron/delivery`. They are included in docs/api.md.
+ * Examples for each function of `isochron/delivery`. They are included in docs/api/.
  *
  *   node examples/api/delivery.mjs <directory of a running cluster>
  */

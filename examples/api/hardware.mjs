@@ -1,4 +1,4 @@
-/** Examples for each function of `isochron/hardware`, using a simulated radio. They are included in docs/api.md. */
+/** Examples for each function of `isochron/hardware`, using a simulated radio. They are included in docs/api/. */
 import assert from 'node:assert/strict';
 import { createClock } from 'isochron';
 import {

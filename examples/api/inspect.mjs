@@ -1,5 +1,5 @@
 /**
- * Examples for each function of `isochron/inspect`. They are included in docs/api.md, and also run without the web UI.
+ * Examples for each function of `isochron/inspect`. They are included in docs/api/, and also run without the web UI.
  */
 import assert from 'node:assert/strict';
 import { createInspect, inspect } from 'isochron/inspect';

@@ -1,5 +1,5 @@
 /**
- * Examples for each function of `isochron`. They are included in docs/api.md. Run them with `node
+ * Examples for each function of `isochron`. They are included in docs/api/. Run them with `node
  * examples/api/isochron.mjs`.
  */
 import assert from 'node:assert/strict';
@@ -206,7 +206,7 @@ const meter = defineActor({
   }),
   durable: { version: 1 },
 });
-await house.startChild('house', keyed(meter));
+await house.startChild('house', keyed(meter, { project: ({ context: { sum } }) => ({ context: { sum } }) }));
 assert.equal(await house.actor(meter, 'Hill Road 7').send({ type: 'read', kWh: 3 }), true);
 
 // ── matchStoredState

@@ -1,5 +1,5 @@
 /**
- * Examples for each function of `isochron/ledger`, with all peers in this process. They are included in docs/api.md.
+ * Examples for each function of `isochron/ledger`, with all peers in this process. They are included in docs/api/.
  */
 import assert from 'node:assert/strict';
 import {

@@ -1,4 +1,4 @@
-/** Examples for each function of `isochron/node`, on a simulated cluster. They are included in docs/api.md. */
+/** Examples for each function of `isochron/node`, on a simulated cluster. They are included in docs/api/. */
 import assert from 'node:assert/strict';
 import { actor, defineActor, hears, task } from 'isochron';
 import { askNode, nodeFacts } from 'isochron/node';

@@ -1,4 +1,4 @@
-/** Examples for each function of `isochron/remote`. They are included in docs/api.md. */
+/** Examples for each function of `isochron/remote`. They are included in docs/api/. */
 import assert from 'node:assert/strict';
 import { createSystem, defineActor, defineSupervisor, httpHandler, keyed } from 'isochron';
 import { connect } from 'isochron/remote';

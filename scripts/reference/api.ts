@@ -1,11 +1,13 @@
 /**
- * Generates docs/api.md from the types and doc comments of the package's entry points. Each function's example is taken
- * from the matching section of `examples/api/<entry point>.mjs`, which the tests run.
+ * Generates the API reference from the types and doc comments of the package's entry points: one page for each in
+ * docs/api/, and the index docs/api.md. Each function's example is taken from the matching section of
+ * `examples/api/<entry point>.mjs`, which the tests run.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import ts from 'typescript';
 import { repositoryRoot } from '../repositoryRoot.ts';
+import { type Declaration, listExports, parseSourceFile } from './apiExports.ts';
 
 /** The package's entry points and their source files, in page order. */
 export const entryPoints = {
@@ -23,66 +25,23 @@ export const entryPoints = {
 } as const;
 type EntryPoint = keyof typeof entryPoints;
 
-// ── Exports ─────────────────────────────────────────────────────────────────
-
-type Declaration =
-  | ts.ClassDeclaration
-  | ts.FunctionDeclaration
-  | ts.InterfaceDeclaration
-  | ts.TypeAliasDeclaration
-  | ts.VariableDeclaration;
-
-const sources = new Map<string, ts.SourceFile>();
-const parseSourceFile = (file: string): ts.SourceFile => {
-  const cachedSource = sources.get(file);
-  if (cachedSource !== undefined) return cachedSource;
-  const source = ts.createSourceFile(
-    file,
-    readFileSync(join(repositoryRoot, file), 'utf8'),
-    ts.ScriptTarget.Latest,
-    true,
-  );
-  sources.set(file, source);
-  return source;
+/** What the index says about each entry point. */
+const purposes: Readonly<Record<EntryPoint, string>> = {
+  isochron: 'Defining and running actors, supervisors, keyed actors, singletons and jobs',
+  'isochron/actor': 'Defining actors and jobs in modules that threads and processes load',
+  'isochron/remote': 'Calling keyed actors over HTTP, from browsers and other services',
+  'isochron/inspect': 'Showing any XState application in the web UI',
+  'isochron/node': "Your own actors on a cluster's nodes",
+  'isochron/client': 'Getting epochs, keys and tokens from a cluster, and verifying tokens',
+  'isochron/wire': 'Encoding and verifying beacons and tokens without a connection',
+  'isochron/delivery': 'Sharing secrets and fetching shares',
+  'isochron/hardware': 'Reading radio captures and generating pilots',
+  'isochron/ledger': 'Syncing your own chain from untrusted peers',
+  'isochron/simulation': 'Running a cluster in virtual time',
 };
 
-const isExported = (statement: ts.Statement): boolean =>
-  ts.canHaveModifiers(statement) &&
-  ts.getModifiers(statement)?.some(({ kind }) => kind === ts.SyntaxKind.ExportKeyword) === true;
-
-const listDeclarations = (statement: ts.Statement): readonly Declaration[] => {
-  if (ts.isVariableStatement(statement)) return statement.declarationList.declarations;
-  const isDeclaration =
-    ts.isClassDeclaration(statement) ||
-    ts.isFunctionDeclaration(statement) ||
-    ts.isInterfaceDeclaration(statement) ||
-    ts.isTypeAliasDeclaration(statement);
-  return isDeclaration ? [statement] : [];
-};
-
-const declarationName = ({ name }: Declaration): string => name?.getText() ?? '';
-
-/** Returns a file's exports by name, including re-exports from other files in the repository. */
-const listExports = (file: string): ReadonlyMap<string, Declaration> => {
-  const declarations = new Map<string, Declaration>();
-  for (const statement of parseSourceFile(file).statements) {
-    if (isExported(statement))
-      for (const declaration of listDeclarations(statement))
-        declarations.set(declarationName(declaration), declaration);
-    if (!ts.isExportDeclaration(statement) || statement.moduleSpecifier === undefined) continue;
-    const from = join(dirname(file), (statement.moduleSpecifier as ts.StringLiteral).text);
-    if (from.endsWith('/deprecated.ts')) continue;
-    const { exportClause } = statement;
-    if (exportClause === undefined)
-      for (const [name, declaration] of listExports(from)) declarations.set(name, declaration);
-    else if (ts.isNamedExports(exportClause))
-      for (const { name, propertyName } of exportClause.elements) {
-        const declaration = listExports(from).get((propertyName ?? name).text);
-        if (declaration !== undefined) declarations.set(name.text, declaration);
-      }
-  }
-  return declarations;
-};
+/** Returns the base name of an entry point's page and of its examples, such as `client` for `isochron/client`. */
+const shortName = (entryPoint: EntryPoint): string => entryPoint.replace('isochron/', '');
 
 // ── Text ────────────────────────────────────────────────────────────────────
 
@@ -178,7 +137,7 @@ const memberTable = (members: readonly (ts.ClassElement | ts.TypeElement)[]): re
 
 /** Returns the examples of an entry point by function name. Each example starts with a `// ── name, name` line. */
 export const readExamples = (entryPoint: EntryPoint): ReadonlyMap<string, string> => {
-  const file = join(repositoryRoot, 'examples/api', `${entryPoint.replace('isochron/', '')}.mjs`);
+  const file = join(repositoryRoot, 'examples/api', `${shortName(entryPoint)}.mjs`);
   const examplesByName = new Map<string, string>();
   if (!existsSync(file)) return examplesByName;
   for (const part of readFileSync(file, 'utf8')
@@ -292,7 +251,7 @@ const typeSection = (name: string, declaration: Declaration): readonly string[] 
   const areBasesResolved =
     baseInterfaces(declaration).length === (heritageClauses ?? []).flatMap(({ types }) => [...types]).length;
   const heritageText = areBasesResolved ? '' : (heritageClauses ?? []).map((clause) => clause.getText()).join(' ');
-  const heading = [`#### ${name}`, '', ...[escapeProse(readDocComment(declaration))].filter((text) => text !== ''), ''];
+  const heading = [`### ${name}`, '', ...[escapeProse(readDocComment(declaration))].filter((text) => text !== ''), ''];
   if (ts.isTypeAliasDeclaration(declaration)) {
     // The fields of an intersection type are listed in a table too.
     const parts: readonly ts.TypeNode[] = ts.isIntersectionTypeNode(declaration.type)
@@ -319,55 +278,91 @@ const errorRow = (name: string, declaration: Declaration): string => {
   return `| <a id="${name.toLowerCase()}"></a>\`${name}\` | ${errorCode === undefined ? '' : `\`${errorCode}\``} | ${cell(readDocComment(declaration))} |`;
 };
 
-const section = (entryPoint: EntryPoint, entryPointByExport: Map<string, EntryPoint>): readonly string[] => {
-  const all = [...listExports(entryPoints[entryPoint])];
-  const reexportLinks = all
-    .filter(([name]) => entryPointByExport.has(name))
-    .map(([name]) => `[\`${name}\`](#${name.toLowerCase()})`);
-  const newExports = all.filter(([name]) => !entryPointByExport.has(name));
-  for (const [name] of newExports) entryPointByExport.set(name, entryPoint);
-  const functions = newExports.filter(([name, declaration]) => callSignatures(name, declaration).length > 0);
-  const errors = newExports.filter(([name, declaration]) => isError(name, declaration));
-  const typesAndConstants = newExports.filter((entry) => !functions.includes(entry) && !errors.includes(entry));
-  const values = typesAndConstants.filter(([, declaration]) => ts.isVariableDeclaration(declaration));
-  const types = typesAndConstants.filter(([, declaration]) => !ts.isVariableDeclaration(declaration));
-  const headerComment = /^\/\*\*([\s\S]*?)\*\//.exec(parseSourceFile(entryPoints[entryPoint]).text)?.[1] ?? '';
-  return [
-    `## ${entryPoint}`,
-    '',
-    escapeProse(toSingleLine(headerComment.split('```')[0]?.replace(/^\s*\* ?/gm, '') ?? '')),
-    '',
-    ...(reexportLinks.length === 0 ? [] : [`This module also exports ${reexportLinks.join(', ')}.`, '']),
-    ...functionSections(functions, entryPoint),
-    ...(values.length === 0 ? [] : [`### Constants in ${entryPoint}`, '', '| Name | Description |', '|---|---|']),
-    ...values.map(([name, declaration]) => `| \`${name}\` | ${cell(readDocComment(declaration))} |`),
-    ...(values.length === 0 ? [] : ['']),
-    ...(errors.length === 0
-      ? []
-      : [`### Errors in ${entryPoint}`, '', '| Class | `code` | Description |', '|---|---|---|']),
-    ...errors.map(([name, declaration]) => errorRow(name, declaration)),
-    ...(errors.length === 0 ? [] : ['']),
-    ...(types.length === 0 ? [] : [`### Types in ${entryPoint}`, '']),
-    ...types.flatMap(([name, declaration]) => typeSection(name, declaration)),
-  ];
-};
+const constantRow = (name: string, declaration: Declaration): string =>
+  `| <a id="${name.toLowerCase()}"></a>\`${name}\` | ${cell(readDocComment(declaration))} |`;
 
-export const apiPage = (): string => {
-  const documentedIn = new Map<string, EntryPoint>();
-  const links = (Object.keys(entryPoints) as EntryPoint[]).map(
-    (entryPoint) => `[\`${entryPoint}\`](#${entryPoint.replace('/', '')})`,
-  );
-  return [
-    '# API reference',
-    '',
-    'Generated from the types and doc comments by `npm run docs`. The test suite runs every example.',
-    '',
-    `The package has these entry points: ${links.join(' · ')}. For an introduction, see [Your first supervised actor](supervision.md).`,
-    '',
-    ...(Object.keys(entryPoints) as EntryPoint[]).flatMap((entryPoint) => section(entryPoint, documentedIn)),
-  ]
+/** Returns a section, or nothing if its body is empty. */
+const section = (heading: readonly string[], body: readonly string[]): readonly string[] =>
+  body.length === 0 ? [] : [...heading, ...body, ''];
+
+const toPage = (lines: readonly string[]): string =>
+  lines
     .join('\n')
     .replace(/\n{3,}/g, '\n\n')
     .trimEnd()
     .concat('\n');
+
+/** Returns the header comment of an entry point's source file, with its references to the manual as links. */
+const introduction = (entryPoint: EntryPoint): string => {
+  const headerComment = /^\/\*\*([\s\S]*?)\*\//.exec(parseSourceFile(entryPoints[entryPoint]).text)?.[1] ?? '';
+  const text = escapeProse(toSingleLine(headerComment.split('```')[0]?.replace(/^\s*\* ?/gm, '') ?? ''));
+  return text.replace(/\bdocs\/([\w-]+\.md)(#[\w-]+)?/g, '[$1](../$1$2)');
+};
+
+/** @param links the link to each declaration that an earlier page describes. This page adds its own. */
+const entryPointPage = (entryPoint: EntryPoint, links: Map<Declaration, string>): string => {
+  const all = [...listExports(entryPoints[entryPoint])];
+  const reexports = all.flatMap(([name, declaration]) =>
+    links.has(declaration) ? [`[\`${name}\`](${links.get(declaration)})`] : [],
+  );
+  const newExports = all.filter(([, declaration]) => !links.has(declaration));
+  for (const [name, declaration] of newExports)
+    links.set(declaration, `${shortName(entryPoint)}.md#${name.toLowerCase()}`);
+  const functions = newExports.filter(([name, declaration]) => callSignatures(name, declaration).length > 0);
+  const errors = newExports.filter(([name, declaration]) => isError(name, declaration));
+  const typesAndConstants = newExports.filter((entry) => !functions.includes(entry) && !errors.includes(entry));
+  const constants = typesAndConstants.filter(([, declaration]) => ts.isVariableDeclaration(declaration));
+  const types = typesAndConstants.filter(([, declaration]) => !ts.isVariableDeclaration(declaration));
+  return toPage([
+    `# ${entryPoint}`,
+    '',
+    introduction(entryPoint),
+    '',
+    'Generated by `npm run docs`. The [API reference](../api.md) lists the other entry points.',
+    '',
+    ...(reexports.length === 0 ? [] : [`This module also exports ${reexports.join(', ')}.`, '']),
+    ...section(['## Functions', ''], functionSections(functions, entryPoint)),
+    ...section(
+      ['## Constants', '', '| Name | Description |', '|---|---|'],
+      constants.map(([name, declaration]) => constantRow(name, declaration)),
+    ),
+    ...section(
+      ['## Errors', '', '| Class | `code` | Description |', '|---|---|---|'],
+      errors.map(([name, declaration]) => errorRow(name, declaration)),
+    ),
+    ...section(
+      ['## Types', ''],
+      types.flatMap(([name, declaration]) => typeSection(name, declaration)),
+    ),
+  ]);
+};
+
+/** Returns the table rows of a page that have no description, each as its heading and its first code span. */
+export const findUndescribedRows = (page: string): readonly string[] =>
+  page.split(/^#+ /m).flatMap((part) => {
+    const [heading, ...lines] = part.split('\n');
+    return lines.filter((line) => /^\|.*\| +\|$/.test(line)).map((row) => `${heading}: ${/`.*?`/.exec(row)?.[0]}`);
+  });
+
+/**
+ * Returns the pages of the API reference by their paths in docs/.
+ * @throws Error if a member, a constant or an error class has no doc comment
+ */
+export const apiPages = (): ReadonlyMap<string, string> => {
+  const names = Object.keys(entryPoints) as EntryPoint[];
+  const pathOf = (entryPoint: EntryPoint): string => `api/${shortName(entryPoint)}.md`;
+  const links = new Map<Declaration, string>();
+  const pages = new Map(names.map((entryPoint) => [pathOf(entryPoint), entryPointPage(entryPoint, links)]));
+  const undescribed = [...pages].flatMap(([path, page]) => findUndescribedRows(page).map((row) => `${path}, ${row}`));
+  if (undescribed.length > 0) throw new Error(`these rows need a doc comment:\n${undescribed.join('\n')}`);
+  const index = toPage([
+    '# API reference',
+    '',
+    'Generated from the types and doc comments by `npm run docs`. The test suite runs every example. For an introduction, see [Your first supervised actor](supervision.md).',
+    '',
+    '| Entry point | Use it for |',
+    '|---|---|',
+    ...names.map((entryPoint) => `| [\`${entryPoint}\`](${pathOf(entryPoint)}) | ${purposes[entryPoint]} |`),
+  ]);
+  return pages.set('api.md', index);
 };

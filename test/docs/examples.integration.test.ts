@@ -132,7 +132,7 @@ test('killing an isolated actor over NATS restarts it and leaves its sibling run
   }
 });
 
-test('the examples of docs/api.md and the device keys example run against a real cluster', async () => {
+test('the examples of docs/api/ and the device keys example run against a real cluster', async () => {
   const folder = writeListings([], join(temporaryDirectory(), 'api'));
   const sh = (code: string): Promise<string> => runListing(folder, { name: 'sh', code, prints: undefined });
   try {

@@ -6,7 +6,13 @@ import { describe, expect, it } from 'vitest';
 import { parseCommandLine } from '../../cli/commandLine.ts';
 import { UsageError } from '../../cluster/errors.ts';
 import { version } from '../../runtime/version.ts';
-import { apiPage, entryPoints, listExportedFunctions, readExamples } from '../../scripts/reference/api.ts';
+import {
+  apiPages,
+  entryPoints,
+  findUndescribedRows,
+  listExportedFunctions,
+  readExamples,
+} from '../../scripts/reference/api.ts';
 import { configurationPage } from '../../scripts/reference/configuration.ts';
 import { logPage } from '../../scripts/reference/log.ts';
 import { subjectsPage } from '../../scripts/reference/subjects.ts';
@@ -16,15 +22,27 @@ import { isProduct, readRepository, root } from '../support/repository.ts';
 
 const pages = writtenPages();
 const sources = readRepository();
+const apiReference = generatedPages.filter((page) => page.startsWith('docs/api'));
 
 describe('generated pages', () => {
   it.each([
-    ['api', apiPage],
     ['configuration', configurationPage],
     ['log', logPage],
     ['subjects', subjectsPage],
   ])('docs/%s.md is up to date (npm run docs)', { tags: 'slow' }, (name, generate) => {
     expect(pageText(`docs/${name}.md`)).toBe(generate());
+  });
+
+  it('the API reference is up to date, and describes every row (npm run docs)', { tags: 'slow' }, () => {
+    const generated = [...apiPages()].map(([name, text]) => [`docs/${name}`, text]);
+    expect(Object.fromEntries(apiReference.map((page) => [page, pageText(page)]))).toEqual(
+      Object.fromEntries(generated),
+    );
+  });
+
+  it('a row of the API reference without a description is reported with its type', () => {
+    const page = '### Pool\n\n| Member | Description |\n|---|---|\n| `id` |  |\n| `run()` | Runs the job. |\n';
+    expect(findUndescribedRows(page)).toEqual(['Pool: `id`']);
   });
 
   it.each(Object.keys(entryPoints) as (keyof typeof entryPoints)[])(
@@ -165,9 +183,12 @@ const docs = readdirSync(join(root, 'docs'))
   .filter((name) => name.endsWith('.md'))
   .map((name) => `docs/${name}`);
 
-it.each(['CHANGELOG.md', 'examples/clinic/README.md', ...docs.filter(isMoved)])('%s has no broken links', (page) => {
-  expect(brokenLinksOf(page)).toEqual([]);
-});
+it.each(['CHANGELOG.md', 'examples/clinic/README.md', ...apiReference, ...docs.filter(isMoved)])(
+  '%s has no broken links',
+  (page) => {
+    expect(brokenLinksOf(page)).toEqual([]);
+  },
+);
 
 it('the index links to every page', () => {
   const index = 'docs/README.md';

@@ -21,14 +21,9 @@ const root = fileURLToPath(new URL('../..', import.meta.url));
 
 /** Pages that are generated from the code and have their own tests. */
 export const generatedPages: readonly string[] = [
-  'api',
-  'cli',
-  'configuration',
-  'log',
-  'machines',
-  'metrics',
-  'subjects',
-].map((name) => `docs/${name}.md`);
+  ...['api', 'cli', 'configuration', 'log', 'machines', 'metrics', 'subjects'].map((name) => `docs/${name}.md`),
+  ...readdirSync(join(root, 'docs/api')).map((name) => `docs/api/${name}`),
+];
 
 export const pageText = (page: string): string => readFileSync(join(root, page), 'utf8');
 
