@@ -20,6 +20,7 @@ import { ActorSystem } from './actorSystem.ts';
 import type { CreateSystemOptions } from './createSystemOptions.ts';
 import { openWorld, type WorldHandle } from './libraryWorld.ts';
 import { warnIfModuleMissing } from './missingModules.ts';
+import { warnIfNamespaceMissing } from './missingNamespace.ts';
 import { warnIfStoreMissing } from './missingStore.ts';
 import { trackSignals } from './processExit.ts';
 
@@ -51,7 +52,9 @@ const resolveTree = (options: CreateSystemOptions | OptionsWithChildren): Superv
       'children',
       'must be a list, unless you pass a `tree` from defineSupervisor()',
     );
-  return defineSupervisor({ name: 'root', strategy: 'one_for_one', children: options.children });
+  const tree = defineSupervisor({ name: 'root', strategy: 'one_for_one', children: options.children });
+  warnIfNamespaceMissing(tree, options);
+  return tree;
 };
 
 const startSystem = async (options: CreateSystemOptions): Promise<ActorSystem> => {

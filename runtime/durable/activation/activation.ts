@@ -424,9 +424,7 @@ export class Activation<R extends Runner> {
         checkpoint === undefined ? run() : this.#dispatchSuspectedPoison(runner, event, id, checkpoint, run);
       return andThen(attempt, (dispatch) => {
         const wasIgnored = dispatch.outcome === false;
-        const deadLetterResult = wasIgnored
-          ? deadLetterResultIfIgnored(host.definition.machine, batch, index)
-          : undefined;
+        const deadLetterResult = wasIgnored ? deadLetterResultIfIgnored(host.definition, batch, index) : undefined;
         const { outcome, error, result }: RunnerResult = deadLetterResult ?? dispatch;
         // If the activation was aborted during the dispatch, the event is not to blame for the killed machine. Fail the
         // batch, so that the sender retries it with the next activation.

@@ -4,12 +4,15 @@
  * the event becomes a dead letter.
  */
 import type { AnyStateMachine } from 'xstate';
+import type { AnyDefinition } from '../../core/definition/define.ts';
 import { hasEventType, stateNodesOf } from '../../core/definition/machineNames.ts';
 import { signatureOf } from '../../core/evolution/signature.ts';
+import { warnOnce } from '../../options/warnings.ts';
 import { type Batch, eventIdOf } from './batch.ts';
 import { isResentDeadLetter } from './outcomes.ts';
 
 export const versionMismatchMessage = 'a process with another version of the machine ignored this event';
+const unknownTypeMessage = 'the machine that received this event does not know its type';
 
 const signatureCache = new WeakMap<AnyStateMachine, ReadonlyMap<string, string>>();
 
@@ -38,7 +41,7 @@ export const lateEventsMeta = { dropsLateEvents: true } as const;
 export const dropsLateEvents = ({ config }: AnyStateMachine): boolean => config.meta === lateEventsMeta;
 
 /** Returns the result that makes an ignored event a dead letter, or undefined if it may be dropped. */
-export const deadLetterResultIfIgnored = (machine: AnyStateMachine, batch: Batch, index: number) => {
+export const deadLetterResultIfIgnored = ({ machine, name }: AnyDefinition, batch: Batch, index: number) => {
   // An event that is not from an outbox needs no dead letter, because its sender is told that it was refused.
   if (batch.origins?.[index] === undefined) return undefined;
   const { type = '' } = batch.events[index] ?? {};
@@ -47,9 +50,14 @@ export const deadLetterResultIfIgnored = (machine: AnyStateMachine, batch: Batch
   // If a singleton ignores a resent dead letter, store it again. The original was deleted when the event reached the
   // inbox.
   if (isResentDeadLetter(id)) return deadLetterResult('the actor ignored this event when it was resent');
-  if (!hasEventType(machine, type))
-    return deadLetterResult('the machine that received this event does not know its type');
+  const isKnownType = hasEventType(machine, type);
   const senderSignature = batch.handlers?.[index];
   const isSameVersion = senderSignature === undefined || senderSignature === handlersSignatureOf(machine, type);
-  return isSameVersion ? undefined : deadLetterResult(versionMismatchMessage);
+  if (isKnownType && isSameVersion) return undefined;
+  warnOnce(
+    'ISOCHRON_OUTBOX_EVENT_IGNORED',
+    `An outbox event for '${name}'`,
+    `became a dead letter, because this version of its machine does not handle ${JSON.stringify(type)}. Resend it once every process handles the event. To avoid this, deploy a new handler before the code that sends its event.`,
+  );
+  return deadLetterResult(isKnownType ? versionMismatchMessage : unknownTypeMessage);
 };

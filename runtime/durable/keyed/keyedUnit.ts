@@ -40,6 +40,7 @@ import { WaitMonitor } from '../activation/waitMonitor.ts';
 import { createChangePublisher, serveKeyed } from '../external/nats.ts';
 import { hasBroker, StorageMonitor } from '../openStorage.ts';
 import { encodeWithSizeLimit, isRemnant, recordBytesMax, waitingStatusText } from '../record.ts';
+import { warnAboutLongWait } from './admission.ts';
 import { BatchAttempts } from './batchAttempts.ts';
 import { interruptedReason, stalledClockTimeoutMs } from './draining.ts';
 import { type Attempts, Forwarder } from './forwarder.ts';
@@ -121,7 +122,8 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     const undelivered = (event: AnyEventObject, reason: DeadLetterReason) =>
       hooks.undelivered?.(decodeValue(event) as AnyEventObject, reason);
     const deliver: DeliverBatch = (batch, attempts) => this.#route(batch, attempts) as Promise<BatchResult>;
-    this.#router = new KeyedRouter(randomId(random), clock, deliver, undelivered, settings.capacity);
+    const onLongWait = settings.capacity === undefined ? () => warnAboutLongWait(settings.definition.name) : undefined;
+    this.#router = new KeyedRouter(randomId(random), clock, deliver, undelivered, settings.capacity, onLongWait);
     this.#outboxRouter = new KeyedRouter(
       randomId(random),
       clock,

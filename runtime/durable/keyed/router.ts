@@ -22,7 +22,7 @@ import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
 import type { EventOrigin, StoredEvent } from '../../core/messaging/recipient.ts';
 import type { Batch } from '../activation/batch.ts';
 import { type Fences, StaleFenceError } from '../activation/deduplication.ts';
-import { AdmissionControl } from './admission.ts';
+import { AdmissionControl, longWaitMs } from './admission.ts';
 import { BatchAttempts, type DeliveryFailure, isUnsendable } from './batchAttempts.ts';
 import type { Attempts } from './forwarder.ts';
 import type { BatchRequest, BatchResult } from './rpc.ts';
@@ -97,6 +97,8 @@ export class KeyedRouter {
   readonly #deliver: DeliverBatch;
   /** Called for an event that got no outcome, or that did not fit into the queue. */
   readonly #onUndelivered: (event: AnyEventObject, reason: DeadLetterReason) => void;
+  /** Called for an event that got its outcome only after a long wait behind a backlog. */
+  readonly #onLongWait: (() => void) | undefined;
   /** The queued events, by the token of their receiver. */
   readonly #queues = new Map<string, Fifo<QueuedEvent>>();
   /** The tokens of the actors that count towards `firstBatchesInFlightMax`. */
@@ -123,12 +125,14 @@ export class KeyedRouter {
     deliver: DeliverBatch,
     undelivered: (event: AnyEventObject, reason: DeadLetterReason) => void,
     capacity?: number,
+    onLongWait?: () => void,
   ) {
     this.#admission = new AdmissionControl(clock, capacity);
     this.id = id;
     this.#clock = clock;
     this.#deliver = deliver;
     this.#onUndelivered = undelivered;
+    this.#onLongWait = onLongWait;
   }
 
   /** The number of events that have been accepted and have no outcome yet. */
@@ -204,6 +208,12 @@ export class KeyedRouter {
       const failure = await (queued[0].request === undefined
         ? this.#sendBatch(token, key, queued, first, startedAtMs)
         : this.#sendRequests(token, key, queued, startedAtMs));
+      if (
+        failure === undefined &&
+        this.#admission.hasBacklog &&
+        this.#clock.elapsed() - queued[0].queuedAtMs > longWaitMs
+      )
+        this.#onLongWait?.();
       if (failure !== 'away' && failure !== 'unreadable') continue;
       // Also fail the events that were queued before this batch was sent, because they have already waited for a full
       // timeout.
