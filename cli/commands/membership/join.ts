@@ -25,6 +25,9 @@ import { selectCaFile } from '../../loginOptions.ts';
 import { parseMacOption } from '../../manifest/values.ts';
 import { parameterChanges } from '../cluster/parameterChanges.ts';
 
+const unverifiedServerWarning =
+  "without --ca or --fingerprint, the node does not verify the server's certificate until it has joined; it still accepts only a membership that the system key vouches for";
+
 export const run = async (context: Context, args: Arguments<'join'>): Promise<undefined> => {
   const { cwd, output, random } = context;
   const dir = resolve(cwd, args.dir);
@@ -39,7 +42,9 @@ export const run = async (context: Context, args: Arguments<'join'>): Promise<un
     mac: mac === undefined ? undefined : fromHex(mac),
   };
   const request = writeJoiningNode(joiningNode, (length) => random.bytes(length));
-  const { cluster, name, role } = config;
+  const { cluster, name, nats, role } = config;
+  const usesTls = (nats.servers ?? [nats.url]).some((url) => url.startsWith('tls:'));
+  if (usesTls && ca === undefined && joiningNode.fingerprints.length === 0) output.warn(unverifiedServerWarning);
   output.result({ dir, cluster, name, role, request }, () =>
     [
       `Generated keys for ${name}, a ${role} for cluster ${cluster}, in ${dir}. They never leave this machine.`,
@@ -131,7 +136,7 @@ const parseFingerprint = (text: string): string => {
  * it connects.
  * @throws UsageError
  */
-const checkFingerprints = async ({ clock }: Context, texts: readonly string[], { nats }: NodeConfigJson) => {
+const checkFingerprints = async ({ clock, output }: Context, texts: readonly string[], { nats }: NodeConfigJson) => {
   const fingerprints = texts.map(parseFingerprint);
   if (fingerprints.length === 0) return fingerprints;
   const { servers = [nats.url], tls } = nats;
@@ -139,6 +144,10 @@ const checkFingerprints = async ({ clock }: Context, texts: readonly string[], {
   if (!servers.every((url) => url.startsWith('tls:'))) throw new UsageError('--fingerprint needs tls:// servers');
   const serverInfos = await Promise.all(servers.map((url) => probeServerInfo(url, clock, serverInfoTimeoutMs)));
   const presented = serverInfos.flatMap((info) => (info === undefined ? [] : [info.fingerprint ?? '']));
+  if (presented.length === 0)
+    output.warn(
+      'no server responded, so the fingerprint has not been checked yet; the node checks it when it connects',
+    );
   if (presented.length === 0 || presented.some((fingerprint) => fingerprints.includes(fingerprint)))
     return fingerprints;
   throw new UsageError(

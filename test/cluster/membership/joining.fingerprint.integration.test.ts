@@ -37,3 +37,24 @@ test('join and the waiting node both reject a server with another certificate', 
   writeFileSync(fingerprintsFile(dir), 'ab'.repeat(32));
   expect(await reasonForWaiting()).toContain('does not have the expected fingerprint');
 });
+
+test('join says when it has not verified the server', async () => {
+  const tls = writeCertificate(temporaryDirectory());
+  const server = await startTestServer({ cluster: 'lab', tls });
+  onTestFinished(() => server.close());
+  const warningsOf = async (nats: string, options: { fingerprint?: string[]; ca?: string } = {}): Promise<string> => {
+    const { context, messages } = commandContext({ globals: { nats } });
+    const dir = join(temporaryDirectory(), 'device-9');
+    await run(context, argumentsOf('join', { dir, systemPubkey: systemKey, cluster: 'lab', ...options }));
+    return messages.join('');
+  };
+  const url = server.url.replace('nats:', 'tls:');
+  const fingerprint = [new X509Certificate(readFileSync(tls.certFile)).fingerprint256];
+
+  expect(await warningsOf(url)).toContain("does not verify the server's certificate");
+  expect(await warningsOf(url, { fingerprint })).toBe('');
+  expect(await warningsOf(url, { ca: tls.certFile })).toBe('');
+  expect(await warningsOf(server.url)).toBe('');
+  await server.close();
+  expect(await warningsOf(url, { fingerprint })).toContain('the fingerprint has not been checked yet');
+});
