@@ -13,13 +13,7 @@ import { resolveServerLogin } from '../../cluster/serverLogin.ts';
 import { fromHex } from '../../protocol/bytes.ts';
 import { nkeyOf } from '../../protocol/identity/identity.ts';
 import type { Random } from '../../runtime/world/world.ts';
-import {
-  checkStreamOptions,
-  connectJetStream,
-  defaultReplicasFor,
-  type JetStreamAccess,
-  type JetStreamOptions,
-} from '../../storage/jetstream/connection.ts';
+import { checkStreamOptions, connectJetStream, defaultReplicasFor, type JetStreamAccess, type JetStreamOptions } from '../../storage/jetstream/connection.ts';
 import { caName, certificateHostName } from '../messages/hosting.ts';
 import type { Coordinator } from '../server/coordinator.ts';
 import { encryptedCoordinator } from '../server/coordinatorEncrypted.ts';
@@ -35,8 +29,8 @@ type CallerSettings = Pick<Caller, 'cwd' | 'env' | 'globals'>;
  * Chooses the server URLs. URLs from the environment are used if they refer to the folder's servers, because they may
  * include credentials. Otherwise the URLs stored in the folder take precedence.
  */
-const chooseServerUrls = (envUrls: string | undefined, storedUrls: string | undefined): string => {
-  if (envUrls === undefined || envUrls === '') return storedUrls ?? natsUrlDefault;
+const chooseServerUrls = (envUrls: string | undefined, { nats: storedUrls, lastNats }: ServerSettings): string => {
+  if (envUrls === undefined || envUrls === '') return storedUrls ?? lastNats ?? natsUrlDefault;
   if (storedUrls === undefined) return envUrls;
   const parseHosts = (servers: string) => checkServers({ servers, insecure: true }).servers;
   const hosts = parseHosts(storedUrls);
@@ -53,14 +47,14 @@ export const pinnedTls = (caKey: Uint8Array): BusTls => ({
  * The connection settings stored in a folder. `region` is the replica's name. `authority` is the pinned CA key, which
  * is set only if `isochron replicate serve` runs the server.
  */
-type ServerSettings = Pick<ReplicaConfig, 'region' | 'key' | 'nats' | 'authority'>;
+type ServerSettings = Pick<ReplicaConfig, 'region' | 'key' | 'nats' | 'lastNats' | 'authority'>;
 
 /** @throws what `findCluster` throws, FileError, UsageError */
 const resolveConnectionOptions = (
   caller: CallerSettings,
   replicaConfig: ServerSettings,
 ): JetStreamOptions & { readonly domain?: string } => {
-  const { authority: caKeyHex, key, nats: storedUrls, region } = replicaConfig;
+  const { authority: caKeyHex, key, region } = replicaConfig;
   const { env, globals } = caller;
   if (globals.nats !== undefined && withoutCredentials(globals.nats) !== globals.nats)
     throw new UsageError(
@@ -68,7 +62,7 @@ const resolveConnectionOptions = (
     );
   if (globals.dir === undefined) {
     const flagUrls = globals.nats && resolveHostedServers(globals.nats, replicaConfig);
-    const servers = flagUrls || chooseServerUrls(env.ISOCHRON_NATS || env.NATS_URL, storedUrls);
+    const servers = flagUrls || chooseServerUrls(env.ISOCHRON_NATS || env.NATS_URL, replicaConfig);
     if (caKeyHex !== undefined)
       return { servers, node: region, seed: nkeyOf(fromHex(key)).seed, tls: pinnedTls(fromHex(caKeyHex)) };
     return { ...resolveServerLogin(caller, servers), node: region };

@@ -150,7 +150,7 @@ export const issueInvitation = async (
 ): Promise<IssuedInvitation> => {
   const nats =
     replicaConfig.authority === undefined
-      ? (replicaConfig.nats ?? natsUrlDefault)
+      ? (replicaConfig.nats ?? replicaConfig.lastNats ?? natsUrlDefault)
       : formatServerAddresses(replicaConfig.nats);
   const invitation = await createInvitation(coordinator, replicaConfig, { ...options, nats }, random);
   return { ...invitation, command: joinCommand(replicaConfig.share, invitation.line) };

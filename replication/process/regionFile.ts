@@ -5,7 +5,7 @@
 import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
 import { z } from 'zod';
-import { splitServerUrls } from '../../bus/nats/servers.ts';
+import { splitServerUrls, withoutCredentials } from '../../bus/nats/servers.ts';
 import { FileError, UsageError } from '../../cluster/errors.ts';
 import { readValidatedJson } from '../../cluster/files/read.ts';
 import { secretFile, writeFileAtomic } from '../../cluster/files/write.ts';
@@ -32,6 +32,11 @@ const replicaConfigSchema = z.object({
   oldKeys: z.array(z.string().regex(/^[0-9a-f]{64}$/)).optional(),
   /** The server URLs, without credentials. Absent if the folder was set up without a key or an invitation. */
   nats: z.string().optional(),
+  /**
+   * The last value of `--nats`, without credentials, for a folder that has no `nats`. It replaces only the default URL,
+   * because such a folder has always followed the environment variables.
+   */
+  lastNats: z.string().optional(),
   /**
    * The pinned CA key (`extractCompressedPublicKey`) of an `isochron replicate serve` server, in hex. The replica
    * authenticates there with its own key.
@@ -114,6 +119,7 @@ export const resolveHostedServers = (
  */
 export const readOrBuildReplicaConfig = (folder: string, settings: ReplicaSettings, random: Random): ReplicaConfig => {
   const { isEncrypted = false, nats, region, share } = settings;
+  const lastUrls = nats === undefined ? {} : { lastNats: splitServerUrls(nats).map(withoutCredentials).join(',') };
   if (isReplicated(folder)) {
     const existingFile = readReplicaConfig(folder);
     if (region !== undefined && region !== existingFile.region)
@@ -124,16 +130,15 @@ export const readOrBuildReplicaConfig = (folder: string, settings: ReplicaSettin
       throw new UsageError(
         `--encrypt: '${existingFile.share}' was created without encryption; for a new sync group, move .isochron/ out of this folder and choose another --share`,
       );
-    return existingFile.nats === undefined || nats === undefined
-      ? existingFile
-      : { ...existingFile, nats: resolveHostedServers(nats, existingFile) };
+    if (existingFile.nats === undefined) return { ...existingFile, ...lastUrls };
+    return nats === undefined ? existingFile : { ...existingFile, nats: resolveHostedServers(nats, existingFile) };
   }
   if (region === undefined) throw new UsageError('--region: give this folder a name, for example --region eu');
   const replicaConfig = {
     region,
     share: share ?? syncGroupNameDefault,
     key: toHex(random.bytes(seedBytes)),
-    ...(isEncrypted ? { shareKey: toHex(random.bytes(shareKeyBytes)), nats } : {}),
+    ...(isEncrypted ? { shareKey: toHex(random.bytes(shareKeyBytes)), nats } : lastUrls),
   };
   for (const option of ['region', 'share'] as const) checkNameOption(option, replicaConfig[option]);
   return replicaConfig;
@@ -151,7 +156,8 @@ export const checkNameOption = (option: 'region' | 'share', name: string): void 
  */
 export const ensureReplicaConfig = (folder: string, settings: ReplicaSettings, random: Random): ReplicaConfig => {
   const replicaConfig = readOrBuildReplicaConfig(folder, settings, random);
-  if (!isReplicated(folder) || replicaConfig.nats !== readReplicaConfig(folder).nats)
+  const stored = isReplicated(folder) ? readReplicaConfig(folder) : undefined;
+  if (stored === undefined || replicaConfig.nats !== stored.nats || replicaConfig.lastNats !== stored.lastNats)
     writeReplicaConfig(folder, replicaConfig);
   return replicaConfig;
 };
