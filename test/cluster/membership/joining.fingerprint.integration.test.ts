@@ -54,7 +54,7 @@ test('join says when it has not verified the server', async () => {
   expect(await warningsOf(url)).toContain("does not verify the server's certificate");
   expect(await warningsOf(url, { fingerprint })).toBe('');
   expect(await warningsOf(url, { ca: tls.certFile })).toBe('');
-  expect(await warningsOf(server.url)).toBe('');
+  expect(await warningsOf(url.replace('tls:', 'nats:'))).toBe('');
   await server.close();
   expect(await warningsOf(url, { fingerprint })).toContain('the fingerprint has not been checked yet');
 });
