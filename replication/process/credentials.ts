@@ -13,7 +13,13 @@ import { resolveServerLogin } from '../../cluster/serverLogin.ts';
 import { fromHex } from '../../protocol/bytes.ts';
 import { nkeyOf } from '../../protocol/identity/identity.ts';
 import type { Random } from '../../runtime/world/world.ts';
-import { checkStreamOptions, connectJetStream, defaultReplicasFor, type JetStreamAccess, type JetStreamOptions } from '../../storage/jetstream/connection.ts';
+import {
+  checkStreamOptions,
+  connectJetStream,
+  defaultReplicasFor,
+  type JetStreamAccess,
+  type JetStreamOptions,
+} from '../../storage/jetstream/connection.ts';
 import { caName, certificateHostName } from '../messages/hosting.ts';
 import type { Coordinator } from '../server/coordinator.ts';
 import { encryptedCoordinator } from '../server/coordinatorEncrypted.ts';
