@@ -15,7 +15,14 @@ export const withLifelines = (rows: readonly ConversationRow[]): readonly Diagra
     const others = [...lifelines].filter(([name]) => name !== node);
     lifelines = new Map(lifeline === undefined ? others : [...others, [node, lifeline]]);
   };
+  /** The sender of the latest heartbeats, until another leader announces itself. */
+  let heartbeatSender: string | undefined;
   return rows.map((row) => {
+    if (row.kind === 'routine') heartbeatSender = row.from;
+    if (row.kind === 'note' || (row.kind === 'message' && row.type === 'coordinator')) heartbeatSender = undefined;
+    // A crashed leader is replaced before its heartbeats are overdue, so no silence row marks it.
+    if (row.kind === 'state' && row.cause === 'leader.gone' && heartbeatSender !== undefined)
+      set(heartbeatSender, 'silent');
     if (row.kind === 'silence') set(row.node, 'silent');
     else if (row.kind === 'state') set(row.node, row.state === 'leading' ? 'leader' : undefined);
     else if (row.kind === 'routine') set(row.from, 'leader');
