@@ -3,6 +3,7 @@
 import { flattenTree } from '../../cluster/actorRouting.ts';
 import type { ClusterObserver } from '../../cluster/connect.ts';
 import { commandFor } from '../../cluster/findCluster.ts';
+import { findUndeliveredMembership } from '../../cluster/membership/undelivered.ts';
 import { actorProblemOf } from '../../cluster/status/actorProblems.ts';
 import { fixText, healthReportOf } from '../../cluster/status/health.ts';
 import type { NodeView } from '../../cluster/status/view.ts';
@@ -29,8 +30,12 @@ export const clusterHealthChecks = async (
   { connection, gatherer }: ClusterObserver,
 ): Promise<readonly CheckResult[]> => {
   const { view, ...report } = await pollUntilSettled(context, async () => {
-    const clusterView = await gatherer.gather({ trees: true, partitions: true });
-    return { view: clusterView, ...healthReportOf({ ...clusterView, hostPid: connection.record?.pid }) };
+    const [clusterView, undeliveredMembership] = await Promise.all([
+      gatherer.gather({ trees: true, partitions: true }),
+      findUndeliveredMembership(connection),
+    ]);
+    const hostPid = connection.record?.pid;
+    return { view: clusterView, ...healthReportOf({ ...clusterView, hostPid, undeliveredMembership }) };
   });
   return [
     ...componentChecks(report, (words) => commandFor(context, connection.dir, words)),

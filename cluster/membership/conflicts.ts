@@ -31,7 +31,7 @@ export class ConcurrentChangeError extends IsochronError {
 const statusTimeoutMs = 1_000;
 
 /** Returns the membership summaries of the nodes that reply. */
-const fetchSummaries = async (bus: Requester, names: readonly string[]) => {
+export const fetchSummaries = async (bus: Requester, names: readonly string[]) => {
   const fetchStatus = (name: string) =>
     askVerb(bus, name, 'membership.status', {}, { timeoutMs: statusTimeoutMs }).catch(ignoreIsochronError);
   return (await Promise.all(names.map(fetchStatus))).flatMap((status) => status?.snapshot ?? []);

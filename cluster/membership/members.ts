@@ -41,6 +41,7 @@ import {
   pushToNode,
   type VerifiedMembership,
 } from './heldMembership.ts';
+import { isUndelivered } from './undelivered.ts';
 
 export interface Membership {
   readonly files: ClusterFiles;
@@ -95,6 +96,8 @@ export interface ReplaceResult {
   readonly hasHost: boolean;
   /** Whether the single server runs on another machine and needs the updated `nats.conf`. */
   readonly needsManualServerReload: boolean;
+  /** Whether the change is only in the cluster directory, where no validator will find it. */
+  readonly isUndelivered: boolean;
 }
 
 /**
@@ -138,7 +141,14 @@ export const replaceMembership = async (
     writeFilesAtomic(files.dir, allPendingFiles);
     return restoreFiles;
   });
-  if (connection === undefined) return { nodes: [], hasHost: false, needsManualServerReload: false };
+  const resultOf = (nodes: readonly PushResult[]) => ({
+    nodes,
+    isUndelivered: isUndelivered(files, currentMembership.snapshot, snapshot, nodes),
+  });
+  if (connection === undefined) {
+    const result = resultOf([]);
+    return { ...result, hasHost: false, needsManualServerReload: result.isUndelivered && serverConfigFiles.length > 0 };
+  }
   const push = { envelope, currentSnapshot: currentMembership.snapshot, next: snapshot, by: callerName() };
   const hasNewOperatorKey = existsSync(clusterPaths(files.dir).formerOperator);
   const retryClock = hasNewOperatorKey ? undefined : caller.clock;
@@ -156,7 +166,7 @@ export const replaceMembership = async (
     await delay(caller.clock, routeRecoveryMs(serverCount));
   }
   return {
-    nodes: isOperatorKeyReplaced ? await retryWithNewKey(caller, push, nodes) : nodes,
+    ...resultOf(isOperatorKeyReplaced ? await retryWithNewKey(caller, push, nodes) : nodes),
     hasHost,
     needsManualServerReload,
   };

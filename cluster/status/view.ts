@@ -6,6 +6,7 @@
  *
  * `host` is the `isochron up` process, which supervises the local nodes.
  */
+import type { Finding } from '../../protocol/health.ts';
 import type { MemberRole } from '../../protocol/roles.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import type { ElectionReply, EpochReply } from '../../protocol/time/verbs.ts';
@@ -64,6 +65,8 @@ export interface ClusterView {
   readonly hostFailure: RequestFailure | undefined;
   /** The PID of the `up` that should be running this cluster on this machine, if known. */
   readonly hostPid?: number | undefined;
+  /** Set if the cluster directory has a membership change that the validators lack. */
+  readonly undeliveredMembership?: Finding | undefined;
   /** The nodes, sorted by role and then by name. */
   readonly nodes: readonly NodeView[];
   /**

@@ -13,6 +13,7 @@ import { nodeConfigSchema } from '../../../cluster/files/configSchema.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
 import { readValidatedJson } from '../../../cluster/files/read.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
+import { findUndeliveredMembership } from '../../../cluster/membership/undelivered.ts';
 import { resolveServerLogin } from '../../../cluster/serverLogin.ts';
 import { fixText, healthReportOf } from '../../../cluster/status/health.ts';
 import { findNodeDir } from '../../../cluster/status/localNode.ts';
@@ -69,8 +70,12 @@ export const run = async (context: Context, args: Arguments<'status'>): Promise<
         storageReportFromError,
       );
     const report = await fetchHealthReport(context, args, inspectStorage, async () => {
-      const view = await gatherer.gather({ trees: true, elections: true, partitions: true });
-      return { ...healthReportOf({ ...view, hostPid: record?.pid }), healthUrl: record?.health ?? null };
+      const [view, undeliveredMembership] = await Promise.all([
+        gatherer.gather({ trees: true, elections: true, partitions: true }),
+        findUndeliveredMembership(connection),
+      ]);
+      const health = healthReportOf({ ...view, hostPid: record?.pid, undeliveredMembership });
+      return { ...health, healthUrl: record?.health ?? null };
     });
     return showReport(context, args, report, (words) => commandFor(context, dir, words));
   }

@@ -10,6 +10,8 @@ import { clusterPaths, readClusterFiles, readClusterMembership } from '../../../
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
 import { commandFor, findCluster } from '../../../cluster/findCluster.ts';
 import { openMembership, saveNewestMembership } from '../../../cluster/membership/members.ts';
+import { findUndeliveredMembership } from '../../../cluster/membership/undelivered.ts';
+import { fixText } from '../../../cluster/status/health.ts';
 import { gatherPresence, type MemberPresence } from '../../../cluster/status/presence.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { macText } from '../../../protocol/identity/identity.ts';
@@ -59,6 +61,16 @@ const warnIfBackupOutdated = (context: Context): void => {
   );
 };
 
+/** Warns if the validators lack the membership in the cluster directory, and returns whether they do. */
+const warnIfUndelivered = async (context: Context, connection: OperatorConnection | undefined): Promise<boolean> => {
+  if (connection === undefined) return false;
+  const finding = await findUndeliveredMembership(connection);
+  if (finding === undefined) return false;
+  const fix = fixText(finding.fix, (words) => commandFor(context, connection.dir, words));
+  context.output.warn(`${finding.cause}; ${fix}`);
+  return true;
+};
+
 // ── Show ────────────────────────────────────────────────────────────────────
 
 const showMembership = async ({ output, ...caller }: Context): Promise<undefined> => {
@@ -67,6 +79,7 @@ const showMembership = async ({ output, ...caller }: Context): Promise<undefined
   const { snapshot } = currentMembership;
   if (saveNewestMembership(membership))
     output.message('The cluster directory had an older membership and has been updated.');
+  await warnIfUndelivered({ output, ...caller }, connection);
   const { adminProof, clusterId, expiresAtNs, issuedAtNs, issuerPeerId, members, revoked = [], seq } = snapshot;
   const document = {
     cluster: clusterId,
@@ -120,7 +133,7 @@ const renewHint = (expiresAtNs: bigint, nowMs: number): readonly string[] => {
 
 // ── Status ──────────────────────────────────────────────────────────────────
 
-/** Exits 0 if every node is healthy and all have the same membership version. */
+/** Exits 0 if every node is healthy and all have the newest membership version. */
 const showStatus = async ({ output, ...caller }: Context): Promise<ExitCode> => {
   const { files, currentMembership, connection } = await openMembership(caller);
   const members = currentMembership.snapshot.members.filter(({ role }) => role !== 'client');
@@ -141,6 +154,7 @@ const showStatus = async ({ output, ...caller }: Context): Promise<ExitCode> => 
       ...(names === '' ? [] : [`Former members that still have a directory here: ${names}`]),
     ].join('\n'),
   );
+  if (await warnIfUndelivered({ output, ...caller }, connection)) return exitCodes.failure;
   const hashes = new Set(rows.map((row) => ('snapshot' in row ? row.snapshot?.hash : undefined)));
   return rows.every(({ state }) => state === 'healthy') && hashes.size === 1 ? exitCodes.ok : exitCodes.failure;
 };

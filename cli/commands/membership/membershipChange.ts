@@ -22,6 +22,11 @@ import { dealShares, thresholdAdvice } from '../../../cluster/files/tokenKey.ts'
 import { secretFile } from '../../../cluster/files/write.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
 import { type Membership, openMembership } from '../../../cluster/membership/members.ts';
+import {
+  findUndeliveredMembership,
+  pushCommandWords,
+  runsFromDirectory,
+} from '../../../cluster/membership/undelivered.ts';
 import { fromHex, readMac } from '../../../protocol/bytes.ts';
 import { generateNkey } from '../../../protocol/identity/identity.ts';
 import { toPublicMember } from '../../../protocol/material.ts';
@@ -172,11 +177,22 @@ const planServer = async (
 };
 
 /** The membership has no record of former members, so their keys cannot be revoked by name. @throws MembershipError */
-const assertStillMember = (context: Context, { files, currentMembership }: Membership, name: string): void => {
+const assertStillMember = async (
+  context: Context,
+  { connection, files, currentMembership }: Membership,
+  name: string,
+): Promise<void> => {
   const names = currentMembership.snapshot.members.map((member) => member.name);
   if (names.includes(name)) return;
   const command = commandFor(context, files.dir, ['mat', 'redeal', '--revoke']);
-  const advice = `A revoked member and a removed device are already locked out. If a validator was only removed, and may be in the wrong hands, run: ${command}`;
+  const mayBeUndelivered =
+    connection === undefined
+      ? !runsFromDirectory(files, currentMembership.snapshot)
+      : (await findUndeliveredMembership(connection)) !== undefined;
+  const lockoutText = mayBeUndelivered
+    ? `An earlier revocation may not have reached the validators; send it with ${commandFor(context, files.dir, pushCommandWords(files.dir))}`
+    : 'A revoked member and a removed device are already locked out';
+  const advice = `${lockoutText}. If a validator was only removed, and may be in the wrong hands, run: ${command}`;
   throw new MembershipError(
     'MEMBERSHIP_UNKNOWN_MEMBER',
     'members',
@@ -196,7 +212,7 @@ const removeOrRevoke = async (
     throw new UsageError(
       `expected a member name; to lock out an enrolled device, run: ${commandFor(context, files.dir, ['enrol', '--remove', name])}`,
     );
-  if (isRevoked) assertStillMember(context, membership, name);
+  if (isRevoked) await assertStillMember(context, membership, name);
   const fields = (isRevoked ? withRevokedMember : withoutMember)(currentMembership.snapshot, name);
   const admin = loadAdministrator(context, args, membership);
   if (currentMembership.snapshot.members.every((member) => member.name !== name || member.role !== 'validator'))

@@ -8,13 +8,12 @@ import type { Arguments } from '../../arguments.ts';
 import { confirm } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
-import { revocationWarnings } from './revocationWarnings.ts';
 import {
   checkedSigningTime,
-  pushExitCode,
   pushResultLines,
   pushResultsJson,
   rejectIfOutdated,
+  reportDelivery,
 } from './signedChange.ts';
 
 export const redeal = async (context: Context, args: Arguments<'mat'>): Promise<ExitCode | undefined> => {
@@ -30,25 +29,25 @@ export const redeal = async (context: Context, args: Arguments<'mat'>): Promise<
     output.message('cancelled; nothing was changed');
     return exitCodes.failure;
   }
-  const { nodes: pushResults } = await replaceMembership(clusterContext, membership, nextMembership);
-  for (const warning of revocationWarnings(membership.currentMembership.snapshot, nextMembership.snapshot, pushResults))
-    output.warn(warning);
+  const result = await replaceMembership(clusterContext, membership, nextMembership);
+  const exitCode = reportDelivery(context, membership, nextMembership.snapshot, result);
   const isRunning = membership.connection !== undefined;
-  output.result({ ...redealResult, running: isRunning, nodes: pushResultsJson(pushResults) }, () =>
-    redealText(context, redealResult, pushResultLines(pushResults, isRunning)),
+  output.result({ ...redealResult, running: isRunning, nodes: pushResultsJson(result.nodes) }, () =>
+    redealText(context, redealResult, pushResultLines(result, isRunning), result.isUndelivered),
   );
-  return pushExitCode(pushResults);
+  return exitCode;
 };
 
 const redealText = (
   context: Context,
   { cluster, dir, overlapMs, restart: nodesToRestart, threshold, validators }: RedealResult,
   pushLines: readonly string[],
+  isUndelivered: boolean,
 ): string =>
   [
     `Cluster ${cluster} has a new group key: ${threshold} of ${validators} validators must sign each token.`,
     ...pushLines,
-    ...(overlapMs === 0 ? ['Earlier tokens and device keys are no longer valid.'] : []),
+    ...(overlapMs === 0 && !isUndelivered ? ['Earlier tokens and device keys are no longer valid.'] : []),
     ...(nodesToRestart.length === 0
       ? ['Each validator receives its new key share with the membership.']
       : [

@@ -1,8 +1,16 @@
 /** Tells the administrator which validators do not enforce a revocation, and what they still accept. */
 import type { PushResult } from '../../../cluster/membership/heldMembership.ts';
 import { equalBytes } from '../../../protocol/crypto.ts';
+import { diffMemberships } from '../../../protocol/membership/successor.ts';
 import { exposesValidatorSecrets, formerDevices, trustedKeysOf } from '../../../protocol/membership/trust.ts';
 import { Members, type Snapshot } from '../../../protocol/membership/types.ts';
+
+/** Checks whether a change locks out a member, or revokes a validator's secrets or an operator's key. */
+export const endsAccess = (before: Snapshot, after: Snapshot): boolean => {
+  const { hasNewLogins, removed, revoked } = diffMemberships(before, after);
+  const isValidatorRevoked = exposesValidatorSecrets(trustedKeysOf(new Members(before)), new Members(after));
+  return removed.length > 0 || revoked.length > 0 || hasNewLogins || isValidatorRevoked;
+};
 
 /** Returns warnings about the validators that keep accepting what the change revokes. */
 export const revocationWarnings = (

@@ -12,8 +12,10 @@ import {
 } from '../../../cluster/files/nextMembership.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
 import { listOutdatedNodes, type PushResult, signingTime } from '../../../cluster/membership/heldMembership.ts';
-import { type Membership, replaceMembership } from '../../../cluster/membership/members.ts';
+import { type Membership, type ReplaceResult, replaceMembership } from '../../../cluster/membership/members.ts';
+import { pushCommandWords } from '../../../cluster/membership/undelivered.ts';
 import { formatClockOffset, problemSentences } from '../../../cluster/status/view.ts';
+import { equalBytes } from '../../../protocol/crypto.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { ValidatorSet } from '../../../protocol/ledger/certificate.ts';
 import { ledgerValidatorsOf, needsRecovery } from '../../../protocol/ledger/recovery.ts';
@@ -25,7 +27,7 @@ import { confirm } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { formatCount } from '../../render/text.ts';
-import { revocationWarnings } from './revocationWarnings.ts';
+import { endsAccess, revocationWarnings } from './revocationWarnings.ts';
 
 /**
  * Returns the validators whose release is too old to support this membership field. The list includes `host` if the
@@ -170,9 +172,9 @@ export const confirmAndApplyMembership = async (
     output.message('cancelled; nothing was changed');
     return exitCodes.failure;
   }
-  const { hasHost, needsManualServerReload, nodes: pushResults } = await replaceMembership(context, membership, change);
-  for (const warning of revocationWarnings(currentMembership.snapshot, change.snapshot, pushResults))
-    output.warn(warning);
+  const result = await replaceMembership(context, membership, change);
+  const { hasHost, isUndelivered, needsManualServerReload, nodes: pushResults } = result;
+  const exitCode = reportDelivery(context, membership, change.snapshot, result);
   const names = {
     added: difference.added.map(({ name }) => name),
     removed: difference.removed.map(({ name }) => name),
@@ -188,7 +190,7 @@ export const confirmAndApplyMembership = async (
     { cluster: files.config.cluster, seq, running: isRunning, ...names, nodes: pushResultsJson(pushResults) },
     () =>
       [
-        ...pushResultLines(reportedResults, isRunning),
+        ...pushResultLines({ nodes: reportedResults, isUndelivered }, isRunning),
         ...(change.notes ?? []),
         ...nextStepLines(
           { ...change, next: [...(change.next ?? []), ...(needsManualServerReload ? [serverHint(files.dir)] : [])] },
@@ -197,41 +199,67 @@ export const confirmAndApplyMembership = async (
         ...recoveryLines(context, files.dir, currentMembership.snapshot, change.snapshot),
       ].join('\n'),
   );
-  return pushExitCode(pushResults);
+  return exitCode;
+};
+
+/**
+ * Warns about validators that do not enforce a change, and returns the exit code. A change that no node has received
+ * fails only if it should have locked somebody out or was a repeated push, because others can be signed offline.
+ */
+export const reportDelivery = (
+  context: Context,
+  { currentMembership: { snapshot: before }, files: { dir } }: Membership,
+  after: Snapshot,
+  { isUndelivered, nodes: pushResults }: ReplaceResult,
+): ExitCode => {
+  for (const warning of revocationWarnings(before, after, pushResults)) context.output.warn(warning);
+  if (!isUndelivered) return pushExitCode(pushResults);
+  context.output.warn(
+    `the change is saved in ${dir}, but is not in effect on nodes that are already deployed. When a validator is reachable, and before you start a new or replaced node, run: ${commandFor(context, dir, pushCommandWords(dir))}`,
+  );
+  return endsAccess(before, after) || equalBytes(before.hash, after.hash)
+    ? exitCodes.failure
+    : pushExitCode(pushResults);
 };
 
 export const pushResultsJson = (pushResults: readonly PushResult[]) =>
   pushResults.map(({ node, taken, error }) => ({ node, taken, error }));
 
 /** Describes how many nodes have the new membership, and why the others do not. */
-export const pushResultLines = (pushResults: readonly PushResult[], isRunning: boolean): readonly string[] => [
-  resultLine(pushResults, isRunning),
-  ...pushProblemLines(pushResults),
+export const pushResultLines = (
+  { isUndelivered, nodes: pushResults }: Pick<ReplaceResult, 'isUndelivered' | 'nodes'>,
+  isRunning: boolean,
+): readonly string[] => [
+  isUndelivered ? 'No node has confirmed the new membership.' : resultLine(pushResults, isRunning),
+  ...pushProblemLines(pushResults, isUndelivered),
 ];
 
 /**
  * Returns the exit code of a push. An unreachable node is not a failure, because it fetches the membership when it
  * reconnects.
  */
-export const pushExitCode = (pushResults: readonly PushResult[]): ExitCode =>
+const pushExitCode = (pushResults: readonly PushResult[]): ExitCode =>
   pushResults.some(({ error }) => error !== null && !isUnreachable(error)) ? exitCodes.failure : exitCodes.ok;
 
 const isUnreachable = ({ code }: { readonly code: string }): boolean =>
   code === 'NO_RESPONDERS' || code === 'ASK_TIMEOUT';
 
 const resultLine = (pushResults: readonly PushResult[], isRunning: boolean): string => {
-  if (!isRunning) return 'The cluster is not running. Its nodes will load the new membership when they start.';
+  if (!isRunning)
+    return 'The cluster is not running. Nodes that start from this directory will load the new membership.';
   const updatedCount = pushResults.filter(({ error }) => error === null).length;
   return `${updatedCount} of ${formatCount(pushResults.length, 'node')} have the new membership.`;
 };
 
-const pushProblemLines = (pushResults: readonly PushResult[]): readonly string[] => {
+const pushProblemLines = (pushResults: readonly PushResult[], isUndelivered: boolean): readonly string[] => {
   const unreachable = pushResults.flatMap(({ node, error }) =>
     error !== null && isUnreachable(error) ? [{ name: node, problem: `${node} is not responding` }] : [],
   );
   return [
     ...problemSentences(unreachable).map((problem) => `  ${problem}`),
-    ...(unreachable.length === 0 ? [] : ['  Unreachable nodes will fetch it from the others when they reconnect.']),
+    ...(unreachable.length === 0 || isUndelivered
+      ? []
+      : ['  Unreachable nodes will fetch it from the others when they reconnect.']),
     ...pushResults.flatMap(({ node, error }) =>
       error === null || isUnreachable(error) ? [] : `  ${node}: ${error.message}`,
     ),

@@ -1,0 +1,73 @@
+/**
+ * Detects a membership that exists only in the cluster directory. Nodes fetch a change from each other, so at least one
+ * of them must receive it from a command, unless they run from that directory.
+ */
+import { existsSync } from 'node:fs';
+import { isLoopback } from '../../bus/nats/servers.ts';
+import { toHex } from '../../protocol/bytes.ts';
+import { IsochronError } from '../../protocol/errors.ts';
+import type { Finding } from '../../protocol/health.ts';
+import { mayBeNewer } from '../../protocol/membership/successor.ts';
+import { type Snapshot, validatorNamesOf } from '../../protocol/membership/types.ts';
+import type { OperatorConnection } from '../connect.ts';
+import { type ClusterFiles, clusterPaths, readClusterFiles, readClusterMembership } from '../files/clusterFiles.ts';
+import { nodePaths } from '../files/nodeFiles.ts';
+import { hostAndPort } from '../files/servers/addresses.ts';
+import { fetchSummaries } from './conflicts.ts';
+import type { PushResult } from './heldMembership.ts';
+
+/** Returns the arguments of the command that sends the directory's membership to the nodes. */
+export const pushCommandWords = (dir: string): string[] => ['membership', 'push', clusterPaths(dir).membership];
+
+/** Checks whether a validator runs from the cluster directory, so that it reads a change there when it starts. */
+export const runsFromDirectory = ({ config: { nats }, dir }: ClusterFiles, snapshot: Snapshot): boolean =>
+  (nats.servers ?? [nats.url]).every((url) => isLoopback(hostAndPort(url).host)) ||
+  validatorNamesOf(snapshot).some((name) => existsSync(nodePaths(clusterPaths(dir).node(name)).store));
+
+/**
+ * Checks whether a change has no way to reach the validators. A node that is removed or gets new keys cannot pass the
+ * change on. If all validators get new keys, they receive the change with their new directories.
+ */
+export const isUndelivered = (
+  files: ClusterFiles,
+  before: Snapshot,
+  after: Snapshot,
+  pushResults: readonly PushResult[],
+): boolean => {
+  const previousPeerIds = new Set(before.members.map(({ peerId }) => peerId));
+  const remaining = after.members.filter(({ peerId }) => previousPeerIds.has(peerId));
+  const confirmedNames = new Set(pushResults.flatMap(({ error, node }) => (error === null ? [node] : [])));
+  return (
+    remaining.some(({ role }) => role === 'validator') &&
+    !remaining.some(({ name }) => confirmedNames.has(name)) &&
+    !runsFromDirectory(files, before)
+  );
+};
+
+/** Returns a finding if every validator that replies has an older membership than the cluster directory. */
+export const findUndeliveredMembership = async ({
+  bus,
+  dir,
+}: Pick<OperatorConnection, 'bus' | 'dir'>): Promise<Finding | undefined> => {
+  const snapshot = readSnapshotIfValid(dir);
+  if (snapshot === undefined) return undefined;
+  const summaries = await fetchSummaries(bus, validatorNamesOf(snapshot));
+  const hash = toHex(snapshot.hash);
+  if (summaries.length === 0 || summaries.some((summary) => summary.hash === hash || mayBeNewer(summary, snapshot)))
+    return undefined;
+  return {
+    status: 'failed',
+    cause: `membership version ${snapshot.seq} is in the cluster directory, but has not reached the validators`,
+    fix: { advice: 'send it to them', command: pushCommandWords(dir) },
+  };
+};
+
+/** `status` also works without a valid membership file, which `doctor` reports with a check of its own. */
+const readSnapshotIfValid = (dir: string): Snapshot | undefined => {
+  try {
+    return readClusterMembership(readClusterFiles(dir)).snapshot;
+  } catch (error) {
+    if (error instanceof IsochronError) return undefined;
+    throw error;
+  }
+};
